@@ -31,6 +31,9 @@ fi
 
 # launch: the command of the unit.
 launch() {
+  # Not left to the new process: what the last node said would pass for its word. A signal would then go to a shell
+  # that is not the node yet, which dies of it, or loses it.
+  rm -f "$folder/log"
   $(sed -n 's/^ExecStart=//p' "$unit") >"$folder/log" 2>&1 &
   node=$!
   for _ in $(seq 100); do
@@ -58,6 +61,7 @@ END
 # stop: as systemd does.
 stop() {
   kill "$node"
+  timeout 20 tail --pid "$node" -s 0.05 -f /dev/null || fail "the node does not end: $(cat "$folder/log")"
   wait "$node" || fail "the node ended with exit code $?: $(cat "$folder/log")"
   node=
 }
