@@ -207,6 +207,27 @@ extension TransportTests {
       }
     }
 
+    @Test("a cancelled task writes no further, however much room there is")
+    func cancelledWriter() async throws {
+      try await withTidyReactors { group in
+        try await withServer(on: group, echo) { address, _ in
+          let executor = group.next()
+          var connection = try await Connection.connect(to: [address], on: executor)
+          let writer = connection.writer
+          for preferred in [executor, nil] {
+            let code = await Task(executorPreference: preferred) {
+              unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+              return await error { try await writer.write("cancelled") }?.code
+            }.value
+            #expect(code == .cancelled)
+          }
+          try await connection.write("first\n")
+          let line = try await connection.nextLine()
+          #expect(line == "first")
+        }
+      }
+    }
+
     @Test("a cancelled task reads no further, however much has arrived")
     func cancelledReader() async throws {
       try await withTidyReactors { group in

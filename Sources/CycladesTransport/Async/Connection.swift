@@ -128,7 +128,8 @@ public struct Connection: ~Copyable, Sendable {
   /// Sends received bytes by reference; copies them when they came from another reactor.
   ///
   /// Returns when they are queued and the queue is below its watermark; with `limit`, throws
-  /// `.timedOut` when that takes longer. They are queued then all the same, as after `.cancelled`.
+  /// `.timedOut` when that takes longer. They are queued then all the same, as when the task is
+  /// cancelled while it waits. One that was cancelled before queues nothing; both throw `.cancelled`.
   public nonisolated(nonsending) func write(
     _ bytes: consuming Slice, within limit: Duration? = nil
   ) async throws(TransportError) {

@@ -41,6 +41,11 @@ public struct ConnectionWriter: Sendable {
   ) async throws(TransportError) {
     let channel = channel
     let executor = channel.executor
+    // To a peer that keeps up it would never wait, and so never notice.
+    if Task.isCancelled {
+      output.discard(to: executor)
+      throw .cancelled
+    }
     let failure: TransportError?
     if executor.isCurrent, let reactor = executor.reactor {
       failure = channel.queue(output, reactor)
