@@ -16,10 +16,10 @@ final class NodeLink {
   var task: Task<Void, Never>?
   var writer: ConnectionWriter?
   var parser = ReplyParser()
-  /// What is to be written, in pieces of whole requests, and whether somebody is about to. All at once may be more
+  /// What is to be written, in pieces of whole requests, and who is about to. All at once may be more
   /// than a connection holds.
   private var outgoing: [[UInt8]] = []
-  var isWriting = false
+  var writing: Task<Void, Never>?
   private static let pieceBytes = 1 << 20
   /// All bytes that were ever to be written, and how many of them had left at the last look.
   private var requestedBytes = 0

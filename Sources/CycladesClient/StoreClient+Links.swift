@@ -30,7 +30,7 @@ extension StoreClient {
     let (tls, timeout) = (configuration.tls?.naming(address.host), configuration.connectTimeout)
     link.task = Task(executorPreference: executor) { [weak self] in
       do {
-        let addresses = try await Self.addresses(of: address)
+        let addresses = try await SocketAddress.resolve(host: address.host, port: address.port)
         var connection = try await Connection.connect(
           to: addresses, on: executor, tls: tls, timeout: timeout)
         await self?.opened(address, connection.writer)
@@ -68,17 +68,12 @@ extension StoreClient {
       }
       throw error
     }
-    for item in items { received(item, on: link) }
     link.failures = 0
+    for item in items { received(item, on: link) }
   }
 
   private func ended(_ address: NodeAddress) {
     if let link = ownLink(to: address) { lose(link) }
-  }
-
-  private static func addresses(of node: NodeAddress) async throws -> [SocketAddress] {
-    if let address = try? SocketAddress(host: node.host, port: node.port) { return [address] }
-    return try await SocketAddress.resolve(host: node.host, port: node.port)
   }
 
   private func opened(_ address: NodeAddress, _ writer: ConnectionWriter) {
@@ -112,13 +107,13 @@ extension StoreClient {
 
   /// Writes what calls have added by then, in one go.
   func writeSoon(_ link: NodeLink) {
-    guard !link.isWriting, let writer = link.writer else { return }
-    link.isWriting = true
-    Task { await self.write(link, writer) }
+    guard link.writing == nil, let writer = link.writer else { return }
+    link.writing = Task { await self.write(link, writer) }
   }
 
   private func write(_ link: NodeLink, _ writer: ConnectionWriter) async {
-    while link.isReady, let bytes = link.takeOutgoing() {
+    // Cancelled when its connection is lost: what waits by then is for the next one.
+    while !Task.isCancelled, let bytes = link.takeOutgoing() {
       do {
         try await writer.write(bytes)
       } catch {
@@ -126,12 +121,14 @@ extension StoreClient {
         break
       }
     }
-    link.isWriting = false
+    if !Task.isCancelled { link.writing = nil }
   }
 
   /// A connection is gone: what was on it may or may not have been carried out, and is asked for
   /// again.
-  func lose(_ link: NodeLink) {
+  ///
+  /// - Parameter isUnread: the server has said that it reads no further, so nothing of that was carried out.
+  func lose(_ link: NodeLink, isUnread: Bool = false) {
     if case .failed = link.state { return }
     let pause = Self.firstPause * (1 << min(link.failures, Self.pausesMax))
     // Anything from half of the pause on: clients that lost one server do not return as one.
@@ -140,7 +137,7 @@ extension StoreClient {
     statistics.lostConnections += 1
     link.writer = nil
     link.dropOutgoing()
-    link.isWriting = false
+    link.writing.take()?.cancel()
     let sent = link.takeAll()
     let kept = link.takeBacklog()
     guard !isClosed else { return }
@@ -148,7 +145,7 @@ extension StoreClient {
     for call in sent where !call.isOver && call.id != 0 {
       call.link = nil
       call.sentAt = nil
-      call.mayHaveRun = true
+      if !isUnread { call.mayHaveRun = true }
       if call.mayRepeat { dispatch(call) } else { retryLater(call) }
     }
     for call in kept where !call.isOver { dispatch(call) }

@@ -128,6 +128,15 @@ extension StoreClient {
     }
     call.link = nil
     call.sentAt = nil
+    // As for a value that is too large. That is nothing against the calls of others behind it. A script may say
+    // the same, and the server go on.
+    if case .failure(let error) = item, error.description.hasPrefix("ERR Protocol error"),
+      !call.runsScript
+    {
+      if !call.isOver { fail(call, .server, error.description, error) }
+      link.task?.cancel()
+      return lose(link, isUnread: true)
+    }
     guard !call.isOver else { return }
     switch item {
     case .reply(let reply): end(call, .success(reply))

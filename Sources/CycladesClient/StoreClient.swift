@@ -346,11 +346,13 @@ public actor StoreClient {
   }
 
   /// Ends a call with an error that says what is known of it.
-  func fail(_ call: Call, _ code: StoreClientError.Code, _ reason: String) {
+  func fail(
+    _ call: Call, _ code: StoreClientError.Code, _ reason: String, _ said: StoreServerError? = nil
+  ) {
     let mayHaveRun = call.mayHaveRun || call.link != nil
     let outcome: StoreClientError.Outcome =
       mayHaveRun && call.effect != .none ? .unknown : .notDone
-    end(call, .failure(StoreClientError(code, outcome, "\(call.name): \(reason)")))
+    end(call, .failure(StoreClientError(code, outcome, "\(call.name): \(reason)", said)))
   }
 
   func end(_ call: Call, _ result: Result<StoreReply, StoreClientError>) {

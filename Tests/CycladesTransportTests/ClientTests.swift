@@ -174,6 +174,17 @@ extension TransportTests {
       #expect(addresses.allSatisfy { $0.port == 4711 })
     }
 
+    @Test("a literal is not looked up, and a cancelled task waits for no name")
+    func resolveCancelled() async throws {
+      try await Task {
+        unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
+        let literal = try await SocketAddress.resolve(host: "127.0.0.1", port: 4711)
+        #expect(literal == [.loopback(port: 4711)])
+        let name = await error { _ = try await SocketAddress.resolve(host: "localhost", port: 1) }
+        #expect(name?.code == .cancelled)
+      }.value
+    }
+
     @Test("a pool uses a connection again, and the last one first")
     func reuse() async throws {
       try await withTidyReactors { group in

@@ -5,26 +5,29 @@ extension SocketAddress {
   /// All addresses of a name, in the order in which to try them: the system's preference, the two
   /// families by turns (RFC 8305, section 4).
   ///
-  /// The system's resolver blocks, so it runs on a thread of its own. Throws `.addressUnresolved`.
+  /// A literal is read at once. For a name the system's resolver blocks, so it runs on a thread of its own, for
+  /// which a cancelled task does not wait. Throws `.addressUnresolved` and `.cancelled`.
   public static func resolve(host: String, port: Int) async throws -> [SocketAddress] {
     guard let port = UInt16(exactly: port) else {
       throw TransportError(.addressMalformed, "port \(port) of \(host) is not in 0...65535")
     }
-    return try await withCheckedThrowingContinuation { continuation in
-      let isStarted = startThread(name: "resolver") {
-        continuation.resume(with: Result { try lookUp(host: host, port: port) })
-      }
-      if !isStarted {
-        continuation.resume(
-          throwing: TransportError(.threadFailed, "cannot start a thread to resolve \(host)"))
-      }
+    if let literal = try? lookUp(host: host, port: port, flags: AI_NUMERICHOST) { return literal }
+    if Task.isCancelled { throw TransportError.cancelled }
+    let (answers, answer) = AsyncStream<Result<[SocketAddress], any Error>>.makeStream()
+    let isStarted = startThread(name: "resolver") {
+      answer.yield(Result { try lookUp(host: host, port: port, flags: AI_ADDRCONFIG) })
     }
+    guard isStarted else {
+      throw TransportError(.threadFailed, "cannot start a thread to resolve \(host)")
+    }
+    for await found in answers { return try found.get() }
+    throw TransportError.cancelled
   }
 
-  private static func lookUp(host: String, port: UInt16) throws -> [SocketAddress] {
+  private static func lookUp(host: String, port: UInt16, flags: Int32) throws -> [SocketAddress] {
     var hints = unsafe addrinfo()
     unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-    unsafe hints.ai_flags = AI_ADDRCONFIG
+    unsafe hints.ai_flags = flags
     var first: UnsafeMutablePointer<addrinfo>?
     let code = unsafe getaddrinfo(host, nil, &hints, &first)
     guard code == 0 else {

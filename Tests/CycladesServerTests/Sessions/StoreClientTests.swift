@@ -153,6 +153,32 @@ extension ServerTests {
       await cluster.stop()
     }
 
+    @Test("a value that is too large is not done, and what is sent behind it is")
+    func tooLarge() async throws {
+      try await withCluster(shards: 1) { cluster in
+        let client = try await connect(cluster)
+        try await client.set("n", 0)
+        let large = StoreCommand("SET", "large", [UInt8](repeating: 1, count: 17 << 20))
+        // What has no key is not repeated once it may have been carried out. It goes to all nodes in turn.
+        let others = [StoreCommand("INCR", "n"), StoreCommand("PUBLISH", "news", "x")]
+        let results = await client.sendAll([large] + others + others + others)
+        let refusal = #expect(throws: StoreClientError.self) { try results[0].get() }
+        #expect(refusal?.code == .server && refusal?.outcome == .notDone)
+        for result in results.dropFirst() { #expect(throws: Never.self) { try result.get() } }
+        #expect(try await client.getString("n") == "3")
+        #if Scripts
+          let lost = await client.statistics.lostConnections
+          let script = "redis.call('INCR', KEYS[1]) return {err = 'ERR Protocol error: not so'}"
+          let feigned = await #expect(throws: StoreClientError.self) {
+            try await client.send("EVAL", script, 1, "n")
+          }
+          #expect(feigned?.outcome == .unknown)
+          #expect(await client.statistics.lostConnections == lost)
+        #endif
+        await client.close()
+      }
+    }
+
     @Test(
       "without a majority a write is not done or unknown, in time, and a cancelled task goes on")
     func noMajority() async throws {
