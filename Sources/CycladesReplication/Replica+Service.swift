@@ -3,14 +3,8 @@
 
   // Only with the package trait "ServiceLifecycle".
 
-  extension Replica: Service {
-    /// Runs until a graceful shutdown or a cancellation, then stops the replica.
-    ///
-    /// Give it to a service group before everything that uses it: services are shut down last
-    /// first.
-    public func run() async throws {
-      try? await gracefulShutdown()
-      await stop()
-    }
-  }
+  /// A replica as a service: `run` ends with a graceful shutdown, and throws when the replica fails.
+  ///
+  /// Give it to a service group before everything that uses it: services are shut down last first.
+  extension Replica: Service {}
 #endif

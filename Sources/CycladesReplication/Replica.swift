@@ -117,7 +117,10 @@ public final class Replica: Sendable {
       ) { reactor in
         let host = try ReplicaHost(complete, reactor: reactor, logger: logger) { _ in machine() }
         try host.start()
-        reference.core = ReplicaCore(host)
+        reference.core = ReplicaCore(host) { error in
+          reference.failure.withLock { $0 = error }
+          reactor.stop()
+        }
       }
       return Replica(
         thread, reference,
@@ -163,7 +166,7 @@ public final class Replica: Sendable {
       guard let core = core.core else { preconditionFailure("a started replica has a core") }
       body(core) { answer.set($0) }
     }
-    if !isPosted { throw Self.stopped }
+    if !isPosted { throw stopped }
     let result = await withTaskCancellationHandler {
       await answer.wait()
     } onCancel: {
@@ -213,10 +216,10 @@ public final class Replica: Sendable {
   /// `status` names the other; if the other cannot take over, this replica goes on leading.
   public func transferLeadership(to node: NodeID) async throws(ReplicationError) {
     let refusal = await look { $0.transferLeadership(to: node) }
-    if let error = refusal ?? Self.stopped { throw error }
+    if let error = refusal ?? stopped { throw error }
   }
 
-  private static let stopped = ReplicationError(.notDone, "the replica has stopped")
+  private var stopped: ReplicationError { .stopped(by: failure) }
   private static let cancelled = ReplicationError(.notDone, "the task was cancelled")
 
   private func change(
@@ -225,7 +228,7 @@ public final class Replica: Sendable {
   ) async throws(ReplicationError) {
     if Task.isCancelled { throw Self.cancelled }
     let refusal = await look(body)
-    if let error = refusal ?? Self.stopped { throw error }
+    if let error = refusal ?? stopped { throw error }
     let deadline = ContinuousClock.now + patience
     func unknown(_ reason: String) -> ReplicationError {
       ReplicationError(.unknown, "\(reason): the change may or may not take effect")
@@ -247,12 +250,34 @@ public final class Replica: Sendable {
   /// Hands the leadership over if it has it, stops taking part, and returns when everything is closed.
   /// Callers that wait are told.
   public func stop() async {
+    beginStop()
+    await thread.finished()
+  }
+
+  /// Waits until the replica has stopped: by ``stop()``, because this task is cancelled, or by itself.
+  ///
+  /// With the package trait `ServiceLifecycle`, a graceful shutdown stops it, too.
+  /// - Throws: why it stopped by itself, as when its disk failed. It does not go on after that; another one may be
+  ///   started on its folder.
+  public func run() async throws(ReplicationError) {
+    await untilOver {
+      await thread.finished()
+    } onStop: {
+      self.beginStop()
+    }
+    if let failure { throw failure }
+  }
+
+  private var failure: ReplicationError? {
+    core.failure.withLock { $0 } ?? thread.failure.map { ReplicationError(.ioFailed, "\($0)") }
+  }
+
+  private func beginStop() {
     let core = core
     thread.mailbox.post { loop in
       guard let core = core.core else { return loop.stop() }
       core.stop { loop.stop() }
     }
-    await thread.finished()
   }
 }
 

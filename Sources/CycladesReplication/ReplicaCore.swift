@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesTransport
+import Synchronization
 
 /// Told what became of a command or query, once, on the reactor's thread.
 typealias ReplicaCompletion = (Result<[UInt8], ReplicationError>) -> Void
@@ -23,6 +24,8 @@ protocol ReplicaOperations: AnyObject {
 /// thread, by what is posted to its mailbox.
 final class ReplicaCoreReference: @unchecked Sendable {
   var core: (any ReplicaOperations)?
+  /// Why the replica stopped by itself; for any thread.
+  let failure = Mutex<ReplicationError?>(nil)
 }
 
 /// Matches the outcomes of a host of one group with the callers that wait for them.
@@ -30,9 +33,11 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
   private let host: ReplicaHost
   private var waiting: [UInt64: ReplicaCompletion] = [:]
   private var nextID: UInt64 = 1
+  private let onFailure: (ReplicationError) -> Void
 
-  init(_ host: ReplicaHost) {
+  init(_ host: ReplicaHost, onFailure: @escaping (ReplicationError) -> Void = { _ in }) {
     self.host = host
+    self.onFailure = onFailure
     host.delegate = self
   }
 
@@ -60,9 +65,7 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
 
   /// Why nothing can be submitted any more: the host is silent then.
   private var stopped: ReplicationError? {
-    guard host.isStopping else { return nil }
-    let reason = host.failure.map { ": \($0)" } ?? ""
-    return ReplicationError(.notDone, "the replica has stopped\(reason)")
+    host.isStopping ? .stopped(by: host.failure) : nil
   }
 
   private func remember(_ completion: @escaping ReplicaCompletion) -> RequestContext {
@@ -114,6 +117,8 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
     }
   }
 
+  func failed(_ error: ReplicationError) { onFailure(error) }
+
   func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     guard let completion = waiting.removeValue(forKey: context.a) else {
       preconditionFailure("an outcome came twice")
@@ -126,5 +131,12 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
       completion(
         .failure(ReplicationError(.unknown, "no answer in time: it may or may not be executed")))
     }
+  }
+}
+
+extension ReplicationError {
+  /// What those are told who come to a replica that has stopped.
+  static func stopped(by failure: ReplicationError?) -> ReplicationError {
+    ReplicationError(.notDone, "the replica has stopped" + (failure.map { ": \($0)" } ?? ""))
   }
 }

@@ -4,10 +4,6 @@ public import CycladesTransport
 public import Logging
 import Synchronization
 
-#if ServiceLifecycle
-  import ServiceLifecycle
-#endif
-
 /// Where a server's client listeners are bound.
 public struct StoreServerAddresses: Sendable, Hashable {
   /// For cluster clients, which follow MOVED.
@@ -38,8 +34,10 @@ public struct StoreServerAddresses: Sendable, Hashable {
 public final class StoreServer: Sendable {
   private enum Phase {
     case idle
+    /// The data is being read; these wait for the end of that.
+    case starting([CheckedContinuation<Void, Never>])
     case serving([ReactorThread], StoreServerAddresses)
-    case stopped(failure: (any Error)?)
+    case stopped(failure: ServerError?)
   }
 
   private let configuration: StoreServerConfiguration
@@ -54,7 +52,7 @@ public final class StoreServer: Sendable {
     reactors = (0..<max(configuration.reactors, 1)).map { _ in StoreReactor() }
   }
 
-  /// Where the client listeners are bound; `nil` unless the server is started.
+  /// Where the client listeners are bound; `nil` until the server has started, and when it has stopped.
   public var addresses: StoreServerAddresses? {
     phase.withLock { phase in
       guard case .serving(_, let addresses) = phase else { return nil }
@@ -70,21 +68,46 @@ public final class StoreServer: Sendable {
   /// - Throws: `ServerError` with code `badConfiguration` or `startFailed`; nothing is left running.
   public func start() throws(ServerError) {
     try configuration.validate()
-    // The lock is held while starting, so that a stop meanwhile waits and finds the thread.
-    let failure: ServerError? = phase.withLock { phase in
-      guard case .idle = phase else {
-        return ServerError(.badConfiguration, "a server starts once; make another")
-      }
-      phase = .stopped(failure: nil)
-      do {
-        phase = try launch()
-        return nil
-      } catch {
-        return error as? ServerError
-          ?? ServerError(.startFailed, "node \(configuration.node.rawValue) cannot start", error)
+    guard leaveIdle(for: .starting([])) else {
+      throw ServerError(.badConfiguration, "a server starts once; make another")
+    }
+    if let failure = finishStart() { throw failure }
+  }
+
+  /// Goes on to a phase if nothing has happened yet; false if something has.
+  private func leaveIdle(for next: Phase) -> Bool {
+    phase.withLock { phase in
+      guard case .idle = phase else { return false }
+      phase = next
+      return true
+    }
+  }
+
+  /// Does all of a start, without the lock: that may take minutes. Returns why it failed, if it did.
+  private func finishStart() -> ServerError? {
+    var next: Phase
+    var failure: ServerError?
+    do {
+      next = try launch()
+    } catch {
+      failure =
+        error as? ServerError
+        ?? ServerError(.startFailed, "node \(configuration.node.rawValue) cannot start", error)
+      next = .stopped(failure: failure)
+    }
+    phase.withLock { swap(&$0, &next) }
+    if case .starting(let waiters) = next { for waiter in waiters { waiter.resume() } }
+    return failure
+  }
+
+  /// Waits while the server starts.
+  private func started() async {
+    await withCheckedContinuation { waiter in
+      phase.withLock { phase in
+        guard case .starting(let waiters) = phase else { return waiter.resume() }
+        phase = .starting(waiters + [waiter])
       }
     }
-    if let failure { throw failure }
   }
 
   /// Starts the reactors: the first recovers its part of the data, the others theirs at the same time. Only then the
@@ -139,33 +162,25 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Serves until `stop` is called or the task is cancelled; starts first when that is still to do.
+  /// Serves until `stop` is called or the task is cancelled; starts first when that is still to do, and blocks no
+  /// thread of tasks for it.
   ///
   /// - Throws: what `start` throws, or `ServerError` with code `serving` when the reactor failed.
   public func run() async throws(ServerError) {
-    if phase.withLock({ if case .idle = $0 { true } else { false } }) { try start() }
+    try configuration.validate()
+    if leaveIdle(for: .starting([])),
+      !startThread(name: "cyclades-start", { _ = self.finishStart() })
+    {
+      _ = finishStart()
+    }
+    await started()
     let threads = threads
-    await withTaskCancellationHandler {
-      await finished(threads)
-    } onCancel: {
-      beginStop(threads)
-    }
-    if let failure = clear() {
-      throw ServerError(.serving, "node \(configuration.node.rawValue) stopped", failure)
-    }
-  }
-
-  /// Waits until the threads have ended; a graceful shutdown of the service group ends them.
-  private func finished(_ threads: [ReactorThread]) async {
-    #if ServiceLifecycle
-      await withGracefulShutdownHandler {
-        await ended(threads)
-      } onGracefulShutdown: {
-        self.beginStop(threads)
-      }
-    #else
+    await untilOver {
       await ended(threads)
-    #endif
+    } onStop: {
+      self.beginStop(threads)
+    }
+    if let failure = clear() { throw failure }
   }
 
   /// A node does not go on without one of its reactors.
@@ -183,30 +198,29 @@ public final class StoreServer: Sendable {
   /// Returns when everything is released. Safe to call from anywhere, and more than once; a server
   /// that has not started never will.
   public func stop() async {
-    let isIdle = phase.withLock { phase in
-      guard case .idle = phase else { return false }
-      phase = .stopped(failure: nil)
-      return true
-    }
+    if leaveIdle(for: .stopped(failure: nil)) { return }
+    await started()
     let threads = threads
-    guard !isIdle, !threads.isEmpty else { return }
     beginStop(threads)
     await ended(threads)
     _ = clear()
   }
 
   /// Lets go of what is left when all threads have ended; returns why they did, if not as asked.
-  private func clear() -> (any Error)? {
+  private func clear() -> ServerError? {
     phase.withLock { phase in
       switch phase {
-      case .idle: return nil
+      case .idle, .starting: return nil
       case .stopped(let failure): return failure
       case .serving(let threads, _):
-        var failure = threads.lazy.compactMap(\.failure).first
+        var cause = threads.lazy.compactMap(\.failure).first
         for reactor in reactors {
-          failure = failure ?? reactor.node?.failure
+          cause = cause ?? reactor.node?.failure
           reactor.node?.release()
           reactor.node = nil
+        }
+        let failure = cause.map {
+          ServerError(.serving, "node \(configuration.node.rawValue) stopped", $0)
         }
         phase = .stopped(failure: failure)
         return failure

@@ -242,6 +242,29 @@ struct ReplicaTests {
     await thread.finished()
   }
 
+  @Test("who waits for the end of a replica hears that its disk failed, and may start another")
+  func runFails() async throws {
+    let cluster = try CounterCluster(1)
+    var configuration = cluster.configurations[0]
+    configuration.limits.segmentBytes = 4096
+    let replica = try await Replica.start(configuration, logger: quietLogger()) { Counter() }
+    let running = Task { try await replica.run() }
+    _ = try await replica.propose(bytes(1))
+    // The next segment cannot be made.
+    TemporaryFolder.remove(configuration.directory)
+    for _ in 0..<100 where (try? await replica.propose(bytes(1))) == nil { break }
+    let failure = await #expect(throws: ReplicationError.self) { try await running.value }
+    #expect(failure?.code == .ioFailed)
+    let late = await #expect(throws: ReplicationError.self) { try await replica.read([]) }
+    #expect(late?.code == .notDone && late?.message.contains(configuration.directory) == true)
+
+    let next = try await cluster.start(0)
+    let waiting = Task { try await next.run() }
+    waiting.cancel()
+    try await waiting.value
+    #expect(await next.status() == nil)
+  }
+
   @Test("who founded a group alone and lost its folder joins it, and begins nothing anew")
   func lostFounder() async throws {
     let cluster = try CounterCluster()
