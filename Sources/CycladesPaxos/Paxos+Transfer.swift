@@ -40,6 +40,12 @@ extension Paxos {
   private mutating func beginTransfer(to target: NodeID) {
     proposer.transfer = Transfer(
       target: target, deadline: now + configuration.timing.electionTimeout)
+    // All wait for it now: what it was spared leaves with this.
+    if let index = peers.firstIndex(where: { $0.member.id == target }), peers[index].isSpared,
+      peers[index].through < through
+    {
+      sendHeartbeat(to: index)
+    }
     finishTransferIfReady()
   }
 
