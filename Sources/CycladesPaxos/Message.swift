@@ -49,8 +49,10 @@ public enum Message {
   case readIndex(token: UInt64)
   /// The answer, after a quorum has confirmed the leader.
   case readIndexReply(token: UInt64, slot: Slot)
-  /// "Send me what was decided, from this slot on."
-  case fetch(from: Slot)
+  /// "Send me what was decided, from this slot on; the last of your heartbeats that I heard is of this `round`."
+  ///
+  /// The round is 0 when none was heard, or who is asked does not lead.
+  case fetch(from: Slot, round: UInt64 = 0)
   /// Decided entries in slot order, out of the sender's log.
   case learn([Entry])
 }

@@ -7,13 +7,14 @@ extension Paxos {
   mutating func promise(_ ballot: Ballot) {
     precondition(ballot > promised)
     becomeFollower()
-    election.noteBallot(decided: commit)
+    election.noteBallot()
     // Whoever has taken over once is asked without delay the next time.
     if proposer.transfer?.target == ballot.node { returnDelay = 0 }
     promised = ballot
     through = commit
     acknowledged = 0
     leaderCommit = 0
+    leaderRound = 0
     audit.beginBallot()
     if mutation.contains(.forgetPromise) { return }
     token += 1
@@ -108,12 +109,17 @@ extension Paxos {
       if handover == grant.ballot { grant = LeaseGrant() }
       awaitLeader(patience: ballotPatience)
     }
+    // It is asked again because it is large, as a rule. Copies would hold up all that follows, also the next ballot.
+    if let told, told.ballot == ballot, told.from == from, now < told.until { return }
     var entries: [Entry] = []
     if from <= window.last {
       for slot in from...window.last where window.holds(slot) {
         if holding?.outdoes(window.ballot(slot), in: slot) == true { continue }
         entries.append(window.entry(slot))
       }
+    }
+    if !entries.isEmpty, !mutation.contains(.electInHaste) {
+      told = (ballot, from, until: now + 2 * ballotPatience)
     }
     let unknown = mutation.contains(.damageIsNothing) ? nil : window.damage(from: from)
     // Waits for the newest token, so that the entries it tells of are durable too.
@@ -152,7 +158,7 @@ extension Paxos {
   }
 
   /// Follows the leader of a ballot, promising it if need be; false if a higher one is promised.
-  mutating func follow(_ ballot: Ballot, commit: Slot) -> Bool {
+  mutating func follow(_ ballot: Ballot, commit: Slot, round: UInt64 = 0) -> Bool {
     guard ballot >= promised else {
       reject(ballot, to: ballot.node)
       return false
@@ -163,6 +169,7 @@ extension Paxos {
     leaderHeardAt = now
     awaitLeader(patience: configuration.timing.electionTimeout)
     leaderCommit = max(leaderCommit, commit)
+    leaderRound = max(leaderRound, round)
     decideByLeader()
     return true
   }

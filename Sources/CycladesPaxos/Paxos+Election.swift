@@ -29,16 +29,17 @@ struct Election {
   var holding: Holding?
   /// What the promises told, from the first slot on that `prepare` asks about.
   var gathered = Gathered(from: 1)
-  /// How many ballots in a row were followed by another one before anything was decided, up to a few.
+  /// How many ballots in a row were followed by another one before anything was decided in them, up to a few.
   private(set) var vain: UInt64 = 0
-  private var decided: Slot?
+  /// Whether something was decided in the promised ballot. To catch up with earlier ones does not count.
+  var isFruitful = true
 
   private static let vainMax: UInt64 = 3
 
-  /// Takes note of a new ballot, and of what is decided when it begins.
-  mutating func noteBallot(decided commit: Slot) {
-    vain = decided == commit ? min(vain + 1, Self.vainMax) : 0
-    decided = commit
+  /// Takes note of a new ballot.
+  mutating func noteBallot() {
+    vain = isFruitful ? 0 : min(vain + 1, Self.vainMax)
+    isFruitful = false
   }
 }
 
@@ -132,6 +133,11 @@ extension Paxos {
   }
 
   mutating func receiveCanvass(commit: Slot, token: UInt64, from sender: NodeID) {
+    // There may be no leader without this node's vote. It has one again when it has what the sender has.
+    guard !hasForgotten else {
+      if commit >= forgotten { fetch(from: self.commit + 1, through: commit, of: sender) }
+      return
+    }
     // A node whose disk is stalled could not make good on its word.
     let granted =
       role != .leader && !hearsLeader && commit >= tellableFrom && !isDiskStalled && !isBound

@@ -59,6 +59,7 @@ extension Paxos {
   mutating func apply(_ entry: Entry) {
     precondition(entry.slot == commit + 1)
     commit += 1
+    if entry.ballot >= promised { election.isFruitful = true }
     outbox.append(.apply(entry))
     if let membership = entry.payload.membership { decided(membership) }
     advanceSchedule()
@@ -94,7 +95,8 @@ extension Paxos {
     fetching.accepted = through
     fetching.misses = 0
     fetching.isHeld = false
-    send(.fetch(from: from), to: source, after: promiseToken)
+    let round = source == leader ? leaderRound : 0
+    send(.fetch(from: from, round: round), to: source, after: promiseToken)
   }
 
   /// Everything up to this slot is known to be decided, though some of it may be damaged here.
@@ -126,10 +128,13 @@ extension Paxos {
     ask(source, from: commit + 1)
   }
 
-  mutating func receiveFetch(from: Slot, sender: NodeID, _ index: Int?) {
+  mutating func receiveFetch(from: Slot, round: UInt64, sender: NodeID, _ index: Int?) {
     if role == .leader, let index, from > window.floor, from <= through + 1 {
-      peers[index].sent = from - 1
-      pump(index)
+      // Connections keep the order: until it hears a heartbeat that left behind the last answer, that is on its way.
+      // On a slow link each copy more would hold up the next ones, and be a reason to ask again.
+      let last = peers[index].resent
+      if round > 0, round <= last.round, from >= last.from { return }
+      resend(from: from, to: index)
     } else if from <= compacted {
       offerSnapshot(to: sender, index)
     } else {
@@ -143,7 +148,7 @@ extension Paxos {
   mutating func receiveHeartbeat(
     _ ballot: Ballot, commit: Slot, last: Slot, round: UInt64, from sender: NodeID
   ) {
-    guard ballot.node == sender, follow(ballot, commit: commit) else { return }
+    guard ballot.node == sender, follow(ballot, commit: commit, round: round) else { return }
     // Connections keep the order, so what was proposed before and is not here was dropped.
     if last > through { fetch(from: through + 1, through: last, of: sender) }
     let isConfirmed = grantLease()

@@ -83,6 +83,13 @@ extension Paxos {
     }
   }
 
+  /// Sends a peer once more what was proposed from a slot on.
+  mutating func resend(from: Slot, to index: Int) {
+    peers[index].sent = from - 1
+    if from > window.floor { peers[index].resent = (from, reads.sentRound) }
+    pump(index)
+  }
+
   mutating func pumpAll() {
     for index in peers.indices { pump(index) }
   }

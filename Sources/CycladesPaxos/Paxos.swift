@@ -39,6 +39,8 @@ public struct Paxos {
   var promised: Ballot
   /// The token that makes `promised` durable.
   var promiseToken: UInt64 = 0
+  /// The last promise that told of entries, and until when it is taken to be on its way.
+  var told: (ballot: Ballot, from: Slot, until: UInt64)?
   var window: Window
   /// The last token given out, and the last one reported durable.
   var token: UInt64 = 0
@@ -58,6 +60,8 @@ public struct Paxos {
   public internal(set) var compacted: Slot = 0
   /// What the leader of the promised ballot said to be decided.
   var leaderCommit: Slot = 0
+  /// The newest round of its heartbeats that came here.
+  var leaderRound: UInt64 = 0
   var fetching = Fetch()
   /// Up to this slot the replica once accepted what it no longer has; 0 for nothing. The shell lowers it
   /// when it hears that a vote was not needed.
@@ -298,8 +302,8 @@ public struct Paxos {
     case .auditReply(let ballot, let slot, let digest):
       guard let index else { return }
       receiveAuditReply(ballot, slot: slot, digest: digest, from: index)
-    case .fetch(let from):
-      receiveFetch(from: from, sender: sender, index)
+    case .fetch(let from, let round):
+      receiveFetch(from: from, round: round, sender: sender, index)
     case .learn(let entries):
       receiveLearn(entries, from: sender)
     }
@@ -312,17 +316,17 @@ public struct Paxos {
 
   /// The way to a peer is new, so whatever it did not confirm goes again.
   private mutating func connected(_ node: NodeID, _ incarnation: UInt64) {
+    if told?.ballot.node == node { told = nil }
     guard let index = peer(node, incarnation), index != own else { return }
     noteIncarnation(incarnation, of: index)
     switch role {
     case .follower: acknowledged = 0
     case .candidate: if !peers[index].hasVoted { sendPrepare(to: index) }
     case .leader:
-      peers[index].sent = peers[index].through
       // What it echoed before may have been another life.
       peers[index].echo = 0
       sendHeartbeat(to: index)
-      pump(index)
+      resend(from: peers[index].through + 1, to: index)
     }
   }
 
@@ -381,7 +385,7 @@ extension Message {
     case .heartbeatReply(let ballot, let through, _): return isSane(ballot) && isSane(through)
     case .audit(let ballot, let slot, _, _), .auditReply(let ballot, let slot, _):
       return isSane(ballot) && isSane(slot) && slot > 0
-    case .fetch(let from): return isSane(from) && from > 0
+    case .fetch(let from, _): return isSane(from) && from > 0
     case .learn(let entries): return entries.allSatisfy(isSane)
     }
   }

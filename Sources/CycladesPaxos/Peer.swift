@@ -15,6 +15,8 @@ struct Peer {
   var through: Slot = 0
   /// What was sent to it as `accept`; it is in the stream when this is the last slot.
   var sent: Slot = 0
+  /// From where it was last sent everything again, and the newest round of heartbeats that had left by then.
+  var resent: (from: Slot, round: UInt64) = (0, 0)
   /// Whether decisions are expected without it; see `Paxos+Thrift.swift`.
   var isSpared = false
   /// The newest round of heartbeats that it echoed.
@@ -39,6 +41,7 @@ struct Peer {
     unknown = nil
     through = 0
     sent = 0
+    resent = (0, 0)
     isSpared = false
     echo = 0
     keepsUpSince = nil

@@ -88,9 +88,10 @@ extension WireHeader {
       self = header(.readIndexReply)
       self.token = token
       self.slot = slot
-    case .fetch(let from):
+    case .fetch(let from, let round):
       self = header(.fetch)
       slot = from
+      token = round
     case .learn(let entries):
       self = header(.learn, bodyByteCount: bodyByteCount)
       slot = entries.first?.slot ?? 0
@@ -132,7 +133,7 @@ extension WireHeader {
       return .audit(
         ballot, slot: slot, digest: chain, isVerdict: flags & WireHeader.granted != 0)
     case .auditReply: return .auditReply(ballot, slot: slot, digest: chain)
-    case .fetch: return .fetch(from: slot)
+    case .fetch: return .fetch(from: slot, round: token)
     case .learn: return .learn(entries)
     default: return nil
     }

@@ -70,6 +70,7 @@ extension Cluster {
       ballot > node.promisedAtStart
     else { return }
     node.forgotten = min(node.forgotten, slot)
+    node.core!.forgotten = node.forgotten
   }
 }
 
@@ -77,7 +78,7 @@ extension Message {
   /// Whether it asks for what a node that gave up its log must not give, its consent to be quiet too.
   var asksForVote: Bool {
     switch self {
-    case .canvass, .prepare, .stand, .quiesce: true
+    case .prepare, .stand, .quiesce: true
     default: false
     }
   }

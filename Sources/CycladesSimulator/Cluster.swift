@@ -264,6 +264,7 @@ package final class Cluster {
           noops += 1
           return Command(noop: noops)
         })
+      core.forgotten = node.forgotten
       if let bug = options.bug { core.mutation = bug.core }
       node.core = core
     } catch {

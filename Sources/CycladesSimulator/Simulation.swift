@@ -48,12 +48,15 @@ public struct Simulation {
     }
     let healed = cluster.now
     let goal = cluster.history.acknowledged + 10
-    cluster.run(until: healed + options.patience) { cluster.history.acknowledged >= goal }
+    // Where messages go on overtaking each other, as on no connection, followers keep little of what comes: a slot or
+    // two for each heartbeat.
+    let patience = cluster.swarm.isOrdered ? options.patience : 2 * options.patience
+    cluster.run(until: healed + patience) { cluster.history.acknowledged >= goal }
     guard cluster.failure == nil else { return }
     guard cluster.history.acknowledged >= goal else {
       cluster.fail(
         .liveness,
-        "\(cluster.history.acknowledged + 10 - goal) of 10 operations done \(options.patience / 1_000_000) ms "
+        "\(cluster.history.acknowledged + 10 - goal) of 10 operations done \(patience / 1_000_000) ms "
           + "after a quorum was healed")
       return
     }

@@ -61,7 +61,7 @@ struct Trace {
       mix(18, ballot, slot, digest)
       self.mix(isVerdict ? 1 : 0)
     case .auditReply(let ballot, let slot, let digest): mix(19, ballot, slot, digest)
-    case .fetch(let from): mix(12, .zero, from)
+    case .fetch(let from, _): mix(12, .zero, from)
     case .stand(let ballot): mix(15, ballot)
     case .learn(let entries):
       mix(13)
@@ -100,7 +100,7 @@ package func describe(_ message: Message) -> String {
   case .audit(let ballot, let slot, _, let isVerdict):
     return "\(isVerdict ? "verdict" : "audit") \(ballot) behind \(slot)"
   case .auditReply(let ballot, let slot, _): return "audit reply \(ballot) behind \(slot)"
-  case .fetch(let from): return "fetch from \(from)"
+  case .fetch(let from, _): return "fetch from \(from)"
   case .learn(let entries): return "learn [\(list(entries))]"
   }
 }

@@ -102,6 +102,40 @@ import Testing
         == ["to 3: canvass yes promised 1.1 commit 0"])
   }
 
+  @Test(
+    "a promise with entries is repeated on a new connection, or much later, and not while it travels"
+  )
+  func largePromise() throws {
+    var node = try Driver(
+      node: 2,
+      recovered: Recovered(
+        promised: ballot(1, 1), commit: 0, applied: 0, entries: [entry(1, ballot(1, 1))]))
+    _ = node.start()
+    let prepare = Message.prepare(ballot(2, 3), from: 1)
+    let promise = "to 3: promise 2.3 commit 0 [1@1.1]"
+    #expect(node.receive(prepare, from: 3).contains(promise + " after #1"))
+    _ = node.sync()
+    #expect(node.receive(prepare, from: 3) == [])
+    _ = node.step(.connected(NodeID(3)))
+    #expect(node.receive(prepare, from: 3) == [promise])
+    _ = node.wait(Driver.aeon)
+    #expect(node.receive(prepare, from: 3) == [promise])
+  }
+
+  @Test("who has forgotten what it accepted has no vote until a canvasser has given it as much")
+  func forgotten() throws {
+    var node = try Driver(
+      node: 2,
+      recovered: Recovered(promised: .zero, commit: 0, applied: 0, entries: [], forgotten: 2))
+    _ = node.start()
+    #expect(node.receive(.canvass(commit: 1, token: 1), from: 3) == [])
+    #expect(node.receive(.canvass(commit: 2, token: 1), from: 1) == ["to 1: fetch from 1"])
+    _ = node.receive(.learn([entry(1, ballot(1, 1))]), from: 1)
+    #expect(node.receive(.canvass(commit: 2, token: 2), from: 1) == [])
+    _ = node.receive(.learn([entry(2, ballot(1, 1))]), from: 1)
+    #expect(node.receive(.canvass(commit: 2, token: 3), from: 1).count == 1)
+  }
+
   @Test("a candidate that has decided less is denied, and fetches what it lacks")
   func laggardFetchesFirst() throws {
     var node = try Driver()

@@ -203,7 +203,7 @@ struct FuzzedReplica {
       return .heartbeat(ballot(), commit: slot(), last: slot(), round: number(below: 20))
     case 10: return .heartbeatReply(ballot(), through: slot(), round: number(below: 20))
     case 11: return .stand(ballot())
-    case 12: return .fetch(from: slot())
+    case 12: return .fetch(from: slot(), round: slot())
     case 13: return .readIndex(token: number(below: 20))
     case 14: return .readIndexReply(token: number(below: 20), slot: slot())
     case 15:

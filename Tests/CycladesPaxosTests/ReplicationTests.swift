@@ -162,6 +162,21 @@ import Testing
         == ["to 3: accept 9@1.1 commit 8", "to 3: accept 10@1.1 commit 9"])
   }
 
+  @Test("what is on its way to a laggard is not sent once more, however often it asks")
+  func answerIsOnItsWay() throws {
+    var node = try Driver()
+    node.lead()
+    _ = node.propose(1)
+    let both = ["to 3: accept 1@1.1 commit 0", "to 3: accept 2@1.1 commit 0"]
+    #expect(node.receive(.fetch(from: 2, round: 1), from: 3) == [both[1]])
+    #expect(node.receive(.fetch(from: 1, round: 1), from: 3) == both, "that is more than before")
+    #expect(node.wait(Driver.heartbeat).contains("to 3: heartbeat 1.1 commit 0 last 2 round 2"))
+    #expect(node.receive(.fetch(from: 1, round: 1), from: 3) == [])
+    #expect(node.receive(.fetch(from: 2, round: 1), from: 3) == [])
+    #expect(node.receive(.fetch(from: 1, round: 2), from: 3) == both, "it was lost, then")
+    #expect(node.receive(.fetch(from: 1), from: 3) == both, "older versions tell no round")
+  }
+
   @Test("what is decided but not durable here is not given to others out of the log")
   func provideOnlyDurable() throws {
     var node = try Driver(node: 2)

@@ -19,6 +19,14 @@ import Testing
     }
   }
 
+  @Test(
+    "slow links recover, where copies of entries and of promises once piled up",
+    arguments: [489, 1720, 4996, 9845] as [UInt64])
+  func slowLinks(seed: UInt64) {
+    let report = Simulation(seed: seed, options: SimulationOptions(scenario: .large)).run()
+    #expect(report.failure == nil, "\(report)")
+  }
+
   @Test("without faults nothing is refused for long, and one leader is enough")
   func calm() {
     for seed in 1...10 as ClosedRange<UInt64> {

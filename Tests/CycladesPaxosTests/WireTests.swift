@@ -160,7 +160,7 @@ import Testing
       .heartbeat(b, commit: 5, last: 6, round: 7), .heartbeatReply(b, through: 5, round: 7),
       .audit(b, slot: 5, digest: 9, isVerdict: false),
       .audit(b, slot: 5, digest: 9, isVerdict: true), .auditReply(b, slot: 5, digest: 9),
-      .quiesce(b, commit: 5), .fetch(from: 8),
+      .quiesce(b, commit: 5), .fetch(from: 8, round: 3),
       .learn([]),
     ]
     for message in messages {

@@ -160,13 +160,15 @@ struct DamageRepairTests {
     }
   }
 
-  @Test("a replica whose snapshot is damaged beyond repair is given another")
-  func snapshot() async throws {
+  @Test(
+    "a replica whose snapshot is damaged beyond repair is given another, also where nobody can lead without it",
+    arguments: [3, 2])
+  func snapshot(running: Int) async throws {
     let cluster = try CounterCluster()
     let configurations = configurations(cluster)
-    func start() async throws -> [Replica] {
+    func start(_ count: Int) async throws -> [Replica] {
       var replicas: [Replica] = []
-      for configuration in configurations {
+      for configuration in configurations.prefix(count) {
         replicas.append(
           try await Replica.start(configuration, logger: quietLogger()) { Counter() })
       }
@@ -176,17 +178,18 @@ struct DamageRepairTests {
       try Files.names(in: configurations[node].directory)
         .filter { SnapshotFormat.parse($0) != nil }
     }
-    var replicas = try await start()
+    var replicas = try await start(3)
     var count: UInt64 = 0
     for _ in 0..<2000 where try snapshots(1).isEmpty {
       for _ in 0..<20 { _ = try await replicas[0].propose(bytes(1)) }
       count += 20
     }
-    for replica in replicas { await replica.stop() }
+    // The leader last: it knows all that any of them has accepted to be decided.
+    for replica in replicas.reversed() { await replica.stop() }
     let name = try #require(try snapshots(1).first)
     let path = configurations[1].directory + "/" + name
     try overwrite(path, 0..<used(path))
-    replicas = try await start()
+    replicas = try await start(running)
     let found = try #require(await replicas[1].logStatus()?.recovery)
     #expect(found[.snapshotDamaged] == 1 && found[.stateLost] == 1)
     for replica in replicas { #expect(integer(try await replica.read([])) == count) }

@@ -270,7 +270,10 @@ final class Group {
     if isOfAnotherGroup(message, from: peer, incarnation) { return }
     if isMuted {
       switch message {
-      case .canvass, .prepare, .stand, .quiesce: return
+      case .prepare, .stand, .quiesce: return
+      // It may have forgotten that it is a member, and must not leave while it is given what it lost.
+      case .canvass(let commit, _) where commit >= core.forgotten:
+        heardAt = host.reactor.now.nanoseconds
       case .audit(let ballot, let slot, _, _) where ballot > promisedAtStart:
         // Its leader was given this office without a word of this node, so what this node's votes
         // may have decided before is not beyond what the leader has applied.
@@ -467,6 +470,7 @@ final class Group {
   /// Canvasses those, too, who were no members when this node was last there: all whom it knows may have left
   /// since. Any member's answer tells that there is something to fetch.
   private func askOthers(_ canvass: inout WireHeader) {
+    canvass.flags = Frames.isForOthers
     for other in host.connected where !members.contains(other) {
       host.send(&canvass, RawSpan(), to: other)
     }

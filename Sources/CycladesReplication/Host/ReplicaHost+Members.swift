@@ -88,12 +88,17 @@ extension ReplicaHost {
     delegate?.leadershipChanged(UInt32(group))
   }
 
-  /// Begins to hold a group, because a leader takes this node for a member.
+  /// Begins to hold a group, because a leader takes this node for a member; or one who would lead, and has all that
+  /// was lost here.
   func join(_ group: Int, _ header: WireHeader) -> Group? {
-    guard header.kind == .heartbeat || header.kind == .accept, replicas[group] == nil,
+    let forgotten = storage.forgotten[group]
+    let isNeeded =
+      header.kind == .canvass && header.flags != Frames.isForOthers && forgotten > 0
+      && header.commit >= forgotten
+    guard header.kind == .heartbeat || header.kind == .accept || isNeeded, replicas[group] == nil,
       !storage.isDropping(group)
     else { return nil }
-    if storage.forgotten[group] == 0, header.commit > 0,
+    if forgotten == 0, header.commit > 0,
       configuration.groups[group].members.contains(node)
     {
       // One of the first members, whose folder was lost. Who the members are it knows when it has what the
@@ -103,7 +108,7 @@ extension ReplicaHost {
     }
     var found = RecoveredGroup(index: SlotIndex())
     found.promised = storage.promised[group]
-    found.forgotten = storage.forgotten[group]
+    found.forgotten = forgotten
     do {
       replicas[group] = try makeReplica(group, nil, found, segments: [])
     } catch {

@@ -5,6 +5,8 @@ import CycladesTransport
 enum Frames {
   /// The flag of a query whose origin asks again for what is not answered at once. Versions before this one lack it.
   static let takesParts: UInt16 = 1
+  /// The flag of a canvass that goes to a node which its sender does not take for a member.
+  static let isForOthers: UInt16 = 1
 
   /// What the flags of a `reply` say.
   enum ReplyKind: UInt16 {
