@@ -160,9 +160,9 @@ package enum Files {
     try write(pages, to: descriptor, path, at: start)
   }
 
-  /// Asks the kernel to read a file from the disk the next time; a wish, which cannot fail.
-  static func forgetPages(_ descriptor: Int32) {
-    _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
+  /// Asks the kernel to read a file, or a part of it, from the disk the next time; a wish, which cannot fail.
+  static func forgetPages(_ descriptor: Int32, in range: Range<Int> = 0..<0) {
+    _ = posix_fadvise(descriptor, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
   }
 
   /// Tells the kernel to read what is asked for and no more: by itself it may read megabytes ahead, and

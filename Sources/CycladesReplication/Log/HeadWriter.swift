@@ -14,8 +14,11 @@ final class HeadWriter: FileCompletion {
   private var direct: Int32?
   /// The direct write under way.
   private var underWay: (bytes: Bytes, offset: Int64, completion: any FileCompletion)?
+  /// From the head up to here the cache has nothing of the segment.
+  private var uncachedThrough = 0
 
   private static let joinedBytesMax = 64 << 10
+  private static let uncachedBytes = 256 << 10
 
   init(_ segment: LogSegment, reactor: Reactor) {
     self.segment = segment
@@ -39,6 +42,12 @@ final class HeadWriter: FileCompletion {
       return 0
     }
     let bytes = try Bytes(joining: slices, owedBy: reactor.pool)
+    if offset + byteCount > uncachedThrough {
+      // Zeros, or what the file was before. Where a direct write meets them, the kernel has a thread remove them
+      // first, which takes half as long as the write.
+      uncachedThrough = offset + HeadWriter.uncachedBytes
+      Files.forgetPages(segment.descriptor, in: offset..<uncachedThrough)
+    }
     precondition(underWay == nil && bytes.byteCount == byteCount)
     underWay = (bytes, Int64(offset), completion)
     reactor.write(
