@@ -203,6 +203,7 @@ struct cyc_reactor {
   const cyc_socket_calls *sockets;
   cyc_backend backend;
   uint64_t now;
+  uint64_t polls_until;
   cyc_reactor_statistics statistics;
   bool enabled, shut;
   int waker;

@@ -7,6 +7,11 @@
 //
 // Completions that mean nothing to the caller (a send that went out, a cancelled receive) make no
 // event; the turn then serves and waits again, and only returns with something to tell.
+//
+// To wake a thread costs the waker some 5 us in a virtual machine, and the thread up to 70. So a
+// caller that expects something at any moment may have the turn poll instead of sleeping. Between
+// two looks it yields: whom it waits for may need this very processor. Without that, three
+// replicas on two processors did a seventh less than when they slept.
 
 #include "driver.h"
 
@@ -263,14 +268,21 @@ int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
     // there are blocks, whoever waits behind them is armed in the next round, before we sleep.
     bool is_armed = !r->starved_first || r->driver->calls->lend(r) == 0;
     bool may_wait = park && is_served && is_armed && r->event_count == 0;
-    uint64_t wait = may_wait ? cyc_timers_wait(r) : 0;
+    bool polls = may_wait && r->now < r->polls_until;
+    uint64_t wait = may_wait && !polls ? cyc_timers_wait(r) : 0;
     int result = r->driver->calls->wait(r, wait < CYC_WAIT_MAX_NS ? wait : CYC_WAIT_MAX_NS);
     if (result < 0) return result;
     cyc_timers_expire(r);
     if (r->event_count > 0 || !park) break;
+    if (polls) sched_yield();
   }
   *events = r->events;
   return (int)r->event_count;
+}
+
+// Simulated time goes by only while all sleep.
+void cyc_reactor_poll(cyc_reactor *r, uint64_t duration_ns) {
+  if (!r->options.world) r->polls_until = r->now + duration_ns;
 }
 
 void cyc_reactor_close_all(cyc_reactor *r, bool flush) {

@@ -64,6 +64,19 @@ struct AnticipationTests {
     #expect(ClosedLoop(writeTakes: 200, clientsTake: clientsTake).gain > 0.97)
   }
 
+  @Test("a reactor stays awake for a crowd that is worth waiting for, and not when that is gone")
+  func alertness() {
+    func isAlert(_ loop: ClosedLoop, after pause: UInt64 = 0) -> Bool {
+      var anticipation = Anticipation()
+      _ = loop.run(&anticipation)
+      return anticipation.isAlert(at: 2_000_000_000 + pause)
+    }
+    #expect(isAlert(ClosedLoop()))
+    #expect(!isAlert(ClosedLoop(), after: 10_000_000))
+    #expect(!isAlert(ClosedLoop(clients: 4)))
+    #expect(!isAlert(ClosedLoop(clientsTake: 600)))
+  }
+
   @Test("who is alone never waits")
   func aloneOnIdleLog() {
     var anticipation = Anticipation()

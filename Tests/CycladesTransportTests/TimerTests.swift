@@ -35,6 +35,27 @@ extension TransportTests {
       }
     }
 
+    @Test("a reactor that polls minds its timers, and sleeps again when that time is over")
+    func polling() async throws {
+      let enters = Shared<[UInt64]>([])
+      _ = try await withReactor { reactor in
+        reactor.schedule(after: .zero) {
+          reactor.poll(nanoseconds: 200_000_000)
+          for milliseconds in [0, 150, 250, 400] {
+            reactor.schedule(after: .milliseconds(milliseconds)) {
+              enters.update { $0.append(reactor.statistics.enters) }
+            }
+          }
+        }
+      } body: { _, _ in
+        try #require(await enters.wait { $0.count == 4 })
+        let counts = enters.value
+        // It yields between two looks, and on a busy machine each may cost it a slice of some milliseconds.
+        #expect(counts[1] - counts[0] > 5)
+        #expect(counts[3] - counts[2] <= 5)
+      }
+    }
+
     @Test("a cancelled timer does not fire, not even when it was due in the same turn")
     func cancelling() async throws {
       let fired = Shared<[String]>([])

@@ -193,6 +193,10 @@ typedef struct cyc_event {
 /// turn), or -errno when the ring itself failed.
 int cyc_reactor_turn(cyc_reactor *reactor, bool park, const cyc_event **events);
 
+/// For so long from now, turns that would sleep look again and again instead, at the price of a
+/// processor that nobody else wants.
+void cyc_reactor_poll(cyc_reactor *reactor, uint64_t duration_ns);
+
 // -------------------------------------------------------------------- listeners and connections
 
 /// Limits of an open connection, in milliseconds; 0 means none. Passing one closes it as timed out.

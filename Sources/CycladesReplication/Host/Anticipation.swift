@@ -7,6 +7,10 @@
 /// the processors; none of that is known here. So both ways take turns for some hundredths of a second, the one
 /// in which more commands leave is kept, and after a while they are compared again.
 ///
+/// When all go in step, the clients wait while the replicas work and the other way round, and each moment that
+/// somebody takes to wake up is lost to all. So a reactor that waits for a crowd does not sleep. That is a part of
+/// the one way, and is dropped with it where the processor is needed for something else.
+///
 /// After Iyer and Druschel, *Anticipatory scheduling* (2001), where a disk waits for the next request of
 /// the process that it has just served.
 struct Anticipation {
@@ -14,14 +18,20 @@ struct Anticipation {
   private static let patience: UInt64 = 2_000_000
   /// The ways take turns of this length, in nanoseconds: some ten writes of a common disk.
   private static let turn: UInt64 = 20_000_000
-  /// So many turns make a comparison, half of them for each way.
-  private static let comparison = 16
+  /// So many turns make a comparison, half of them for each way: the fewer, when one is better by `clearAdvantage`.
+  private static let comparison = 6...16
+  private static let clearAdvantage = 1.12
   /// For so many turns at least and at most, the better way is kept.
   private static let keeping = 32...256
   /// Fewer commands in a turn tell nothing.
   private static let commandsMin = 32
   /// To wait has to be so much better: it costs those who are there already some time.
   private static let advantage = 1.03
+  /// Fewer commands at a time are not worth a processor.
+  private static let crowdMin = 16
+  /// How long a reactor that `isAlert` stays awake when nothing comes, in nanoseconds: a fast disk's write and a
+  /// round trip.
+  static let alertness: UInt64 = 400_000
 
   /// Whether the log waits for clients at present.
   private(set) var isPatient = false
@@ -31,6 +41,7 @@ struct Anticipation {
   private var away = 0
   /// What `away` was when commands left last.
   private var crowd = 0
+  private var leftAt: UInt64 = 0
 
   private var turnBegan: UInt64 = 0
   private var leftInTurn = 0
@@ -65,6 +76,11 @@ struct Anticipation {
     return isPatient && gathered > 0 && isCrowdAway && now < due ? due : nil
   }
 
+  /// Whether a crowd is under way, whose commands or whose decision may come at any moment.
+  func isAlert(at now: UInt64) -> Bool {
+    isPatient && crowd >= Self.crowdMin && now &- leftAt < Self.patience
+  }
+
   /// The last eighth may be slow, or gone.
   private var isCrowdAway: Bool { away * 8 > crowd }
 
@@ -75,6 +91,7 @@ struct Anticipation {
     if isPatient && isCrowdAway { away = 0 }
     away += gathered
     crowd = away
+    leftAt = now
     leftInTurn += gathered
     gathered = 0
     let lasted = now &- turnBegan
@@ -97,7 +114,9 @@ struct Anticipation {
     if isPatient { patientRate += rate } else { eagerRate += rate }
     isPatient.toggle()
     turns += 1
-    if turns < Self.comparison { return }
+    let isClear = max(patientRate, eagerRate) > Self.clearAdvantage * min(patientRate, eagerRate)
+    let needed = isClear ? Self.comparison.lowerBound : Self.comparison.upperBound
+    if turns < needed || !turns.isMultiple(of: 2) { return }
     isPatient = patientRate > Self.advantage * eagerRate
     let isConfirmed = keeps > 0 && isPatient == prefersPatience
     keeps = isConfirmed ? min(2 * keeps, Self.keeping.upperBound) : Self.keeping.lowerBound

@@ -425,6 +425,7 @@ extension ReplicaHost: TurnObserver {
       if !hasNewWork { break }
     }
     storage.flush()
+    if anticipation.isAlert(at: now) { reactor.poll(nanoseconds: Anticipation.alertness) }
   }
 
   /// Whether what is there had better wait until others are back, and leave with them.

@@ -173,6 +173,9 @@ public final class Reactor {
   /// Adds an observer of turns. It is kept alive until `run` returns.
   public func addTurnObserver(_ observer: any TurnObserver) { observers.append(observer) }
 
+  /// Keeps the thread from sleeping for so long, as something is expected at any moment: nobody has to wake it then.
+  package func poll(nanoseconds: UInt64) { core.poll(nanoseconds: nanoseconds) }
+
   private func deliver(_ events: ReactorCore.Events) {
     for index in 0..<events.count {
       let event = events[index]

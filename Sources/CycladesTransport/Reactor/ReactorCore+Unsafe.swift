@@ -87,6 +87,8 @@ internal import CCycladesReactor
     return unsafe Events(first: first, count: Int(count))
   }
 
+  func poll(nanoseconds: UInt64) { unsafe cyc_reactor_poll(raw, nanoseconds) }
+
   /// One turn's events; valid until the next turn.
   @safe struct Events {
     fileprivate let first: UnsafePointer<cyc_event>?
