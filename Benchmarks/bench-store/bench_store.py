@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """bench-store: the store beside redis-server and etcd, all in one run on this machine.
 
-usage: bench_store.py CYCLADES [--json] [--rounds N] [--requests N] [--only COLUMN,COLUMN...]
+usage: bench_store.py CYCLADES [--json] [--rounds N] [--requests N] [--only COLUMN,COLUMN...] [--pairs N]
 
 Every column is a server that is started for its turn and stopped after it, so that none works while
 another is measured. All columns take turns within one round, so that a slow moment of the machine
@@ -13,6 +13,9 @@ pipelines of 1 and 16. As a client of a cluster it looks only every quarter of a
 done, so it gets more to do there.
 
 etcd speaks another protocol: h2load sends it one request at a time on each connection, for one key.
+
+A shared machine changes its pace within seconds, and by more than durable SETs of three nodes and of Redis differ.
+--pairs measures these two alone: both run, and take N short turns each, one right behind the other.
 
 Where a server is not installed, its column is left out, and a line on stderr says so.
 """
@@ -167,6 +170,40 @@ def measure(kind, folder, requests):
         server.stop()
 
 
+def ticks():
+    """Of all processors: those that the host of a virtual machine gave to others, and all."""
+    counts = [int(count) for count in pathlib.Path("/proc/stat").read_text().split()[1:9]]
+    return counts[7], sum(counts)
+
+
+def measure_pairs(folder, pairs, requests):
+    """Durable SETs of 50 clients: the median rates, and the quartiles of the ratio within a pair."""
+    servers = []
+    try:
+        for kind in (RedisAlways, CycladesThree):
+            servers.append(kind(tempfile.mkdtemp(dir=folder)))
+            servers[-1].start()
+            redis_benchmark(servers[-1].port, "set", CONNECTIONS, 16, FIRST_REQUESTS, extra=["-r", KEYS])
+        os.sync()
+        rates = {server: [] for server in servers}
+        before = ticks()
+        for pair in range(pairs):
+            note(f"pair {pair + 1} of {pairs} ...")
+            for server in servers if pair % 2 == 0 else reversed(servers):
+                result = redis_benchmark(server.port, "set", CONNECTIONS, 1, requests, extra=["-r", KEYS])
+                rates[server].append(result["rate"])
+        stolen, total = (after - first for first, after in zip(before, ticks()))
+    finally:
+        for server in servers:
+            server.stop()
+    theirs, ours = rates.values()
+    low, middle, high = statistics.quantiles(own / other for own, other in zip(ours, theirs))
+    return {
+        "redis, AOF always": statistics.median(theirs), "3 nodes": statistics.median(ours),
+        "ratio, lower quartile": low, "ratio, median": middle, "ratio, upper quartile": high,
+        "share of time stolen": stolen / total}
+
+
 def table(title, names, rows):
     width = max(len(title), *(len(row) for row, _ in rows))
     print(title.ljust(width) + "".join(f"  {name:>17}" for name in names))
@@ -211,7 +248,10 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--requests", type=int, default=50_000)
     parser.add_argument("--only", default="")
+    parser.add_argument("--pairs", type=int)
     options = parser.parse_args()
+    if options.pairs is not None and options.pairs < 2:
+        parser.error("--pairs takes 2 or more")
     Cyclades.program = os.path.abspath(options.cyclades)
     wanted = options.only.split(",")
     columns = [(name, kind) for name, kind in COLUMNS if any(part in name for part in wanted)]
@@ -223,6 +263,11 @@ def main():
     folder = tempfile.mkdtemp(prefix="bench-store-", dir=os.getcwd())
     seen = {name: [] for name, _ in columns}
     try:
+        if options.pairs:
+            figures = measure_pairs(folder, options.pairs, options.requests)
+            if options.json:
+                return print(json.dumps(figures, indent=2))
+            return table("SET, 50 clients", ["in pairs"], [(name, [value]) for name, value in figures.items()])
         for round_number in range(options.rounds):
             # To and fro: a machine that was idle is faster for whoever comes first.
             for name, kind in columns if round_number % 2 == 0 else reversed(columns):
