@@ -117,8 +117,8 @@ public final class Replica: Sendable {
       ) { reactor in
         let host = try ReplicaHost(complete, reactor: reactor, logger: logger) { _ in machine() }
         try host.start()
-        reference.core = ReplicaCore(host) { error in
-          reference.failure.withLock { $0 = error }
+        reference.core = ReplicaCore(host) { [weak reference] error in
+          reference?.failure.withLock { $0 = error }
           reactor.stop()
         }
       }

@@ -1,6 +1,7 @@
 import CycladesPaxos
 import CycladesTransport
 import Glibc
+import Logging
 import Synchronization
 import Testing
 
@@ -263,6 +264,23 @@ struct ReplicaTests {
     waiting.cancel()
     try await waiting.value
     #expect(await next.status() == nil)
+  }
+
+  @Test("nothing is left of a replica that has stopped, when nobody holds it")
+  func released() async throws {
+    let cluster = try CounterCluster(1)
+    weak var held: Notes?
+    do {
+      // Its host has the logger for as long as it has the machine.
+      let notes = Notes()
+      held = notes
+      let logger = Logger(label: "test") { _ in notes }
+      let replica = try await Replica.start(cluster.configurations[0], logger: logger) { Counter() }
+      _ = try await replica.propose(bytes(1))
+      await replica.stop()
+    }
+    for _ in 0..<500 where held != nil { try await Task.sleep(for: .milliseconds(10)) }
+    #expect(held == nil)
   }
 
   @Test("who founded a group alone and lost its folder joins it, and begins nothing anew")
