@@ -160,15 +160,13 @@ struct DamageRepairTests {
     }
   }
 
-  @Test(
-    "a replica whose snapshot is damaged beyond repair is given another, also where nobody can lead without it",
-    arguments: [3, 2])
-  func snapshot(running: Int) async throws {
+  @Test("a replica whose snapshot is damaged beyond repair is given another")
+  func snapshot() async throws {
     let cluster = try CounterCluster()
     let configurations = configurations(cluster)
-    func start(_ count: Int) async throws -> [Replica] {
+    func start() async throws -> [Replica] {
       var replicas: [Replica] = []
-      for configuration in configurations.prefix(count) {
+      for configuration in configurations {
         replicas.append(
           try await Replica.start(configuration, logger: quietLogger()) { Counter() })
       }
@@ -178,22 +176,45 @@ struct DamageRepairTests {
       try Files.names(in: configurations[node].directory)
         .filter { SnapshotFormat.parse($0) != nil }
     }
-    var replicas = try await start(3)
+    var replicas = try await start()
     var count: UInt64 = 0
     for _ in 0..<2000 where try snapshots(1).isEmpty {
       for _ in 0..<20 { _ = try await replicas[0].propose(bytes(1)) }
       count += 20
     }
-    // The leader last: it knows all that any of them has accepted to be decided.
-    for replica in replicas.reversed() { await replica.stop() }
+    for replica in replicas { await replica.stop() }
     let name = try #require(try snapshots(1).first)
     let path = configurations[1].directory + "/" + name
     try overwrite(path, 0..<used(path))
-    replicas = try await start(running)
+    replicas = try await start()
     let found = try #require(await replicas[1].logStatus()?.recovery)
     #expect(found[.snapshotDamaged] == 1 && found[.stateLost] == 1)
     for replica in replicas { #expect(integer(try await replica.read([])) == count) }
     #expect(integer(try await replicas[1].propose(bytes(1))) == count + 1)
     for replica in replicas { await replica.stop() }
+  }
+
+  @Test("so it is where nobody can lead without it")
+  func snapshotWithoutLeader() throws {
+    var limits = HostLimits()
+    limits.segmentBytes = 16 << 10
+    limits.logBytesTarget = 64 << 10
+    let trio = try Trio(World.Options(seed: 1, hosts: 3), limits: limits)
+    for _ in 0..<200 {
+      trio.submit(padding: 1000)
+      try trio.run(for: .milliseconds(5))
+    }
+    for index in [2, 1] { trio.hosts[index].stop() }
+    try trio.run(for: .seconds(2))
+    let folder = trio.hosts[1].configuration.directory
+    let name = try #require(try Files.names(in: folder).first { SnapshotFormat.parse($0) != nil })
+    try Files.remove(folder + "/" + name)
+    try trio.restart(1)
+    #expect(trio.hosts[1].logStatus.recovery[.stateLost] == 1)
+    try trio.run(for: .seconds(3))
+    trio.submit(at: 1)
+    try trio.run(for: .seconds(1))
+    #expect(trio.count(0, at: 0) == 201 && trio.count(0, at: 1) == 201)
+    try trio.stop()
   }
 }
