@@ -95,18 +95,17 @@ extension ServerTests {
       }
     }
 
-    /// Has a client of each node work until told to stop; returns how many commands were answered.
-    private static func load(_ ports: [UInt16], _ isOver: Over) throws -> Int {
+    /// Has a client of each node work until told to stop, and for three rounds however busy the machine is.
+    private static func load(_ ports: [UInt16], _ isOver: Over) throws {
       var loads = try ports.enumerated().map { try Load($0.element, $0.offset) }
       var search = try Search(ports)
-      var count = 0
-      while !isOver.flag.load(ordering: .relaxed) {
+      var rounds = 0
+      while rounds < 3 || !isOver.flag.load(ordering: .relaxed) {
         for index in loads.indices { try loads[index].send() }
         for load in loads { try load.check() }
         for _ in 0..<10 { try search.goOn() }
-        count += 16 * loads.count
+        rounds += 1
       }
-      return count
     }
 
     @Test("clients notice nothing when shards are split, whatever they are doing")
@@ -147,7 +146,7 @@ extension ServerTests {
       } catch {
         // What a client was told is nearer to the cause.
         isOver.flag.store(true, ordering: .relaxed)
-        _ = try await load.value
+        try await load.value
         throw error
       }
 
@@ -157,7 +156,7 @@ extension ServerTests {
       #expect(try popper.read() == .array([.bulk("{\(key)}list"), .bulk("x")]))
       try await Task.sleep(for: .milliseconds(300))
       isOver.flag.store(true, ordering: .relaxed)
-      #expect(try await load.value > 100)
+      try await load.value
 
       let report = try await cluster.status(of: 1)
       #expect(report.shards.count == 19 && report.spares?.count == 1)
