@@ -98,7 +98,7 @@ final class PeerLink: Endpoint {
   private var isTimed = false
 
   /// How long a frame waits at the most for another that cannot, and how many bytes may.
-  private static let waitMax = Duration.milliseconds(8)
+  private static let waitMax = Duration.milliseconds(2)
   private static let waitingBytesMax = 64 << 10
   /// Of a peer that was there for long, the first look tells whether it has ended.
   private static let lookDelay = Duration.milliseconds(1)
