@@ -52,7 +52,8 @@ is_up() { [ "$("${cli[@]}" -p "$1" ping 2>/dev/null)" = PONG ]; }
 
 # Starts three nodes and waits until they answer `cli`; the rest is for `cyclades cluster`.
 start() {
-  port=$((20000 + RANDOM % 10000))
+  # Below those of the scripts that may run beside this one.
+  port=$((10000 + RANDOM % 2000))
   plain=($((port + 101)) $((port + 102)) $((port + 103)))
   "$cyclades" cluster --nodes 3 --shards 16 --port "$port" --data "$data/$port" "$@" >"$log" 2>&1 &
   cluster=$!
