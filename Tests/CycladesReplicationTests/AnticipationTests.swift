@@ -77,6 +77,19 @@ struct AnticipationTests {
     #expect(!isAlert(ClosedLoop(clientsTake: 600)))
   }
 
+  @Test("a crowd that does not come back is given up, also while the log writes for other groups")
+  func busyForOthers() {
+    var anticipation = Anticipation()
+    _ = ClosedLoop().run(&anticipation)
+    let start: UInt64 = 2_000_000_000
+    for _ in 0..<50 { anticipation.came() }
+    anticipation.leave(at: start)
+    anticipation.came()
+    let writesEnded = stride(from: start, to: start + 1_000_000_000, by: 500_000)
+    let waited = writesEnded.prefix { anticipation.waits(at: $0, idleSince: $0) != nil }
+    #expect(waited.count == 4)
+  }
+
   @Test("who is alone never waits")
   func aloneOnIdleLog() {
     var anticipation = Anticipation()

@@ -42,6 +42,8 @@ struct Anticipation {
   /// What `away` was when commands left last.
   private var crowd = 0
   private var leftAt: UInt64 = 0
+  /// When what has gathered leaves at the latest, once it has begun to wait.
+  private var waitsUntil: UInt64?
 
   private var turnBegan: UInt64 = 0
   private var leftInTurn = 0
@@ -70,10 +72,13 @@ struct Anticipation {
   /// Until when to wait, in nanoseconds of the clock that `now` is of; `nil` when what is there had better
   /// leave.
   ///
-  /// - Parameter idleSince: when the log's last write ended.
-  func waits(at now: UInt64, idleSince: UInt64) -> UInt64? {
-    let due = idleSince &+ Self.patience
-    return isPatient && gathered > 0 && isCrowdAway && now < due ? due : nil
+  /// - Parameter idleSince: when the log's last write ended. Later ones do not put the end off: a node writes
+  ///   all the time for the groups that others lead.
+  mutating func waits(at now: UInt64, idleSince: UInt64) -> UInt64? {
+    guard isPatient && gathered > 0 && isCrowdAway else { return nil }
+    let due = waitsUntil ?? idleSince &+ Self.patience
+    waitsUntil = due
+    return now < due ? due : nil
   }
 
   /// Whether a crowd is under way, whose commands or whose decision may come at any moment.
@@ -94,6 +99,7 @@ struct Anticipation {
     leftAt = now
     leftInTurn += gathered
     gathered = 0
+    waitsUntil = nil
     let lasted = now &- turnBegan
     if lasted < Self.turn { return }
     if lasted < 2 * Self.turn && leftInTurn >= Self.commandsMin {
