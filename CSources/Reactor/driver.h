@@ -31,6 +31,8 @@ typedef struct cyc_driver_calls {
   /// Starts what has to be started, waits up to `timeout_ns` for a completion, reads the clock and
   /// handles all there are. 0, or -errno when the driver itself failed.
   int (*wait)(cyc_reactor *r, uint64_t timeout_ns);
+  /// Has what was started begin now, and handles no completion. NULL where only `wait` does that.
+  void (*submit)(cyc_reactor *r);
 
   bool (*accept)(cyc_reactor *r, cyc_listener *l);
   bool (*cancel_accept)(cyc_reactor *r, cyc_listener *l);

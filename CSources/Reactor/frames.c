@@ -121,3 +121,8 @@ bool cyc_frames_next(cyc_reactor *r, uint64_t id, cyc_slice *frame) {
   r->statistics.frames++;
   return true;
 }
+
+bool cyc_frames_follow(const cyc_reactor *r, uint64_t id) {
+  const cyc_connection *c = cyc_find(r, id);
+  return c && c->input_end > c->input_start;
+}

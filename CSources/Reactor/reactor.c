@@ -218,9 +218,8 @@ cyc_close_reason cyc_reason_of(int error) {
 
 // ---------------------------------------------------------------------------------------- turns
 
-// Moves the connections of frames before those of streams: behind a frame of a peer a whole batch
-// of commands waits, behind a reply one client.
-static void put_peers_first(cyc_reactor *r) {
+// Moves the connections of frames before those of streams; returns how many they are.
+static uint32_t put_peers_first(cyc_reactor *r) {
   uint32_t peers = 0;
   for (uint32_t i = 0; i < r->dirty_count; i++) {
     uint32_t index = r->dirty[i];
@@ -228,34 +227,41 @@ static void put_peers_first(cyc_reactor *r) {
     r->dirty[i] = r->dirty[peers];
     r->dirty[peers++] = index;
   }
+  return peers;
+}
+
+// Serves the first `count` connections that are due, or all; false when the submission queue is
+// full. Serving one may put it (an abort) on the list again: `dirty` is cleared before. So one that
+// cannot be served yet goes to the end, where it may be already, and is there once.
+static bool serve_connections(cyc_reactor *r, uint32_t count) {
+  bool is_served = true;
+  uint32_t done = 0;
+  while (is_served && done < count && done < r->dirty_count) {
+    cyc_connection *c = &r->connections[r->dirty[done++]];
+    assert(c->dirty);
+    c->dirty = false;
+    is_served = cyc_connection_serve(r, c);
+    if (!is_served) cyc_mark_dirty(r, c);
+  }
+  if (!is_served) r->statistics.queue_full++;
+  if (done == 0) return true;
+  r->dirty_count -= done;
+  memmove(r->dirty, r->dirty + done, r->dirty_count * sizeof *r->dirty);
+  return is_served;
 }
 
 // Serves everything that is due; false when that was not possible yet. What meets a full submission
 // queue stays on its list.
-// Serving one connection may put it (an abort) on the list again: `dirty` is cleared before. So one
-// that cannot be served yet goes to the end, where it may be already, and is there once.
+//
+// Peers come first: behind a frame a whole batch of commands waits, behind a reply one client. They
+// even come before the disk. To tell a virtual one of a write took up to 90 us, by which a
+// follower's own write began later.
 static bool serve(cyc_reactor *r) {
-  if (!cyc_starved_serve(r) || !cyc_listeners_serve(r) || !cyc_files_serve(r)) return false;
-  put_peers_first(r);
-  uint32_t done = 0;
-  for (; done < r->dirty_count; done++) {
-    cyc_connection *c = &r->connections[r->dirty[done]];
-    assert(c->dirty);
-    c->dirty = false;
-    if (!cyc_connection_serve(r, c)) {
-      cyc_mark_dirty(r, c);
-      done++;
-      break;
-    }
-  }
-  r->dirty_count -= done;
-  if (r->dirty_count == 0) {
-    r->starved_lately = false;
-    return true;
-  }
-  r->statistics.queue_full++;
-  memmove(r->dirty, r->dirty + done, r->dirty_count * sizeof *r->dirty);
-  return false;
+  bool is_served = cyc_starved_serve(r) && cyc_listeners_serve(r) &&
+                   serve_connections(r, put_peers_first(r)) && cyc_files_serve(r) &&
+                   serve_connections(r, UINT32_MAX);
+  if (is_served) r->starved_lately = false;
+  return is_served;
 }
 
 int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
@@ -278,6 +284,18 @@ int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
   }
   *events = r->events;
   return (int)r->event_count;
+}
+
+// The connections stay on the list, for all else that they may be due. Those with TLS are left out:
+// to encrypt may end one, which is not to happen in the middle of a turn.
+void cyc_reactor_submit(cyc_reactor *r) {
+  if (!r->driver->calls->submit) return;
+  for (uint32_t i = 0; i < r->dirty_count; i++) {
+    cyc_connection *c = &r->connections[r->dirty[i]];
+    if (c->state == CYC_OPEN && !CYC_IS_SECURED(c) && !cyc_send_serve(r, c)) break;
+  }
+  cyc_files_serve(r);
+  r->driver->calls->submit(r);
 }
 
 // Simulated time goes by only while all sleep.

@@ -426,10 +426,17 @@ static int wait_for(cyc_reactor *r, uint64_t timeout_ns) {
   return passes ? 0 : result;
 }
 
+// What the kernel does not take now stays in the queue, and goes with the next enter.
+static void submit(cyc_reactor *r) {
+  r->statistics.enters++;
+  io_uring_submit(&cyc_uring_of(r)->ring);
+}
+
 const cyc_driver_calls cyc_uring_calls = {
     .enable = cyc_uring_enable,
     .destroy = cyc_uring_destroy,
     .wait = wait_for,
+    .submit = submit,
     .accept = start_accept,
     .cancel_accept = cancel_accept,
     .connect = start_connect,

@@ -34,6 +34,21 @@ extension TransportTests {
       }
     }
 
+    @Test("of frames that come together, only the last is known as that")
+    func last() async throws {
+      let areLast = Shared<[Bool]>([])
+      _ = try await withReactor(
+        setUp: listen { reactor, recorder in
+          recorder.onFrame = { _, _ in areLast.update { $0.append(reactor.isAtLastFrame) } }
+        }
+      ) { made, _ in
+        let client = try BlockingClient(made.0)
+        try client.send((1...3).flatMap { frame(100, seed: $0) })
+        try #require(await areLast.wait { $0.count == 3 })
+        #expect(areLast.value == [false, false, true])
+      }
+    }
+
     @Test("frames arrive whole wherever the stream is cut", arguments: cuts)
     func frames(_ cut: Cut) async throws {
       let end = try await withReactor(

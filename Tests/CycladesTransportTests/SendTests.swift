@@ -1,4 +1,5 @@
 import CycladesTransport
+import Glibc
 import Testing
 
 extension TransportTests {
@@ -29,6 +30,31 @@ extension TransportTests {
         #expect(try good.receive(2) == [5, 6])
       }
       #expect(end.sendOverflows == 1)
+    }
+
+    @Test(
+      "with io_uring, what is to leave now arrives while its turn goes on, and the rest behind it")
+    func now() async throws {
+      let (hasArrived, wasEarly) = (Shared(false), Shared(false))
+      _ = try await withReactor { reactor in
+        let recorder = Recorder()
+        recorder.onOpened = { connection in
+          reactor.send(connection, copying: [1, 2])
+          reactor.submit()
+          reactor.send(connection, copying: [3])
+          reactor.submit()
+          let end = ContinuousClock.now + .seconds(reactor.io == .epoll ? 0 : 10)
+          while !hasArrived.value, ContinuousClock.now < end { usleep(1000) }
+          wasEarly.set(hasArrived.value)
+        }
+        return (try reactor.listen(on: .loopback(), endpoint: recorder).address, reactor.io)
+      } body: { made, _ in
+        let client = try BlockingClient(made.0)
+        #expect(try client.receive(2) == [1, 2])
+        hasArrived.set(true)
+        #expect(try client.receive(1) == [3])
+        #expect(wasEarly.value == (made.1 != .epoll))
+      }
     }
 
     @Test("who asks hears once that a small queue is empty, and not when it is empty already")

@@ -193,6 +193,10 @@ typedef struct cyc_event {
 /// turn), or -errno when the ring itself failed.
 int cyc_reactor_turn(cyc_reactor *reactor, bool park, const cyc_event **events);
 
+/// Has the sends and file operations that are queued begin now instead of with the next turn, for
+/// one system call more. A hint: nothing happens without io_uring, or to connections with TLS.
+void cyc_reactor_submit(cyc_reactor *reactor);
+
 /// For so long from now, turns that would sleep look again and again instead, at the price of a
 /// processor that nobody else wants.
 void cyc_reactor_poll(cyc_reactor *reactor, uint64_t duration_ns);
@@ -301,6 +305,9 @@ cyc_slice cyc_stream_keep(cyc_reactor *reactor, const void *bytes, uint32_t leng
 /// The next whole frame of a framed connection, with one reference for the caller. False when there
 /// is none (incomplete, paused, closed, or a bad size, which closes the connection).
 bool cyc_frames_next(cyc_reactor *reactor, uint64_t id, cyc_slice *frame);
+
+/// Whether anything was received behind the frames that were taken.
+bool cyc_frames_follow(const cyc_reactor *reactor, uint64_t id);
 
 // ------------------------------------------------------------------------------- sealed frames
 

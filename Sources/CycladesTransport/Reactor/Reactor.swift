@@ -29,6 +29,8 @@ public final class Reactor {
   let core: ReactorCore
   /// The frame that a viewer is looking at.
   private var shownFrame: SliceReference?
+  /// Whose frames are being delivered, when they are the last event of the turn.
+  private var lastFramed: ConnectionID?
   var endpoints = EndpointTable()
   private var files = FileTable()
   private var timers: [(fire: () -> Void, dropped: (() -> Void)?)?] = []
@@ -176,6 +178,13 @@ public final class Reactor {
   /// Keeps the thread from sleeping for so long, as something is expected at any moment: nobody has to wake it then.
   package func poll(nanoseconds: UInt64) { core.poll(nanoseconds: nanoseconds) }
 
+  /// Has the sends and writes that are queued begin before the turn ends, where that can be done: with io_uring,
+  /// and without TLS.
+  package func submit() { core.submit() }
+
+  /// Whether an endpoint is being given a frame, behind which this turn has brought nothing.
+  package var isAtLastFrame: Bool { lastFramed.map { !core.framesFollow($0) } ?? false }
+
   private func deliver(_ events: ReactorCore.Events) {
     for index in 0..<events.count {
       let event = events[index]
@@ -183,7 +192,9 @@ public final class Reactor {
       case CYC_EVENT_READABLE:
         core.showInput(of: event, to: endpoints[event.user])
       case CYC_EVENT_FRAMES:
+        if index == events.count - 1 { lastFramed = event.connection }
         deliverFrames(of: event.connection, event.user)
+        lastFramed = nil
       case CYC_EVENT_ACCEPTED, CYC_EVENT_CONNECTED:
         if event.kind == CYC_EVENT_ACCEPTED { endpoints.retain(event.user) }
         endpoints[event.user].opened(event.connection)

@@ -89,6 +89,8 @@ internal import CCycladesReactor
 
   func poll(nanoseconds: UInt64) { unsafe cyc_reactor_poll(raw, nanoseconds) }
 
+  func submit() { unsafe cyc_reactor_submit(raw) }
+
   /// One turn's events; valid until the next turn.
   @safe struct Events {
     fileprivate let first: UnsafePointer<cyc_event>?
@@ -158,6 +160,10 @@ internal import CCycladesReactor
     var frame = unsafe cyc_slice()
     guard unsafe cyc_frames_next(raw, connection.rawValue, &frame) else { return nil }
     return unsafe SliceReference(raw: frame)
+  }
+
+  func framesFollow(_ connection: ConnectionID) -> Bool {
+    unsafe cyc_frames_follow(raw, connection.rawValue)
   }
 
   // MARK: Output
