@@ -9,15 +9,23 @@ private struct ClosedLoop {
   var writeTakes = 200
   var clientsTake = 100
   var answersTake = 0
+  /// From one client that was answered to the next.
+  var spread = 0
+  var during = 1...2_000_000
+
+  /// Clients that fall into two groups whenever they are not waited for.
+  static let worthWaitingFor = ClosedLoop(writeTakes: 1000, spread: 1)
 
   /// Commands answered in a second. The log writes what is there as soon as it is idle, unless it waits.
   func run(_ anticipation: inout Anticipation, isObeyed: Bool = true) -> Int {
     var arrivals = Array(repeating: 0, count: 4 * (writeTakes + clientsTake + answersTake))
-    for client in 0..<clients { arrivals[1 + client * writeTakes / clients] += 1 }
+    for client in 0..<clients {
+      arrivals[(during.lowerBound + client * writeTakes / clients) % arrivals.count] += 1
+    }
     var (there, written, answered) = (0, 0, 0)
     var endsAt: Int?
     var idleSince = 0
-    for now in 1...2_000_000 {
+    for now in during {
       let slot = now % arrivals.count
       for _ in 0..<arrivals[slot] { anticipation.came() }
       there += arrivals[slot]
@@ -25,7 +33,9 @@ private struct ClosedLoop {
       if endsAt == now {
         endsAt = nil
         idleSince = now
-        arrivals[(now + answersTake + clientsTake) % arrivals.count] += written
+        for client in 0..<written {
+          arrivals[(now + answersTake + clientsTake + client * spread) % arrivals.count] += 1
+        }
         if now > 1_000_000 { answered += written }
       }
       let nanoseconds = UInt64(now) * 1000
@@ -71,16 +81,16 @@ struct AnticipationTests {
       _ = loop.run(&anticipation)
       return anticipation.isAlert(at: 2_000_000_000 + pause)
     }
-    #expect(isAlert(ClosedLoop()))
-    #expect(!isAlert(ClosedLoop(), after: 10_000_000))
-    #expect(!isAlert(ClosedLoop(clients: 4)))
+    #expect(isAlert(.worthWaitingFor))
+    #expect(!isAlert(.worthWaitingFor, after: 10_000_000))
+    #expect(!isAlert(ClosedLoop(clients: 4, writeTakes: 1000, spread: 1)))
     #expect(!isAlert(ClosedLoop(clientsTake: 600)))
   }
 
   @Test("a crowd that does not come back is given up, also while the log writes for other groups")
   func busyForOthers() {
     var anticipation = Anticipation()
-    _ = ClosedLoop().run(&anticipation)
+    _ = ClosedLoop.worthWaitingFor.run(&anticipation)
     let start: UInt64 = 2_000_000_000
     for _ in 0..<50 { anticipation.came() }
     anticipation.leave(at: start)
@@ -88,6 +98,23 @@ struct AnticipationTests {
     let writesEnded = stride(from: start, to: start + 1_000_000_000, by: 500_000)
     let waited = writesEnded.prefix { anticipation.waits(at: $0, idleSince: $0) != nil }
     #expect(waited.count == 4)
+  }
+
+  @Test("after a pause the better way is not looked for again, unless the load is another one")
+  func pause() {
+    var anticipation = Anticipation()
+    _ = ClosedLoop.worthWaitingFor.run(&anticipation)
+    /// Whether each of the four turns behind the first one is patient.
+    func ways(ofClients clients: Int) -> [Bool] {
+      (0..<4).map { turn in
+        var (later, loop) = (anticipation, ClosedLoop.worthWaitingFor)
+        (loop.clients, loop.during) = (clients, 3_000_000...3_032_000 + 20_500 * turn)
+        _ = loop.run(&later)
+        return later.isPatient
+      }
+    }
+    #expect(ways(ofClients: 50) == [true, true, true, true])
+    #expect(ways(ofClients: 500) == [true, false, true, false])
   }
 
   @Test("who is alone never waits")

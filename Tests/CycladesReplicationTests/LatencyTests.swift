@@ -30,6 +30,59 @@ struct LatencyTests {
     try trio.stop()
   }
 
+  @Test("the follower that no decision needs is seldom written to, and soon when the other hangs")
+  func spared() throws {
+    var options = World.Options(seed: 1, hosts: 3)
+    options.latency = (least: .microseconds(100), spread: .zero)
+    options.disk = (least: .microseconds(100), spread: .zero)
+    let trio = try Trio(options)
+    func submit(_ count: Int) throws {
+      for _ in 0..<count {
+        trio.submit()
+        try trio.run(for: .microseconds(500))
+      }
+    }
+    try submit(100)
+    let before = trio.hosts[2].log.counters.writes
+    try submit(400)
+    let writes = trio.hosts[2].log.counters.writes - before
+    // Every 8 ms, and with heartbeats; every 2 ms would be 100.
+    #expect((25...60).contains(writes), "\(writes)")
+    for moment in 0..<16 {
+      try submit(200 + moment)
+      trio.hanging = [1]
+      try submit(20)
+      trio.hanging = []
+    }
+    let longest = try #require(trio.times.max())
+    #expect(longest > .milliseconds(2) && longest < .milliseconds(5), "\(longest)")
+    try trio.stop()
+  }
+
+  @Test("a crowd in step whose vanguard is a request of its own has each command done once")
+  func crowd() throws {
+    var options = World.Options(seed: 1, hosts: 3)
+    options.latency = (least: .microseconds(10), spread: .zero)
+    options.disk = (least: .microseconds(500), spread: .zero)
+    let trio = try Trio(options)
+    var (submitted, vanguards) = (0, 0)
+    for _ in 0..<10_000 {
+      while submitted < trio.times.count + 24 {
+        // Entries are large enough for followers to write before they apply.
+        trio.submit(padding: 200)
+        submitted += 1
+        try trio.run(for: .microseconds(1))
+        if trio.hosts[0].anticipation.hasVanguard { vanguards += 1 }
+      }
+      try trio.run(for: .microseconds(10))
+    }
+    try trio.run(for: .milliseconds(200))
+    #expect(vanguards > 20)
+    #expect(trio.times.count == submitted)
+    for host in 0..<3 { #expect(trio.count(0, at: host) == UInt64(submitted)) }
+    try trio.stop()
+  }
+
   @Test("while the group is handed over it is no longer than the election takes")
   func handover() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 3))

@@ -108,7 +108,7 @@ struct Elasticity {
         + "\(Int(Double(last - first) / seconds).grouped) writes/s")
     let stolen = stolenMilliseconds - stolenBefore
     if stolen > 0 {
-      terminal.line("  the host took processors away for \(stolen) ms: then all shards fall silent")
+      terminal.line("  the host took processors away for \(stolen) ms in all")
     }
     let after = try holdings()
     var faults = report(before, after, done, newcomer, limit)

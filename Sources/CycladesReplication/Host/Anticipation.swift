@@ -8,8 +8,9 @@
 /// in which more commands leave is kept, and after a while they are compared again.
 ///
 /// When all go in step, the clients wait while the replicas work and the other way round, and each moment that
-/// somebody takes to wake up is lost to all. So a reactor that waits for a crowd does not sleep. That is a part of
-/// the one way, and is dropped with it where the processor is needed for something else.
+/// somebody takes to wake up is lost to all. So a reactor that waits for a crowd does not sleep, and the crowd's
+/// vanguard is answered before the rest is applied. Both are parts of the one way, and are dropped with it where
+/// the processor is needed for something else.
 ///
 /// After Iyer and Druschel, *Anticipatory scheduling* (2001), where a disk waits for the next request of
 /// the process that it has just served.
@@ -55,13 +56,9 @@ struct Anticipation {
   private var prefersPatience = false
   private var keeps = 0
   private var kept = 0
-
-  init() {}
-
-  private init(away: Int, crowd: Int) {
-    self.away = away
-    self.crowd = crowd
-  }
+  /// The rate of the eager way in that comparison: by it the load is known again after a pause.
+  private var knownRate = 0.0
+  private var hasPaused = false
 
   /// A client came with a command.
   mutating func came() {
@@ -86,8 +83,12 @@ struct Anticipation {
     isPatient && crowd >= Self.crowdMin && now &- leftAt < Self.patience
   }
 
-  /// The last eighth may be slow, or gone.
-  private var isCrowdAway: Bool { away * 8 > crowd }
+  /// Whether the command that came last is the last of the vanguard: of a sixth of the crowd, which keeps clients
+  /// busy for about as long as the rest takes to apply.
+  var hasVanguard: Bool { isPatient && crowd >= Self.crowdMin && gathered == crowd / 6 }
+
+  /// The last sixteenth may be slow, or gone.
+  private var isCrowdAway: Bool { away * 16 > crowd }
 
   /// What has gathered leaves.
   mutating func leave(at now: UInt64) {
@@ -106,15 +107,19 @@ struct Anticipation {
       endTurn(rate: Double(leftInTurn) / Double(lasted))
     } else {
       // There was a pause, or hardly anybody: that tells nothing, and nobody is to wait.
-      self = Anticipation(away: away, crowd: crowd)
+      (isPatient, hasPaused) = (false, true)
+      (turns, eagerRate, patientRate) = (0, 0, 0)
     }
     turnBegan = now
     leftInTurn = 0
   }
 
   private mutating func endTurn(rate: Double) {
+    if hasPaused && !(knownRate / 2...knownRate * 2).contains(rate) { (keeps, kept) = (0, 0) }
+    hasPaused = false
     if kept > 0 {
       kept -= 1
+      isPatient = prefersPatience
       return
     }
     if isPatient { patientRate += rate } else { eagerRate += rate }
@@ -128,6 +133,7 @@ struct Anticipation {
     keeps = isConfirmed ? min(2 * keeps, Self.keeping.upperBound) : Self.keeping.lowerBound
     kept = keeps
     prefersPatience = isPatient
+    knownRate = eagerRate / Double(turns / 2)
     (turns, eagerRate, patientRate) = (0, 0, 0)
   }
 }

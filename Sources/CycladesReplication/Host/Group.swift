@@ -4,8 +4,8 @@ import Logging
 
 /// This node's replica of one group: the protocol's core, the state machine, and what lies between.
 ///
-/// Everything that the core asks for is carried out here, in the order it asks. The core is never
-/// called from inside: submitted work is gathered, and goes in at the end of the turn.
+/// Everything that the core asks for is carried out here, in the order it asks, but for `writeBeforeApplying`.
+/// The core is never called from inside: submitted work is gathered, and goes in at the end of the turn.
 final class Group {
   let id: UInt32
   let index: Int
@@ -66,6 +66,8 @@ final class Group {
   private static let entryBytesTarget: Int = 1 << 20
   /// A larger request is an entry by itself: to join it with others would be to copy it.
   private static let joinedBytesMax = KeptCommand.byteCountMin
+  /// A smaller entry is applied sooner than a system call is made for a write to overtake it, in bytes.
+  private static let overtakenBytesMin = 1024
   /// A node that is no member and hears of no leader for so long lets go of the group.
   private static let silenceMax: UInt64 = 5_000_000_000
   private static let outvotedPatience: UInt64 = 1_000_000_000
@@ -132,6 +134,7 @@ final class Group {
     if wasQuiet, core.leader != nil { ledAt = host.reactor.now.nanoseconds }
     core.step(event, into: &effects)
     if wasQuiet && !core.isQuiet { host.woke(index) }
+    writeBeforeApplying()
     carryOut()
   }
 
@@ -212,10 +215,7 @@ final class Group {
 
   /// Logs once more what is accepted and undecided, so that no older segment is needed for it.
   func repeatUndecided() {
-    for entry in core.undecided {
-      host.log.append(
-        entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index, token: 0)
-    }
+    for entry in core.undecided { log(entry, token: 0) }
   }
 
   /// Proposes other members; the change is made when the membership says so.
@@ -387,10 +387,7 @@ final class Group {
       switch effects[position] {
       case .persistPromise(let ballot, let token):
         host.log.append(promise: ballot, group: index, token: token)
-      case .persistEntry(let entry, let token):
-        host.log.append(
-          entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index,
-          token: token)
+      case .persistEntry(let entry, let token): log(entry, token: token)
       case .send(let message, let peer, let after):
         if let after, after > durable {
           held.append((after, message, peer))
@@ -413,6 +410,24 @@ final class Group {
       position += 1
     }
     effects.removeAll(keepingCapacity: true)
+  }
+
+  /// With an entry a follower hears that the one before is decided. The leader waits for the new one to be
+  /// written, and nobody for the old one to be applied: so that is done while the disk works.
+  private func writeBeforeApplying() {
+    guard !isCarryingOut, effects.count == 2, case .apply(let decided) = effects[0],
+      case .persistEntry(let entry, let token) = effects[1],
+      decided.payload.byteCount >= Self.overtakenBytesMin, host.hasAllToLog
+    else { return }
+    effects.removeLast()
+    log(entry, token: token)
+    host.log.flush()
+    host.reactor.submit()
+  }
+
+  private func log(_ entry: Entry, token: UInt64) {
+    host.log.append(
+      entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index, token: token)
   }
 
   private func frame(of entry: Entry) -> Bytes {
@@ -513,6 +528,7 @@ extension Group {
       case .early, .apply, .forgotten: break
       }
     }
+    if leads { host.noteDecision() }
     noteState(behind: entry.slot)
     answerOverdue()
   }

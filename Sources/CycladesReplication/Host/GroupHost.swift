@@ -15,6 +15,8 @@ protocol GroupHost: AnyObject {
   var time: UInt64 { get }
   var log: Log { get }
   var logger: Logger { get }
+  /// Whether the log is idle, and the message at hand is the last to add to it in this turn.
+  var hasAllToLog: Bool { get }
   var retired: RetiredMachines { get }
   /// The nodes that are connected now.
   var connected: [NodeID] { get }
@@ -23,6 +25,8 @@ protocol GroupHost: AnyObject {
   func sendSoon(_ frame: Bytes, to peer: NodeID)
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
   func answer(_ reply: Answer, to origin: NodeID, group: Int)
+  /// A group that this node leads has decided an entry.
+  func noteDecision()
   /// The group needs ticks again.
   func woke(_ group: Int)
   func leaderChanged(_ group: Int)

@@ -24,7 +24,8 @@ extension ReplicaHost {
   ) {
     anticipation.came()
     submit(group, context) { courier in
-      unsafe courier.write(context, byteCount, encode)
+      defer { if anticipation.hasVanguard { courier.sealVanguard() } }
+      return unsafe courier.write(context, byteCount, encode)
     }
   }
 

@@ -86,6 +86,7 @@ public final class ReplicaHost {
   private var awake: WorkList
   let retired: RetiredMachines
   private(set) var copiedBytes: UInt64 = 0
+  private(set) var decisions: UInt64 = 0
   var isStopping = false
   var audits = AuditCounts()
   var peersRefused: UInt64 = 0
@@ -493,6 +494,10 @@ extension ReplicaHost: GroupHost {
 
   func copied(_ byteCount: Int) { copiedBytes += UInt64(byteCount) }
 
+  var hasAllToLog: Bool { reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting }
+
+  func noteDecision() { decisions += 1 }
+
   func woke(_ group: Int) { awake.insert(group) }
 
   func leaderChanged(_ group: Int) {
@@ -536,6 +541,8 @@ extension ReplicaHost: CourierHost {
   }
 
   func addTurn() { reactor.schedule(after: .zero) {} }
+
+  func sendNow() { reactor.submit() }
 
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     delegate?.completed(context, outcome, reply)

@@ -6,6 +6,8 @@ import Logging
 protocol PeerHost: AnyObject {
   var reactor: Reactor { get }
   var logger: Logger { get }
+  /// How many entries were decided in groups while this node led them.
+  var decisions: UInt64 { get }
   /// This node's introduction, the first frame on every connection in both directions; it says what speaks against
   /// the other one's life.
   func sendHello(_ connection: ConnectionID, _ doubt: LifeDoubt?)
@@ -97,8 +99,10 @@ final class PeerLink: Endpoint {
   /// Whether a timer runs that ends the wait. Those who come after an early end wait for the same one.
   private var isTimed = false
 
-  /// How long a frame waits at the most for another that cannot, and how many bytes may.
-  private static let waitMax = Duration.milliseconds(2)
+  /// How long a frame waits for another that cannot, how often it does so while decisions are made without it,
+  /// and how many bytes may wait.
+  private static let wait = Duration.milliseconds(2)
+  private static let waitsMax = 4
   private static let waitingBytesMax = 64 << 10
   /// Of a peer that was there for long, the first look tells whether it has ended.
   private static let lookDelay = Duration.milliseconds(1)
@@ -157,16 +161,22 @@ final class PeerLink: Endpoint {
   /// Sends a complete frame with the next one that is in a hurry, or a moment later.
   func sendSoon(_ frame: Bytes) {
     if !isReady { return }
-    if !isTimed {
-      isTimed = true
-      host.reactor.schedule(after: PeerLink.waitMax) { [weak self] in
-        self?.isTimed = false
-        _ = self?.open()
-      }
-    }
+    if !isTimed { wait(times: PeerLink.waitsMax) }
     waiting.append(frame)
     waitingBytes += frame.byteCount
     if waitingBytes > PeerLink.waitingBytesMax { _ = open() }
+  }
+
+  /// Each time that the peer is woken costs it a write, so that is put off: but not when nothing was decided
+  /// meanwhile, as whoever was to decide in its place may be held up.
+  private func wait(times: Int) {
+    isTimed = true
+    host.reactor.schedule(after: PeerLink.wait) { [weak self, before = host.decisions] in
+      guard let self else { return }
+      isTimed = false
+      if waiting.isEmpty { return }
+      if times > 1, host.decisions > before { wait(times: times - 1) } else { _ = open() }
+    }
   }
 
   /// The connection, with everything queued that waited for company; nil when there is none, or when

@@ -21,6 +21,8 @@ final class WriteRequest {
   let contexts: [RequestContext]
   let submittedAt: UInt64
   var sequence: UInt64 = 0
+  /// Its replies are not to wait until what was decided with it is applied.
+  var isVanguard = false
   /// Once it left, the bytes are the network's and the log's to read: they change no more.
   private(set) var hasLeft = false
   private(set) var sentTo: Route = .nowhere

@@ -36,6 +36,8 @@ protocol CourierHost: AnyObject {
   func copied(_ byteCount: Int)
   /// Has another turn follow at once.
   func addTurn()
+  /// Has the replies so far leave before the turn ends.
+  func sendNow()
 }
 
 /// What gathers during a turn for one request: the items, and who waits for their answers.
@@ -44,8 +46,8 @@ private struct Gathering: ~Copyable {
   let prefix: Int
   private var builder: RequestBuilder?
   private(set) var contexts: [RequestContext] = []
-  /// The size of the last request: the next is likely to be as large.
-  private var capacity = 0
+  /// The sizes of the last two requests, of which one may have been a vanguard: the next is likely to be as large.
+  private var sizes = (0, 0)
 
   init(prefix: Int) { self.prefix = prefix }
 
@@ -57,7 +59,7 @@ private struct Gathering: ~Copyable {
     pool: BufferPool
   ) throws(TransportError) -> Int {
     if contexts.isEmpty {
-      builder = try RequestBuilder(prefix: prefix, capacity: capacity, pool: pool)
+      builder = try RequestBuilder(prefix: prefix, capacity: max(sizes.0, sizes.1), pool: pool)
     }
     let gathered = unsafe try builder!.append(size, encode)
     contexts.append(context)
@@ -67,7 +69,7 @@ private struct Gathering: ~Copyable {
   /// Ends the gathering; whoever waits has been taken from `contexts`.
   mutating func take(_ limits: HostLimits) -> RequestBuilder {
     let taken = builder.take()!
-    capacity = min(taken.byteCount, 2 * limits.requestBytesTarget)
+    sizes = (sizes.1, min(taken.byteCount, 2 * limits.requestBytesTarget))
     // Room for as many as the last time, so that they are not moved again and again.
     let room = min(contexts.count, 1024)
     contexts = []
@@ -189,6 +191,13 @@ final class Courier {
   private func refusal(ofByteCount size: Int) -> Refusal? {
     if size > limits.commandBytesMax { return .tooLarge }
     return pendingBytes + size > limits.requestBytesPendingMax ? .overloaded : nil
+  }
+
+  /// Makes the commands so far a request of their own, which is answered first.
+  func sealVanguard() {
+    if openWrites.value.isEmpty { return }
+    sealWrites()
+    waiting.last?.isVanguard = true
   }
 
   private func sealWrites() {
@@ -332,10 +341,14 @@ extension Courier {
     else { return }
     let request = inFlight.remove(at: position)
     pendingBytes -= request.pendingBytes
-    guard request.isWithdrawn else { return complete(request.contexts, replies) }
-    settle(request, replies)
-    // Queries may have waited for it.
-    host.addTurn()
+    if request.isWithdrawn {
+      settle(request, replies)
+      // Queries may have waited for it.
+      host.addTurn()
+    } else {
+      complete(request.contexts, replies)
+      if request.isVanguard { host.sendNow() }
+    }
   }
 
   /// Tells those who heard "unknown" what became of their commands; without replies, nothing did.
