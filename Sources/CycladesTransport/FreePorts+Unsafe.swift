@@ -1,15 +1,19 @@
 import Glibc
 import Synchronization
 
-/// Ports of this machine that are free now, and that no other caller is given, in this process or in
-/// another one: until this process has asked for some hundred more.
+/// Ports of this machine that are free now, and that no other caller is given while this process lives, in it or
+/// in another one.
 ///
 /// For clusters on one machine, in demonstrations and tests, whose nodes must know each other's ports
 /// before they start, and find them free again when they return.
 package func freePorts(_ count: Int) throws(TransportError) -> [UInt16] {
-  let ports = ownPorts.withLock { block in
-    block = block ?? PortBlock.claim()
-    return block?.take(count) ?? []
+  var ports: [UInt16] = []
+  ownPorts.withLock { left in
+    while ports.count < count {
+      if left.isEmpty { left = claimPorts() }
+      guard let port = left.popFirst() else { return }
+      if canBind(port, isReused: false) { ports.append(port) }
+    }
   }
   guard ports.count == count else {
     throw TransportError(.listenFailed, "no free port on 127.0.0.1", errno: errno)
@@ -19,51 +23,32 @@ package func freePorts(_ count: Int) throws(TransportError) -> [UInt16] {
 
 /// This port of 127.0.0.1 when nobody listens there, else any that is free.
 package func freePort(preferring port: UInt16) throws(TransportError) -> UInt16 {
-  isFree(port) ? port : try freePorts(1)[0]
+  // Connections that have ended keep no listener from their port.
+  canBind(port, isReused: true) ? port : try freePorts(1)[0]
 }
 
-private let ownPorts = Mutex<PortBlock?>(nil)
+private let ownPorts = Mutex<Range<UInt16>>(0..<0)
 
-/// TCP ports in a row that belong to whoever has the first of their numbers as a UDP port: a lock that ends
-/// with its process, and leaves nothing behind.
-package struct PortBlock {
-  package static let size = 256
-  /// Below those that the system gives to outgoing connections.
-  private static let firsts = stride(from: 10_240, to: 32_768, by: size).map { UInt16($0) }
-
-  private let first: UInt16
-  private var next = 0
-
-  /// One that nobody else has, until the process ends; `nil` when there is none.
-  package static func claim() -> PortBlock? {
-    let lock = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-    if let first = firsts.shuffled().first(where: { bindToLoopback(lock, $0) }) {
-      return PortBlock(first: first)
-    }
-    close(lock)
-    return nil
+/// TCP ports in a row that no other call returns, until the process ends; none when all are claimed. They are below
+/// those that the system gives to outgoing connections.
+///
+/// They belong to whoever has the first of their numbers as a UDP port: a lock that leaves nothing behind.
+package func claimPorts() -> Range<UInt16> {
+  let lock = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+  for first in stride(from: UInt16(10_240), to: 32_768, by: 128).shuffled()
+  where bindToLoopback(lock, first) {
+    return first..<first + 128
   }
-
-  /// The next ports that are free, round and round; fewer than `count` when there are no more.
-  package mutating func take(_ count: Int) -> [UInt16] {
-    var ports: [UInt16] = []
-    for _ in 0..<Self.size where ports.count < count {
-      let port = first + UInt16(next)
-      next = (next + 1) % Self.size
-      if isFree(port) { ports.append(port) }
-    }
-    return ports
-  }
+  close(lock)
+  return 0..<0
 }
 
-/// Whether nobody listens on this port of 127.0.0.1.
-private func isFree(_ port: UInt16) -> Bool {
+private func canBind(_ port: UInt16, isReused: Bool) -> Bool {
   let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
   defer { close(descriptor) }
-  // Connections that have ended keep no listener from their port.
-  var isReused: Int32 = 1
+  var value: Int32 = isReused ? 1 : 0
   unsafe setsockopt(
-    descriptor, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<Int32>.size))
+    descriptor, SOL_SOCKET, SO_REUSEADDR, &value, socklen_t(MemoryLayout<Int32>.size))
   return bindToLoopback(descriptor, port)
 }
 

@@ -44,13 +44,10 @@ extension TransportTests {
 
     @Test("ports that nobody listens on yet are not given to two who ask")
     func portsOfOthers() throws {
-      var given = try (0..<PortBlock.size / 2).flatMap { _ in try freePorts(1) }
+      var given = try (0..<200).flatMap { _ in try freePorts(1) }
       // As other processes would.
-      for _ in 0..<8 {
-        var block = try #require(PortBlock.claim())
-        given += block.take(PortBlock.size / 2)
-      }
-      #expect(Set(given).count == 9 * PortBlock.size / 2)
+      for _ in 0..<8 { given += claimPorts() }
+      #expect(given.count > 1000 && Set(given).count == given.count)
     }
 
     @Test("a peer that resets while the server stops has not finished sending")
