@@ -15,7 +15,8 @@ done, so it gets more to do there.
 etcd speaks another protocol: h2load sends it one request at a time on each connection, for one key.
 
 A shared machine changes its pace within seconds, and by more than durable SETs of three nodes and of Redis differ.
---pairs measures these two alone: both run, and take N short turns each, one right behind the other.
+So in the end both run, and take 40 short turns each, one right behind the other: these pairs judge that bar, and
+what the table says of it is printed beside. --pairs N measures nothing but N pairs.
 
 Where a server is not installed, its column is left out, and a line on stderr says so.
 """
@@ -42,6 +43,7 @@ KEYS = 100_000
 MEMORY_KEYS = 200_000
 # More than a log of Cyclades holds before its oldest part goes.
 FIRST_REQUESTS = 1_200_000
+PAIRS = 40
 LOADS = [("set", 1), ("get", 1), ("set", 16), ("get", 16)]
 
 
@@ -215,7 +217,6 @@ def table(title, names, rows):
 
 
 BARS = [
-    ("3 nodes, durable, SET, 50 clients", "set 1 rate", "3 nodes", "redis, AOF always", 1.0),
     ("3 nodes, durable, SET, pipeline 16", "set 16 rate", "3 nodes", "redis, AOF always", 0.8),
     ("3 nodes, read-index GET, 50 clients", "get 1 rate", "3 nodes", "redis, memory", 0.7),
     ("3 nodes, read-index GET, pipeline 16", "get 16 rate", "3 nodes", "redis, memory", 0.7),
@@ -226,13 +227,24 @@ BARS = [
 ]
 
 
-def print_bars(results):
+def print_pairs(figures):
+    table("SET, 50 clients", ["in pairs"], [(name, [value]) for name, value in figures.items()])
+
+
+def print_bar(text, ratio, asked):
+    verdict = "holds" if ratio >= asked else "MISSED"
+    print(f"{text.ljust(40)}{ratio:10.2f}{'>= ' + str(asked):>10}  {verdict}")
+
+
+def print_bars(results, pairs):
     print("bar".ljust(40) + f"{'measured':>10}{'asked':>10}")
+    if pairs:
+        print_bar("3 nodes, durable, SET, 50 clients", pairs["ratio, median"], 1.0)
+        ratio = results["3 nodes"]["set 1 rate"] / results["redis, AOF always"]["set 1 rate"]
+        print("  by the table, not in pairs".ljust(40) + f"{ratio:10.2f}")
     for text, key, own, other, asked in BARS:
         if key in results.get(own, {}) and key in results.get(other, {}):
-            ratio = results[own][key] / results[other][key]
-            verdict = "holds" if ratio >= asked else "MISSED"
-            print(f"{text.ljust(40)}{ratio:10.2f}{'>= ' + str(asked):>10}  {verdict}")
+            print_bar(text, results[own][key] / results[other][key], asked)
     own, other = results.get("1 node, memory", {}), results.get("redis, memory", {})
     for key in ("resident_per_key", "used_per_key"):
         if key in own and key in other:
@@ -267,7 +279,7 @@ def main():
             figures = measure_pairs(folder, options.pairs, options.requests)
             if options.json:
                 return print(json.dumps(figures, indent=2))
-            return table("SET, 50 clients", ["in pairs"], [(name, [value]) for name, value in figures.items()])
+            return print_pairs(figures)
         for round_number in range(options.rounds):
             # To and fro: a machine that was idle is faster for whoever comes first.
             for name, kind in columns if round_number % 2 == 0 else reversed(columns):
@@ -278,6 +290,8 @@ def main():
                 os.sync()
                 seen[name].append(measure(kind, turn, options.requests))
                 shutil.rmtree(turn)
+        has_both = {"redis, AOF always", "3 nodes"} <= seen.keys()
+        pairs = measure_pairs(folder, PAIRS, options.requests) if has_both else None
     except Failure as failure:
         note(f"error: {failure}")
         raise SystemExit(1)
@@ -287,7 +301,7 @@ def main():
         name: {key: statistics.median(turn[key] for turn in turns) for key in turns[0]}
         for name, turns in seen.items() if turns}
     if options.json:
-        print(json.dumps(results, indent=2))
+        print(json.dumps(results | ({"in pairs": pairs} if pairs else {}), indent=2))
         return
     names = list(results)
     for title, key in [
@@ -300,7 +314,9 @@ def main():
     table("memory per key and copy, bytes", names, [
         ("of the processes", [results[name].get("resident_per_key") for name in names]),
         ("as INFO counts", [results[name].get("used_per_key") for name in names])])
-    print_bars(results)
+    if pairs:
+        print_pairs(pairs)
+    print_bars(results, pairs)
 
 
 if __name__ == "__main__":
