@@ -8,15 +8,19 @@ import Testing
 /// on its way, or on a disk.
 @Suite("Time that a command takes")
 struct LatencyTests {
-  // A hop and a write to the disk take 100 us each.
+  /// Three hosts whose every hop, and every write to the disk, takes just so long.
+  private func steadyTrio(hop: Duration, write: Duration) throws -> Trio {
+    var options = World.Options(seed: 1, hosts: 3)
+    options.latency = (least: hop, spread: .zero)
+    options.disk = (least: write, spread: .zero)
+    return try Trio(options)
+  }
+
   @Test(
     "it is a round trip, and for a command a write to the disk, however many come together",
     arguments: [(true, 0, 300), (false, 0, 200), (true, 1, 500), (false, 1, 400)], [1, 50])
   func steady(_ kind: (isWrite: Bool, host: Int, microseconds: Int), clients: Int) throws {
-    var options = World.Options(seed: 1, hosts: 3)
-    options.latency = (least: .microseconds(100), spread: .zero)
-    options.disk = (least: .microseconds(100), spread: .zero)
-    let trio = try Trio(options)
+    let trio = try steadyTrio(hop: .microseconds(100), write: .microseconds(100))
     for _ in 0..<100 {
       for _ in 0..<clients { trio.submit(isWrite: kind.isWrite, at: kind.host) }
       try trio.run(for: .milliseconds(1))
@@ -32,10 +36,7 @@ struct LatencyTests {
 
   @Test("the follower that no decision needs is seldom written to, and soon when the other hangs")
   func spared() throws {
-    var options = World.Options(seed: 1, hosts: 3)
-    options.latency = (least: .microseconds(100), spread: .zero)
-    options.disk = (least: .microseconds(100), spread: .zero)
-    let trio = try Trio(options)
+    let trio = try steadyTrio(hop: .microseconds(100), write: .microseconds(100))
     func submit(_ count: Int) throws {
       for _ in 0..<count {
         trio.submit()
@@ -61,10 +62,7 @@ struct LatencyTests {
 
   @Test("a crowd in step whose vanguard is a request of its own has each command done once")
   func crowd() throws {
-    var options = World.Options(seed: 1, hosts: 3)
-    options.latency = (least: .microseconds(10), spread: .zero)
-    options.disk = (least: .microseconds(500), spread: .zero)
-    let trio = try Trio(options)
+    let trio = try steadyTrio(hop: .microseconds(10), write: .microseconds(500))
     var (submitted, vanguards) = (0, 0)
     for _ in 0..<10_000 {
       while submitted < trio.times.count + 24 {
