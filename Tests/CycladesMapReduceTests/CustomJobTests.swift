@@ -209,6 +209,8 @@ struct CustomJobTests {
     var job = JobConfiguration(job: "overrun", inputs: [text], output: folder.file("out"))
     job.workers = 2
     job.splitBytes = 1 << 17
+    // A trap takes its time, and another attempt would end its worker as well.
+    job.backups = false
     await #expect {
       try await run(job)
     } throws: {
@@ -242,9 +244,12 @@ struct CustomJobTests {
   @Test("a record that traps on a cluster is named, or passed over, too")
   func passedOverOnCluster() async throws {
     try await CustomCluster.with { cluster in
-      // Each job costs one of them.
-      for _ in 0..<3 { try cluster.addWorker() }
-      try await passOver { try await run($0, on: cluster.address) }
+      // Each job is to cost one worker. Were none left after it cost more, it would wait and not fail.
+      for _ in 0..<2 { try cluster.addWorker() }
+      try await passOver {
+        try cluster.addWorker()
+        return try await run($0, on: cluster.address)
+      }
     }
   }
 
