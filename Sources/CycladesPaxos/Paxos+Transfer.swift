@@ -57,7 +57,8 @@ extension Paxos {
     else { return }
     proposer.transfer!.isTold = true
     proposer.handover = promised
-    sendHeartbeat(to: index)
+    // Who has not heard in this ballot what is decided has to fetch that, and accepts nothing meanwhile.
+    for peer in peers.indices where peer != own { sendHeartbeat(to: peer) }
     send(.stand(promised), to: transfer.target)
   }
 

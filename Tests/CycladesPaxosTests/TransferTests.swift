@@ -13,12 +13,26 @@ import Testing
     #expect(!node.core.canPropose)
     _ = node.sync()
     #expect(
-      node.receive(.accepted(ballot(1, 1), through: 2), from: 2).suffix(2) == [
-        "to 2: heartbeat 1.1 commit 2 last 2 round 1", "to 2: stand after 1.1",
+      node.receive(.accepted(ballot(1, 1), through: 2), from: 2).suffix(3) == [
+        "to 2: heartbeat 1.1 commit 2 last 2 round 1",
+        "to 3: heartbeat 1.1 commit 2 last 2 round 1", "to 2: stand after 1.1",
       ])
     #expect(
       node.receive(.prepare(ballot(2, 2), from: 3), from: 2).contains(
         "to 2: promise 2.2 commit 2 [] after #4"))
+  }
+
+  @Test("all hear what is decided before the target stands: else they would have to fetch it")
+  func lastDecision() throws {
+    var node = try Driver(members: [1, 2, 3, 4])
+    node.lead(with: [2, 3])
+    for peer: UInt32 in [2, 3] { _ = node.receive(.accepted(ballot(1, 1), through: 1), from: peer) }
+    #expect(
+      try node.transfer(to: 3) == [
+        "to 2: heartbeat 1.1 commit 1 last 1 round 1",
+        "to 3: heartbeat 1.1 commit 1 last 1 round 1",
+        "to 4: heartbeat 1.1 commit 1 last 1 round 1", "to 3: stand after 1.1",
+      ])
   }
 
   @Test("who is told to stand does so at once, but only by the leader it follows")
