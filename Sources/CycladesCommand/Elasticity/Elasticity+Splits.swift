@@ -49,23 +49,13 @@ extension Elasticity {
   }
 
   private func reportSplits(_ done: ShardWrites, _ limit: Int) -> [String] {
-    var faults: [String] = []
     var (moved, stayed, calm) = (LoadHistogram(), LoadHistogram(), LoadHistogram())
     for half in 0..<2 * DemoCluster.shardCount {
       let longest = done.phases[2][half].maximum
       half % 2 == 1 ? moved.record(longest) : stayed.record(longest)
       calm.record(done.phases[1][half].maximum)
     }
-    let p99 = moved.value(atQuantile: 0.99)
-    let isShort = p99 <= UInt64(limit) * 1_000_000
-    let text = { (silences: LoadHistogram) in
-      "median \(readable(nanoseconds: silences.value(atQuantile: 0.5))), p99 "
-        + readable(nanoseconds: silences.value(atQuantile: 0.99))
-    }
-    terminal.line(
-      "\(terminal.mark(isShort)) the longest silence of slots that moved: \(text(moved))")
-    terminal.line("  of those that stayed: \(text(stayed)); before any split: \(text(calm))")
-    if !isShort { faults.append("slots were silent for \(readable(nanoseconds: p99))") }
-    return faults + reportErrors(done)
+    return reportSilences(of: "slots", moved: moved, stayed: stayed, before: calm, limit: limit)
+      + reportErrors(done)
   }
 }

@@ -199,11 +199,12 @@ extension Elasticity {
       ["SHARD", "LEADER", "MOVE", "WRITES", "P99 GAP", "LONGEST", "WITHOUT A MOVE"],
       numeric: [0, 3, 4, 5, 6])
     let (calm, moving) = (done.phases[1], done.phases[2])
-    var silences = LoadHistogram()
+    var (silences, stayed, quiet) = (LoadHistogram(), LoadHistogram(), LoadHistogram())
     for shard in after.indices {
       let (old, new) = (before[shard], after[shard])
       let isMoved = old.members != new.members || old.leader != new.leader
-      if isMoved { silences.record(moving[shard].maximum) }
+      isMoved ? silences.record(moving[shard].maximum) : stayed.record(moving[shard].maximum)
+      quiet.record(calm[shard].maximum)
       let leaders = [old.leader, new.leader].map { $0.map(String.init) ?? "?" }
       table.append([
         "\(shard)", leaders[0] == leaders[1] ? leaders[0] : leaders.joined(separator: " to "),
@@ -213,14 +214,27 @@ extension Elasticity {
       ])
     }
     for line in table.lines { terminal.line(line) }
-    let p99 = silences.value(atQuantile: 0.99)
-    let isShort = silences.count > 0 && p99 <= UInt64(limit) * 1_000_000
-    terminal.line(
-      "\(terminal.mark(isShort)) the longest silence of a shard that moved: median "
-        + "\(readable(nanoseconds: silences.value(atQuantile: 0.5))), p99 "
-        + readable(nanoseconds: p99))
-    if !isShort { faults.append("a shard was silent for \(readable(nanoseconds: p99))") }
+    faults += reportSilences(
+      of: "shards", moved: silences, stayed: stayed, before: quiet, limit: limit)
     return faults + reportErrors(done)
+  }
+
+  /// Prints the longest silences of what moved; and beside them those that the machine causes by itself: of what
+  /// stayed, and of all before anything moved. Returns what is beyond the limit, which is in milliseconds.
+  func reportSilences(
+    of subject: String, moved: LoadHistogram, stayed: LoadHistogram, before: LoadHistogram,
+    limit: Int
+  ) -> [String] {
+    let p99 = moved.value(atQuantile: 0.99)
+    let isShort = moved.count > 0 && p99 <= UInt64(limit) * 1_000_000
+    let text = { (silences: LoadHistogram) in
+      "median \(readable(nanoseconds: silences.value(atQuantile: 0.5))), p99 "
+        + readable(nanoseconds: silences.value(atQuantile: 0.99))
+    }
+    terminal.line(
+      "\(terminal.mark(isShort)) the longest silence of \(subject) that moved: \(text(moved))")
+    terminal.line("  of those that stayed: \(text(stayed)); before any move: \(text(before))")
+    return isShort ? [] : ["\(subject) were silent for \(readable(nanoseconds: p99))"]
   }
 
   func reportErrors(_ done: ShardWrites) -> [String] {
