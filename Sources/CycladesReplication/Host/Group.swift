@@ -56,7 +56,7 @@ final class Group {
   /// When this node was last a member, or knew of a leader, who takes it for one.
   private var heardAt: UInt64 = 0
   /// When this node last knew of a leader.
-  private var ledAt: UInt64 = 0
+  private(set) var ledAt: UInt64 = 0
 
   /// Requests to propose at the end of the turn.
   private var incoming: [(body: Bytes, frame: Bytes?)] = []
@@ -69,7 +69,7 @@ final class Group {
   /// A smaller entry is applied sooner than a system call is made for a write to overtake it, in bytes.
   private static let overtakenBytesMin = 1024
   /// A node that is no member and hears of no leader for so long lets go of the group.
-  private static let silenceMax: UInt64 = 5_000_000_000
+  static let silenceMax: UInt64 = 5_000_000_000
   private static let outvotedPatience: UInt64 = 1_000_000_000
   /// How long what has ended may stay when nobody writes, in milliseconds.
   private static let sweepDelay: UInt64 = 500
@@ -246,7 +246,7 @@ final class Group {
   ///
   /// What it accepted then is gone, so until it has all of that as decided it does not vote: it takes what
   /// it is given, and asks for what is missing.
-  private var isMuted: Bool { core.hasForgotten }
+  var isMuted: Bool { core.hasForgotten }
 
   /// Whether somebody leads who cannot be this group's leader: a node that lost its folder and began a group of
   /// its own, say. Members change their folders by decisions, and who was made one so knows that decision. So who
@@ -299,7 +299,7 @@ final class Group {
     core.leader == nil && !core.schedule.newest.members.contains(where: isSelf)
   }
 
-  private func isSelf(_ member: Member) -> Bool { member.id == host.node }
+  func isSelf(_ member: Member) -> Bool { member.id == host.node }
 
   /// Takes a request to be proposed; false when this node does not lead.
   ///
@@ -428,67 +428,6 @@ final class Group {
   private func log(_ entry: Entry, token: UInt64) {
     host.log.append(
       entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index, token: token)
-  }
-
-  private func frame(of entry: Entry) -> Bytes {
-    let payload = entry.payload as! EntryPayload
-    do {
-      return try payload.frame(of: entry, cluster: host.cluster, group: id, pool: host.pool)
-    } catch {
-      fatalError("out of memory for an entry that is already promised: \(error)")
-    }
-  }
-
-  private func transmit(_ message: Message, to peer: NodeID) {
-    if isMuted {
-      switch message {
-      // Neither is a vote; and without the second, a leader whose ballot it promised not to follow would never
-      // have another.
-      case .fetch, .reject: break
-      default: return
-      }
-    }
-    switch message {
-    case .accept(let entry):
-      let frame = frame(of: entry)
-      if core.isSpared(peer) { host.sendSoon(frame, to: peer) } else { host.send(frame, to: peer) }
-    case .promise(_, _, _, let entries, _), .learn(let entries):
-      let frames = entries.map { frame(of: $0) }
-      let size = frames.reduce(0) { $0 + $1.byteCount }
-      // Said again when it is asked for again, by when there may be more memory.
-      guard
-        var buffer = try? Buffer(
-          minimumCapacity: WireHeader.byteCount + size, sparingReserveOf: host.pool)
-      else { return }
-      buffer.appendZeros(WireHeader.byteCount)
-      for frame in frames { buffer.append(frame.span) }
-      let all = buffer.freeze()
-      var header = WireHeader(
-        message, cluster: host.cluster, group: id, sender: host.node, bodyByteCount: size)
-      all.seal(&header)
-      host.send(all, to: peer)
-    default:
-      var header = WireHeader(message, cluster: host.cluster, group: id, sender: host.node)
-      host.send(&header, RawSpan(), to: peer)
-      if case .canvass = message, isForsaken, peer == members.last { askOthers(&header) }
-    }
-  }
-
-  /// Whom this node takes for members, itself left out.
-  private var members: [NodeID] {
-    core.schedule.newest.members.filter { !isSelf($0) }.map(\.id)
-  }
-
-  /// Nobody has led for long, as far as this node hears.
-  private var isForsaken: Bool { host.reactor.now.nanoseconds - ledAt > Self.silenceMax / 2 }
-
-  /// Canvasses those, too, who were no members when this node was last there: all whom it knows may have left
-  /// since. Any member's answer tells that there is something to fetch.
-  private func askOthers(_ canvass: inout WireHeader) {
-    canvass.flags = Frames.isForOthers
-    for other in host.connected where !members.contains(other) {
-      host.send(&canvass, RawSpan(), to: other)
-    }
   }
 
   private func changed(_ role: Role) {

@@ -10,17 +10,6 @@ struct LogLocation {
   var byteCount: UInt32
 }
 
-/// Entries of one group, in a piece of a segment.
-struct LogPiece {
-  var descriptor: Int32
-  /// In the segment.
-  var offset: Int
-  /// Where each frame lies in the piece, by slot.
-  var frames: [Range<Int>]
-
-  var byteCount: Int { frames.reduce(0) { max($0, $1.upperBound) } }
-}
-
 /// What the log reports to: the host.
 protocol LogOwner: AnyObject {
   /// Everything appended for `group` up to `token` is durable.
@@ -69,8 +58,6 @@ final class Log: FileCompletion {
   private static let zeroChunk = 1 << 20
   /// Nobody waits for a write that takes longer than this, in nanoseconds.
   private static let gatherMax: UInt64 = 2_000_000
-  /// Read at a time for a peer; more only for one large entry.
-  private static let pieceBytes = 256 << 10
 
   let folder: DataFolder
   private(set) var counters = Counters()
@@ -561,30 +548,5 @@ extension Log {
   func installed(group: Int, through slot: Slot) {
     isGone[group] = false
     index[group].drop(through: slot)
-  }
-}
-
-// MARK: - Reading back
-
-extension Log {
-  /// The durable entries of a group from a slot on that lie in one piece of a segment: as many as
-  /// follow each other there, and at least the first, when it is there.
-  func piece(group: Int, from: Slot, through: Slot) -> LogPiece? {
-    guard from <= through, let first = index[group][from] else { return nil }
-    guard let segment = segments.first(where: { $0.number == UInt64(first.segment) }) else {
-      preconditionFailure("the index names segment \(first.segment), which is not there")
-    }
-    var piece = LogPiece(descriptor: segment.descriptor, offset: Int(first.offset), frames: [])
-    var slot = from
-    while slot <= through, let location = index[group][slot], location.segment == first.segment,
-      location.offset >= first.offset
-    {
-      let start = Int(location.offset - first.offset)
-      let end = start + Int(location.byteCount)
-      if end > Log.pieceBytes && slot > from { break }
-      piece.frames.append(start..<end)
-      slot += 1
-    }
-    return piece
   }
 }
