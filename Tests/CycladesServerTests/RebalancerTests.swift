@@ -134,6 +134,22 @@ struct RebalancerTests {
     try stage.end()
   }
 
+  @Test("shards take their steps one after the other, not all at the same moment")
+  func oneAtATime() throws {
+    let stage = try Stage(shards: 2)
+    stage.host.members += [Member(id: NodeID(5), kind: .voter)]
+    stage.apply("join 4 \(stage.address)")
+    var mostAtOnce = 0
+    for _ in 0..<100 {
+      let before = stage.host.steps.count
+      try stage.run(for: .milliseconds(10))
+      mostAtOnce = max(mostAtOnce, stage.host.steps.count - before)
+    }
+    #expect(mostAtOnce == 1)
+    #expect(stage.host.steps.count >= 10, "and no fewer than one each at every look")
+    try stage.end()
+  }
+
   @Test("a newcomer says once that it is no member yet, and when it has become one")
   func waiting() throws {
     let notes = Notes()

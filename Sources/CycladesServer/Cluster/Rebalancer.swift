@@ -50,6 +50,9 @@ final class Rebalancer {
   private var isStopped = false
 
   private static let interval = Duration.milliseconds(200)
+  /// Between two steps, in milliseconds. A change of members makes each of them log a window of entries, and a shard
+  /// that is handed over meanwhile is silent for as long as all of that takes. By chance, or nodes would go in step.
+  private static let pause: ClosedRange<UInt64> = 15...45
   /// In seconds.
   private static let announceInterval = 2
   private static let waitNotedAfter = 5
@@ -89,7 +92,10 @@ final class Rebalancer {
     host.write(group, RequestContext(a: 0, b: 0), Array(change.utf8).rawSpan)
   }
 
-  func start() { tick() }
+  func start() {
+    tick()
+    move()
+  }
 
   func stop() { isStopped = true }
 
@@ -102,9 +108,7 @@ final class Rebalancer {
       meet(map)
       judge(map)
       agreeOnOrigin(map)
-      // The map that a newcomer began with is older than its part in the shards: by that it would hand back what
-      // it was given.
-      if wasNamed { move(map) }
+      if wasNamed { favour(map) }
     }
     reactor.schedule(after: Self.interval) { [self] in tick() }
   }
@@ -198,8 +202,20 @@ final class Rebalancer {
     }
   }
 
-  /// Takes the next step for each group that this node leads.
-  private func move(_ map: ClusterMap) {
+  /// Takes one step after the other, and looks seldom while there is none.
+  private func move() {
+    if isStopped { return }
+    var delay = Self.interval
+    // The map that a newcomer began with is older than its part in the shards: by that it would hand back what
+    // it was given.
+    if let map, wasNamed, takeStep(map) {
+      delay = .milliseconds(Self.pause.lowerBound + reactor.random() % UInt64(Self.pause.count))
+    }
+    reactor.schedule(after: delay) { [self] in move() }
+  }
+
+  /// Takes the next step of the first group that this node leads and that can take one; false when none can.
+  private func takeStep(_ map: ClusterMap) -> Bool {
     let led = host.groups.filter { $0.leader == configuration.node && $0.role == .leader }
     let connected = Set(host.peers.filter(\.isConnected).map(\.node))
     // Who is gone takes nothing in, and may never come back.
@@ -209,14 +225,6 @@ final class Rebalancer {
           $0.kind == .learner && connected.contains($0.id)
         } == true
     }
-    if !configuration.leadsNearClients, demand != nil, !map.splits.isEmpty {
-      // A sole shard is led near its clients, as there is nothing to spread; now there is.
-      demand = nil
-    }
-    // Also what others lead: it may come back.
-    for status in host.groups where status.role != nil {
-      host.favour(favourite(of: status.id, map), for: status.id)
-    }
     for status in led {
       guard status.nextMembership == nil, let members = status.membership?.members,
         let move = ShardMove.next(
@@ -225,9 +233,22 @@ final class Rebalancer {
       else { continue }
       if case .propose(let proposed) = move, proposed.count > members.count {
         if moving >= Self.movesMax { continue }
+        // Also when it is refused: the same may be proposed already, and not be decided yet.
         moving += 1
       }
-      take(move, status.id)
+      if take(move, status.id) { return true }
+    }
+    return false
+  }
+
+  /// Tells each replica who should lead; also where others do, as the group may come back.
+  private func favour(_ map: ClusterMap) {
+    if !configuration.leadsNearClients, demand != nil, !map.splits.isEmpty {
+      // A sole shard is led near its clients, as there is nothing to spread; now there is.
+      demand = nil
+    }
+    for status in host.groups where status.role != nil {
+      host.favour(favourite(of: status.id, map), for: status.id)
     }
   }
 
@@ -254,7 +275,8 @@ final class Rebalancer {
       }
   }
 
-  private func take(_ move: ShardMove, _ group: UInt32) {
+  /// Whether the step was begun.
+  private func take(_ move: ShardMove, _ group: UInt32) -> Bool {
     do {
       switch move {
       case .propose(let members):
@@ -265,12 +287,14 @@ final class Rebalancer {
         logger.info("handing a shard over", metadata: ["shard": "\(group)", "to": "\(node)"])
       }
       refusals[group] = nil
+      return true
     } catch {
       // It will be tried again; said once.
       if refusals[group] != error.message {
         logger.info("a shard waits", metadata: ["shard": "\(group)", "reason": "\(error)"])
       }
       refusals[group] = error.message
+      return false
     }
   }
 }
