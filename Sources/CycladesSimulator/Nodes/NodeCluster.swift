@@ -47,7 +47,10 @@ final class NodeCluster {
   private let folder: String
   private var doings: [Doing] = []
   private var doingCount = 0
-  private var trace: [String] = []
+  /// What happened; with a key where it is an operation on that.
+  private var trace: [(key: Int?, line: String)] = []
+  /// The key whose answers fit no order.
+  private var brokenKey: Int?
 
   private static let turnsMax = 100_000
   private static let clusterPort: UInt16 = 7000
@@ -291,6 +294,7 @@ final class NodeCluster {
     if verdict == .undecided {
       statistics.isUndecided = true
     } else {
+      brokenKey = key
       fail(.linearizability, "the answers about key \(key) fit no order")
     }
   }
@@ -301,10 +305,10 @@ final class NodeCluster {
       kind: kind, message: message, time: world.now.nanoseconds - start.nanoseconds)
   }
 
-  func note(_ line: @autoclosure () -> String) {
+  /// Adds to the trace; what is about a key is shown only if that one fails.
+  func note(_ line: String, about key: Int? = nil) {
     let time = (world.now.nanoseconds - start.nanoseconds) / 1000
-    trace.append("\(time) us  \(line())")
-    if !options.isTracing && trace.count > 2_000 { trace.removeFirst(1_000) }
+    trace.append((key, "\(time) us  \(line)"))
   }
 
   private func report() -> NodeSimulationReport {
@@ -312,9 +316,10 @@ final class NodeCluster {
     statistics.acknowledged = history.acknowledged
     statistics.tornWrites = Int(counted.tornWrites)
     statistics.lostSectors = Int(counted.lostSectors)
+    let lines = trace.filter { $0.key == nil || $0.key == brokenKey }.map(\.line)
     return NodeSimulationReport(
       seed: seed, failure: failure, traceHash: world.digest,
-      trace: failure != nil || options.isTracing ? trace : [],
+      trace: failure != nil || options.isTracing ? lines : [],
       virtualTime: world.now.nanoseconds - start.nanoseconds, statistics: statistics)
   }
 }

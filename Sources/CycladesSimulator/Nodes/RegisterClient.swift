@@ -11,7 +11,9 @@ final class RegisterClient: Endpoint {
   private unowned let cluster: NodeCluster
   private let reactor: Reactor
   private var connection: ConnectionID?
+  private var node = 0
   private var operation: Int?
+  private var key = 0
   private var operationCount = 0
   private var isStopped = false
   /// Operations that were answered.
@@ -33,7 +35,7 @@ final class RegisterClient: Endpoint {
   func stop() { isStopped = true }
 
   private func connect() {
-    let node = cluster.random.index(below: cluster.nodes.count)
+    node = cluster.random.index(below: cluster.nodes.count)
     connection = reactor.connect(
       to: cluster.plainAddress(node), timeout: .seconds(1), endpoint: self)
   }
@@ -50,11 +52,12 @@ final class RegisterClient: Endpoint {
 
   private func begin() {
     guard !isStopped, let connection, operation == nil else { return }
-    let key = cluster.random.index(below: cluster.options.keys)
+    key = cluster.random.index(below: cluster.options.keys)
     let value = cluster.history.operations.count + 1
     let action: Action = cluster.random.chance(500) ? .read : .write(value)
     operation = cluster.history.begin(action, key: key)
     operationCount += 1
+    note("asks node \(node + 1) to \(action)")
     let words =
       switch action {
       case .read: ["GET", "key:\(key)"]
@@ -95,6 +98,7 @@ final class RegisterClient: Endpoint {
   }
 
   private func finish(_ current: Int, found: Int) {
+    note("finds \(found)")
     cluster.history.finish(current, found: found)
     answered += 1
     next()
@@ -102,6 +106,7 @@ final class RegisterClient: Endpoint {
 
   private func refuse(_ current: Int, _ error: String) {
     let code = error.prefix { $0 != " " }
+    note("is told \(code)")
     switch code {
     case "CLUSTERDOWN", "TRYAGAIN":
       cluster.statistics.refused += 1
@@ -114,6 +119,8 @@ final class RegisterClient: Endpoint {
     next()
   }
 
+  private func note(_ event: String) { cluster.note("client \(index) \(event)", about: key) }
+
   private func next() {
     operation = nil
     later { $0.begin() }
@@ -122,6 +129,7 @@ final class RegisterClient: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     self.connection = nil
     if operation != nil {
+      note("loses its connection")
       cluster.statistics.unknown += 1
       operation = nil
     }
