@@ -31,6 +31,11 @@ struct History {
 
   mutating func abandon(_ operation: Int) { operations[operation].isVoid = true }
 
+  /// Whether a write to each of so many keys was acknowledged.
+  func hasWrites(toKeys count: Int) -> Bool {
+    Set(operations.filter { $0.end != nil && $0.action.written != nil }.map(\.key)).count == count
+  }
+
   /// The key whose operations have no linearization; nil when there is none such.
   ///
   /// Operations that may or may not have been done make the search costly, so those that left no

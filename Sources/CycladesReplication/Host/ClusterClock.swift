@@ -17,7 +17,7 @@ struct ClusterClock {
   private let own: NodeID
   private var readings: [NodeID: Reading] = [:]
   /// The middle one of all leads. Of an even number it is the lower one of two: what lasts too long does less harm
-  /// than what ends too early.
+  /// than what ends too early. If that was the wrong one, lifetimes that began by it are cut short when more are heard.
   private var middle: Int64?
   /// Since when this node's own clock has been wrong.
   private var wrongSince: Instant?

@@ -36,7 +36,12 @@ extension NodeCluster {
       let index = badClock ?? index
       badClock = index
       statistics.clockFaults += 1
-      let offset = Int64(random.uniform(0...20_000_000)) - 10_000_000
+      var offset = Int64(random.uniform(0...20_000_000)) - 10_000_000
+      // Two nodes that are alone believe the earlier clock, unless their log is later. What they write then ends
+      // early by as much when the third is back: that is not promised otherwise, so here it is to be too little.
+      if !history.hasWrites(toKeys: options.keys) {
+        offset = max(offset, -RegisterClient.lifetime / 2)
+      }
       note("the clock of node \(index + 1) is off by \(offset) ms")
       world.setClock(of: index, offset: .milliseconds(offset), drift: 0)
     }

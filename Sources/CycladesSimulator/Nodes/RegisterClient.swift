@@ -22,7 +22,7 @@ final class RegisterClient: Endpoint {
   private static let timeout = Duration.seconds(3)
   /// In milliseconds: longer than a run, and shorter than clocks are wrong. So a value that ends by such a clock is
   /// missed.
-  private static let lifetime = "600000"
+  static let lifetime: Int64 = 600_000
 
   init(_ index: Int, _ cluster: NodeCluster, _ reactor: Reactor) {
     self.index = index
@@ -61,7 +61,7 @@ final class RegisterClient: Endpoint {
     let words =
       switch action {
       case .read: ["GET", "key:\(key)"]
-      default: ["SET", "key:\(key)", Self.digits(value), "GET", "PX", Self.lifetime]
+      default: ["SET", "key:\(key)", Self.digits(value), "GET", "PX", "\(Self.lifetime)"]
       }
     var request = "*\(words.count)\r\n"
     for word in words { request += "$\(word.utf8.count)\r\n\(word)\r\n" }
