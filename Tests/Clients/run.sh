@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Drives a three-node cluster with the clients that people have, and prints the table of clients that
-# docs/redis.md shows.
+# README.md and docs/redis.md show.
 #
 # usage: run.sh [CYCLADES [languages]]
 #

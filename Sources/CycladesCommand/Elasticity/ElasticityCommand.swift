@@ -219,8 +219,8 @@ extension Elasticity {
     return faults + reportErrors(done)
   }
 
-  /// Prints the longest silences of what moved; and beside them those that the machine causes by itself: of what
-  /// stayed, and of all before anything moved. Returns what is beyond the limit, which is in milliseconds.
+  /// Prints the longest silences of what moved, and to compare with, of what stayed and of all before anything
+  /// moved. Returns what is beyond the limit, which is in milliseconds.
   func reportSilences(
     of subject: String, moved: LoadHistogram, stayed: LoadHistogram, before: LoadHistogram,
     limit: Int
