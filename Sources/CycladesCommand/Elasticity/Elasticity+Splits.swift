@@ -4,7 +4,7 @@ import Synchronization
 extension Elasticity {
   /// Splits every shard under load, one after the other, and measures what clients see of the slots that
   /// change hands: the upper half of each shard.
-  func split(keyCount: Int, limit: Int) throws {
+  func split(keyCount: Int) throws -> Silences {
     cluster.spareShards = DemoCluster.shardCount
     let ledger = try begin(keyCount)
     let control = ShardWrites.Control()
@@ -16,13 +16,15 @@ extension Elasticity {
     pause(milliseconds: 500)
     control.phase.store(1, ordering: .relaxed)
     pause(milliseconds: 3000)
-    control.phase.store(2, ordering: .relaxed)
     let (time, first) = (Stopwatch(), control.acknowledged.load(ordering: .relaxed))
+    let stolenBefore = Silences.stolenMilliseconds
     for shard in 0..<DemoCluster.shardCount {
+      control.phase.store(2 + shard, ordering: .relaxed)
       try cluster.change(["SPLIT", "\(shard)"])
       try awaitShards(DemoCluster.shardCount + shard + 1)
     }
     let (seconds, last) = (time.seconds, control.acknowledged.load(ordering: .relaxed))
+    var silences = Silences(stolenMilliseconds: Silences.stolenMilliseconds - stolenBefore)
     control.isStopping.store(true, ordering: .relaxed)
     var done = try terminal.watch(writing, "the last replies", within: .seconds(20)) {
       (nil, "waiting for the last replies")
@@ -31,11 +33,15 @@ extension Elasticity {
     terminal.line(
       "\(DemoCluster.shardCount) shards were split in \(decimal(seconds, places: 1)) s, under "
         + "\(Int(Double(last - first) / seconds).grouped) writes/s")
-    var faults = reportSplits(done, limit)
-    if let fault = try verify(done.ledger) { faults.append(fault) }
-    let unclean = cluster.stop()
-    if !unclean.isEmpty { faults.append("nodes \(unclean) did not stop cleanly") }
-    guard faults.isEmpty else { throw CommandFailure(faults.joined(separator: "; ")) }
+    try end(done)
+    for shard in 0..<DemoCluster.shardCount {
+      let upper = 2 * shard + 1
+      for (half, gaps) in done.phases[2 + shard].enumerated() {
+        half == upper ? silences.moved.append(gaps.maximum) : silences.stayed.append(gaps.maximum)
+      }
+      silences.before.append(done.phases[1][upper].maximum)
+    }
+    return silences
   }
 
   private func awaitShards(_ count: Int) throws {
@@ -46,16 +52,7 @@ extension Elasticity {
       }
       pause(milliseconds: 100)
     }
-  }
-
-  private func reportSplits(_ done: ShardWrites, _ limit: Int) -> [String] {
-    var (moved, stayed, calm) = (LoadHistogram(), LoadHistogram(), LoadHistogram())
-    for half in 0..<2 * DemoCluster.shardCount {
-      let longest = done.phases[2][half].maximum
-      half % 2 == 1 ? moved.record(longest) : stayed.record(longest)
-      calm.record(done.phases[1][half].maximum)
-    }
-    return reportSilences(of: "slots", moved: moved, stayed: stayed, before: calm, limit: limit)
-      + reportErrors(done)
+    // The write that ends the silence may be a moment behind the news.
+    pause(milliseconds: 100)
   }
 }

@@ -17,7 +17,7 @@ struct ElasticityCommand: ParsableCommand {
       acknowledged write during that is what clients see of a move. Exits 0 only if the newcomer \
       got its share to within 5 %, 99 % of the shards were never silent for longer than --limit, \
       clients saw no error other than MOVED, and every acknowledged write is there. With --split every \
-      shard is split instead, and the slots that move are measured.
+      shard is split instead, one after the other, and the slots that move are measured while theirs is.
       """,
     shouldDisplay: false)
 
@@ -36,30 +36,46 @@ struct ElasticityCommand: ParsableCommand {
   @Flag(help: "Split every shard, and let nobody join.")
   var split = false
 
+  @Option(name: .long, help: "How many clusters are measured: a 99th percentile takes 100 moves.")
+  var runs = 1
+
   @OptionGroup var place: StageOptions
 
   func validate() throws {
     guard (10_000...10_000_000).contains(keys), (1...256).contains(depth), limit > 0,
-      (0...1000).contains(interval)
+      (0...1000).contains(interval), runs > 0
     else {
       throw ValidationError(
-        "--keys is from 10000 to 10000000, --depth from 1 to 256, --limit above 0, --interval from "
-          + "0 to 1000")
+        "--keys is from 10000 to 10000000, --depth from 1 to 256, --limit and --runs above 0, "
+          + "--interval from 0 to 1000")
     }
   }
 
   func run() throws {
     let terminal = Terminal()
+    var all = Silences()
+    for run in 1...runs {
+      if runs > 1 { terminal.line("run \(run) of \(runs)") }
+      let silences = try measure(terminal)
+      for line in silences.lines { terminal.line(line) }
+      all.append(silences)
+    }
+    if runs > 1 { for line in ["all runs"] + all.lines { terminal.line(line) } }
+    guard let p99 = all.p99 else { throw CommandFailure("nothing moved") }
+    let isShort = p99 <= UInt64(limit) * 1_000_000
+    let verdict = "99 % of \(all.moved.count) moves took up to \(readable(nanoseconds: p99))"
+    guard isShort else { throw CommandFailure("\(verdict), more than \(limit) ms") }
+    terminal.line("\(terminal.mark(true)) \(verdict)")
+  }
+
+  /// One cluster, from its start to its end.
+  private func measure(_ terminal: Terminal) throws -> Silences {
     let stage = try place.open { terminal.line($0) }
     defer { stage.clear() }
     let elasticity = Elasticity(
       terminal: terminal, cluster: try DemoCluster(on: stage), depth: depth,
       interval: interval)
-    if split {
-      try elasticity.split(keyCount: keys, limit: limit)
-    } else {
-      try elasticity.run(keyCount: keys, limit: limit)
-    }
+    return try split ? elasticity.split(keyCount: keys) : elasticity.join(keyCount: keys)
   }
 }
 
@@ -77,7 +93,8 @@ struct Elasticity {
     var leader: UInt32?
   }
 
-  func run(keyCount: Int, limit: Int) throws {
+  /// Lets a fourth node join under load.
+  func join(keyCount: Int) throws -> Silences {
     let ledger = try begin(keyCount)
     let newcomer = try cluster.prepareNode()
     let control = ShardWrites.Control()
@@ -94,7 +111,7 @@ struct Elasticity {
     let before = try holdings()
     control.phase.store(2, ordering: .relaxed)
     let (time, first) = (Stopwatch(), control.acknowledged.load(ordering: .relaxed))
-    let stolenBefore = stolenMilliseconds
+    let stolenBefore = Silences.stolenMilliseconds
     try cluster.start(newcomer)
     try awaitPlacement(of: newcomer)
     let (seconds, last) = (time.seconds, control.acknowledged.load(ordering: .relaxed))
@@ -106,24 +123,19 @@ struct Elasticity {
     terminal.line(
       "node \(newcomer) got its share in \(decimal(seconds, places: 1)) s, under "
         + "\(Int(Double(last - first) / seconds).grouped) writes/s")
-    let stolen = stolenMilliseconds - stolenBefore
-    if stolen > 0 {
-      terminal.line("  the host took processors away for \(stolen) ms in all")
-    }
-    let after = try holdings()
-    var faults = report(before, after, done, newcomer, limit)
+    var silences = Silences(stolenMilliseconds: Silences.stolenMilliseconds - stolenBefore)
+    let faults = report(before, try holdings(), done, newcomer, &silences)
+    try end(done, faults)
+    return silences
+  }
+
+  /// Looks at what clients were told and at every key, and stops the cluster; throws when anything is wrong.
+  func end(_ done: ShardWrites, _ faults: [String] = []) throws {
+    var faults = faults + reportErrors(done)
     if let fault = try verify(done.ledger) { faults.append(fault) }
     let unclean = cluster.stop()
     if !unclean.isEmpty { faults.append("nodes \(unclean) did not stop cleanly") }
     guard faults.isEmpty else { throw CommandFailure(faults.joined(separator: "; ")) }
-  }
-
-  /// How long the host of this virtual machine has had its processors do something else, all of them
-  /// together; 0 where it does not tell.
-  private var stolenMilliseconds: Int {
-    let text = (try? String(contentsOfFile: "/proc/stat", encoding: .utf8)) ?? ""
-    let ticks = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst(8).first
-    return (ticks.flatMap { Int($0) } ?? 0) * 1000 / max(sysconf(Int32(_SC_CLK_TCK)), 1)
   }
 
   /// Starts the cluster and fills it.
@@ -178,9 +190,10 @@ struct Elasticity {
 // MARK: What came of it
 
 extension Elasticity {
-  /// Prints what clients saw; returns what is beyond the limits.
+  /// Prints what became of each shard, and notes its silences; returns what moved that should not have.
   private func report(
-    _ before: [Holding], _ after: [Holding], _ done: ShardWrites, _ newcomer: UInt32, _ limit: Int
+    _ before: [Holding], _ after: [Holding], _ done: ShardWrites, _ newcomer: UInt32,
+    _ silences: inout Silences
   ) -> [String] {
     var faults: [String] = []
     let gained = zip(before, after).map { $1.members.subtracting($0.members) }
@@ -199,12 +212,12 @@ extension Elasticity {
       ["SHARD", "LEADER", "MOVE", "WRITES", "P99 GAP", "LONGEST", "WITHOUT A MOVE"],
       numeric: [0, 3, 4, 5, 6])
     let (calm, moving) = (done.phases[1], done.phases[2])
-    var (silences, stayed, quiet) = (LoadHistogram(), LoadHistogram(), LoadHistogram())
     for shard in after.indices {
       let (old, new) = (before[shard], after[shard])
       let isMoved = old.members != new.members || old.leader != new.leader
-      isMoved ? silences.record(moving[shard].maximum) : stayed.record(moving[shard].maximum)
-      quiet.record(calm[shard].maximum)
+      let longest = moving[shard].maximum
+      isMoved ? silences.moved.append(longest) : silences.stayed.append(longest)
+      silences.before.append(calm[shard].maximum)
       let leaders = [old.leader, new.leader].map { $0.map(String.init) ?? "?" }
       table.append([
         "\(shard)", leaders[0] == leaders[1] ? leaders[0] : leaders.joined(separator: " to "),
@@ -214,30 +227,10 @@ extension Elasticity {
       ])
     }
     for line in table.lines { terminal.line(line) }
-    faults += reportSilences(
-      of: "shards", moved: silences, stayed: stayed, before: quiet, limit: limit)
-    return faults + reportErrors(done)
+    return faults
   }
 
-  /// Prints the longest silences of what moved, and to compare with, of what stayed and of all before anything
-  /// moved. Returns what is beyond the limit, which is in milliseconds.
-  func reportSilences(
-    of subject: String, moved: LoadHistogram, stayed: LoadHistogram, before: LoadHistogram,
-    limit: Int
-  ) -> [String] {
-    let p99 = moved.value(atQuantile: 0.99)
-    let isShort = moved.count > 0 && p99 <= UInt64(limit) * 1_000_000
-    let text = { (silences: LoadHistogram) in
-      "median \(readable(nanoseconds: silences.value(atQuantile: 0.5))), p99 "
-        + readable(nanoseconds: silences.value(atQuantile: 0.99))
-    }
-    terminal.line(
-      "\(terminal.mark(isShort)) the longest silence of \(subject) that moved: \(text(moved))")
-    terminal.line("  of those that stayed: \(text(stayed)); before any move: \(text(before))")
-    return isShort ? [] : ["\(subject) were silent for \(readable(nanoseconds: p99))"]
-  }
-
-  func reportErrors(_ done: ShardWrites) -> [String] {
+  private func reportErrors(_ done: ShardWrites) -> [String] {
     let others = done.errors.filter { $0.key != "MOVED" }
     let errors = done.errors.sorted { $0.key < $1.key }.map { "\($0.value) x \($0.key)" }
     terminal.line(
@@ -247,7 +240,7 @@ extension Elasticity {
   }
 
   /// Reads every key through the plain ports; returns what is wrong.
-  func verify(_ ledger: LoadLedger) throws -> String? {
+  private func verify(_ ledger: LoadLedger) throws -> String? {
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 8, depth: 64)
     let reads = LoadVerification(ledger, lanes: shape.lanes, progress: LoadProgress())
     let found = try terminal.watch(
