@@ -217,10 +217,6 @@ struct DifferentialTests {
   }
 }
 
-func bytes(_ line: String) -> [[UInt8]] { bytes(line.split(separator: " ").map(String.init)) }
-
-func bytes(_ words: [String]) -> [[UInt8]] { words.map { Array($0.utf8) } }
-
 /// A shard and a Redis that are given the same commands.
 final class Pair {
   private static let timed: Set<String> = ["ttl", "pttl", "expiretime", "pexpiretime"]

@@ -40,6 +40,10 @@ func request(_ arguments: [[UInt8]]) -> [UInt8] {
 
 func request(_ arguments: String...) -> [UInt8] { request(arguments.map { Array($0.utf8) }) }
 
+func bytes(_ line: String) -> [[UInt8]] { bytes(line.split(separator: " ").map(String.init)) }
+
+func bytes(_ words: [String]) -> [[UInt8]] { words.map { Array($0.utf8) } }
+
 func copy(_ span: RawSpan) -> [UInt8] { (0..<span.byteCount).map { span.byte($0) } }
 
 func copy(_ arguments: borrowing Arguments) -> [[UInt8]] {
