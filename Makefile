@@ -127,7 +127,7 @@ nightly: build crash-states ## What takes longer than CI may: crash states, seed
 	$(MAKE) test ARGS="--filter CycladesReplicationTests --filter CycladesPaxosTests"
 	CYCLADES_SEED_BLOCKS=100 $(MAKE) test ARGS="--filter CycladesMapReduceTests.CoordinatorTests"
 	.build/release/cyclades simulate --all --seeds $(NIGHTLY_SEEDS) --jobs $(JOBS)
-	$(MAKE) simulate-nodes bugs fuzz redis-tests
+	$(MAKE) simulate-nodes bugs fuzz fuzz-commands redis-tests
 
 .PHONY: clients
 clients: tools build ## Drive a cluster with the Redis clients that people have; print the table of them.
@@ -156,6 +156,10 @@ soak: build ## Kill a node KILLS times under load and look for lost writes.
 .PHONY: backup
 backup: tools build ## Back a cluster up while it is written to, restore it into another, compare.
 	Tests/Backup/run.sh .build/release/cyclades
+
+.PHONY: nodes
+nodes: tools build ## Add a node, and put it in the place of another, with the commands for that.
+	Tests/Nodes/run.sh .build/release/cyclades
 
 .PHONY: import
 import: tools build ## Take the keys of a real Redis over, from its dump and while clients write, and compare.
@@ -202,8 +206,12 @@ fuzz-step: setup ## Fuzz the protocol's core with well-formed messages for FUZZ_
 fuzz-store: setup ## Fuzz request parser and table, with sanitizers, FUZZ_SECONDS each.
 	Tests/Fuzz/run.sh $(FUZZ_SECONDS)
 
+.PHONY: fuzz-commands
+fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SECONDS; it takes minutes to build.
+	Tests/Fuzz/commands.sh $(FUZZ_SECONDS)
+
 .PHONY: fuzz
-fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run all fuzzers.
+fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run all fuzzers that are quickly built.
 
 .PHONY: sanitize
 sanitize: setup ## Run the tests of transport and MapReduce under the address and the thread sanitizer.

@@ -30,7 +30,10 @@ struct ClusterCommand: AsyncParsableCommand {
   @Option(help: "Shards that the cluster begins with; see 'serve'. (default: 1)")
   var shards: Int?
 
-  @Option(help: "How many more it may get by 'cyclades nodes split'; see 'serve'. (default: 7)")
+  @Option(
+    help:
+      "How many more it may get by 'cyclades nodes split'; see 'serve'. (default: 7 with one shard, else 0)"
+  )
   var spareShards: Int?
 
   @Option(help: "The longest value that clients may send, such as 64MB; see 'serve'.")

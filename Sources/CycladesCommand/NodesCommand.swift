@@ -8,13 +8,15 @@ import Glibc
 struct NodesCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "nodes",
-    abstract: "Show the nodes of a running cluster, empty them, let them go, split their shards.",
+    abstract:
+      "Show the nodes of a running cluster, add and empty them, let them go, split their shards.",
     discussion: """
       A node is added by starting it: cyclades serve --id N --join HOST:PORT ... The cluster then \
-      moves shards to it by itself. 'plan' shows what is still to be moved, or would be.
+      moves shards to it by itself; 'add' shows which, and waits for that. 'plan' shows what is still to be moved, or would be.
       """,
     subcommands: [
-      List.self, Plan.self, Drain.self, Up.self, Weight.self, Replace.self, Remove.self, Split.self,
+      List.self, Plan.self, Add.self, Drain.self, Up.self, Weight.self, Replace.self, Remove.self,
+      Split.self,
     ],
     defaultSubcommand: List.self)
 
@@ -142,11 +144,8 @@ struct NodesCommand: AsyncParsableCommand {
       let changes = try changes()
       let survey = try await StatusReport.survey(from: target.address())
       if changes.isEmpty { return print(Self.describe(survey)) }
-      var report = try await target.plan(changes)
+      let report = try await target.plan(changes).placed(as: survey)
       if let problem = report.problem(emptying: drain) { throw CommandFailure(problem) }
-      for (index, shard) in survey.shards.enumerated() where index < report.shards.count {
-        report.shards[index].members = shard.members
-      }
       print(Self.describe(report))
       if let loss = report.loss(since: survey) { print("Mind that \(loss).") }
     }
@@ -190,6 +189,12 @@ struct NodesCommand: AsyncParsableCommand {
       try await Self.wait(for: id, target)
     }
 
+    /// What is said when a node seems to hold nothing.
+    static func doubt(about id: UInt32) -> String {
+      "only leaders can tell that node \(id) holds nothing, and not all of them answer: do not stop it, look "
+        + "at 'cyclades status', and ask again where all nodes are in reach"
+    }
+
     /// Waits until a node holds nothing, and shows how much is left.
     static func wait(for id: UInt32, _ target: Target) async throws {
       var report = try await StatusReport.survey(from: target.address())
@@ -207,11 +212,14 @@ struct NodesCommand: AsyncParsableCommand {
         }
         if left != last { stillSince = .now }
         last = left
-        if left == 0 { break }
+        if left == 0, report.isConfirmed == true { break }
+        guard left > 0 || ContinuousClock.now - stillSince < .seconds(30) else {
+          throw CommandFailure(Self.doubt(about: id))
+        }
         let staysPut = report.shards.allSatisfy {
           !$0.members.contains(id) || $0.planned?.contains(id) ?? true
         }
-        guard !staysPut || ContinuousClock.now - stillSince < .seconds(10) else {
+        guard left == 0 || !staysPut || ContinuousClock.now - stillSince < .seconds(10) else {
           if left == votes {
             throw CommandFailure(
               "node \(id) still votes on the cluster map, which takes most of nodes "
@@ -364,8 +372,10 @@ struct NodesCommand: AsyncParsableCommand {
           try await StatusReport.survey(from: target.address()),
           try await StatusReport.fetch(from: target.address()),
         ]
-        if reports.allSatisfy({ $0.held(by: id) == (0, 0, 0) }) { break }
+        let seemsEmpty = reports.allSatisfy { $0.held(by: id) == (0, 0, 0) }
+        if seemsEmpty, reports[0].isConfirmed == true { break }
         guard ContinuousClock.now < deadline else {
+          if seemsEmpty { throw CommandFailure(Drain.doubt(about: id)) }
           throw CommandFailure(
             "node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
         }
@@ -383,14 +393,5 @@ extension StatusReport {
   /// Where a node can be asked that is not this one.
   fileprivate func address(otherThan id: UInt32) -> String? {
     nodes.first { $0.id != id && $0.isConnected && $0.plainAddress != nil }?.plainAddress
-  }
-
-  /// How many shards a node is a member of, how many spare ones, and whether it votes on the cluster map: 1 or 0.
-  fileprivate func held(by id: UInt32) -> (shards: Int, spares: Int, votes: Int) {
-    (
-      shards.count { $0.members.contains(id) },
-      (spares ?? []).count { $0.members.contains(id) },
-      mapVoters?.contains(id) == true ? 1 : 0
-    )
   }
 }

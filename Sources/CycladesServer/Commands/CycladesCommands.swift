@@ -165,7 +165,8 @@ extension StoreNode {
     let clockErrors = host.clockErrors
     return StatusReport(
       cluster: configuration.cluster,
-      origin: rebalancer?.map?.origin.map { String($0, radix: 16) }, node: id.rawValue,
+      origin: rebalancer?.map?.origin.map { String($0, radix: 16) }, epoch: rebalancer?.map?.epoch,
+      node: id.rawValue,
       version: ServerVersion.cyclades,
       uptimeSeconds: uptimeSeconds, clients: parts.total(\.clientCount),
       founders: configuration.founders.map(\.rawValue).sorted(),

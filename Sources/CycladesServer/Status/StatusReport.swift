@@ -92,6 +92,8 @@ public struct StatusReport: Codable, Sendable, Equatable {
   /// A random number, in hexadecimal digits, that tells it from others of that name; `nil` until all its nodes
   /// have been there together.
   public var origin: String?
+  /// How many changes led to the reporting node's copy of the cluster map; `nil` while it has none.
+  public var epoch: UInt64?
   /// The reporting node.
   public var node: UInt32
   /// The version of the server software.
@@ -116,6 +118,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public var mapLearners: [UInt32]?
   /// The node that leads them; 0 when none is known, and `nil` from a node of an earlier version.
   public var mapLeader: UInt32?
+  /// Where several nodes were asked: whether each shard's members, and the map's, are as its leader tells them.
+  /// Others may be behind, or have no copy and guess.
+  public var isConfirmed: Bool?
   /// The reporting node's log.
   public var log: Log
   /// The reporting node's memory; `nil` from a node of an earlier version.
@@ -127,6 +132,15 @@ public struct StatusReport: Codable, Sendable, Equatable {
   /// The nodes that miss a vote which they are to have: until they have all, no other node can be spared.
   package var voteless: [UInt32] {
     Set((shards + (spares ?? [])).flatMap { $0.learners ?? [] } + (mapLearners ?? [])).sorted()
+  }
+
+  /// How many shards a node is a member of, how many spare ones, and whether it votes on the cluster map: 1 or 0.
+  package func held(by id: UInt32) -> (shards: Int, spares: Int, votes: Int) {
+    (
+      shards.count { $0.members.contains(id) },
+      (spares ?? []).count { $0.members.contains(id) },
+      mapVoters?.contains(id) == true ? 1 : 0
+    )
   }
 }
 

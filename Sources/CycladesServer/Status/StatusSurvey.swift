@@ -28,7 +28,7 @@ extension StatusReport {
 
   /// Takes over from those who hold a shard, or the map, who its members are, and who leads it. And a node is
   /// connected only when all others find it: what a leader has not heard of yet, it cannot tell.
-  mutating func correct(by reports: [StatusReport]) {
+  package mutating func correct(by reports: [StatusReport]) {
     func corrected(_ shard: Shard) -> Shard {
       var shard = shard
       guard let best = reports.views(of: shard.id).last else {
@@ -42,8 +42,13 @@ extension StatusReport {
     }
     shards = shards.map(corrected)
     spares = spares?.map(corrected)
-    if let best = reports.first(where: { $0.mapLeader == $0.node })
-      ?? reports.first(where: { $0.mapLeader ?? 0 != 0 })
+    let mapLeading = reports.first { $0.mapLeader == $0.node }
+    isConfirmed =
+      mapLeading != nil
+      && (shards + (spares ?? [])).allSatisfy { reports.views(of: $0.id).last?.role == "leader" }
+    // A node that has no copy of the map yet may know who leads it, and knows no voter.
+    if let best = mapLeading
+      ?? reports.first(where: { $0.mapLeader ?? 0 != 0 && $0.mapVoters != [] })
     {
       (mapVoters, mapLearners, mapLeader) = (best.mapVoters, best.mapLearners, best.mapLeader)
     }

@@ -46,6 +46,25 @@ struct StatusReportTests {
     #expect(survey.mapVoters == [1, 2, 3] && survey.voteless == [1])
   }
 
+  // Found by a simulation of nodes: a drained node that still voted on the map was said to hold nothing.
+  @Test(
+    "that a node holds nothing takes the word of all leaders, and not that of a node without a copy"
+  )
+  func hearsay() {
+    var (asked, wiped, leader) = (report, report, report)
+    (asked.mapLeader, asked.mapVoters) = (0, [1, 2, 3])
+    (wiped.node, wiped.mapLeader, wiped.mapVoters) = (4, 3, [])
+    (leader.node, leader.mapLeader, leader.mapVoters) = (3, 3, [2, 3])
+    var survey = asked
+    survey.correct(by: [asked, wiped])
+    #expect(survey.held(by: 1).votes == 1 && survey.isConfirmed == false)
+    survey.correct(by: [asked, wiped, leader])
+    #expect(survey.held(by: 1).votes == 0 && survey.isConfirmed == false)
+    leader.shards[0].role = "leader"
+    survey.correct(by: [asked, wiped, leader])
+    #expect(survey.isConfirmed == true)
+  }
+
   @Test("what is not a report is a typed error", arguments: ["", "{}", "-ERR no", "[1]"])
   func malformed(text: String) {
     do {

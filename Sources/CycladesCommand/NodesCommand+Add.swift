@@ -1,0 +1,79 @@
+import ArgumentParser
+import CycladesServer
+import Glibc
+
+extension NodesCommand {
+  /// Accompanies a node into the cluster.
+  struct Add: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Show what a new node gets, and wait until it has that.",
+      discussion: """
+        The node itself is started on its machine, before or after this: cyclades serve --id N --join \
+        HOST:PORT ... To stop waiting changes nothing in the cluster.
+        """)
+    @Argument(help: "The node's number.") var id: UInt32
+    @Option(help: "The zone that it will be started with, for the plan.") var zone: String?
+    @OptionGroup var target: Target
+
+    func run() async throws {
+      let terminal = Terminal()
+      defer { terminal.clear() }
+      var report = try await survey()
+      if let node = report.nodes.first(where: { $0.id == id }) {
+        guard !node.isDraining else {
+          throw CommandFailure("node \(id) is there, and drained: 'cyclades nodes up \(id)'")
+        }
+        terminal.line(Plan.describe(report))
+      } else {
+        let join = "join \(id) ?" + (zone.map { " \($0)" } ?? "")
+        terminal.line(Plan.describe(try await target.plan([join]).placed(as: report)))
+        terminal.line(
+          "Start it on its machine: cyclades serve --id \(id) --join \(target.connect)"
+            + (zone.map { " --zone \($0)" } ?? "")
+            + " --listen HOST:PORT --plain HOST:PORT --peer-listen HOST:PORT --data FOLDER")
+      }
+      while let lack = Self.lack(of: id, in: report) {
+        terminal.progress(lack.done, lack.text)
+        try await Task.sleep(for: .milliseconds(300))
+        report = try await survey()
+      }
+      let held = report.shards.count { $0.members.contains(id) }
+      terminal.line("Node \(id) has its share: \(held) of \(report.shards.count) shards.")
+    }
+
+    private func survey() async throws -> StatusReport {
+      let address = try target.address()
+      return try await patiently { try await StatusReport.survey(from: address) }
+    }
+
+    /// How far a node is with its share, from 0 to 1 and in words; `nil` when it has all of it.
+    private static func lack(of id: UInt32, in report: StatusReport) -> (
+      done: Double?, text: String
+    )? {
+      guard let node = report.nodes.first(where: { $0.id == id }) else {
+        return (nil, "waiting for node \(id) to be started")
+      }
+      guard node.isConnected, node.isAway != true else {
+        return (nil, "node \(id) is out of reach")
+      }
+      let share = report.shards.filter { $0.planned?.contains(id) == true }
+      let held = share.count { $0.members == $0.planned && $0.learners == nil }
+      if held == share.count, !report.voteless.contains(id) { return nil }
+      return (
+        Double(held) / Double(max(share.count, 1)),
+        "node \(id) has \(held) of its \(share.count) shards"
+      )
+    }
+  }
+}
+
+extension StatusReport {
+  /// This plan, with the shards where a survey found them.
+  func placed(as survey: StatusReport) -> StatusReport {
+    var report = self
+    for (index, shard) in zip(shards.indices, survey.shards) {
+      report.shards[index].members = shard.members
+    }
+    return report
+  }
+}
