@@ -16,6 +16,7 @@ struct NodeSeeds {
     var virtualTime: UInt64 = 0
     var acknowledged = 0
     var crashes = 0
+    var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0
     var stopped = 0
     var tornWrites = 0
     var undecided = 0
@@ -25,11 +26,16 @@ struct NodeSeeds {
       virtualTime += report.virtualTime
       acknowledged += report.statistics.acknowledged
       crashes += report.statistics.crashes
+      joins += report.statistics.joins
+      leaves += report.statistics.leaves
+      losses += report.statistics.losses
+      moves += report.statistics.moves
+      splits += report.statistics.splits
       stopped += report.statistics.stopped
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
       slowest = max(slowest, report.statistics.recovery)
-      if report.failure != nil, failures.count < 5 { failures.append(report) }
+      if report.failure != nil { failures.append(report) }
     }
   }
 
@@ -48,10 +54,16 @@ struct NodeSeeds {
     let start = clock.now
     let tally = try runAll(options)
     let elapsed = (clock.now - start) / .seconds(1)
-    for report in tally.failures { print(report) }
+    let failures = tally.failures.sorted { $0.seed < $1.seed }
+    for report in failures.prefix(5) { print(report) }
+    for report in failures.dropFirst(5) {
+      print("seed \(report.seed): FAILED, \(report.failure!.kind)")
+    }
     print(
       "\(count) seeds of whole nodes, \(tally.failures.count) failed, \(tally.undecided) histories "
         + "undecided; \(tally.acknowledged) operations acknowledged, \(tally.crashes) crashes, "
+        + "\(tally.joins) nodes joined, \(tally.leaves) left, \(tally.losses) lost their disks, "
+        + "\(tally.moves) copies of shards moved, \(tally.splits) shards were split, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
         + "recovery \(tally.slowest / 1_000_000) ms; \(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")

@@ -31,6 +31,9 @@ package final class HostedStore {
   /// All shards, and behind them the group that keeps the map of the cluster, as this node sees them.
   package var groups: [GroupStatus] { node.host.groups }
 
+  /// What `CYCLADES STATUS` would answer.
+  package var status: StatusReport { node.status }
+
   /// The digest of this node's copy of a shard; `nil` where it has none.
   package func digest(of shard: UInt32) -> UInt64? { node.host.shard(shard)?.digest }
 

@@ -12,6 +12,7 @@ struct NodeSimulationTests {
   func calm() throws {
     var options = options()
     options.hasFaults = false
+    options.newcomers = 0
     options.duration = .seconds(3)
     let report = try NodeSimulation(seed: 1, options: options).run()
     #expect(report.failure == nil, "\(report)")
@@ -29,10 +30,27 @@ struct NodeSimulationTests {
     #expect(report.statistics.acknowledged > 10)
   }
 
+  @Test("nodes come and go, and shards move, with nothing refused where there are no faults")
+  func membership() throws {
+    var options = options()
+    options.hasFaults = false
+    options.clients = 1
+    var (joins, leaves, moves) = (0, 0, 0)
+    for seed: UInt64 in 1...20 where joins == 0 || leaves == 0 || moves == 0 {
+      let report = try NodeSimulation(seed: seed, options: options).run()
+      #expect(report.failure == nil && report.statistics.refused == 0, "\(report)")
+      joins += report.statistics.joins
+      leaves += report.statistics.leaves
+      moves += report.statistics.moves
+    }
+    #expect(joins > 0 && leaves > 0 && moves > 0)
+  }
+
   @Test("disks that lie about what is durable are found out")
   func lyingDisks() throws {
     var options = options()
     options.disksLie = true
+    options.newcomers = 0
     let isFound = try (1...40).contains { (seed: UInt64) in
       try NodeSimulation(seed: seed, options: options).run().failure != nil
     }
@@ -49,7 +67,9 @@ struct NodeSimulationTests {
       return Int(pages)! / 256
     }
     func run(_ seeds: ClosedRange<UInt64>) throws {
-      for seed in seeds { _ = try NodeSimulation(seed: seed, options: options()).run() }
+      var options = options()
+      options.newcomers = 0
+      for seed in seeds { _ = try NodeSimulation(seed: seed, options: options).run() }
     }
     try run(1...2)
     let before = try residentMiB()

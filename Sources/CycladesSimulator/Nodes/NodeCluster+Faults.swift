@@ -12,7 +12,7 @@ extension NodeCluster {
   }
 
   private func fault() {
-    let index = random.index(below: nodes.count)
+    let index = someNode()
     let outage = Duration.milliseconds(Int64(random.uniform(20...2_500)))
     switch random.next() % 13 {
     case 0, 1: crash(index, isSilent: random.chance(400), outage: outage)
@@ -22,7 +22,7 @@ extension NodeCluster {
     case 7: cutOneWay(index, outage)
     case 8:
       statistics.resets += 1
-      world.reset(index, random.index(below: nodes.count + 1))
+      world.reset(index, random.chance(250) ? nodes.count : someNode())
     case 9:
       breakDisk(index, .stalled, outage)
     case 10:
@@ -32,7 +32,7 @@ extension NodeCluster {
       lullEnd = world.now + outage
     default:
       // Of one node only: most clocks are to be right, and with two nodes the later one counts for nothing.
-      guard nodes.count > 1 else { return }
+      guard options.nodes > 1 else { return }
       let index = badClock ?? index
       badClock = index
       statistics.clockFaults += 1
@@ -95,7 +95,7 @@ extension NodeCluster {
 
   private func cutOneWay(_ index: Int, _ outage: Duration) {
     statistics.partitions += 1
-    let other = random.index(below: nodes.count)
+    let other = someNode()
     note("nothing goes from node \(index + 1) to node \(other + 1) for \(outage)")
     set([(index, other)], for: outage)
   }
@@ -120,7 +120,7 @@ extension NodeCluster {
     for from in 0..<world.hostCount {
       for to in 0..<world.hostCount { world.block(from: from, to: to, false) }
     }
-    for index in nodes.indices {
+    for index in nodes.indices where nodes[index].exists {
       world.setDisk(of: index, .well)
       nodes[index].isUp ? (nodes[index].wakesAt = nil) : revive(index)
     }

@@ -11,7 +11,7 @@ extension NodeCluster {
   func scheduleSplit() {
     schedule(after: .milliseconds(Int64(random.uniform(100...2_500)))) { [unowned self] in
       let shard = random.index(below: shardCount)
-      let node = random.index(below: nodes.count)
+      let node = someNode()
       note("node \(node + 1) is asked to split shard \(shard)")
       admin.ask(plainAddress(node), "CYCLADES NODES SPLIT \(shard)")
       scheduleSplit()
@@ -22,7 +22,7 @@ extension NodeCluster {
   func areSplitsDone() -> Bool {
     let unfinished = nodes.compactMap { $0.store?.unfinishedSplits }
     statistics.splits = nodes.compactMap { $0.store?.splits }.max() ?? 0
-    return unfinished.count == nodes.count && unfinished.allSatisfy { $0 == 0 }
+    return unfinished.count == nodes.count(where: \.exists) && unfinished.allSatisfy { $0 == 0 }
   }
 }
 

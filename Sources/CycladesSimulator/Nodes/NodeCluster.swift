@@ -7,10 +7,14 @@ import Logging
 
 /// The cluster of one run: the world, the nodes in it, the clients, and the loop that drives them.
 ///
-/// Hosts 0 and on are the nodes, the last one is where the clients are.
+/// Hosts 0 and on are the nodes, the founders first; the last one is where the clients are.
 final class NodeCluster {
   /// One node, through all its lives.
   struct Node {
+    /// Whether it has a machine: not before it joins, and not when that is gone for good.
+    var exists = false
+    /// The nodes that it is told of at each start, if it has joined the cluster.
+    var peers: [Int]?
     var reactor: Reactor?
     var store: HostedStore?
     /// When a pause or an outage ends.
@@ -42,6 +46,8 @@ final class NodeCluster {
   var badClock: Int?
   private var clients: [RegisterClient] = []
   let admin: AdminClient
+  /// Who lets nodes come and go; `nil` in runs where none does.
+  private(set) var steward: Steward?
   private let clientReactor: Reactor
   private let start: Instant
   private let folder: String
@@ -61,7 +67,9 @@ final class NodeCluster {
     self.seed = seed
     self.options = options
     random = SplitMix(seed: seed)
-    var weather = World.Options(seed: seed, hosts: options.nodes + 1)
+    // Faults meet each other more often where there are only the founders: so it is in every third run.
+    let nodeCount = options.nodes + (seed % 3 == 0 ? 0 : options.newcomers)
+    var weather = World.Options(seed: seed, hosts: nodeCount + 1)
     if options.hasFaults {
       weather.latency.spread = .microseconds(Int64(random.uniform(50...5_000)))
       weather.disk.spread = .microseconds(Int64(random.uniform(50...10_000)))
@@ -72,11 +80,12 @@ final class NodeCluster {
     start = world.now
     lullEnd = start
     folder = "\(options.folder)/cyclades-simulation-\(getpid())-\(seed)"
-    nodes = Array(repeating: Node(), count: options.nodes)
-    clientReactor = try Reactor(Self.limits(world, host: options.nodes), logger: Self.silence)
+    nodes = Array(repeating: Node(), count: nodeCount)
+    clientReactor = try Reactor(Self.limits(world, host: nodeCount), logger: Self.silence)
     admin = AdminClient(clientReactor)
     try clientReactor.begin()
-    for index in nodes.indices { boot(index) }
+    for index in 0..<options.nodes { add(index) }
+    if nodeCount > options.nodes { steward = Steward(self) }
     for index in 0..<options.clients { clients.append(RegisterClient(index, self, clientReactor)) }
   }
 
@@ -98,15 +107,39 @@ final class NodeCluster {
     World.address(of: index, port: Self.plainPort)
   }
 
+  /// One of the nodes that have a machine, whether it runs or not.
+  func someNode() -> Int {
+    let existing = nodes.indices.filter { nodes[$0].exists }
+    return existing[random.index(below: existing.count)]
+  }
+
+  /// Starts a node with an empty disk; one that is told of no peers founds the cluster.
+  func add(_ index: Int, peers: [Int]? = nil) {
+    nodes[index] = Node(exists: true, peers: peers)
+    boot(index)
+  }
+
+  /// Switches a node's machine off; its disk is never seen again.
+  func scrap(_ index: Int) {
+    if nodes[index].isUp { world.crash(index, isSilent: true) }
+    bury(index)
+    nodes[index] = Node()
+    FolderRemoval.remove("\(folder)/\(index + 1)")
+  }
+
   /// Starts a node on what its disk holds.
   func boot(_ index: Int) {
     let node = NodeID(UInt32(index + 1))
     var peers: [NodeID: SocketAddress] = [:]
-    for peer in nodes.indices {
+    for peer in (nodes[index].peers ?? Array(0..<options.nodes)) + [index] {
       peers[NodeID(UInt32(peer + 1))] = World.address(of: peer, port: Self.peerPort)
     }
     var configuration = StoreServerConfiguration(
-      node: node, peers: peers, directory: "\(folder)/\(node)")
+      node: node, peers: peers, directory: "\(folder)/\(index + 1)")
+    configuration.founders = (1...options.nodes).map { NodeID(UInt32($0)) }
+    configuration.isJoining = nodes[index].peers != nil
+    // Shorter than many outages, so that nodes are given up, and come back.
+    configuration.evictionGrace = .milliseconds(1500)
     configuration.clusterListen = World.address(of: index, port: Self.clusterPort)
     configuration.plainListen = plainAddress(index)
     configuration.shards = shardCount
@@ -230,6 +263,7 @@ final class NodeCluster {
     for client in clients { client.start() }
     if options.hasFaults { scheduleFault() }
     if options.splitsShards { scheduleSplit() }
+    steward?.start()
     drive(until: start + options.duration)
     if failure == nil { heal() }
     if failure == nil { check() }
@@ -243,6 +277,7 @@ final class NodeCluster {
     healAll()
     note("everything is healed")
     let healedAt = world.now
+    steward?.finish()
     let goals = clients.map { $0.answered + 5 }
     drive(until: world.now + options.patience) {
       zip(clients, goals).allSatisfy { $0.answered >= $1 }
@@ -251,42 +286,65 @@ final class NodeCluster {
     for (index, goal) in goals.enumerated() where clients[index].answered < goal {
       return fail(.liveness, "client \(index) is not answered: \(state())")
     }
-    drive(until: world.now + options.patience) { areSplitsDone() }
-    guard failure == nil else { return }
-    if !areSplitsDone() { return fail(.liveness, "a shard is not split in time: \(state())") }
+    demand("a node does not come or go in time") { steward?.isDone ?? true }
+    demand("a shard is not split in time", areSplitsDone)
     for client in clients { client.stop() }
-    drive(until: world.now + options.patience) { areEqual() }
+    demand("the nodes do not become what the plan says, and equal", isSettled)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
-    guard failure == nil else { return }
-    if !areEqual() { fail(.liveness, "the nodes do not become equal: \(state())") }
   }
 
-  /// Whether all copies of all shards stand at the same slot, with the same content.
-  private func areEqual() -> Bool {
-    guard let first = nodes[0].store else { return false }
-    let groups = first.groups
-    for node in nodes.dropFirst() {
-      guard let store = node.store else { return false }
-      for (mine, other) in zip(groups, store.groups) {
-        guard mine.applied == other.applied, mine.commit == mine.applied else { return false }
-        let digests = (first.digest(of: mine.id), store.digest(of: mine.id))
-        if digests.0 != digests.1 {
-          fail(.agreement, "shard \(mine.id) differs at slot \(mine.applied)")
-          return false
-        }
+  /// Goes on until something holds; the run fails when that takes too long.
+  private func demand(_ complaint: String, _ isSo: () -> Bool) {
+    let deadline = world.now + options.patience
+    while failure == nil, !isSo() {
+      if world.now >= deadline { return fail(.liveness, "\(complaint): \(state())") }
+      drive(until: world.now + .milliseconds(10))
+    }
+  }
+
+  /// Whether every group is on the nodes that the plan wants it on and on no others, and all its copies stand at the
+  /// same slot, with the same content.
+  private func isSettled() -> Bool {
+    let stores = nodes.compactMap(\.store)
+    guard stores.count == nodes.count(where: \.exists) else { return false }
+    let reports = stores.map(\.status)
+    for (store, report) in zip(stores, reports) {
+      guard report.voteless.isEmpty, report.nodes.map(\.id) == reports.map(\.node),
+        store.groups.last?.members.map(\.rawValue).sorted() == reports.map(\.node)
+      else { return false }
+      for shard in report.shards + (report.spares ?? []) {
+        guard shard.planned == shard.members,
+          shard.members.contains(report.node) == (shard.role != "none")
+        else { return false }
       }
     }
-    return true
+    return stores[0].groups.indices.allSatisfy { group in
+      let copies = stores.filter { $0.groups[group].role != nil }
+      let groups = copies.map { $0.groups[group] }
+      guard let first = groups.first, copies.count == first.members.count,
+        groups.allSatisfy({ $0.applied == first.applied && $0.commit == first.applied })
+      else { return false }
+      if Set(copies.map { $0.digest(of: first.id) }).count > 1 {
+        fail(.agreement, "shard \(first.id) differs at slot \(first.applied)")
+      }
+      return true
+    }
   }
 
   private func state() -> String {
-    nodes.enumerated().map { index, node in
-      guard let store = node.store else { return "node \(index + 1) is down" }
-      let groups = store.groups.map {
-        "\($0.leader.map(String.init(describing:)) ?? "-"):\($0.applied)/\($0.commit)/\($0.last)"
+    nodes.indices.filter { nodes[$0].exists }.map { index in
+      guard let store = nodes[index].store else { return "\n  node \(index + 1) is down" }
+      let report = store.status
+      let plan = (report.shards + (report.spares ?? [])).map { "\($0.id) on \($0.planned ?? [])" }
+      let groups = store.groups.filter { $0.role != nil }.map {
+        "\n    group \($0.id), led by \($0.leader.map(String.init(describing:)) ?? "nobody"), "
+          + "at \($0.applied)/\($0.commit)/\($0.last): "
+          + [$0.membership, $0.nextMembership].compactMap { $0.map { "\($0)" } }
+          .joined(separator: " then ")
       }
-      return "node \(index + 1) \(groups.joined(separator: " "))"
-    }.joined(separator: ", ")
+      return "\n  node \(index + 1) knows of \(report.nodes.map(\.id)), and plans "
+        + plan.joined(separator: ", ") + groups.joined()
+    }.joined()
   }
 
   private func check() {

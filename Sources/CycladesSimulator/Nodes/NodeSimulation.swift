@@ -8,13 +8,16 @@
 ///
 /// A run has two parts. In the first, faults come as the seed draws them: crashes of processes and of
 /// machines that tear writes, pauses, cut and one-way links, resets, slow, stalled and failing disks,
-/// a clock that jumps by hours. In the second everything is healed, and the cluster must answer every
-/// client and become equal on all nodes in time.
+/// a clock that jumps by hours. Meanwhile shards are split, and nodes join, leave, get other weights or
+/// lose their disks. In the second part everything is healed, and in time the cluster must answer every
+/// client, have each shard where the plan wants it, and all its copies equal.
 public struct NodeSimulation {
   /// What a run may choose, besides its seed.
   public struct Options: Sendable {
-    /// How many nodes the cluster has.
+    /// How many nodes the cluster begins with.
     public var nodes = 3
+    /// How many more may join, in two runs of three; nodes also leave then, and shards move.
+    public var newcomers = 3
     /// How many clients work at a time, each on one operation.
     public var clients = 4
     /// Different keys; few, so that clients meet.
@@ -45,7 +48,8 @@ public struct NodeSimulation {
 
   /// Describes a run; `run` makes it.
   public init(seed: UInt64, options: Options) {
-    precondition((1...9).contains(options.nodes) && options.clients > 0 && options.keys > 0)
+    precondition((1...9).contains(options.nodes) && (0...9).contains(options.newcomers))
+    precondition(options.clients > 0 && options.keys > 0)
     self.seed = seed
     self.options = options
   }
@@ -87,6 +91,10 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var crashes = 0, pauses = 0, partitions = 0, resets = 0, diskFaults = 0, clockFaults = 0
     /// Shards that were split.
     public var splits = 0
+    /// Nodes that joined, that were switched off when they held nothing, and that lost what they held.
+    public var joins = 0, leaves = 0, losses = 0
+    /// Copies of shards that were seen to come to another node.
+    public var moves = 0
     /// Nodes that stopped by themselves since their disk failed.
     public var stopped = 0
     /// Writes that a crash caught on their way, and unsynced sectors it undid.
@@ -104,6 +112,7 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
       "\(virtualTime / 1_000_000) ms, \(s.events) events, \(s.turns) turns, "
       + "\(s.acknowledged) acknowledged, \(s.refused) refused, \(s.unknown) unknown, "
       + "\(s.crashes) crashes, \(s.pauses) pauses, \(s.partitions) partitions, \(s.resets) resets, "
+      + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
       + "\(s.splits) splits, \(s.diskFaults) disk and \(s.clockFaults) clock faults, \(s.tornWrites) torn writes, "
       + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
     guard let failure else { return "seed \(seed): \(counts)" }

@@ -35,7 +35,7 @@ final class RegisterClient: Endpoint {
   func stop() { isStopped = true }
 
   private func connect() {
-    node = cluster.random.index(below: cluster.nodes.count)
+    node = cluster.someNode()
     connection = reactor.connect(
       to: cluster.plainAddress(node), timeout: .seconds(1), endpoint: self)
   }
