@@ -37,14 +37,30 @@ package struct ServerDialogue: ~Copyable {
     _ requests: [[[UInt8]]], within limit: Duration
   ) async throws -> [Result<StoreReply, StoreServerError>] {
     try await connection.write(requests.flatMap(RequestEncoding.request))
-    while items.count < requests.count {
+    return try await replies(requests.count, within: limit)
+  }
+
+  /// Sends a command, so that several servers can be asked at the same time; `reply` waits for what became of it.
+  package mutating func send(_ words: [String]) async throws {
+    try await connection.write(RequestEncoding.request(words.map { Array($0.utf8) }))
+  }
+
+  /// The reply to what was sent; throws as `ask` does.
+  package mutating func reply(within limit: Duration) async throws -> StoreReply {
+    try await replies(1, within: limit)[0].get()
+  }
+
+  private mutating func replies(
+    _ count: Int, within limit: Duration
+  ) async throws -> [Result<StoreReply, StoreServerError>] {
+    while items.count < count {
       guard let bytes = try await connection.next(within: limit) else {
         throw StoreServerError("CLOSED the server closed the connection")
       }
       items += try parser.take(bytes.span)
     }
-    defer { items.removeFirst(requests.count) }
-    return items.prefix(requests.count).map { item in
+    defer { items.removeFirst(count) }
+    return items.prefix(count).map { item in
       switch item {
       case .reply(let reply), .push(let reply): .success(reply)
       case .failure(let error): .failure(error)

@@ -7,7 +7,7 @@ package import CycladesTransport
 package struct ShardExport {
   /// What the asked node says of its cluster.
   package let report: StatusReport
-  private let address: SocketAddress
+  let address: SocketAddress
 
   /// Asks a node, at either of its client ports.
   package init(through address: SocketAddress) async throws {
@@ -43,40 +43,50 @@ package struct ShardExport {
     waiting wait: (any Error) throws -> Void = { _ in },
     _ add: (inout Sink, [UInt8]) throws -> Void
   ) async throws -> (sink: Sink, keys: Int) {
+    try await patiently("shard \(shard.id)", every: .milliseconds(200), waiting: wait) { patience in
+      var sink = try SinkFailure.wrapping(makeSink)
+      let leader = try await leader(of: shard)
+      var dialogue = try await ServerDialogue.begin(
+        with: leader, on: executor, timeout: .seconds(5))
+      let begun = try await dialogue.ask(
+        ["CYCLADES", "EXPORT", "\(shard.id)"], within: .seconds(30))
+      guard let keys = begun.integer else {
+        throw StoreServerError("PROTOCOL node \(leader) answers EXPORT with \(begun)")
+      }
+      while let part = try await dialogue.ask(
+        ["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)
+      ).bytes {
+        try SinkFailure.wrapping { try add(&sink, part) }
+        patience.renew()
+      }
+      let now = try await StatusReport.fetch(from: leader).shards.first { $0.id == shard.id }
+      guard now?.lastSlot == shard.lastSlot else {
+        throw SinkFailure(cause: ShardWasSplit(shard: shard.id))
+      }
+      return (sink, keys)
+    }
+  }
+
+  /// Tries to copy something until that succeeds, or there is no hope.
+  func patiently<Copy>(
+    _ subject: String, every interval: Duration, waiting wait: (any Error) throws -> Void,
+    _ attempt: (Patience) async throws -> Copy
+  ) async throws -> Copy {
     let patience = Patience()
     while true {
-      var sink = try makeSink()
       patience.begin()
       do {
-        let leader = try await leader(of: shard)
-        var dialogue = try await ServerDialogue.begin(
-          with: leader, on: executor, timeout: .seconds(5))
-        let begun = try await dialogue.ask(
-          ["CYCLADES", "EXPORT", "\(shard.id)"], within: .seconds(30))
-        guard let keys = begun.integer else {
-          throw StoreServerError("PROTOCOL node \(leader) answers EXPORT with \(begun)")
-        }
-        while let part = try await dialogue.ask(
-          ["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)
-        ).bytes {
-          do { try add(&sink, part) } catch { throw SinkFailure(cause: error) }
-          patience.renew()
-        }
-        let now = try await StatusReport.fetch(from: leader).shards.first { $0.id == shard.id }
-        guard now?.lastSlot == shard.lastSlot else {
-          throw SinkFailure(cause: ShardWasSplit(shard: shard.id))
-        }
-        return (sink, keys)
+        return try await attempt(patience)
       } catch let failure as SinkFailure {
         throw failure.cause
       } catch let refusal as StoreServerError where Self.finalKinds.contains(refusal.kind) {
-        throw ShardUnavailable(shard: shard.id, cause: refusal)
+        throw CopyUnavailable(subject: subject, cause: refusal)
       } catch {
         guard patience.isLeft else {
-          throw ShardUnavailable(shard: shard.id, cause: error)
+          throw CopyUnavailable(subject: subject, cause: error)
         }
         try wait(error)
-        try await Task.sleep(for: .milliseconds(200))
+        try await Task.sleep(for: interval)
       }
     }
   }
@@ -86,9 +96,9 @@ package struct ShardExport {
       .leader(ofSlot: shard.firstSlot, asked: address)
   }
 
-  /// How long to wait for one shard. (A class: with variables in their place, the debugging build of Swift 6.3
+  /// How long to wait for one copy. (A class: with variables in their place, the debugging build of Swift 6.3
   /// does not end.)
-  private final class Patience {
+  final class Patience {
     /// For a leader that gives out something.
     private static let time = Duration.seconds(120)
     /// How often a copy may break off that had begun, when that time is over.
@@ -122,7 +132,13 @@ package struct ShardExport {
   private static let finalKinds: Set = ["NOPERM", "NOAUTH", "WRONGPASS"]
 
   /// What the sink throws, and not the cluster.
-  private struct SinkFailure: Error { let cause: any Error }
+  struct SinkFailure: Error {
+    let cause: any Error
+
+    static func wrapping<Value>(_ body: () throws -> Value) throws(SinkFailure) -> Value {
+      do { return try body() } catch { throw SinkFailure(cause: error) }
+    }
+  }
 }
 
 extension StatusReport {
@@ -147,10 +163,10 @@ package struct ShardWasSplit: Error, CustomStringConvertible {
   package var description: String { "shard \(shard) was split meanwhile: begin again" }
 }
 
-/// A shard that could not be copied in time.
-package struct ShardUnavailable: Error, CustomStringConvertible {
-  let shard: UInt32
+/// A shard, or a cluster, that could not be copied in time.
+package struct CopyUnavailable: Error, CustomStringConvertible {
+  let subject: String
   let cause: any Error
 
-  package var description: String { "shard \(shard) cannot be copied: \(cause)" }
+  package var description: String { "\(subject) cannot be copied: \(cause)" }
 }

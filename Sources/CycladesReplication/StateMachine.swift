@@ -106,6 +106,12 @@ package protocol SweepingMachine: AnyObject {
   func sweep() -> Bool
 }
 
+/// A machine that has one snapshot at a time, and lets others than the host read one.
+package protocol LendingMachine: AnyObject {
+  /// Whether the next snapshot would end one that somebody else is reading.
+  var isLent: Bool { get }
+}
+
 /// A machine that needs a random number on which all replicas agree, and that nobody else knows.
 package protocol SeededMachine: AnyObject {
   /// Told the number before the first command, on every replica that does not begin with a snapshot, which has

@@ -64,12 +64,14 @@ final class StoreNode {
   var memory: MemoryLimit {
     _read { yield guardedMemory.value }
     _modify {
-      defer { isRestricted = guardedMemory.value.isShort || suspension != nil }
+      defer { isRestricted = guardedMemory.value.isShort || suspended != nil }
       yield &guardedMemory.value
     }
   }
   /// What CLIENT PAUSE holds back, while it does.
-  var suspension: Suspension? { didSet { isRestricted = memory.isShort || suspension != nil } }
+  var suspension: Suspension? { didSet { isRestricted = memory.isShort || suspended != nil } }
+  /// By the ids of the clients for which writes are held back: when that ends.
+  var holds: [UInt64: Timer] = [:] { didSet { isRestricted = memory.isShort || suspended != nil } }
   /// Whether some commands are refused for want of memory, or held back: one look for each command.
   private(set) var isRestricted = false
   /// The clients served at once.

@@ -59,14 +59,19 @@ redis-cli -p "$from" FUNCTION LOAD "#!lua name=shop
 redis.register_function('look', function(keys) return redis.call('GET', keys[1]) end)" >/dev/null
 keys=$(redis-cli -p "$from" DBSIZE)
 
-# Somebody goes on writing other keys meanwhile.
-redis-cli -p "$from" -r 100000000 INCR busy >/dev/null 2>&1 &
+# Somebody goes on counting meanwhile: up by one in keys of all shards, one after the other, round after round.
+counters=$(seq -f 'counter:%g' 32)
+# shellcheck disable=SC2086
+yes "$(printf 'INCR %s\n' $counters)" | redis-cli -p "$from" >/dev/null 2>&1 &
 pids+=($!)
 writer=$!
+until [ "$(redis-cli -p "$from" EXISTS counter:32)" = 1 ]; do sleep 0.05; done
 "$cyclades" backup --connect "127.0.0.1:$from" --output "$folder/copy"
+"$cyclades" backup --connect "127.0.0.1:$from" --output "$folder/shards" --shard-by-shard
 kill "$writer"
 
 "$cyclades" restore --check --input "$folder/copy"
+"$cyclades" restore --check --input "$folder/shards"
 
 start 2 "$folder/two"
 to=$plain
@@ -80,7 +85,13 @@ for node in 1 2; do
   redis-cli -p "$to" DEL "lonely:$i" >/dev/null
 done
 "$cyclades" restore --connect "127.0.0.1:$to" --input "$folder/copy"
-redis-cli -p "$to" DEL busy >/dev/null
+# At any one moment the first counters are ahead of the others by one, or none is.
+# shellcheck disable=SC2086
+counts=$(redis-cli -p "$to" MGET $counters)
+sort -c -n -r <<<"$counts" && (($(head -1 <<<"$counts") - $(tail -1 <<<"$counts") <= 1)) \
+  || fail "the backup is not of one moment:" $counts
+# shellcheck disable=SC2086
+redis-cli -p "$to" DEL $counters >/dev/null
 [ "$(redis-cli -p "$to" DBSIZE)" = "$keys" ] || fail "other keys than the $keys there were"
 for command in "GET string:17" "FCALL look 1 string:18" "HGETALL hash:5" "LRANGE list:9 0 -1" "LRANGE long 0 -1" \
   "LRANGE large 0 -1" "SMEMBERS set:3" "ZRANGE sorted:8 0 -1 WITHSCORES" "PEXPIRETIME short:5" \

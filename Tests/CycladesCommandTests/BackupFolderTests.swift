@@ -12,14 +12,9 @@ struct BackupFolderTests {
     var manifest = BackupFolder.Manifest(
       cluster: "c", version: "1", finishedAt: 1, shards: [])
     for shard in 0..<2 {
-      let file = BackupFolder.fileName(shard)
-      var writer = try BackupFolder.Writer("\(path)/\(file)")
+      var writer = try BackupFolder.Writer(shard: shard, in: folder)
       for part in parts { try writer.add(part) }
-      let digest = try writer.finish()
-      manifest.shards.append(
-        .init(
-          shard: shard, file: file, bytes: writer.bytes, parts: writer.parts, keys: 5,
-          digest: digest))
+      manifest.shards.append(try writer.finish(keys: 5))
     }
     try folder.finish(manifest)
     return (folder, parts)
@@ -92,10 +87,9 @@ struct BackupSetTests {
     let path = FileManager.default.temporaryDirectory.path + "/cyclades-set-\(UUID())"
     let folder = try BackupFolder.make(path)
     let shards = try remains.map { shard, remains in
-      let file = BackupFolder.fileName(shard)
-      let digest = try BackupFolder.Writer("\(path)/\(file)").finish()
-      return BackupFolder.Manifest.Shard(
-        shard: shard, file: file, bytes: 0, parts: 0, keys: 0, digest: digest, remains: remains)
+      var written = try BackupFolder.Writer(shard: shard, in: folder).finish(keys: 0)
+      written.remains = remains
+      return written
     }
     try folder.finish(
       BackupFolder.Manifest(

@@ -177,6 +177,77 @@ extension ServerTests {
       }
     }
 
+    @Test("lifetimes, and the cursor of a scan, outlive the node that led")
+    func outlivesLeader() async throws {
+      try await withCluster(shards: 1) { cluster in
+        let leader = try #require(try await cluster.status(of: 1).shards[0].leader)
+        let client = try cluster.client(of: NodeID(leader % 3 + 1))
+        let keys = (0..<1000).map { "k\($0)" }
+        try client.send(
+          pipeline: keys.map { ["SET", $0, "1", "EX", "1000"] } + [
+            ["SET", "short", "1", "PX", "50"]
+          ])
+        for _ in 0...keys.count { #expect(try client.read() == .ok) }
+        while try client.ask("EXISTS", "short") != .integer(0) { client.pause(milliseconds: 10) }
+        let end = try client.ask("PEXPIRETIME", "k1")
+        var (cursor, scanned, rounds) = ("0", [String](), 0)
+        repeat {
+          let reply = try client.ask("SCAN", cursor, "COUNT", "100").elements
+          cursor = try #require(reply.first?.text)
+          scanned += reply[1].elements.compactMap(\.text)
+          rounds += 1
+          if rounds == 3 {
+            await cluster.stop(NodeID(leader))
+            try await cluster.settle()
+          }
+        } while cursor != "0"
+        #expect(rounds > 3 && scanned.sorted() == keys.sorted())
+        #expect(try client.ask("PEXPIRETIME", "k1") == end)
+      }
+    }
+
+    @Test(
+      "writes wait while a backup holds them, on all reactors, and not for long", arguments: [1, 2])
+    func hold(reactors: Int) async throws {
+      try await withCluster(reactors: [1: reactors]) { cluster in
+        let backup = try cluster.client(of: 1)
+        let writers = try (0..<4).map { _ in try cluster.client(of: 1) }
+        let start = ContinuousClock.now
+        #expect(try backup.ask("CYCLADES", "EXPORT", "HOLD") == .integer(1))
+        #expect(try backup.ask("CLIENT", "UNPAUSE") == .ok)
+        for writer in writers { try writer.send(["INCR", "n"]) }
+        let found = try backup.ask("GET", "n")
+        #expect(found == .null || ContinuousClock.now - start >= .milliseconds(500))
+        for writer in writers { _ = try writer.read() }
+        #expect(ContinuousClock.now - start >= .milliseconds(490))
+        #expect(try backup.ask("CYCLADES", "EXPORT", "RELEASE") == .integer(0))
+      }
+    }
+
+    @Test("a copy for a backup puts a snapshot off, until the log is twice as long as it should be")
+    func putsOff() async throws {
+      try await withCluster(shards: 1, logBytes: 4 << 20) { cluster in
+        var report = try await cluster.status(of: 1)
+        while report.shards[0].leader != report.shards[0].planned?.first {
+          report = try await cluster.status(of: 1)
+        }
+        let leader = NodeID(try #require(report.shards[0].leader))
+        let (backup, writer) = (try cluster.client(of: leader), try cluster.client(of: leader))
+        let value = String(repeating: "v", count: 64 << 10)
+        func write(until byteCount: Int) async throws {
+          for _ in 0..<400 where try await cluster.status(of: leader).log.bytes < byteCount {
+            #expect(try writer.ask("SET", "k", value) == .ok)
+          }
+          writer.pause(milliseconds: 200)
+        }
+        #expect(try backup.ask("CYCLADES", "EXPORT", "0") == .integer(0))
+        try await write(until: 6 << 20)
+        #expect(try await cluster.status(of: leader).log.bytes >= 6 << 20)
+        try await write(until: 9 << 20)
+        #expect(try backup.ask("CYCLADES", "EXPORT", "NEXT").isError("TRYAGAIN"))
+      }
+    }
+
     @Test("a cluster client that knows the leaders of before finds all keys when others lead")
     func scansWhatMoves() async throws {
       try await withCluster { cluster in

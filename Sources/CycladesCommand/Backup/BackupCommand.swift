@@ -12,9 +12,9 @@ struct BackupCommand: AsyncParsableCommand {
     commandName: "backup",
     abstract: "Copy all keys and functions of a running cluster into a folder.",
     discussion: """
-      Each shard is copied as it is at one moment, with every write that was acknowledged before, \
-      while commands go on; shards one after the other, so commands over several shards may be in \
-      the copy in part. 'cyclades restore' puts it into a new cluster, of whatever size.
+      The copy is of one moment, with every write that was acknowledged before it, and commands go on \
+      while it is read. With several shards, writes wait for some milliseconds at that moment, and \
+      every node that runs must be in reach. 'cyclades restore' puts it into a new cluster, of whatever size.
       """)
 
   @Option(help: "HOST:PORT of any node, its plain or its cluster port.")
@@ -22,6 +22,13 @@ struct BackupCommand: AsyncParsableCommand {
 
   @Option(help: "The folder to make; must be new or empty.")
   var output: String
+
+  @Flag(
+    help: """
+      Copy one shard after the other, each of another moment. No write waits, and no node but the \
+      leaders has to be in reach.
+      """)
+  var shardByShard = false
 
   func run() async throws {
     let time = Stopwatch()
@@ -34,10 +41,13 @@ struct BackupCommand: AsyncParsableCommand {
     }
     let manifest: BackupFolder.Manifest
     do {
-      manifest = try await Self.copy(cluster, to: folder)
+      manifest = try await copy(cluster, to: folder)
       try folder.finish(manifest)
     } catch {
       folder.discard()
+      if error is CopyUnavailable, !shardByShard, cluster.report.shards.count > 1 {
+        throw CommandFailure("\(error); --shard-by-shard asks less of it")
+      }
       throw writeFailure(error, output)
     }
     let keys = manifest.shards.reduce(0) { $0 + $1.keys }
@@ -48,7 +58,7 @@ struct BackupCommand: AsyncParsableCommand {
   }
 
   /// Copies all shards, and shows how far it is.
-  private static func copy(
+  private func copy(
     _ cluster: ShardExport, to folder: BackupFolder
   ) async throws -> BackupFolder.Manifest {
     let report = cluster.report
@@ -59,32 +69,49 @@ struct BackupCommand: AsyncParsableCommand {
       var manifest = BackupFolder.Manifest(
         cluster: report.cluster, version: RootCommand.version, finishedAt: 0, shards: [],
         functions: try await cluster.functions(on: reactors.next()).map { Data($0) })
-      for (index, shard) in report.shards.enumerated() {
-        let done = Double(index) / Double(report.shards.count)
-        terminal.progress(done, "shard \(index + 1) of \(report.shards.count)")
-        manifest.shards.append(
-          try await Self.copy(shard, of: cluster, to: folder, reactors.next()) {
-            terminal.progress(done, "shard \(shard.id) has to wait: \($0)")
-          })
-      }
+      manifest.shards =
+        shardByShard || report.shards.count == 1
+        ? try await Self.copyEach(cluster, to: folder, reactors.next(), terminal)
+        : try await Self.copyAll(cluster, to: folder, reactors.next(), terminal)
       manifest.finishedAt = Int(Date().timeIntervalSince1970)
       return manifest
     }
   }
 
-  private static func copy(
-    _ shard: StatusReport.Shard, of cluster: ShardExport, to folder: BackupFolder,
-    _ executor: ReactorExecutor, waiting: (any Error) -> Void
-  ) async throws -> BackupFolder.Manifest.Shard {
-    let file = BackupFolder.fileName(Int(shard.id))
-    let (writer, keys) = try await cluster.copy(
-      shard, on: executor, into: { try BackupFolder.Writer("\(folder.path)/\(file)") },
-      waiting: waiting
-    ) { try $0.add($1) }
-    let digest = try writer.finish()
-    return BackupFolder.Manifest.Shard(
-      shard: Int(shard.id), file: file, bytes: writer.bytes, parts: writer.parts, keys: keys,
-      digest: digest)
+  private static func copyAll(
+    _ cluster: ShardExport, to folder: BackupFolder, _ executor: ReactorExecutor,
+    _ terminal: Terminal
+  ) async throws -> [BackupFolder.Manifest.Shard] {
+    var byteCount = 0
+    return try await cluster.copyAll(
+      on: executor, into: { try BackupFolder.Writer(shard: Int($0), in: folder) },
+      waiting: {
+        byteCount = 0
+        terminal.progress(nil, "the backup has to wait: \($0)")
+      }
+    ) { writer, part in
+      try writer.add(part)
+      byteCount += part.count
+      terminal.progress(nil, "\((byteCount >> 20).grouped) MiB copied")
+    }.map { try $0.sink.finish(keys: $0.keys) }
+  }
+
+  private static func copyEach(
+    _ cluster: ShardExport, to folder: BackupFolder, _ executor: ReactorExecutor,
+    _ terminal: Terminal
+  ) async throws -> [BackupFolder.Manifest.Shard] {
+    let shards = cluster.report.shards
+    var copies: [BackupFolder.Manifest.Shard] = []
+    for shard in shards {
+      let done = Double(copies.count) / Double(shards.count)
+      terminal.progress(done, "shard \(copies.count + 1) of \(shards.count)")
+      let (writer, keys) = try await cluster.copy(
+        shard, on: executor, into: { try BackupFolder.Writer(shard: Int(shard.id), in: folder) },
+        waiting: { terminal.progress(done, "shard \(shard.id) has to wait: \($0)") }
+      ) { try $0.add($1) }
+      copies.append(try writer.finish(keys: keys))
+    }
+    return copies
   }
 }
 

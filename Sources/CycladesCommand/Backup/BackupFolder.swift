@@ -101,12 +101,16 @@ struct BackupFolder {
 
   /// Writes the parts of one shard, and syncs them.
   struct Writer {
+    private let shard: Int
     private let file: FileHandle
     private var sums: [UInt8] = []
-    private(set) var bytes = 0
-    private(set) var parts = 0
+    private var bytes = 0
+    private var parts = 0
 
-    init(_ path: String) throws { file = try BackupFolder.create(path) }
+    init(shard: Int, in folder: BackupFolder) throws {
+      self.shard = shard
+      file = try BackupFolder.create("\(folder.path)/\(BackupFolder.fileName(shard))")
+    }
 
     mutating func add(_ part: [UInt8]) throws {
       let sum = littleEndian(BackupFolder.digest(part))
@@ -116,11 +120,13 @@ struct BackupFolder {
       parts += 1
     }
 
-    /// The sum over all parts.
-    func finish() throws -> String {
+    /// Makes the file durable; returns what the manifest is to say of it.
+    func finish(keys: Int) throws -> Manifest.Shard {
       try file.synchronize()
       try file.close()
-      return text(BackupFolder.digest(sums))
+      return Manifest.Shard(
+        shard: shard, file: BackupFolder.fileName(shard), bytes: bytes, parts: parts, keys: keys,
+        digest: text(BackupFolder.digest(sums)))
     }
   }
 

@@ -83,16 +83,12 @@ struct FolderExport {
     guard let copy = shard.copy() else {
       preconditionFailure("nobody else reads a snapshot of a shard that was just loaded")
     }
-    let file = BackupFolder.fileName(number)
-    var writer = try BackupFolder.Writer("\(folder.path)/\(file)")
+    var writer = try BackupFolder.Writer(shard: number, in: folder)
     var part = Reply()
     while copy.next(into: &part, byteCountTarget: 1 << 20) {
       try writer.add(part.bytes)
       part = Reply()
     }
-    let digest = try writer.finish()
-    return BackupFolder.Manifest.Shard(
-      shard: number, file: file, bytes: writer.bytes, parts: writer.parts, keys: copy.keyCount,
-      digest: digest)
+    return try writer.finish(keys: copy.keyCount)
   }
 }

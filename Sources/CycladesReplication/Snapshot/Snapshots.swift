@@ -24,7 +24,8 @@ protocol SnapshotsHost: SnapshotReceiverHost {
 /// The log may hold as many bytes as `HostLimits.logBytesTarget`, or twice as many as all snapshots and
 /// undecided entries together when that is more: so writing these never costs more than half of what
 /// writing the log does. Beyond it, or when the disk has not much more room and the log a good part of it, groups
-/// whose entries stand in the oldest segment are written out, one at a time, until the segment can go.
+/// whose entries stand in the oldest segment are written out, one at a time, until the segment can go. While a
+/// backup reads such a group, the log may grow to twice as much first.
 final class Snapshots: SnapshotWriterOwner {
   /// How often something was done since the start.
   struct Counters {
@@ -169,10 +170,13 @@ final class Snapshots: SnapshotWriterOwner {
   private func compact(_ now: UInt64) {
     let (log, target) = (host.log, host.configuration.limits.logBytesTarget)
     guard writer == nil else { return }
-    let isDue =
-      log.byteCount > target && log.byteCount > 2 * (byteCount + undecidedBytes) || isDamaged
+    let bytesMax = max(target, 2 * (byteCount + undecidedBytes))
+    let isDue = log.byteCount > bytesMax || isDamaged
     guard isDue || room.isShort else { return }
     guard let group = log.pinning(covered) else { return log.dropOldest(covered) }
+    // A backup has to begin anew, with all shards, when the copy of one is ended.
+    let mayWait = !isDamaged && !room.isShort && log.byteCount <= 2 * bytesMax
+    if mayWait, (host.replica(group)?.machine as? any LendingMachine)?.isLent == true { return }
     if now >= writeAgainAt, isDue || room.isLogLong { write(group, now) }
   }
 

@@ -356,7 +356,7 @@ final class Client {
       // What came while a pop waited is only offered again to who stopped reading.
       reactor.pauseReading(connection)
     case .suspended:
-      guard node.suspension == nil else { return }
+      guard node.suspended == nil else { return }
       reactor.pauseReading(connection)
     }
     pause = .none

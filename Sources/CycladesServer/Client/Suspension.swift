@@ -39,17 +39,43 @@ extension StoreNode {
     guard let ended = suspension else { return }
     reactor.cancel(ended.timer)
     suspension = nil
+    resumeSuspended()
+  }
+
+  /// How long a hold lasts at most: who asked for it may be gone.
+  private static let holdMax = Duration.milliseconds(500)
+
+  /// Holds writes back for one client, as CLIENT PAUSE does; but neither ends the other.
+  func hold(for client: UInt64) {
+    guard holds[client] == nil else { return }
+    holds[client] = reactor.schedule(after: Self.holdMax) { [weak self] in
+      _ = self?.endHold(for: client)
+    }
+  }
+
+  /// Ends a hold; false when it was over before.
+  func endHold(for client: UInt64) -> Bool {
+    guard let timer = holds.removeValue(forKey: client) else { return false }
+    reactor.cancel(timer)
+    resumeSuspended()
+    return true
+  }
+
+  /// Which commands wait; `nil` when none do.
+  var suspended: Suspension.Extent? { suspension?.extent ?? (holds.isEmpty ? nil : .writes) }
+
+  private func resumeSuspended() {
     for client in clients.byAge where client.isSuspended { client.resumeIfPossible() }
   }
 
   /// How many clients wait for the end.
-  var suspendedCount: Int { suspension == nil ? 0 : clients.byAge.count { $0.isSuspended } }
+  var suspendedCount: Int { suspended == nil ? 0 : clients.byAge.count { $0.isSuspended } }
 }
 
 extension Client {
   /// Whether CLIENT PAUSE holds the command at hand back, which then waits unparsed.
   func isHeldBack(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    guard let extent = node.suspension?.extent, extent == .all || mayChange(command, arguments)
+    guard let extent = node.suspended, extent == .all || mayChange(command, arguments)
     else { return false }
     pauseReading(.suspended)
     return true

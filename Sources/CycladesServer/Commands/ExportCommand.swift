@@ -9,9 +9,13 @@ import CycladesTransport
 /// the shard has shown that it still leads: so the copy holds every write that was acknowledged
 /// before. Each part is one of the shard's snapshot. A connection has one copy at a time, which ends
 /// with it, with the next one, or after a minute without a request; and it yields to a snapshot that
-/// the node needs for its log: NEXT then answers TRYAGAIN, and the shard is to be exported again.
+/// the node cannot put off any longer: NEXT then answers TRYAGAIN, and the shard is to be exported again.
 ///
 /// The copy is on the reactor that has the shard; a client of another one asks for each part there.
+///
+/// CYCLADES EXPORT HOLD has this node begin no more writes of its clients, until CYCLADES EXPORT RELEASE: copies that
+/// are begun while all nodes hold are of one moment. A hold ends by itself after half a second, and RELEASE answers 1
+/// only if it had not.
 extension Client {
   /// Carries out CYCLADES EXPORT; false when it must wait.
   func export(_ arguments: borrowing Arguments) -> Bool {
@@ -19,10 +23,23 @@ extension Client {
       exportNext()
       return true
     }
+    if arguments.count == 3, arguments.equals(2, "HOLD") {
+      onAllReactors { [id] node in
+        node.hold(for: id)
+        return true
+      }
+      return true
+    }
+    if arguments.count == 3, arguments.equals(2, "RELEASE") {
+      onAllReactors { [id] in $0.endHold(for: id) }
+      return true
+    }
     guard arguments.count == 3, let shard = arguments.integer(2),
       node.table.shards.contains(Int(shard))
     else {
-      answer { $0.appendError("ERR CYCLADES EXPORT takes the number of a shard, or NEXT") }
+      answer {
+        $0.appendError("ERR CYCLADES EXPORT takes the number of a shard, NEXT, HOLD or RELEASE")
+      }
       return true
     }
     let group = UInt32(shard)
@@ -75,6 +92,20 @@ extension Client {
       $0.exports[$1] = nil
     } _: { _ in
     }
+  }
+
+  /// Does something on all reactors of the node, and answers 1 if each of them says yes.
+  private func onAllReactors(_ body: @escaping @Sendable (StoreNode) -> Bool) {
+    let sequence = waitForOthers()
+    let finish: ([Bool]) -> Void = { [weak self, node] others in
+      let isDone = body(node) && !others.contains(false)
+      self?.finish(sequence) { $1.appendInteger(isDone ? 1 : 0) }
+    }
+    // Not in the middle of this client's commands: others may go on with theirs.
+    guard let siblings = node.siblings else {
+      return _ = reactor.schedule(after: .zero) { finish([]) }
+    }
+    siblings.askOthers(body, finish)
   }
 
   /// Does something on the reactor that has a shard, where this connection may have another id, and

@@ -1,13 +1,16 @@
 public import CycladesReplication
 
 /// Copies of a shard for those who keep them elsewhere.
-extension StoreShard {
+extension StoreShard: LendingMachine {
+  package var isLent: Bool { current.map { $0.isLent && !$0.isOver } ?? false }
+
   /// The state as of this call, like ``snapshot()``, for somebody who reads it slowly or not to the
   /// end. It yields to the replication layer: when that takes a snapshot, the copy ends early, and
   /// ``ShardCopy/isWhole`` stays false. `nil` while another snapshot is being read.
   public func copy() -> ShardCopy? {
     guard current?.isOver ?? true else { return nil }
     let snapshot = ShardSnapshot(self)
+    snapshot.isLent = true
     current = snapshot
     return ShardCopy(snapshot)
   }

@@ -75,6 +75,8 @@ final class ShardSnapshot: SnapshotSource {
   private var hasEnded = false
   /// It ended before everything was read.
   private(set) var hasYielded = false
+  /// It is a copy for somebody else than the replication layer.
+  var isLent = false
 
   /// Whether the table is free for another one.
   var isOver: Bool { hasEnded }

@@ -9,12 +9,13 @@ import Logging
 /// Runs a test against a fresh cluster and stops it whatever happens.
 func withCluster(
   patience: Duration = .seconds(10), reactors: [NodeID: Int] = [:], shards: Int = 16,
-  leadsNearClients: Bool = false,
+  leadsNearClients: Bool = false, logBytes: Int? = nil,
   _ body: (TestCluster) async throws -> Void
 ) async throws {
   let cluster = try TestCluster(
     patience: patience, reactors: reactors, leadsNearClients: leadsNearClients)
   cluster.shards = shards
+  cluster.logBytes = logBytes
   do {
     try await cluster.start()
     try await body(cluster)
@@ -34,6 +35,8 @@ final class TestCluster {
   /// Of nodes that are started from now on.
   var shards = 16
   var spareShards: Int
+  /// What the log may have before snapshots are written, where that is not the usual.
+  var logBytes: Int?
   private let leadsNearClients: Bool
   private let tls: [NodeID: TLS]
   private let founders: [NodeID]
@@ -86,6 +89,10 @@ final class TestCluster {
     configuration.reactors = reactors[node] ?? usual ?? 1
     configuration.shards = shards
     configuration.spareShards = spareShards
+    if let logBytes {
+      configuration.hostLimits.logBytesTarget = logBytes
+      configuration.hostLimits.segmentBytes = logBytes / 8
+    }
     configuration.leadsNearClients = leadsNearClients
     configuration.tls = tls[node]
     configuration.reactor.frameTLS = tls[node]
