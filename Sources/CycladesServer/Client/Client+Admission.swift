@@ -10,7 +10,7 @@ extension Client {
   @inline(__always)
   func admits(_ command: inout Command, _ arguments: borrowing Arguments) -> Bool {
     guard command.accepts(argumentCount: arguments.count) else {
-      return reject { $0.appendWrongArity(command) }
+      return rejectArity(of: command)
     }
     guard session.isTrusted || command.flags.contains(.noAuth) else {
       return reject { Refusals.stranger(&$0) }
@@ -27,6 +27,16 @@ extension Client {
       return rejectForRoom()
     }
     return !isHeldBack(command, arguments)
+  }
+
+  /// As in Redis, an EXEC that is refused ends its transaction.
+  private func rejectArity(of command: Command) -> Bool {
+    guard command.name == "exec" else { return reject { $0.appendWrongArity(command) } }
+    transaction = ClientTransaction()
+    return reject {
+      $0.appendError(
+        "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
+    }
   }
 
   /// What each client may have this reactor keep for it, however much others do.

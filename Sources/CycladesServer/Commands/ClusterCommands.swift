@@ -41,10 +41,9 @@ extension ServerCommands {
       let slot = KeySlot(rawValue: slot), isCount || limit.map({ $0 >= 0 }) == true
     else {
       let isNumber = arguments.integer(2) != nil && (isCount || limit != nil)
+      let invalid = isCount ? "ERR Invalid slot" : "ERR Invalid slot or number of keys"
       client.answer {
-        $0.appendError(
-          isNumber
-            ? "ERR Invalid slot or number of keys" : "ERR value is not an integer or out of range")
+        $0.appendError(isNumber ? invalid : "ERR value is not an integer or out of range")
       }
       return true
     }
@@ -213,13 +212,14 @@ extension StoreNode {
       led += table.slots(of: shard).count
       leaders.insert(leader)
     }
+    let epoch = String(rebalancer?.map?.epoch ?? 0)
     let fields = [
       ("cluster_enabled", "1"), ("cluster_state", isServing ? "ok" : "fail"),
       ("cluster_slots_assigned", String(KeySlot.count)), ("cluster_slots_ok", String(led)),
       ("cluster_slots_pfail", "0"), ("cluster_slots_fail", String(KeySlot.count - led)),
       ("cluster_known_nodes", String(knownNodes.count)),
-      ("cluster_size", String(leaders.count)), ("cluster_current_epoch", "0"),
-      ("cluster_my_epoch", "0"),
+      ("cluster_size", String(leaders.count)), ("cluster_current_epoch", epoch),
+      ("cluster_my_epoch", epoch),
     ]
     return fields.map { "\($0):\($1)\r\n" }.joined()
   }

@@ -146,6 +146,27 @@ extension ServerCommands {
     reply.appendInteger(Int64(client.node.quorum - 1))
   }
 
+  /// DEBUG accepts what only tunes parts of Redis that are not here. All else is refused, as by a Redis that was not
+  /// told otherwise: to answer OK would promise a reload, or a sleep, that never was.
+  static func debug(
+    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(Misuse) {
+    let name = arguments.string(1).uppercased()
+    if name == "HELP" {
+      return reply.appendHelp(
+        ["DEBUG <subcommand> [<arg> ...]. These are accepted, and change nothing:"] + tunings)
+    }
+    guard tunings.contains(name) else {
+      throw .other("ERR DEBUG command not allowed. DEBUG HELP has the subcommands that are.")
+    }
+    reply.appendOK()
+  }
+
+  private static let tunings = [
+    "CHANGE-REPL-ID", "DICT-RESIZING", "PAUSE-CRON", "QUICKLIST-PACKED-THRESHOLD", "REPLYBUFFER",
+    "SET-SKIP-CHECKSUM-VALIDATION",
+  ]
+
   /// ROLE answers as a Redis master without replicas does: any node takes writes, and nobody is to ask
   /// another one for the copies that shards have.
   static func role(

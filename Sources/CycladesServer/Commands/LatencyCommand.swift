@@ -32,12 +32,12 @@ extension ServerCommands {
           reply.appendInteger(Int64(step.count))
         }
       }
-    case "LATEST": reply.appendArray(0)
+    case "LATEST" where arguments.count == 2: reply.appendArray(0)
     case "HISTORY":
       guard arguments.count == 3 else { throw .badSubcommand }
       reply.appendArray(0)
     case "RESET": reply.appendInteger(0)
-    case "HELP":
+    case "HELP" where arguments.count == 2:
       reply.appendHelp([
         "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "HISTOGRAM [<command> ...]",

@@ -57,7 +57,7 @@ struct ServerCommands {
     ("config", config), ("info", info), ("role", role),
     ("multi", multi), ("discard", discard), ("unwatch", unwatch),
     ("acl", access), ("pubsub", pubsub),
-    ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel),
+    ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
   ]
 
   private static let acted: [(String, Actor)] = [

@@ -30,7 +30,7 @@ extension ServerCommands {
       guard count == 2 else { throw .badSubcommand }
       client.node.slowLog.removeAll()
       reply.appendOK()
-    } else if arguments.equals(1, "HELP") {
+    } else if arguments.equals(1, "HELP"), count == 2 {
       reply.appendHelp([
         "SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "GET [<count>]", "    Return the latest slow commands (default: 10, -1 means all):",

@@ -41,7 +41,14 @@ extension ServerCommands {
   }
 
   static func subscribeToShard(_ client: Client, _ arguments: borrowing Arguments) -> Bool {
-    client.subscribe(.shardChannel, "ssubscribe", arguments)
+    if client.port == .cluster {
+      for index in 2..<max(2, arguments.count)
+      where KeySlot(arguments[index]) != KeySlot(arguments[1]) {
+        client.reject { Refusals.crossSlot(&$0) }
+        return true
+      }
+    }
+    return client.subscribe(.shardChannel, "ssubscribe", arguments)
   }
 
   static func unsubscribe(_ client: Client, _ arguments: borrowing Arguments) -> Bool {

@@ -13,9 +13,14 @@ extension Client {
     _ start: (borrowing Arguments) -> Bool
   ) -> Bool {
     guard port == .plain else {
-      // There is one database: MOVE has no other one, COPY says that the number is out of range.
-      if command.name == "copy" { return start(arguments) }
-      reject { $0.appendError("ERR MOVE is not allowed in cluster mode") }
+      // There is one database.
+      if command.name != "copy" {
+        reject { $0.appendError("ERR MOVE is not allowed in cluster mode") }
+      } else if namesAnotherDatabase(arguments) {
+        reject { $0.appendError("ERR Copying to another database is not allowed in cluster mode") }
+      } else {
+        return start(arguments)
+      }
       return true
     }
     let words = command.words(of: arguments, in: database)
@@ -28,6 +33,16 @@ extension Client {
       return true
     }
     return start(node.namingParser.arguments(of: bytes.rawSpan))
+  }
+
+  /// Whether COPY has `DB n` with a database that there is on the plain port alone.
+  private func namesAnotherDatabase(_ arguments: borrowing Arguments) -> Bool {
+    for index in 3..<max(3, arguments.count - 1) where arguments.equals(index, "DB") {
+      if (1..<Int64(KeyName.databaseCount)).contains(arguments.integer(index + 1) ?? 0) {
+        return true
+      }
+    }
+    return false
   }
 
   /// Notes in a packed command which database it is about.

@@ -39,9 +39,7 @@ enum Refusals {
   }
 
   static func noLeader(_ reply: inout Reply) {
-    reply.appendError(
-      "CLUSTERDOWN the shard of this key has no leader: most of its replicas cannot be reached; "
-        + "not executed")
+    reply.appendError("CLUSTERDOWN The cluster is down")
   }
 
   static func moved(to address: ClientAddress, slot: KeySlot, _ reply: inout Reply) {

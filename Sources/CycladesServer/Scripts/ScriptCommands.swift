@@ -31,7 +31,7 @@ extension ServerCommands {
       guard count == 2 else { throw .badSubcommand }
       // Replicas end a script by themselves, all at the same instruction.
       throw .other("NOTBUSY No scripts in execution right now.")
-    } else if arguments.equals(1, "HELP") {
+    } else if arguments.equals(1, "HELP"), count == 2 {
       reply.appendHelp(scriptHelp)
     } else {
       throw .badSubcommand

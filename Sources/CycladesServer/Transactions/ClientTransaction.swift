@@ -24,6 +24,9 @@ struct ClientTransaction {
   /// A slot of its keys, which are all in one shard: 0 with a command for all keys. That slot stays where
   /// it is when a shard is split, and who lost some of all keys refuses the whole.
   private(set) var slot: KeySlot?
+  /// On the cluster port: the slot of the first command that has keys, and whether a later one has another.
+  private var firstSlot: KeySlot?
+  private(set) var crossesSlots = false
   private(set) var steps: [Step] = []
   private(set) var builder = TransactionBuilder()
   private(set) var watchedCount = 0
@@ -44,6 +47,12 @@ struct ClientTransaction {
   mutating func begin() { isQueueing = true }
 
   mutating func missWatch() { hasMissedWatch = true }
+
+  /// Notes the slot of a command on the cluster port, where EXEC refuses those of several.
+  mutating func note(_ slot: KeySlot) {
+    firstSlot = firstSlot ?? slot
+    if slot != firstSlot { crossesSlots = true }
+  }
 
   /// Notes a command that could not be queued: EXEC will refuse the whole, so nothing of it is kept.
   mutating func doom() {

@@ -78,6 +78,8 @@ extension Client {
     if port == .cluster, command.keys != nil {
       group = clusterGroup(command, arguments)
       if group == nil { return false }
+      if command.hasKeys { transaction.note(command.slot(of: arguments)) }
+      if transaction.crossesSlots { return true }
     } else if command.isTransactional {
       switch node.table.route(command, arguments, session.version) {
       case .shard(let shard): group = UInt32(shard)
@@ -144,6 +146,11 @@ extension Client {
     if transaction.isDoomed {
       transaction = ClientTransaction()
       answer { $0.appendError("EXECABORT Transaction discarded because of previous errors.") }
+      return true
+    }
+    if transaction.crossesSlots {
+      transaction = ClientTransaction()
+      answer { Refusals.crossSlot(&$0) }
       return true
     }
     if transaction.hasMissedWatch {

@@ -385,6 +385,10 @@ extension Command {
       since: "1.0.0", "Shows every command that clients of this node send",
       categories: ["admin", "dangerous"]),
     Command(
+      278, "debug subcommand [arg...]", [.noScript, .loading, .stale], scope: .server, .server,
+      since: "1.0.0", "Accepts what test suites tune Redis with, which changes nothing here",
+      categories: ["admin", "dangerous"]),
+    Command(
       149, "latency (HISTOGRAM [command...] | LATEST | HISTORY event | RESET [event...] | HELP)",
       [.noScript, .loading, .stale], scope: .server, .server,
       since: "2.8.13", "Tells how long the commands of this node's clients took",

@@ -105,6 +105,37 @@ extension ServerTests {
       #expect(try plain.ask("DBSIZE") == .integer(0))
     }
 
+    @Test("the cluster port refuses what a Redis cluster refuses, in its words, and stays open")
+    func refusals() throws {
+      let server = try FakeServer()
+      defer { server.stop() }
+      let client = try server.clusterClient()
+      let crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
+      for (command, error) in [
+        ("SSUBSCRIBE a b", crossSlot), ("CLUSTER COUNTKEYSINSLOT 16384", "ERR Invalid slot"),
+        ("COPY a {a}b DB 1", "ERR Copying to another database is not allowed in cluster mode"),
+        ("SCRIPT HELP 1", "ERR wrong number of arguments for 'script|help' command"),
+        ("SLOWLOG HELP 1", "ERR wrong number of arguments for 'slowlog|help' command"),
+        ("LATENCY LATEST 1", "ERR wrong number of arguments for 'latency|latest' command"),
+      ] {
+        #expect(
+          try client.ask(all: command.split(separator: " ").map(String.init)) == .error(error))
+      }
+      // Some of these are in the shard of the first one.
+      for other in 0..<40 {
+        try client.send(
+          ["MULTI"], ["SET", "a", "1"], ["SET", "b\(other)", "1"], ["EXEC"], ["GET", "a"])
+        for reply in [.ok, .simple("QUEUED"), .simple("QUEUED"), .error(crossSlot), Value.null] {
+          #expect(try client.read() == reply)
+        }
+      }
+      #expect(try client.ask("MULTI") == .ok)
+      #expect(try client.ask("EXEC", "1").isError("EXECABORT"))
+      #expect(try client.ask("EXEC") == .error("ERR EXEC without MULTI"))
+      #expect(try client.ask("DEBUG", "QUICKLIST-PACKED-THRESHOLD", "1") == .ok)
+      #expect(try client.ask("DEBUG", "RELOAD").isError("ERR"))
+    }
+
     @Test("without a leader the cluster port says so, and the topology has no gaps")
     func noLeader() throws {
       let server = try FakeServer(FakeHost.Script(leader: nil))
