@@ -96,6 +96,31 @@ struct MembershipTests {
     return try await leader(replicas)
   }
 
+  // Found by simulations of nodes: it kept its copy for good, and waited for a leader of it.
+  @Test(
+    "a member with a new folder that is taken out while it is off lets go of the group",
+    arguments: [true, false])
+  func takenOutMeanwhile(isMuted: Bool) throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3))
+    for _ in 0..<5 { trio.submit() }
+    try trio.run(for: .seconds(2))
+    trio.hosts[2].stop()
+    try trio.run(for: .seconds(1))
+    try trio.forget(2, behind: isMuted ? 100 : 1, promising: .zero)
+    try trio.restart(2)
+    // Not for so long that it is made a member anew.
+    try trio.run(for: .seconds(1))
+    try #require(trio.hosts[2].groups[0].role != nil)
+    trio.hosts[2].stop()
+    let members = try #require(trio.hosts[0].groups[0].membership?.members)
+    try trio.hosts[0].propose(members: members.filter { $0.id != 3 }, of: 0)
+    try trio.run(for: .seconds(2))
+    try trio.restart(2)
+    try trio.run(for: .seconds(15))
+    #expect(trio.hosts[2].groups[0].role == nil)
+    try trio.stop()
+  }
+
   @Test("who is back with an empty folder has no vote, from the first moment on")
   func forgetful() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 3))

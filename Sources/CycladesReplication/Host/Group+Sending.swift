@@ -16,9 +16,9 @@ extension Group {
   func transmit(_ message: Message, to peer: NodeID) {
     if isMuted {
       switch message {
-      // Neither is a vote; and without the second, a leader whose ballot it promised not to follow would never
-      // have another.
-      case .fetch, .reject: break
+      // None is a vote. Without the second, a leader whose ballot it promised not to follow would never have
+      // another; without the third, it would never hear that it was taken out of the group meanwhile.
+      case .fetch, .reject, .canvass: break
       default: return
       }
     }
@@ -43,6 +43,8 @@ extension Group {
       host.send(all, to: peer)
     default:
       var header = WireHeader(message, cluster: host.cluster, group: id, sender: host.node)
+      // It cannot lead, so nobody who has let go of the group is to come back for it.
+      if case .canvass = message, isMuted { header.flags = Frames.isForOthers }
       host.send(&header, RawSpan(), to: peer)
       if case .canvass = message, isForsaken, peer == members.last { askOthers(&header) }
     }

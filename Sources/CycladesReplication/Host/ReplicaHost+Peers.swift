@@ -231,6 +231,12 @@ extension ReplicaHost: PeerHost {
     return replica.core.schedule.members(peer).contains { $0.incarnation != 0 || !$0.kind.votes }
   }
 
+  /// Whether one who is no member asks what was decided. It may, with whatever folder: so it hears that it is none.
+  private func isInquiry(_ header: WireHeader, of peer: NodeID, _ replica: Group) -> Bool {
+    (header.kind == .canvass || header.kind == .fetch)
+      && replica.core.schedule.members(peer).isEmpty
+  }
+
   func received(_ frame: Bytes, from peer: NodeID) -> Bool {
     if isStopping || passOn(frame, from: peer) { return true }
     guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
@@ -274,7 +280,9 @@ extension ReplicaHost: PeerHost {
       guard let entries = Frames.entries(frame, header, cluster: cluster),
         let message = header.message(entries: entries)
       else { return false }
-      if let replica = member(group) ?? join(group, header), mayCount(peer, replica) {
+      if let replica = member(group) ?? join(group, header),
+        mayCount(peer, replica) || isInquiry(header, of: peer, replica)
+      {
         replica.received(message, from: peer, incarnation: disks.incarnation(peer))
       }
       return true
