@@ -12,7 +12,8 @@ struct NodesCommand: AsyncParsableCommand {
       "Show the nodes of a running cluster, add and empty them, let them go, split their shards.",
     discussion: """
       A node is added by starting it: cyclades serve --id N --join HOST:PORT ... The cluster then \
-      moves shards to it by itself; 'add' shows which, and waits for that. 'plan' shows what is still to be moved, or would be.
+      moves shards to it by itself; 'add' shows which, and waits for that. 'plan' shows what is \
+      still to be moved, or would be.
       """,
     subcommands: [
       List.self, Plan.self, Add.self, Drain.self, Up.self, Weight.self, Replace.self, Remove.self,

@@ -360,16 +360,19 @@ struct MembershipTests {
     try await change(replicas) { (leader) throws(ReplicationError) in
       try await leader.addLearner(4, at: .loopback(port: 1))
     }
-    try await wait(leader, "the first change") { status in
+    // The leader makes changes of its own until it knows the folders of all founders.
+    try await wait(leader, "the first changes") { status in
       status.nextMembership == nil
-        && status.membership?.members.contains { $0.id == 4 } == true
+        && status.membership?.members.count { $0.id == 4 || $0.incarnation != 0 } == 4
     }
+    // Behind a change the leader takes nothing until the new members have decided something.
+    _ = try await leader.propose(bytes(1))
     for replica in replicas where replica !== leader { await replica.stop() }
     let removing = Task { try await leader.remove(4) }
-    try await Task.sleep(for: .milliseconds(100))
+    try await wait(leader, "the proposal of the second change") { $0.last > $0.commit }
     if stops { await leader.stop() } else { removing.cancel() }
     let error = await #expect(throws: ReplicationError.self) { try await removing.value }
-    #expect(error?.code == .unknown)
+    #expect(error?.code == .unknown, "\(error?.message ?? "")")
     await leader.stop()
   }
 
