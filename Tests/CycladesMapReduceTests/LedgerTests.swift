@@ -69,6 +69,8 @@ struct LedgerTests {
     configuration.splitBytes = 1 << 17
     configuration.partitions = 3
     configuration.workers = 2
+    // Attempts are counted, and on a busy machine a task is slow enough to get a second one.
+    configuration.backups = false
     return configuration
   }
 
@@ -163,7 +165,7 @@ struct LedgerTests {
         launch: WorkerLaunch(program: other, arguments: testLaunch.arguments), ledger: ledger,
         logger: quiet)
     }
-    #expect(summary.mapAttempts == 3 && summary.reduceAttempts == 3)
+    #expect([summary.mapAttempts, summary.reduceAttempts] == [3, 3])
     #expect(try await MapReduce.jobs(in: ledger).map(\.partsDone) == [2, 3])
     #expect(try shell("ls -A '\(folder.file("out"))' | grep -c '^[._]'") == Array("1\n".utf8))
   }
