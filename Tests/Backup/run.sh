@@ -4,16 +4,7 @@
 # Usage: run.sh CYCLADES. Needs redis-cli.
 set -euo pipefail
 cyclades=$1
-folder=$(mktemp -d)
-pids=()
-clean() {
-  for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null || true; done
-  wait 2>/dev/null || true
-  rm -rf "$folder"
-}
-trap clean EXIT
-
-fail() { echo "error: $*" >&2; exit 1; }
+. "$(dirname "$0")/../stage.sh"
 
 # Sets `plain`, `data` and `cluster`, a process. The ports may be somebody's, then others are tried. But never those
 # of the other cluster, which would answer in place of the new one: each size has a range of its own, below the ports

@@ -4,16 +4,7 @@
 # Usage: run.sh CYCLADES. Needs redis-cli.
 set -euo pipefail
 cyclades=$1
-folder=$(mktemp -d)
-pids=()
-clean() {
-  for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null || true; done
-  wait 2>/dev/null || true
-  rm -rf "$folder"
-}
-trap clean EXIT
-
-fail() { echo "error: $*" >&2; exit 1; }
+. "$(dirname "$0")/../stage.sh"
 
 # Twelve ports that nobody listens at, below those that connections get: cluster, plain and peer port of each node.
 ports=()
