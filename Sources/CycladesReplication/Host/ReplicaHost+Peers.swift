@@ -201,7 +201,8 @@ extension ReplicaHost: PeerHost {
 
   func opened(_ peer: NodeID) {
     logger.debug("peer connected", metadata: ["peer": "\(peer)"])
-    silent.remove(peer)
+    // Its introduction may be the last that it says, and only who was there can fall silent.
+    noteSignOfLife(of: peer)
     pulse(to: peer)
     // It may have been kept since the connection's first frame was written.
     if origin != nil, origins[peer] != nil { repeatHello(to: peer) }

@@ -36,12 +36,17 @@ extension ReplicaHost {
     links[peer]?.send(&pulse, RawSpan())
   }
 
-  /// A sign of life. To one that was gone quiet groups may have something to say.
+  /// Takes a pulse, and what it says.
   func heard(_ pulse: WireHeader, from peer: NodeID) {
     storage.note(age: pulse.token, of: peer)
     // A node of an earlier version says zero, which is no time.
     clock.hear(pulse.time, from: peer, at: reactor.clock)
     if !rivals.isEmpty { rivals[peer]?.heardAt = now }
+    noteSignOfLife(of: peer)
+  }
+
+  /// Takes a peer to be there until it falls silent. To one that was gone quiet groups may have something to say.
+  func noteSignOfLife(of peer: NodeID) {
     guard presence.hear(peer, now: now) else { return }
     silent.remove(peer)
     if missing.remove(peer), configuration.share.index == 0 {
