@@ -147,12 +147,14 @@ struct WorldTests {
         try pair.run(for: .milliseconds(50))
       }
       let value = UInt8(seed)
-      try write(value, at: 0, durable: true)
       try write(value, at: 1, durable: false)
       pair.reactors[0].sync(file, completion: completion, token: 0)
       try pair.run(for: .milliseconds(50))
+      // The log's records are written like this over zeros whose sync is under way.
+      try write(0, at: 0, durable: false)
+      try write(value, at: 0, durable: true)
       try write(value, at: 2, durable: false)
-      #expect(completion.results == [size, size, 0, size])
+      #expect(completion.results == [size, 0, size, size, size])
       pair.world.crash(0, isSilent: true)
       pair.reactors[0].end()
       close(file)

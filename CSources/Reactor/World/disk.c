@@ -5,11 +5,13 @@
 //                                                             sync that began later has ended
 //   crash   of a write on its way, and of every unsynced one, each sector is there or is not
 //
-// What stood there before an unsynced write is kept beside it, so that a crash can put it back. The
-// files are patched before anybody reads them again: what recovery finds is what a power cut left.
+// What stood there before an unsynced write is kept beside it, so that a crash can put it back; a
+// durable write over it takes the place of that, too. The files are patched before anybody reads
+// them again: what recovery finds is what a power cut left.
 
 #include "world.h"
 
+#include <sys/stat.h>
 #include <sys/uio.h>
 
 static bool is_write(const cyc_file_operation *operation) {
@@ -51,11 +53,27 @@ static void remember(cyc_world *w, uint32_t host, const cyc_file_operation *oper
                   .length = length_of(operation)};
   u->before = calloc(1, u->length);
   if (!u->before || u->copy < 0) abort();
-  if (pread(u->copy, u->before, u->length, u->offset) <= 0) {
-    free(u->before);
-    u->before = NULL;
-  }
+  // Behind the end of the file there were zeros.
+  if (pread(u->copy, u->before, u->length, u->offset) < 0) memset(u->before, 0, u->length);
   w->unsynced = u;
+}
+
+static bool is_same_file(int a, int b) {
+  struct stat one, other;
+  if (fstat(a, &one) != 0 || fstat(b, &other) != 0) return false;
+  return one.st_dev == other.st_dev && one.st_ino == other.st_ino;
+}
+
+// A write of `length` bytes has become durable: no crash goes back behind it.
+static void supersede(cyc_world *w, const cyc_file_operation *operation, int64_t length) {
+  int64_t start = operation->offset + (int64_t)operation->done;
+  for (unsynced *u = w->unsynced; u; u = u->next) {
+    int64_t from = start > u->offset ? start : u->offset, to = u->offset + (int64_t)u->length;
+    if (to > start + length) to = start + length;
+    if (from >= to || !is_same_file(u->copy, operation->fd)) continue;
+    uint8_t *before = u->before + (from - u->offset);
+    if (pread(u->copy, before, (size_t)(to - from), from) != to - from) abort();
+  }
 }
 
 static void forget(unsynced *u) {
@@ -106,7 +124,9 @@ static int carry_out(cyc_world *w, uint32_t host, cyc_file_operation *operation)
   }
   bool survives = operation->durable && !w->options.disks_lie;
   if (is_write(operation) && !survives) remember(w, host, operation);
-  return transfer(operation);
+  int result = transfer(operation);
+  if (is_write(operation) && survives && result > 0) supersede(w, operation, result);
+  return result;
 }
 
 void world_on_file(cyc_world *w, const world_event *event) {
@@ -166,12 +186,11 @@ static void tear(cyc_world *w, const cyc_file_operation *operation) {
 }
 
 static void lose(cyc_world *w, const unsynced *u) {
-  static const uint8_t zeros[CYC_WORLD_SECTOR];
   for (uint64_t at = 0; at < u->length; at += CYC_WORLD_SECTOR) {
     uint64_t part = u->length - at < CYC_WORLD_SECTOR ? u->length - at : CYC_WORLD_SECTOR;
     if (world_below(w, 2) == 0) continue;
     w->statistics.lost_sectors++;
-    write_sector(u->copy, u->before ? u->before + at : zeros, part, u->offset + (off_t)at);
+    write_sector(u->copy, u->before + at, part, u->offset + (off_t)at);
   }
 }
 
