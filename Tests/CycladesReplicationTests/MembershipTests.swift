@@ -150,6 +150,29 @@ struct MembershipTests {
     try trio.stop()
   }
 
+  @Test("a founder that loses its folder before the first decision is made a member anew, too")
+  func forgetfulFounder() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3), isFounded: false)
+    while trio.hosts.contains(where: { $0.folder.superblock.durable.identity.peers.count < 2 }) {
+      try trio.run(for: .microseconds(10))
+    }
+    #expect(trio.hosts.allSatisfy { $0.groups[0].last == 0 })
+    trio.hosts[2].stop()
+    trio.hanging = [0, 1]
+    try trio.run(for: .milliseconds(5))
+    trio.hanging = []
+    try trio.wipe(2)
+    // No replica has seen its first folder then, but the nodes remember it.
+    for index in 0..<2 { try trio.crash(index, isSilent: false) }
+    try trio.restart(2)
+    try trio.run(for: .seconds(10))
+    trio.hosts[1].stop()
+    trio.submit()
+    try trio.run(for: .seconds(2))
+    #expect(trio.count(0, at: 0) == 1)
+    try trio.stop()
+  }
+
   @Test("a node joins, becomes a voter by itself, and replaces one that is removed")
   func joins() async throws {
     let configurations = configurations()

@@ -30,10 +30,11 @@ final class Trio: ReplicaHostDelegate {
   /// - Parameters:
   ///   - groups: the members of each group; by default there is one, of all three.
   ///   - reactors: how many each node says that it has; the hosts are those of the first ones.
+  ///   - isFounded: whether they have been running for a while, or not at all yet.
   ///   - machine: makes the state machine of a group, on the reactor of its host.
   init(
     _ options: World.Options, groups: [[NodeID]] = [[1, 2, 3]], limits: HostLimits = HostLimits(),
-    reactors count: Int = 1, logger: Logger = quietLogger(),
+    reactors count: Int = 1, logger: Logger = quietLogger(), isFounded: Bool = true,
     machine: @escaping (Reactor) -> any StateMachine = { _ in Counter() }
   ) throws {
     world = World(options)
@@ -58,6 +59,7 @@ final class Trio: ReplicaHostDelegate {
       reactors.append(try makeReactor(index))
       hosts.append(try makeHost(index))
     }
+    guard isFounded else { return }
     try run(for: .seconds(2))
     #expect(hosts[0].leader(of: 0) == 1)
   }

@@ -153,6 +153,13 @@ extension ReplicaHost {
     couriers[group].turnedAway()
   }
 
+  /// Whether a member has another folder than this node first saw it with, and the group knows of neither.
+  private func hasLostUndecidedFolder(_ member: Member) -> Bool {
+    guard member.incarnation == 0, member.kind.votes, let first = folder.identity.peers[member.id]
+    else { return false }
+    return ![0, first].contains(disks.incarnation(member.id))
+  }
+
   /// Makes peers whose data folder was lost members anew, as learners, in the groups led here.
   func replaceDisks() {
     guard now >= disksCheckedAt + 500_000_000 else { return }
@@ -160,6 +167,13 @@ extension ReplicaHost {
     for group in replicas.indices {
       guard let replica = member(group), replica.leads else { continue }
       var members = replica.core.schedule.newest.members
+      if let index = members.firstIndex(where: hasLostUndecidedFolder) {
+        // First that it had that one is decided. Else the new folder would pass for the voter, until the change is
+        // in force.
+        members[index].incarnation = folder.identity.peers[members[index].id] ?? 0
+        try? propose(members: members, of: UInt32(group))
+        continue
+      }
       for index in members.indices {
         guard let incarnation = disks.replacement(of: members[index], now: now),
           links[members[index].id]?.isReady == true
