@@ -14,14 +14,15 @@ done, so it gets more to do there.
 
 etcd speaks another protocol: h2load sends it one request at a time on each connection, for one key.
 
-A shared machine changes its pace within seconds, and by more than durable SETs of three nodes and of Redis differ.
-So in the end both run, and take 40 short turns each, one right behind the other: these pairs judge that bar, and
-what the table says of it is printed beside. --pairs N measures nothing but N pairs.
+A shared machine changes its pace within seconds, and by more than the servers differ. So in the end the two servers
+of each bar run together, and take 40 short turns each, one right behind the other: these pairs judge the bar, and
+what the table says of it is printed beside. --pairs N measures nothing but N pairs for each bar.
 
 Where a server is not installed, its column is left out, and a line on stderr says so.
 """
 
 import argparse
+import collections
 import json
 import os
 import pathlib
@@ -178,32 +179,35 @@ def ticks():
     return counts[7], sum(counts)
 
 
-def measure_pairs(folder, pairs, requests):
-    """Durable SETs of 50 clients: the median rates, and the quartiles of the ratio within a pair."""
+def measure_pairs(bar, folder, pairs, requests):
+    """The median rates of a bar's two servers, and the quartiles of their ratio within a pair."""
+    def rate(server, command, depth, count):
+        return redis_benchmark(server.port, command, CONNECTIONS, depth, count, extra=["-r", KEYS])["rate"]
+
     servers = []
     try:
-        for kind in (RedisAlways, CycladesThree):
-            servers.append(kind(tempfile.mkdtemp(dir=folder)))
+        for name in (bar.other, bar.own):
+            servers.append(dict(COLUMNS)[name](tempfile.mkdtemp(dir=folder)))
             servers[-1].start()
-            redis_benchmark(servers[-1].port, "set", CONNECTIONS, 16, FIRST_REQUESTS, extra=["-r", KEYS])
+            rate(servers[-1], "set", 16, FIRST_REQUESTS)
         os.sync()
         rates = {server: [] for server in servers}
         before = ticks()
         for pair in range(pairs):
-            note(f"pair {pair + 1} of {pairs} ...")
+            if pair % 10 == 0:
+                note(f"{bar.text}: pair {pair + 1} of {pairs} ...")
             for server in servers if pair % 2 == 0 else reversed(servers):
-                result = redis_benchmark(server.port, "set", CONNECTIONS, 1, requests, extra=["-r", KEYS])
-                rates[server].append(result["rate"])
+                rates[server].append(rate(server, bar.command, bar.depth, requests * (4 if bar.depth > 1 else 1)))
         stolen, total = (after - first for first, after in zip(before, ticks()))
     finally:
         for server in servers:
             server.stop()
+            shutil.rmtree(server.folder)
     theirs, ours = rates.values()
     low, middle, high = statistics.quantiles(own / other for own, other in zip(ours, theirs))
     return {
-        "redis, AOF always": statistics.median(theirs), "3 nodes": statistics.median(ours),
-        "ratio, lower quartile": low, "ratio, median": middle, "ratio, upper quartile": high,
-        "share of time stolen": stolen / total}
+        "redis": statistics.median(theirs), "cyclades": statistics.median(ours), "ratio": middle,
+        "lower quartile": low, "upper quartile": high, "share of time stolen": stolen / total}
 
 
 def table(title, names, rows):
@@ -216,35 +220,44 @@ def table(title, names, rows):
     print()
 
 
+def print_tables(results):
+    names = list(results)
+    for title, key in [
+            ("requests per second", "rate"), ("p50, ms", "p50"), ("p99, ms", "p99"),
+            ("p99.9, ms", "p999")]:
+        table(title, names, [
+            (f"{command.upper()}, 50 clients, pipeline {depth}",
+             [results[name].get(f"{command} {depth} {key}") for name in names])
+            for command, depth in LOADS])
+    table("memory per key and copy, bytes", names, [
+        ("of the processes", [results[name].get("resident_per_key") for name in names]),
+        ("as INFO counts", [results[name].get("used_per_key") for name in names])])
+
+
+Bar = collections.namedtuple("Bar", "text command depth own other asked")
 BARS = [
-    ("3 nodes, durable, SET, pipeline 16", "set 16 rate", "3 nodes", "redis, AOF always", 0.8),
-    ("3 nodes, read-index GET, 50 clients", "get 1 rate", "3 nodes", "redis, memory", 0.7),
-    ("3 nodes, read-index GET, pipeline 16", "get 16 rate", "3 nodes", "redis, memory", 0.7),
-    ("3 nodes, leases, GET, 50 clients", "get 1 rate", "3 nodes, leases", "redis, memory", 0.95),
-    ("3 nodes, leases, GET, pipeline 16", "get 16 rate", "3 nodes, leases", "redis, memory", 0.8),
-    ("1 node, memory, SET, pipeline 16", "set 16 rate", "1 node, memory", "redis, memory", 1.0),
-    ("1 node, memory, GET, pipeline 16", "get 16 rate", "1 node, memory", "redis, memory", 1.0),
+    Bar("3 nodes, durable, SET, 50 clients", "set", 1, "3 nodes", "redis, AOF always", 1.0),
+    Bar("3 nodes, durable, SET, pipeline 16", "set", 16, "3 nodes", "redis, AOF always", 0.8),
+    Bar("3 nodes, read-index GET, 50 clients", "get", 1, "3 nodes", "redis, memory", 0.7),
+    Bar("3 nodes, read-index GET, pipeline 16", "get", 16, "3 nodes", "redis, memory", 0.7),
+    Bar("3 nodes, leases, GET, 50 clients", "get", 1, "3 nodes, leases", "redis, memory", 0.95),
+    Bar("3 nodes, leases, GET, pipeline 16", "get", 16, "3 nodes, leases", "redis, memory", 0.8),
+    Bar("1 node, memory, SET, pipeline 16", "set", 16, "1 node, memory", "redis, memory", 1.0),
+    Bar("1 node, memory, GET, pipeline 16", "get", 16, "1 node, memory", "redis, memory", 1.0),
 ]
 
 
-def print_pairs(figures):
-    table("SET, 50 clients", ["in pairs"], [(name, [value]) for name, value in figures.items()])
-
-
-def print_bar(text, ratio, asked):
-    verdict = "holds" if ratio >= asked else "MISSED"
-    print(f"{text.ljust(40)}{ratio:10.2f}{'>= ' + str(asked):>10}  {verdict}")
-
-
 def print_bars(results, pairs):
-    print("bar".ljust(40) + f"{'measured':>10}{'asked':>10}")
-    if pairs:
-        print_bar("3 nodes, durable, SET, 50 clients", pairs["ratio, median"], 1.0)
-        ratio = results["3 nodes"]["set 1 rate"] / results["redis, AOF always"]["set 1 rate"]
-        print("  by the table, not in pairs".ljust(40) + f"{ratio:10.2f}")
-    for text, key, own, other, asked in BARS:
-        if key in results.get(own, {}) and key in results.get(other, {}):
-            print_bar(text, results[own][key] / results[other][key], asked)
+    print(f"{'bar':40}{'measured':>10}{'asked':>10}{'':8}{'quartiles':>14}{'by the table':>14}{'stolen':>8}")
+    for bar in BARS:
+        if (figures := pairs.get(bar.text)) is None:
+            continue
+        key = f"{bar.command} {bar.depth} rate"
+        by_table = f"{results[bar.own][key] / results[bar.other][key]:.2f}" if results else "-"
+        verdict = "holds" if figures["ratio"] >= bar.asked else "MISSED"
+        quartiles = f"{figures['lower quartile']:.2f} to {figures['upper quartile']:.2f}"
+        print(f"{bar.text:40}{figures['ratio']:10.2f}{f'>= {bar.asked}':>10}  {verdict:6}{quartiles:>14}"
+              f"{by_table:>14}{figures['share of time stolen']:8.0%}")
     own, other = results.get("1 node, memory", {}), results.get("redis, memory", {})
     for key in ("resident_per_key", "used_per_key"):
         if key in own and key in other:
@@ -275,12 +288,7 @@ def main():
     folder = tempfile.mkdtemp(prefix="bench-store-", dir=os.getcwd())
     seen = {name: [] for name, _ in columns}
     try:
-        if options.pairs:
-            figures = measure_pairs(folder, options.pairs, options.requests)
-            if options.json:
-                return print(json.dumps(figures, indent=2))
-            return print_pairs(figures)
-        for round_number in range(options.rounds):
+        for round_number in range(0 if options.pairs else options.rounds):
             # To and fro: a machine that was idle is faster for whoever comes first.
             for name, kind in columns if round_number % 2 == 0 else reversed(columns):
                 note(f"round {round_number + 1}: {name} ...")
@@ -290,8 +298,9 @@ def main():
                 os.sync()
                 seen[name].append(measure(kind, turn, options.requests))
                 shutil.rmtree(turn)
-        has_both = {"redis, AOF always", "3 nodes"} <= seen.keys()
-        pairs = measure_pairs(folder, PAIRS, options.requests) if has_both else None
+        pairs = {
+            bar.text: measure_pairs(bar, folder, options.pairs or PAIRS, options.requests)
+            for bar in BARS if {bar.own, bar.other} <= seen.keys()}
     except Failure as failure:
         note(f"error: {failure}")
         raise SystemExit(1)
@@ -303,19 +312,8 @@ def main():
     if options.json:
         print(json.dumps(results | ({"in pairs": pairs} if pairs else {}), indent=2))
         return
-    names = list(results)
-    for title, key in [
-            ("requests per second", "rate"), ("p50, ms", "p50"), ("p99, ms", "p99"),
-            ("p99.9, ms", "p999")]:
-        table(title, names, [
-            (f"{command.upper()}, 50 clients, pipeline {depth}",
-             [results[name].get(f"{command} {depth} {key}") for name in names])
-            for command, depth in LOADS])
-    table("memory per key and copy, bytes", names, [
-        ("of the processes", [results[name].get("resident_per_key") for name in names]),
-        ("as INFO counts", [results[name].get("used_per_key") for name in names])])
-    if pairs:
-        print_pairs(pairs)
+    if results:
+        print_tables(results)
     print_bars(results, pairs)
 
 
