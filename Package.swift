@@ -191,7 +191,10 @@ let package = Package(
       ]),
     library(
       "CycladesSimulator",
-      ["CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesTransport", logging]),
+      [
+        "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
+        "CycladesTransport", logging,
+      ]),
     library(
       "Cyclades",
       [

@@ -16,7 +16,7 @@ struct NodeSeeds {
     var virtualTime: UInt64 = 0
     var acknowledged = 0
     var crashes = 0
-    var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0
+    var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0, thawed = 0
     var stopped = 0
     var tornWrites = 0
     var undecided = 0
@@ -31,6 +31,7 @@ struct NodeSeeds {
       losses += report.statistics.losses
       moves += report.statistics.moves
       splits += report.statistics.splits
+      thawed += report.statistics.thawed
       stopped += report.statistics.stopped
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
@@ -64,6 +65,7 @@ struct NodeSeeds {
         + "undecided; \(tally.acknowledged) operations acknowledged, \(tally.crashes) crashes, "
         + "\(tally.joins) nodes joined, \(tally.leaves) left, \(tally.losses) lost their disks, "
         + "\(tally.moves) copies of shards moved, \(tally.splits) shards were split, "
+        + "\(tally.thawed) frozen splits were taken back, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
         + "recovery \(tally.slowest / 1_000_000) ms; \(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")

@@ -302,54 +302,6 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// Halves a shard.
-  struct Split: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-      abstract: "Give half of a shard's slots to a new shard, and wait until it has them.",
-      discussion: """
-        Commands go on meanwhile; those for the slots that move are held for some milliseconds at the \
-        end. Each split takes a spare shard, of which the cluster was made with some: see 'serve'.
-
-        This cannot be undone. With more than one shard, transactions, scripts and other commands on several \
-        keys fail unless these have the same {tag}.
-        """)
-    @Argument(help: "The shard's number, as 'cyclades status' shows it.") var shard: UInt32
-    @Flag(help: "Keys that are used together have the same {tag}: needed to split the only shard.")
-    var taggedKeys = false
-    @OptionGroup var target: Target
-
-    /// In seconds: half of a large shard takes a while to copy.
-    private static let patience = 600.0
-
-    func run() async throws {
-      let time = Stopwatch()
-      var report = try await StatusReport.fetch(from: target.address())
-      guard let before = report.shards.first(where: { $0.id == shard }) else {
-        throw CommandFailure("there is no shard \(shard): look at 'cyclades status'")
-      }
-      guard taggedKeys || report.shards.count > 1 else {
-        throw CommandFailure(
-          "shard \(shard) is the only one, and a split cannot be undone: from then on commands on several "
-            + "keys fail unless these have the same {tag}. If yours have, say --tagged-keys")
-      }
-      _ = try await NodeRequest.send(
-        ["CYCLADES", "NODES", "SPLIT", "\(shard)"], to: target.address())
-      while report.shards.first(where: { $0.id == shard })?.lastSlot == before.lastSlot {
-        guard time.seconds < Self.patience else {
-          throw CommandFailure(
-            "shard \(shard) has all its slots still, after \(time.text): the split goes on when most of its "
-              + "nodes can be reached; look at 'cyclades status'")
-        }
-        try await Task.sleep(for: .milliseconds(100))
-        report = try await patiently { try await StatusReport.fetch(from: target.address()) }
-      }
-      guard let new = report.shards.first(where: { $0.lastSlot == before.lastSlot }) else {
-        throw CommandFailure("shard \(shard) was split again meanwhile: look at 'cyclades status'")
-      }
-      print("Shard \(new.id) has slots \(new.firstSlot) to \(new.lastSlot), after \(time.text).")
-    }
-  }
-
   /// Ends a node's membership.
   struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

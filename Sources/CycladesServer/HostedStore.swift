@@ -1,5 +1,5 @@
 package import CycladesReplication
-import CycladesStore
+package import CycladesStore
 package import CycladesTransport
 package import Logging
 
@@ -38,15 +38,24 @@ package final class HostedStore {
   package func digest(of shard: UInt32) -> UInt64? { node.host.shard(shard)?.digest }
 
   /// The shards that were split, or are to be, as this node's copy of the map says.
-  package var splits: Int { node.rebalancer?.map?.splits.count ?? 0 }
+  package var splits: [SlotTable.Split] { node.rebalancer?.map?.splits ?? [] }
 
-  /// Those of them that this node does not know to be done, or whose moved keys it still has.
-  package var unfinishedSplits: Int {
-    let splits = node.rebalancer?.map?.splits ?? []
-    return splits.count { split in
-      !split.isDone || node.table.splits != splits
-        || node.host.shard(UInt32(split.source))?.endBeforeRemains != nil
+  /// One of them that is not done, and whose slots this node's copy of the source does not serve any more.
+  package var frozenSplit: SlotTable.Split? {
+    splits.first {
+      !$0.isDone && node.host.shard(UInt32($0.source))?.isFrozen(from: $0.slot) == true
     }
+  }
+
+  /// Whether this node knows all of them to be done, and its copies have their slots and no keys of others.
+  package var areSplitsOver: Bool {
+    let table = node.table
+    return table.splits == splits && splits.allSatisfy(\.isDone)
+      && table.shards.allSatisfy { number in
+        guard let shard = node.host.shard(UInt32(number)) else { return true }
+        return shard.endBeforeRemains == nil
+          && shard.endOfSlots == table.cut(of: number)
+      }
   }
 
   /// What comparing states with those of other nodes has found.

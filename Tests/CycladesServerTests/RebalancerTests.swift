@@ -212,6 +212,7 @@ struct RebalancerTests {
     // Once another node leads it, this one must not remember, or it would go to and fro.
     stage.host.role = .follower
     stage.apply("split 0 1 8192")
+    stage.apply("moved 1")
     try stage.run(for: .seconds(1))
     #expect(stage.host.favourite == nil)
     #expect(stage.rebalancer.demand == nil)

@@ -217,7 +217,10 @@ extension ServerTests {
       let cluster = try TestCluster(spareShards: 1)
       try await cluster.start()
       let client = try cluster.client(of: 1)
-      for words in [["SPLIT"], ["SPLIT", "17"], ["SPLIT", "x"], ["MOVED", "16"]] {
+      for words in [
+        ["SPLIT"], ["SPLIT", "17"], ["SPLIT", "x"], ["MOVED", "16"], ["CANCEL", "1"],
+        ["KEPT", "16", "0"],
+      ] {
         let reply = try client.ask(all: ["CYCLADES", "NODES"] + words)
         #expect(reply.isError("ERR"), "\(words)")
       }

@@ -1,4 +1,5 @@
 import CycladesReplication
+import CycladesRing
 import Testing
 
 @testable import CycladesStore
@@ -260,12 +261,34 @@ struct ClusterMapTests {
     return restored
   }
 
+  @Test("a cancelled split gives its spare shard back, unless that has the slots by then")
+  func cancelling() {
+    var map = makeMap(1, 2, 3)
+    #expect(apply("cancel 0", to: &map).hasPrefix("-ERR shard 0 is not being split"))
+    for command in ["split 0 64 100", "kept 64 0"] { apply(command, to: &map) }
+    #expect(map.splits.count == 1, "nobody has cancelled it")
+    for command in ["cancel 0", "kept 64 0", "split 1 64 300", "cancel 1", "kept 64 0"] {
+      #expect(apply(command, to: &map) == "+OK\r\n")
+    }
+    #expect(map.splits.map(\.source) == [1], "what comes late is about the earlier one")
+    for command in ["moved 64", "kept 64 1"] { apply(command, to: &map) }
+    #expect(map.splits == [.init(source: 1, target: 64, slot: 300, round: 1, isDone: true)])
+  }
+
+  @Test("the ring has the nodes that may hold shards, however the map came to them")
+  func ring() {
+    var map = makeMap(1, 2)
+    for command in ["join 4 host:4", "join 3 host:3", "drain 4"] { apply(command, to: &map) }
+    #expect(map.ring?.members.map(\.id) == ["1", "2", "3"])
+    #expect(map.ring == makeMap(1, 2, 3).ring)
+  }
+
   @Test("a snapshot restores the map, and damage is refused")
   func snapshot() throws {
     var map = makeMap(1, 2, 3)
     for command in [
       "join 4 host:1", "join 5 host:2 east", "weight 4 250", "drain 2", "away 3", "split 0 64 100",
-      "moved 64", "split 1 65 300",
+      "moved 64", "split 2 65 600", "cancel 2", "kept 65 0", "split 1 65 300", "cancel 1",
     ] {
       apply(command, to: &map)
     }

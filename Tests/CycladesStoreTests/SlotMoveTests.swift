@@ -10,9 +10,15 @@ private final class SplitWorld {
 
   /// A mover on its way, and where it reads the source.
   struct Mover {
-    var move = SlotMove(from: SplitWorld.firstSlot)
-    var replica: Int
+    var move: SlotMove
+    let replica: Int
+    let round: UInt32
     var pending: (isForTarget: Bool, bytes: [UInt8])?
+
+    init(replica: Int, round: UInt32 = 0) {
+      (self.replica, self.round) = (replica, round)
+      move = SlotMove(from: SplitWorld.firstSlot, round: round)
+    }
   }
 
   var random: SeededRandom
@@ -22,6 +28,11 @@ private final class SplitWorld {
   var target = StoreShard(seed: 7, isSpare: true)
   let whole = StoreShard(seed: 7)
   var movers: [Mover] = []
+  /// That of the split under way, and whether it is cancelled.
+  var round: UInt32 = 0
+  var isCancelled = false
+  /// How many were taken back when they were frozen.
+  var thawed = 0
   /// Steps that are on their way for longer than anybody waits.
   var late: [(isForTarget: Bool, bytes: [UInt8])] = []
   private var slots: (source: UInt64, target: UInt64) = (0, 0)
@@ -116,19 +127,32 @@ private final class SplitWorld {
     if let pending = movers[index].pending {
       // Sometimes it arrives twice, the second time much later.
       if chance(10) { late.append(pending) }
+      let wasFrozen = sources[0].isFrozen(from: Self.firstSlot)
       let reply =
         pending.isForTarget ? applyToTarget(pending.bytes) : applyToSource(pending.bytes)
+      if wasFrozen, !sources[0].isFrozen(from: Self.firstSlot) { thawed += 1 }
       if chance(15) { return false }
       movers[index].pending = nil
       movers[index].move.answered(integers(reply))
       return false
     }
     let store = sources[movers[index].replica]
+    // Some hear of it later than others.
+    if isCancelled || movers[index].round < round, chance(30) {
+      movers[index].move.cancel(end: KeySlot.count)
+    }
     switch movers[index].move.next(store, mayFreeze: chance(50)) {
     case .source(let bytes): movers[index].pending = (false, bytes)
     case .target(let bytes): movers[index].pending = (true, bytes)
     case .goOn, .wait: break
-    case .done: return true
+    case .done:
+      #expect(movers[index].round == round, "a split that was taken back is said to be done")
+      return true
+    case .undone where movers[index].round == round:
+      #expect(target.keyCount == 0 && !target.hasSlots && sources[0].endOfSlots == nil)
+      (round, isCancelled) = (round + 1, false)
+      movers.append(Mover(replica: 0, round: round))
+    case .undone: break
     }
     return false
   }
@@ -167,7 +191,9 @@ private final class SplitWorld {
 
 @Suite("Slots that move from one shard to another")
 struct SlotMoveTests {
-  private func run(seed: UInt64) {
+  /// Returns how many frozen splits were taken back before one was done.
+  @discardableResult
+  private func run(seed: UInt64, cancels: UInt32 = 0) -> Int {
     let world = SplitWorld(seed: seed)
     var commands = StateCommands(seed: seed + 1000)
     func change(_ count: Int) {
@@ -184,7 +210,13 @@ struct SlotMoveTests {
     var steps = 0
     while true {
       steps += 1
-      guard steps < 20_000 else { return world.fail("seed \(seed) comes to no end") }
+      guard steps < 20_000 else {
+        world.fail("seed \(seed) comes to no end")
+        return 0
+      }
+      if world.round < cancels, world.chance(world.sources[0].endOfSlots == nil ? 1 : 60) {
+        world.isCancelled = true
+      }
       change(Int.random(in: 0..<6, using: &world.random))
       // The newest is what the leader has; older ones are of those who took themselves for leaders.
       let isOld = world.movers.count > 1 && world.chance(20)
@@ -193,7 +225,8 @@ struct SlotMoveTests {
         ? Int.random(in: 0..<world.movers.count - 1, using: &world.random) : world.movers.count - 1
       if world.step(index) { break }
       if steps < 5_000, world.chance(2) {
-        world.movers.append(.init(replica: Int.random(in: 0..<2, using: &world.random)))
+        world.movers.append(
+          .init(replica: Int.random(in: 0..<2, using: &world.random), round: world.round))
       }
       if world.chance(2), !world.late.isEmpty {
         let step = world.late.remove(at: Int.random(in: 0..<world.late.count, using: &world.random))
@@ -205,6 +238,12 @@ struct SlotMoveTests {
     }
     #expect(world.sources[0].isFrozen(from: SplitWorld.firstSlot))
     // What comes too late changes nothing.
+    for index in world.movers.indices {
+      world.movers[index].move.cancel(end: KeySlot.count)
+      world.movers[index].pending = nil
+      guard world.movers[index].round == world.round else { continue }
+      while !world.step(index) {}
+    }
     for step in world.late {
       _ = step.isForTarget ? world.applyToTarget(step.bytes) : world.applyToSource(step.bytes)
     }
@@ -220,6 +259,7 @@ struct SlotMoveTests {
     #expect(world.sources[0].keyCount + world.target.keyCount == world.whole.keyCount)
     #expect(world.sources[0].digest == world.sources[1].digest)
     #expect(world.taken.target > 0)
+    return world.thawed
   }
 
   @Test("sessions go along, and numbers of new ones are those of one shard alone")
@@ -416,5 +456,68 @@ struct SlotMoveTests {
     arguments: [0 as UInt64, 100, 200, 300])
   func moving(seed: UInt64) {
     for seed in seed..<seed + 7 { run(seed: seed) }
+  }
+
+  @Test("the same when splits are cancelled at any step, and the spare shard is used again")
+  func cancelling() {
+    let thawed = (400..<412).reduce(0) { $0 + run(seed: $1, cancels: 3) }
+    #expect(thawed > 3)
+  }
+
+  /// A world of so many keys whose split is frozen, with what takes it back.
+  private func frozen(keys: Set<String>) -> (world: SplitWorld, cancel: () -> Void) {
+    let world = SplitWorld(seed: 1)
+    for name in keys { world.command(bytes("SET \(name) 1")) }
+    world.movers = [.init(replica: 0)]
+    while !world.sources[0].isFrozen(from: SplitWorld.firstSlot) { _ = world.step(0) }
+    world.movers = [.init(replica: 0)]
+    world.movers[0].move.cancel(end: KeySlot.count)
+    return (world, { while world.round == 0 { _ = world.step(0) } })
+  }
+
+  @Test(
+    "a SCAN finds the keys that it passed over while they were frozen, when they stay",
+    arguments: [false, true])
+  func scanningWhileCancelled(isStillInTable: Bool) {
+    let names = Set((0..<300).map { "key\($0)" })
+    let (world, cancel) = frozen(keys: names)
+    var (cursor, seen) = ("0", Set<String>())
+    for step in 0..<200 {
+      if step == 1 { cancel() }
+      let splits = [SlotTable.Split(source: 0, target: 1, slot: SplitWorld.firstSlot)]
+      let reply = world.scan(
+        from: cursor, SlotTable(foundingCount: 1, splits: isStillInTable ? splits : []))
+      let lines = String(decoding: reply, as: UTF8.self).split(separator: "\r\n").map(String.init)
+      cursor = lines[2]
+      seen.formUnion(lines[4...].filter { !$0.hasPrefix("$") })
+      if cursor == "0" { break }
+    }
+    #expect(cursor == "0" && seen == names, "\(seen.count) of \(names.count) keys")
+  }
+
+  // Commands behind it in a pipeline may have been carried out in between.
+  @Test("what was returned for a cancelled split does not follow the slots of a later one")
+  func overtaken() throws {
+    let (world, cancel) = frozen(keys: ["foo"])
+    var map = ClusterMap(founders: [1], shardCount: 1)
+    func change(_ lines: String...) {
+      for line in lines {
+        var reply = Reply()
+        map.apply(Array(line.utf8).rawSpan, ApplyContext(group: 2, slot: 0, time: 0), reply: &reply)
+        #expect(text(reply.bytes) == "+OK\\r\\n", "\(line)")
+      }
+    }
+    let query = PackedCommand.ends(of: bytes("foo"))
+    let returned = { ReturnedCommand(world.applyToSource(query).rawSpan) }
+    let early = try #require(returned())
+    change("split 0 1 8192", "cancel 0")
+    #expect(!map.isOvertaken(early))
+    cancel()
+    while !world.step(1) {}
+    let late = try #require(returned())
+    #expect(late.packed == query && late.slot == early.slot)
+    #expect(!map.isOvertaken(late), "by a map that knows nothing of its split yet")
+    change("kept 1 0", "split 0 1 8192", "moved 1", "split 0 2 4096", "cancel 0", "kept 2 1")
+    #expect(map.isOvertaken(early) && !map.isOvertaken(late))
   }
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goes through `cyclades nodes` as its user would, while a client counts: a node is added, gets another weight, and
-# takes the place of a founder, which is removed.
+# takes the place of a founder, which is removed; a split is cancelled, and begun again.
 # Usage: run.sh CYCLADES. Needs redis-cli.
 set -euo pipefail
 cyclades=$1
@@ -22,7 +22,7 @@ ask() { redis-cli -p "${ports[5]}" "$@"; }
 holds() { nodes list | awk -v node="$1" '$1 == node { print $6 }'; }
 
 for node in 1 2 3; do
-  serve "$node" --shards 4 --peers "1=$(address 8 1),2=$(address 8 2),3=$(address 8 3)"
+  serve "$node" --shards 4 --spare-shards 1 --peers "1=$(address 8 1),2=$(address 8 2),3=$(address 8 3)"
 done
 for _ in $(seq 100); do
   if ask DBSIZE 2>/dev/null | grep -qx 0; then break; fi
@@ -45,6 +45,18 @@ nodes replace 1 --by 4
 kill "${pids[0]}"
 nodes remove 1
 [ -z "$(holds 1)" ] && [ "$(holds 4)" = 4 ] || fail "node 4 is not in the place of node 1: $(nodes list)"
+
+# A split waits for half a second before it freezes anything; a busy machine may be too late all the same.
+ask CYCLADES NODES SPLIT 0 >/dev/null
+for _ in $(seq 500); do
+  if [[ $(ask CYCLADES STATUS) =~ splitsAt|\"lastSlot\":2047 ]]; then break; fi
+done
+if said=$(nodes split 0 --cancel 2>&1); then
+  [ "$said" = "Shard 0 keeps slots 0 to 4095." ] || fail "cancelled otherwise: $said"
+  nodes split 0 | grep "Shard 4 has slots 2048 to 4095" || fail "the only spare shard is not used again"
+else
+  grep -E "too late|is not being split" <<<"$said" || fail "not cancelled: $said"
+fi
 
 # The last line may be there in part.
 head -n -1 "$folder/counts" | awk '$0 != NR { bad = 1 } END { exit bad || NR < 10 }' \

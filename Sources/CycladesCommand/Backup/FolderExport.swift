@@ -67,7 +67,12 @@ struct FolderExport {
   ) -> [UInt32: Range<Int>] {
     let splits = map.splits.map { split in
       var split = split
-      split.isDone = split.isDone || owners.contains { $0.id == UInt32(split.target) }
+      split.isDone =
+        split.isDone
+        || owners.contains {
+          $0.id == UInt32(split.target)
+            && ($0.copy.machine as? StoreShard)?.arrivalRound == split.round
+        }
       return split
     }
     let table = SlotTable(foundingCount: configuration.shards, splits: splits)

@@ -243,7 +243,7 @@ final class Rebalancer {
 
   /// Tells each replica who should lead; also where others do, as the group may come back.
   private func favour(_ map: ClusterMap) {
-    if !configuration.leadsNearClients, demand != nil, !map.splits.isEmpty {
+    if !configuration.leadsNearClients, demand != nil, map.splits.contains(where: \.isDone) {
       // A sole shard is led near its clients, as there is nothing to spread; now there is.
       demand = nil
     }

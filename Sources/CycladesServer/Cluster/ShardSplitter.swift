@@ -5,13 +5,15 @@ import CycladesTransport
 import Logging
 
 /// Splits the shards that this node leads, as the cluster map wants it: has a `SlotMove` carried out for
-/// each, one after the other, and removes from the source what has moved.
+/// each, one after the other, or taken back, and removes from the source what has moved.
 ///
 /// Every node has one. A leader that is lost in the middle is followed by one that goes on.
 final class ShardSplitter {
   /// A split on its way.
   private struct Run {
     let split: SlotTable.Split
+    /// Where an earlier split cut the source's slots off, or behind the last of all.
+    let end: Int
     let startedAt: Instant
     var move: SlotMove
     var frozenAt: Instant?
@@ -90,11 +92,12 @@ final class ShardSplitter {
   /// Takes the next step of what there is to do, when none is under way.
   private func advance() {
     guard sent == nil else { return }
-    if let run, !leads(run.split.source) { self.run = nil }
+    if let run, !leads(run.split.source) || wanted(run.split) == nil { self.run = nil }
     // What an earlier split left behind would go along with the next one.
     if run?.move.isBeginning ?? true, clear() { return }
     if run == nil { begin() }
     guard let split = run?.split, let shard = node.host.shard(UInt32(split.source)) else { return }
+    if wanted(split)?.isCancelled == true { run!.move.cancel(end: run!.end) }
     let mayFreeze = node.reactor.now - run!.startedAt >= Self.noticePeriod
     switch run!.move.next(shard, mayFreeze: mayFreeze) {
     case .source(let bytes): submit(bytes, to: split.source, from: split.source, isOfMove: true)
@@ -102,21 +105,31 @@ final class ShardSplitter {
     case .goOn: advance(after: .zero)
     case .wait: advance(after: Self.pause)
     case .done: finish()
+    case .undone: giveUp(split)
     }
     if run?.frozenAt == nil, run?.move.isFreezing == true { run?.frozenAt = node.reactor.now }
   }
 
+  /// What the map says of a split by now; `nil` when it is over.
+  private func wanted(_ split: SlotTable.Split) -> SlotTable.Split? {
+    node.rebalancer?.map?.splits.first { !$0.isDone && $0.isSame(as: split) }
+  }
+
   /// Begins with the next split that the map wants.
   private func begin() {
+    node.learnSplits()
     for split in node.rebalancer?.map?.splits ?? [] where !split.isDone && leads(split.source) {
-      if node.table.splits.contains(where: { $0.isDone && $0.target == split.target }) {
+      if node.isKnownToBeDone(split) {
         // Decided, and the map is still to say so.
         node.rebalancer?.submit("moved \(split.target)")
         continue
       }
-      run = Run(split: split, startedAt: node.reactor.now, move: SlotMove(from: split.slot))
+      run = Run(
+        split: split, end: node.table.cut(of: split.source) ?? KeySlot.count,
+        startedAt: node.reactor.now,
+        move: SlotMove(from: split.slot, round: split.round))
       logger.info(
-        "splitting a shard",
+        split.isCancelled ? "taking a split back" : "splitting a shard",
         metadata: ["shard": "\(split.source)", "into": "\(split.target)", "slot": "\(split.slot)"])
       return
     }
@@ -137,12 +150,19 @@ final class ShardSplitter {
     advance(after: .zero)
   }
 
+  /// The source has kept its slots. Should the map not hear of it, all is found out anew.
+  private func giveUp(_ split: SlotTable.Split) {
+    run = nil
+    node.rebalancer?.submit("kept \(split.target) \(split.round)")
+    logger.info("a split was cancelled", metadata: ["shard": "\(split.source)"])
+  }
+
   /// Removes keys that have moved; false when there are none.
   private func clear() -> Bool {
     for shard in node.table.shards where node.table.isCut(shard) && leads(shard) {
       // Where the shard's slots end before those that the table gives it, another split is on its way.
       guard let store = node.host.shard(UInt32(shard)), let end = store.endBeforeRemains,
-        end == node.table.slots(of: shard).upperBound
+        end == node.table.cut(of: shard)
       else { continue }
       if clearing?.shard != shard { clearing = (shard, 0) }
       var keys: [[UInt8]] = []
@@ -185,7 +205,7 @@ final class ShardSplitter {
     let isTooLarge = step.isOfMove && outcome == .notDone(.tooLarge)
     if isTooLarge {
       logger.error(
-        "a shard cannot be split while a key of it has an element of more than 32 MiB: remove it",
+        "a shard cannot be split while a key of it has an element of more than 32 MiB: remove it, or cancel the split",
         metadata: ["shard": "\(step.source)"])
     }
     // The host may be in the middle of a shard's changes, so none is looked at now.

@@ -16,8 +16,8 @@ extension ServerCommands {
 
   /// CYCLADES STATUS: what this node knows about the cluster, as one line of JSON.
   ///
-  /// CYCLADES NODES DRAIN|UP|REMOVE id, WEIGHT id hundredths, REPLACE id successor, SPLIT shard: asks for a
-  /// change of the cluster map. It is answered as soon as it is submitted; the status shows when it is made.
+  /// CYCLADES NODES DRAIN|UP|REMOVE id, WEIGHT id hundredths, REPLACE id successor, SPLIT|CANCEL shard: asks
+  /// for a change of the cluster map. It is answered as soon as it is submitted; the status shows when it is made.
   ///
   /// CYCLADES NODES PLAN change ...: the status as it is, but with the plan that these changes of the map
   /// would bring, each one a line of ``ClusterMap``.
@@ -52,7 +52,7 @@ extension StoreNode {
     guard words.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
       return reply.appendError("ERR syntax error")
     }
-    guard !["join", "away", "back", "moved", "origin"].contains(words[0]) else {
+    guard !["join", "away", "back", "moved", "kept", "origin"].contains(words[0]) else {
       return reply.appendError("ERR nodes see to that by themselves")
     }
     var change = words.joined(separator: " ")
@@ -141,7 +141,7 @@ extension StoreNode {
     of group: GroupStatus, _ keyCounts: [UInt32: Int]
   ) -> StatusReport.Shard {
     let slots = table.slots(of: Int(group.id))
-    let split = table.splits.first { !$0.isDone && $0.source == Int(group.id) }
+    let split = table.split(of: Int(group.id))
     return StatusReport.Shard(
       id: group.id, firstSlot: slots.lowerBound, lastSlot: slots.upperBound - 1,
       members: group.membership == nil
@@ -166,6 +166,7 @@ extension StoreNode {
     return StatusReport(
       cluster: configuration.cluster,
       origin: rebalancer?.map?.origin.map { String($0, radix: 16) }, epoch: rebalancer?.map?.epoch,
+      ring: rebalancer?.map?.ringDigest,
       node: id.rawValue,
       version: ServerVersion.cyclades,
       uptimeSeconds: uptimeSeconds, clients: parts.total(\.clientCount),

@@ -33,14 +33,23 @@ extension StoreNode {
       return false
     }
     statistics.returnedCommands += 1
-    let owner = table.shard(of: command.slot)
-    if owner != command.shard {
+    if let owner = heir(of: command) {
       bring(command, to: owner, context)
     } else {
       returned.waiting.append(.init(context: context, command: command, since: reactor.now))
       watchReturned()
     }
     return true
+  }
+
+  /// The shard that is known to have taken over what a command was returned for.
+  private func heir(of command: ReturnedCommand) -> Int? {
+    let owner = table.shard(of: command.slot)
+    return owner == command.shard || isOvertaken(command) ? nil : owner
+  }
+
+  private func isOvertaken(_ command: ReturnedCommand) -> Bool {
+    rebalancer?.map?.isOvertaken(command) ?? false
   }
 
   /// Brings a command to the shard that has its keys: through the log, where it stays behind those that
@@ -65,11 +74,11 @@ extension StoreNode {
     }
   }
 
-  /// Tells those who waited as long as for a leader that nothing was done.
+  /// Tells those who waited as long as for a leader, or for a split that was cancelled, that nothing was done.
   private func giveUpReturned() {
     let now = reactor.now
     let isLate = { (one: ReturnedCommands.Waiting) in
-      now - one.since > self.configuration.patience
+      now - one.since > self.configuration.patience || self.isOvertaken(one.command)
     }
     guard returned.waiting.contains(where: isLate) else { return }
     let late = returned.waiting.filter(isLate)
@@ -84,37 +93,41 @@ extension StoreNode {
     guard let map = rebalancer?.map, map.splits != table.splits else { return }
     // Another node may have said earlier what the map says now, or will say soon.
     var splits = map.splits
-    for index in splits.indices where table.splits.indices.contains(index) {
-      splits[index].isDone = splits[index].isDone || table.splits[index].isDone
-    }
+    for index in splits.indices where isKnownToBeDone(splits[index]) { splits[index].isDone = true }
     if splits != table.splits { adopt(splits) }
   }
 
-  /// The target of a split has its slots: that is in its log.
-  func decided(_ split: SlotTable.Split) {
-    learnSplits()
-    guard let index = table.splits.firstIndex(where: { $0.target == split.target }),
-      !table.splits[index].isDone
-    else { return }
-    var splits = table.splits
-    splits[index].isDone = true
-    adopt(splits)
+  /// Whether this node knows that the target of a split has its slots.
+  func isKnownToBeDone(_ split: SlotTable.Split) -> Bool {
+    table.splits.contains { $0.isDone && $0.isSame(as: split) }
   }
 
-  /// Has all nodes know at once what the map will say in a moment.
+  /// The target of a split has its slots: that is in its log. Has all nodes know at once what the map will say in a
+  /// moment.
   func spread(_ split: SlotTable.Split) {
-    var notice = [Self.mark]
-    for byte in 0..<2 { notice.append(UInt8(truncatingIfNeeded: split.target >> (8 * byte))) }
+    let notice = Self.notice(of: split)
     host.notify(notice.rawSpan)
-    decided(split)
+    _ = heardOfSplit(notice.rawSpan)
+  }
+
+  private static func notice(of split: SlotTable.Split) -> [UInt8] {
+    var notice = Reply()
+    notice.append(mark)
+    notice.append(littleEndian: UInt16(split.target))
+    notice.append(littleEndian: split.round)
+    return notice.bytes
   }
 
   /// Takes in what another node told; false when it is about something else.
   func heardOfSplit(_ notice: RawSpan) -> Bool {
-    guard notice.byteCount == 3, notice.byte(at: 0) == Self.mark else { return false }
+    guard notice.byteCount > 0, notice.byte(at: 0) == Self.mark else { return false }
     learnSplits()
-    let target = Int(notice.byte(at: 1)) | Int(notice.byte(at: 2)) << 8
-    if let split = table.splits.first(where: { $0.target == target }) { decided(split) }
+    let notice = [UInt8](copying: notice)
+    var splits = table.splits
+    if let index = splits.firstIndex(where: { !$0.isDone && Self.notice(of: $0) == notice }) {
+      splits[index].isDone = true
+      adopt(splits)
+    }
     return true
   }
 
@@ -131,11 +144,10 @@ extension StoreNode {
     let back = returned.waiting
     returned.waiting = []
     for one in back {
-      let owner = table.shard(of: one.command.slot)
-      if owner == one.command.shard {
-        returned.waiting.append(one)
-      } else {
+      if let owner = heir(of: one.command) {
         bring(one.command, to: owner, one.context)
+      } else {
+        returned.waiting.append(one)
       }
     }
     for split in new { retryPops(of: UInt32(split.source)) }
@@ -143,7 +155,6 @@ extension StoreNode {
 
   /// A command for a whole shard, as one that has given slots away takes it.
   func wide(_ packed: [UInt8], for shard: UInt32) -> [UInt8] {
-    table.isCut(Int(shard))
-      ? PackedCommand.wide(packed, end: table.slots(of: Int(shard)).upperBound) : packed
+    table.cut(of: Int(shard)).map { PackedCommand.wide(packed, end: $0) } ?? packed
   }
 }

@@ -94,6 +94,8 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public var origin: String?
   /// How many changes led to the reporting node's copy of the cluster map; `nil` while it has none.
   public var epoch: UInt64?
+  /// The digest of that copy's ring, in hexadecimal digits: the same on all nodes at one epoch.
+  public var ring: String?
   /// The reporting node.
   public var node: UInt32
   /// The version of the server software.

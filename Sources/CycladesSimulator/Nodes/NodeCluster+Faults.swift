@@ -74,7 +74,7 @@ extension NodeCluster {
     }
   }
 
-  private func pause(_ index: Int, _ outage: Duration) {
+  func pause(_ index: Int, _ outage: Duration) {
     guard nodes[index].isUp, nodes[index].wakesAt == nil else { return }
     statistics.pauses += 1
     note("node \(index + 1) pauses for \(outage)")

@@ -1,6 +1,7 @@
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer
+import CycladesStore
 import CycladesTransport
 import Glibc
 import Logging
@@ -44,6 +45,8 @@ final class NodeCluster {
   var lullEnd: Instant
   /// The node whose clock jumps.
   var badClock: Int?
+  /// Splits that were cancelled when their slots were frozen.
+  var ambushed: [SlotTable.Split] = []
   private var clients: [RegisterClient] = []
   let admin: AdminClient
   /// Who lets nodes come and go; `nil` in runs where none does.
@@ -55,6 +58,7 @@ final class NodeCluster {
   private var doingCount = 0
   /// What happened; with a key where it is an operation on that.
   private var trace: [(key: Int?, line: String)] = []
+  private let lines = TraceLog.Lines()
   /// The key whose answers fit no order.
   private var brokenKey: Int?
 
@@ -90,6 +94,12 @@ final class NodeCluster {
   }
 
   private static let silence = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
+
+  /// What a node logs is part of the trace, where one was asked for.
+  private func logger(of node: NodeID) -> Logger {
+    guard options.isTracing else { return Self.silence }
+    return Logger(label: "node \(node)") { [lines] in TraceLog(label: $0, lines: lines) }
+  }
 
   private static func limits(_ world: World, host: Int) -> ReactorConfiguration {
     var limits = ReactorConfiguration()
@@ -151,7 +161,7 @@ final class NodeCluster {
       let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silence)
       try reactor.begin()
       nodes[index].reactor = reactor
-      nodes[index].store = try HostedStore(configuration, on: reactor, logger: Self.silence)
+      nodes[index].store = try HostedStore(configuration, on: reactor, logger: logger(of: node))
     } catch {
       fail(.durability, "node \(node) does not start: \(error)")
       return
@@ -196,6 +206,7 @@ final class NodeCluster {
     } catch {
       fail(.order, "a reactor failed: \(error)")
     }
+    for line in lines.take() { note(line) }
   }
 
   /// Lets everybody do what is due at this instant.
@@ -251,8 +262,7 @@ final class NodeCluster {
       }
       guard let error = store.failure else { continue }
       statistics.stopped += 1
-      // Where the folders are differs from run to run, and is no part of the trace.
-      note("node \(index + 1) stops: \("\(error)".replacing(folder, with: ""))")
+      note("node \(index + 1) stops: \(error)")
       crash(index, isSilent: false, outage: .milliseconds(500))
     }
   }
@@ -287,7 +297,7 @@ final class NodeCluster {
       return fail(.liveness, "client \(index) is not answered: \(state())")
     }
     demand("a node does not come or go in time") { steward?.isDone ?? true }
-    demand("a shard is not split in time", areSplitsDone)
+    demand("a shard is not split in time", areSplitsOver)
     for client in clients { client.stop() }
     demand("the nodes do not become what the plan says, and equal", isSettled)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
@@ -374,7 +384,10 @@ final class NodeCluster {
     statistics.acknowledged = history.acknowledged
     statistics.tornWrites = Int(counted.tornWrites)
     statistics.lostSectors = Int(counted.lostSectors)
-    let lines = trace.filter { $0.key == nil || $0.key == brokenKey }.map(\.line)
+    // Where the folders are differs from run to run, and is no part of the trace.
+    let lines = trace.filter { $0.key == nil || $0.key == brokenKey }.map {
+      $0.line.replacing(folder, with: "")
+    }
     return NodeSimulationReport(
       seed: seed, failure: failure, traceHash: world.digest,
       trace: failure != nil || options.isTracing ? lines : [],

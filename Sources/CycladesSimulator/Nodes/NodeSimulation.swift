@@ -30,7 +30,7 @@ public struct NodeSimulation {
     public var hasFaults = true
     /// Whether shards are split in the middle of it.
     public var splitsShards = true
-    /// Whether the report has a trace even when nothing failed.
+    /// Whether the report has a trace even when nothing failed, and in it what the nodes log.
     public var isTracing = false
     /// Whether disks call durable what is not: then a run is to fail.
     package var disksLie = false
@@ -89,8 +89,8 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var acknowledged = 0, refused = 0, unknown = 0
     /// Faults of each kind.
     public var crashes = 0, pauses = 0, partitions = 0, resets = 0, diskFaults = 0, clockFaults = 0
-    /// Shards that were split.
-    public var splits = 0
+    /// Shards that were split; and splits that were taken back, of those whose slots were seen frozen.
+    public var splits = 0, thawed = 0
     /// Nodes that joined, that were switched off when they held nothing, and that lost what they held.
     public var joins = 0, leaves = 0, losses = 0
     /// Copies of shards that were seen to come to another node.
@@ -113,8 +113,8 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
       + "\(s.acknowledged) acknowledged, \(s.refused) refused, \(s.unknown) unknown, "
       + "\(s.crashes) crashes, \(s.pauses) pauses, \(s.partitions) partitions, \(s.resets) resets, "
       + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
-      + "\(s.splits) splits, \(s.diskFaults) disk and \(s.clockFaults) clock faults, \(s.tornWrites) torn writes, "
-      + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
+      + "\(s.splits) splits, \(s.thawed) thawed, \(s.diskFaults) disk and \(s.clockFaults) clock faults, "
+      + "\(s.tornWrites) torn writes, recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
     guard let failure else { return "seed \(seed): \(counts)" }
     return "seed \(seed): FAILED, \(failure)\n  \(counts)\n" + trace.joined(separator: "\n")
   }

@@ -71,10 +71,10 @@ final class Steward {
     let heirs = heirs(of: index, report)
     switch cluster.random.next() % 8 {
     case 0...2: join(report)
-    case 3: ask(asked, "WEIGHT \(index + 1) \(cluster.random.uniform(25...300))")
+    case 3: cluster.ask("WEIGHT \(index + 1) \(cluster.random.uniform(25...300))", of: asked)
     case 4 where heirs.count >= cluster.options.nodes:
       fates[index] = .resting
-      ask(asked, "DRAIN \(index + 1)")
+      cluster.ask("DRAIN \(index + 1)", of: asked)
     case 5 where cluster.options.hasFaults && canLose():
       cluster.statistics.losses += 1
       cluster.random.chance(500) ? lose(index) : wipe(index, report)
@@ -122,7 +122,7 @@ final class Steward {
     case .unborn: return false
     case .staying:
       // A request to drain it may have been late.
-      if node?.isDraining == true { ask(asked, "UP \(index + 1)") }
+      if node?.isDraining == true { cluster.ask("UP \(index + 1)", of: asked) }
       return node?.isDraining != false
     case .resting:
       if isFinishing || cluster.random.chance(100) { fates[index] = .staying }
@@ -137,7 +137,8 @@ final class Steward {
   private func drain(_ index: Int, _ report: StatusReport, by asked: Int) {
     let heirs = heirs(of: index, report)
     guard heirs.count >= cluster.options.nodes else { return }
-    ask(asked, index % 2 == 0 ? "DRAIN \(index + 1)" : "REPLACE \(index + 1) \(heirs.last! + 1)")
+    cluster.ask(
+      index % 2 == 0 ? "DRAIN \(index + 1)" : "REPLACE \(index + 1) \(heirs.last! + 1)", of: asked)
   }
 
   private func dismiss(_ index: Int, _ report: StatusReport, by asked: Int) {
@@ -149,7 +150,7 @@ final class Steward {
       cluster.note("node \(index + 1) is said to hold nothing, and is switched off")
       cluster.scrap(index)
     }
-    ask(asked, "REMOVE \(index + 1)")
+    cluster.ask("REMOVE \(index + 1)", of: asked)
   }
 
   /// The other nodes that can take what one has.
@@ -158,11 +159,6 @@ final class Steward {
       guard $0 != index, fates[$0] == .staying, let node = report.node($0) else { return false }
       return !node.isDraining && node.isAway != true
     }
-  }
-
-  private func ask(_ node: Int, _ change: String) {
-    cluster.note("node \(node + 1) is asked to \(change)")
-    cluster.admin.ask(cluster.plainAddress(node), "CYCLADES NODES \(change)")
   }
 
   // MARK: What it knows

@@ -1,5 +1,5 @@
 public import CycladesReplication
-internal import CycladesRing
+public import CycladesRing
 
 /// Which nodes the cluster has and what is wanted of each: the replicated state of one small group,
 /// beside those of the shards, that every node of the cluster holds.
@@ -22,6 +22,8 @@ internal import CycladesRing
 ///     remove 4                 it is gone for good; only after `drain`
 ///     split 3 16 3584          shard 3 should hand its slots from 3584 on to 16, a spare one
 ///     moved 16                 shard 16 has its slots
+///     cancel 3                 shard 3 should keep its slots, unless it is too late for that
+///     kept 16 0                it has, and 16 is spare again; with the round of the split
 ///     origin 8241              tells this cluster from others of its name, once and for all
 ///
 /// The map also has what else all nodes must know: the libraries of functions, which come behind a zero byte, as
@@ -57,12 +59,17 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// The nodes, by number.
   public private(set) var nodes: [Node]
+  /// The ring of the nodes that may hold shards; `nil` when none may. It follows from them to the byte, so snapshots
+  /// leave it out.
+  public private(set) var ring: Ring?
   /// Where the shards should be. While no node may hold any, they stay where they are.
   public private(set) var plan: ShardMap
   /// The same as if no shard had been split, from which the plan follows: snapshots say no more.
   private var founding: ShardMap
   /// The shards that were split, or are to be.
   public private(set) var splits: [SlotTable.Split] = []
+  /// How many others were cancelled, and are over.
+  private var round: UInt32 = 0
   /// What FCALL can call.
   package private(set) var functions = FunctionLibraries()
   /// A random number that tells this cluster from others of its name; `nil` until its nodes have agreed on one.
@@ -90,9 +97,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// The node with a number.
   public func node(_ id: UInt32) -> Node? { nodes.first { $0.id == id } }
 
+  /// That of ``ring``, in hexadecimal digits.
+  package var ringDigest: String? { ring.map { String($0.digest, radix: 16) } }
+
   // MARK: The plan
 
   private mutating func replan() {
+    ring = makeRing()
     founding = planned(splits: []) ?? founding
     place()
   }
@@ -102,16 +113,29 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     plan = splits.contains(where: \.isDone) ? planned(splits: splits) ?? founding : founding
   }
 
-  /// `nil` when no node may hold anything. Only nodes that no change could have made, from a damaged snapshot,
-  /// have no plan either.
   private func planned(splits: [SlotTable.Split]) -> ShardMap? {
+    guard let ring else { return nil }
+    return try? ShardMap(
+      shardCount: founding.shardCount, replicas: Self.replicas, ring: ring, after: founding,
+      splits: splits)
+  }
+
+  /// `nil` when no node may hold anything. Only nodes that no change could have made, from a damaged snapshot,
+  /// have no ring either.
+  private func makeRing() -> Ring? {
     let eligible = nodes.filter(\.isEligible).map {
       Member(id: String($0.id), weight: Double($0.weight) / 100, zone: $0.zone)
     }
-    if eligible.isEmpty { return nil }
-    return try? ShardMap(
-      shardCount: founding.shardCount, replicas: Self.replicas, nodes: eligible, after: founding,
-      splits: splits)
+    return eligible.isEmpty ? nil : try? ShardMap.ring(of: eligible)
+  }
+
+  /// Whether a command was returned for a split that was cancelled since. What was sent behind it may have been
+  /// carried out by now, so it must not be any more.
+  package func isOvertaken(_ command: ReturnedCommand) -> Bool {
+    round > command.round
+      && !splits.contains {
+        $0.source == command.shard && $0.slot <= command.slot.rawValue && $0.round <= command.round
+      }
   }
 
   /// Whether a node could be given up without any shard having fewer replicas than before.
@@ -176,7 +200,9 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   }
 
   private mutating func perform(_ words: [Substring]) throws(StoreError) {
-    if words.first == "split" || words.first == "moved" { return try split(words) }
+    if ["split", "moved", "cancel", "kept"].contains(words.first) {
+      return try changeSplits(words)
+    }
     if words.first == "origin" {
       guard words.count == 2, let number = UInt64(words[1]), number > 1, origin ?? number == number
       else { throw StoreError(.badPlacement, "a cluster has one origin, a number above 1") }
@@ -223,24 +249,40 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     }
   }
 
-  private mutating func split(_ words: [Substring]) throws(StoreError) {
-    let numbers = words.dropFirst().compactMap { Int($0) }
-    guard numbers.count == words.count - 1, numbers.allSatisfy({ (0..<KeySlot.count).contains($0) })
-    else { throw StoreError(.badPlacement, "shards and slots are numbers below 16384") }
-    if words[0] == "moved", numbers.count == 1 {
+  private mutating func changeSplits(_ words: [Substring]) throws(StoreError) {
+    let numbers = words.dropFirst().compactMap { UInt32($0).map(Int.init) }
+    switch (words[0], numbers.count == words.count - 1 ? numbers.count : 0) {
+    case ("split", 3):
+      try begin(
+        SlotTable.Split(source: numbers[0], target: numbers[1], slot: numbers[2], round: round))
+    case ("moved", 1):
       guard let index = splits.firstIndex(where: { $0.target == numbers[0] }) else {
         throw StoreError(.badPlacement, "no shard is being split into shard \(numbers[0])")
       }
-      splits[index].isDone = true
-      return
+      (splits[index].isDone, splits[index].isCancelled) = (true, false)
+    case ("cancel", 1):
+      guard let index = splits.firstIndex(where: { $0.source == numbers[0] && !$0.isDone }) else {
+        throw StoreError(.badPlacement, "shard \(numbers[0]) is not being split")
+      }
+      splits[index].isCancelled = true
+    case ("kept", 2):
+      let index = splits.firstIndex {
+        $0.isCancelled && $0.target == numbers[0] && $0.round == numbers[1]
+      }
+      guard let index else { return }
+      splits.remove(at: index)
+      round += 1
+    default: throw StoreError(.badPlacement, "'\(words[0])' takes other numbers")
     }
-    guard words[0] == "split", numbers.count == 3, numbers[0] != numbers[1], numbers[2] > 0 else {
-      throw StoreError(.badPlacement, "a split names two shards and the first slot that moves")
+  }
+
+  private mutating func begin(_ new: SlotTable.Split) throws(StoreError) {
+    guard max(new.source, new.target, new.slot) < KeySlot.count else {
+      throw StoreError(.badPlacement, "shards and slots are numbers below 16384")
     }
-    let new = SlotTable.Split(source: numbers[0], target: numbers[1], slot: numbers[2])
     // Where a shard's slots end changes only with a split, which takes a target. So whoever chose the
     // slot by an old state of things chose a target that is taken, too.
-    guard !splits.contains(where: { $0.target == new.target || $0 == new }),
+    guard !splits.contains(where: { $0.target == new.target }),
       !splits.contains(where: { $0.source == new.source && !$0.isDone })
     else { throw StoreError(.badPlacement, "shard \(new.source) is being split already") }
     let table = SlotTable(foundingCount: plan.shardCount, splits: splits)
@@ -290,8 +332,12 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       lines.append("shard \(founding.members(of: shard).joined(separator: " "))")
     }
     for split in splits {
-      lines.append("split \(split.source) \(split.target) \(split.slot) \(split.isDone ? 1 : 0)")
+      let state = split.isDone ? 1 : split.isCancelled ? 2 : 0
+      lines.append(
+        "split \(split.source) \(split.target) \(split.slot) \(state)"
+          + (split.round > 0 ? " \(split.round)" : ""))
     }
+    if round > 0 { lines.append("round \(round)") }
     let text = Array(lines.joined(separator: "\n").utf8)
     return WholeSnapshot(functions.all.isEmpty ? text : text + [0] + functions.dump)
   }
@@ -301,7 +347,11 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
   public mutating func restore(_ part: RawSpan) throws {
     let (text, dump) = Self.parts(of: part)
-    let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+    var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+    let round = lines.dropFirst().last.flatMap {
+      $0.hasPrefix("round ") ? UInt32($0.dropFirst(6)) : nil
+    }
+    if round != nil { lines.removeLast() }
     let head = lines[0].split(separator: " ")
     // Maps had no origin once.
     guard (2...3).contains(head.count), head[0] == "map", let epoch = UInt64(head[1]),
@@ -313,11 +363,14 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     let splitLines = lines.filter { $0.hasPrefix("split ") }
     let splits = try splitLines.map { line in
       let fields = line.split(separator: " ").dropFirst().compactMap { Int($0) }
-      guard fields.count == 4 else {
+      guard (4...5).contains(fields.count),
+        let round = UInt32(exactly: fields.count > 4 ? fields[4] : 0)
+      else {
         throw StoreError(.badPlacement, "the snapshot of the cluster map has a line '\(line)'")
       }
       return SlotTable.Split(
-        source: fields[0], target: fields[1], slot: fields[2], isDone: fields[3] == 1)
+        source: fields[0], target: fields[1], slot: fields[2], round: round, isDone: fields[3] == 1,
+        isCancelled: fields[3] == 2)
     }
     let nodes = try lines.dropFirst().dropLast(shards.count + splits.count).map { line in
       // Maps had no zones once, and then no more than four fields.
@@ -345,8 +398,10 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     self.functions = functions
     self.nodes = nodes
     self.splits = splits
+    self.round = round ?? 0
     // Maps had no plan once: it followed from the nodes alone.
     if members.isEmpty { return replan() }
+    ring = makeRing()
     founding = ShardMap(members: members)
     place()
   }

@@ -65,11 +65,14 @@ extension SlotTable {
       guard let first = shard(behind: current, isVisited) else { return .nothing }
       current = first
     }
-    let cursor = given?.adapted(to: slots(of: current)).rawValue
-    var next: UInt64 = 0
-    if let behind = shard(behind: current, isVisited) {
-      next = ScanCursor(slots: slots(of: behind), position: 0).rawValue
+    var range = slots(of: current)
+    var behind = shard(behind: current, isVisited).map(slots(of:))
+    // It has passed over slots that were frozen: whoever has these in the end is to begin them anew.
+    if let split = split(of: current), given?.isOfLowerPart(of: range) == true {
+      (range, behind) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
     }
+    let cursor = given?.adapted(to: range).rawValue
+    let next = behind.map { ScanCursor(slots: $0, position: 0).rawValue } ?? 0
     return .packed(
       current, PackedCommand.scan(command, arguments, from: cursor, next: next, version))
   }

@@ -69,16 +69,19 @@ public struct ShardMap: Sendable, Equatable {
     shardCount: Int, replicas: Int, nodes: [Member], after earlier: ShardMap? = nil,
     splits: [SlotTable.Split] = []
   ) throws(StoreError) {
-    let ring: Ring
+    try self.init(
+      shardCount: shardCount, replicas: replicas, ring: Self.ring(of: nodes), after: earlier,
+      splits: splits)
+  }
+
+  static func ring(of nodes: [Member]) throws(StoreError) -> Ring {
     do {
       var builder = try RingBuilder()
       for node in nodes { try builder.add(node) }
-      ring = try builder.build()
+      return try builder.build()
     } catch {
       throw StoreError(.badPlacement, "\(error)")
     }
-    try self.init(
-      shardCount: shardCount, replicas: replicas, ring: ring, after: earlier, splits: splits)
   }
 
   /// The ids of the nodes that hold a shard: first the one that should lead it, then the others in

@@ -12,8 +12,16 @@ public struct SlotTable: Sendable, Equatable {
     public var target: Int
     /// The first slot that changes hands.
     public var slot: Int
+    /// How many splits of the cluster had been cancelled when this one began. It tells this one from a cancelled
+    /// one that had the same source, or target.
+    public var round: UInt32 = 0
     /// Whether it was decided that the target has them. Before, they are the source's.
     public var isDone = false
+    /// Whether it is to be taken back, should the target not have them by then.
+    public var isCancelled = false
+
+    /// Whether another is this split, however far either has come.
+    package func isSame(as other: Split) -> Bool { (target, round) == (other.target, other.round) }
   }
 
   /// The number of shards that the cluster began with.
@@ -79,6 +87,12 @@ public struct SlotTable: Sendable, Equatable {
   /// Whether a shard has given slots away.
   public func isCut(_ shard: Int) -> Bool { splits.contains { $0.isDone && $0.source == shard } }
 
+  /// Where the slots end of a shard that has given some away; `nil` of any other.
+  package func cut(of shard: Int) -> Int? { isCut(shard) ? slots(of: shard).upperBound : nil }
+
+  /// The split of a shard that is under way, if one is.
+  package func split(of shard: Int) -> Split? { splits.first { !$0.isDone && $0.source == shard } }
+
   /// The split that would halve a shard's slots, with the first spare shard as its target.
   ///
   /// - Parameter spares: the numbers of the shards that began without slots.
@@ -87,7 +101,7 @@ public struct SlotTable: Sendable, Equatable {
     guard let range = ranges[shard] else {
       throw StoreError(.badPlacement, "there is no shard \(shard) with slots")
     }
-    guard !splits.contains(where: { $0.source == shard && !$0.isDone }) else {
+    guard split(of: shard) == nil else {
       throw StoreError(.badPlacement, "shard \(shard) is being split already")
     }
     guard range.count > 1 else {

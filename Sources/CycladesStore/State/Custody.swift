@@ -19,11 +19,18 @@ internal import CycladesReplication
 /// ```
 ///
 /// The last `take` is the one point at which the slots change hands: the target has them if and only
-/// if that entry is in its log. There is no way back from `freeze`, nor need of one: the source keeps
-/// every key until the target has them, and no other state of the two is left than to go on.
+/// if that entry is in its log. Until then the source keeps every key, and the move can be cancelled:
+///
+/// ```
+///                                              refuse   unless it has the slots, it will not take them
+///     resume   they are served here again
+/// ```
+///
+/// So the target's log has the last `take` or `refuse`, never both, and the source follows what it has.
 ///
 /// What comes too late is void. An attempt that another one followed cannot freeze the source, nor
-/// begin at the target; a part counts only in the order of its stream.
+/// begin at the target; a part counts only in the order of its stream. And each step names the round of its
+/// split (``SlotTable/Split/round``): the next move of either shard after a cancelled one has a later round.
 struct Custody: Equatable {
   /// False of a spare shard until slots were handed to it.
   var isOwner = true
@@ -40,6 +47,10 @@ struct Custody: Equatable {
   var taken: UInt64 = 0
   /// The source's log time when slots were handed over: what had ended there is not to come back.
   var time: UInt64 = 0
+  /// Moves of earlier rounds into this shard, and out of it, are over. Once it has slots the first stays the
+  /// round that brought them.
+  var arrivalRound: UInt32 = 0
+  var departureRound: UInt32 = 0
 
   /// Whether slots went to another shard.
   var isCut: Bool { end < KeySlot.count }
@@ -101,12 +112,16 @@ extension PackedCommand {
     /// To the target, one part of a stream; the last one with the time of the source's log. Answered with
     /// 1, or 0 when the slots are its own already.
     case take(stream: UInt64, part: UInt64, [UInt8], time: UInt64?)
+    /// To the target; answered with 1, or 0 when the slots are its own already.
+    case refuse
+    /// To the source, when the target has refused: its slots end at `end`, as before.
+    case resume(firstSlot: Int, end: Int)
   }
 
-  /// A step of a move, to be submitted as a write.
-  package static func move(_ step: Move) -> [UInt8] {
+  /// A step of a move, to be submitted as a write. Keys are forgotten in any round.
+  package static func move(_ step: Move, round: UInt32 = 0) -> [UInt8] {
     func text(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
-    let words: [[UInt8]] =
+    var words: [[UInt8]] =
       switch step {
       case .leave(let slot, let isWhole): [[0], text(slot), text(isWhole ? 1 : 0)]
       case .freeze(let slot, let attempt): [[1], text(slot), text(attempt)]
@@ -114,7 +129,10 @@ extension PackedCommand {
       case .receive(let attempt, let seed): [[3], text(attempt)] + (seed.map { [text($0)] } ?? [])
       case .take(let stream, let part, let bytes, let time):
         [[4], text(stream), text(part), bytes, time.map(text) ?? []]
+      case .refuse: [[5]]
+      case .resume(let slot, let end): [[6], text(slot), text(end)]
       }
+    if round > 0 { words[0] += text(round) }
     return pack(code: moveCode, words, .v2)
   }
 }
@@ -127,27 +145,34 @@ extension StoreShard {
 
   /// Carries out a step of a move.
   func performMove(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {
-    guard parts.count > 0, parts[0].byteCount == 1 else {
-      return reply.appendError("ERR malformed command")
-    }
+    guard parts.count > 0, parts[0].byteCount > 0,
+      let round = UInt32(exactly: parts[0].extracting(1..<parts[0].byteCount).unsigned ?? 0),
+      round < .max
+    else { return reply.appendError("ERR malformed command") }
     switch (parts[0].byte(0), parts.count) {
-    case (0, 3): leave(Int(parts.integer(1) ?? 0), isWhole: parts.integer(2) == 1, &reply)
+    case (0...1, _) where round < shard.custody.departureRound: stale(&reply)
+    case (3...4, _) where round < shard.custody.arrivalRound: stale(&reply)
+    case (0, 3): leave(Int(parts.integer(1) ?? 0), isWhole: parts.integer(2) == 1, round, &reply)
     case (1, 3): freeze(Int(parts.integer(1) ?? 0), attempt: parts[2].unsigned ?? 0, &reply)
     case (2, 2...): forget(parts, &reply)
     case (3, 2...3):
       receive(
-        attempt: parts[1].unsigned ?? 0, seed: parts.count > 2 ? parts[2].unsigned : nil, &reply)
+        attempt: parts[1].unsigned ?? 0, seed: parts.count > 2 ? parts[2].unsigned : nil, round,
+        &reply)
     case (4, 5): take(parts, as: context.group, &reply)
+    case (5, 1): refuse(round, &reply)
+    case (6, 3): resume(Int(parts.integer(1) ?? 0), end: Int(parts.integer(2) ?? 0), round, &reply)
     default: reply.appendError("ERR malformed command")
     }
   }
 
-  private func leave(_ slot: Int, isWhole: Bool, _ reply: inout Reply) {
+  private func leave(_ slot: Int, isWhole: Bool, _ round: UInt32, _ reply: inout Reply) {
     let isFrozen = shard.custody.end <= slot
     // What an earlier split left behind would go along.
     guard shard.custody.isOwner, slot > 0, slot < KeySlot.count,
       isFrozen || !shard.custody.hasRemains
     else { return stale(&reply) }
+    shard.custody.departureRound = round
     if !isFrozen || isWhole { shard.custody.attempt += 1 }
     if !isFrozen {
       shard.custody.leaving = slot
@@ -178,9 +203,10 @@ extension StoreShard {
     reply.append([1])
   }
 
-  private func receive(attempt: UInt64, seed: UInt64?, _ reply: inout Reply) {
+  private func receive(attempt: UInt64, seed: UInt64?, _ round: UInt32, _ reply: inout Reply) {
     guard !shard.custody.isOwner else { return reply.append([0]) }
     guard attempt >= shard.custody.attempt else { return stale(&reply) }
+    shard.custody.arrivalRound = round
     if attempt > shard.custody.attempt {
       shard.custody.attempt = attempt
       drop()
@@ -220,6 +246,29 @@ extension StoreShard {
     reply.append([1])
   }
 
+  private func refuse(_ round: UInt32, _ reply: inout Reply) {
+    guard round >= shard.custody.arrivalRound else { return reply.append([1]) }
+    guard !shard.custody.isOwner else { return reply.append([0]) }
+    shard.custody.arrivalRound = round + 1
+    // The next source counts its own.
+    shard.custody.attempt = 0
+    drop()
+    reply.append([1])
+  }
+
+  private func resume(_ slot: Int, end: Int, _ round: UInt32, _ reply: inout Reply) {
+    guard slot < end, end <= KeySlot.count else { return stale(&reply) }
+    guard round >= shard.custody.departureRound else { return reply.append([1]) }
+    shard.custody.departureRound = round + 1
+    if shard.custody.end == slot {
+      shard.custody.end = end
+      shard.custody.hasRemains = false
+    }
+    shard.custody.leaving = nil
+    shard.changes = nil
+    reply.append([1])
+  }
+
   /// Forgets what was taken in.
   private func drop() {
     shard.table.removeAll()
@@ -237,51 +286,6 @@ extension Reply {
 }
 
 // MARK: - Refusing
-
-/// What a shard answers to a command whose keys are not its own: the command itself, to be taken to
-/// the shard that has them.
-///
-/// ```
-/// | 0 | u16 shard that answers | u16 slot of a key | packed command |
-/// ```
-///
-/// No reply begins with a zero. So whoever sent the command need not have kept it.
-package struct ReturnedCommand {
-  /// The shard that did not carry it out.
-  package let shard: Int
-  /// The slot of its keys.
-  package let slot: KeySlot
-  /// The command, to be submitted as a write, or as a read when it avoids the log.
-  package let packed: [UInt8]
-
-  /// Whether the command does not go through the log; see ``Command/avoidsLog``.
-  package var avoidsLog: Bool {
-    guard let header = PackedCommand.decode(packed.rawSpan, into: ArgumentList()) else {
-      return false
-    }
-    return header.code == PackedCommand.slotCode
-      || Command.coded(header.code)?.avoidsLog ?? false
-  }
-
-  static let headBytes = 5
-
-  /// The command in a reply; `nil` when it is a real reply.
-  package init?(_ reply: RawSpan) {
-    guard reply.byteCount > Self.headBytes, reply.byte(0) == 0 else { return nil }
-    shard = Int(reply.byte(1)) | Int(reply.byte(2)) << 8
-    slot = KeySlot(clamping: Int(reply.byte(3)) | Int(reply.byte(4)) << 8)
-    packed = reply.extracting(Self.headBytes..<reply.byteCount).array
-  }
-
-  fileprivate static func append(
-    _ command: RawSpan, slot: KeySlot, of shard: UInt32, to reply: inout Reply
-  ) {
-    reply.append(0)
-    reply.append(littleEndian: UInt16(truncatingIfNeeded: shard))
-    reply.append(littleEndian: slot.rawValue)
-    reply.append(command)
-  }
-}
 
 extension StoreShard {
   /// What the keys of a command have to do with the slots that are here.
@@ -308,7 +312,8 @@ extension StoreShard {
     var reach = Reach()
     look(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &reach)
     if let slot = reach.elsewhere, !reach.isHere {
-      ReturnedCommand.append(bytes, slot: slot, of: context.group, to: &reply)
+      ReturnedCommand.append(
+        bytes, slot: slot, of: context.group, round: shard.custody.departureRound, to: &reply)
       return false
     }
     if reach.elsewhere != nil || reach.isStale || !shard.custody.isOwner {
@@ -399,7 +404,7 @@ extension StoreShard {
 // MARK: - Snapshots
 
 extension Custody {
-  /// Appends the record behind a snapshot's head; see ``SnapshotFormat``.
+  /// Appends the records behind a snapshot's head; see ``SnapshotFormat``.
   func encode(into part: inout Reply) {
     part.append(SnapshotFormat.Record.slots.rawValue)
     part.append(isOwner ? 1 : 0)
@@ -407,9 +412,12 @@ extension Custody {
     part.append(littleEndian: UInt32(end))
     part.append(littleEndian: UInt32(leaving ?? 0))
     for number in [attempt, stream, taken, time] { part.append(littleEndian: number) }
+    guard arrivalRound > 0 || departureRound > 0 else { return }
+    part.append(SnapshotFormat.Record.rounds.rawValue)
+    for round in [arrivalRound, departureRound] { part.append(littleEndian: round) }
   }
 
-  /// Reads what `encode` wrote, behind its mark.
+  /// Reads the first record that `encode` wrote, behind its mark.
   init(_ reader: inout SnapshotReader) throws(StoreError) {
     let flags: (UInt8, UInt8) = (try reader.integer(), try reader.integer())
     let end: UInt32 = try reader.integer()

@@ -252,6 +252,9 @@ extension StoreShard {
   /// Whether any slots are here: not of a spare shard that nothing was handed to.
   package var hasSlots: Bool { shard.custody.isOwner }
 
+  /// The round of the split that brought them, if one did.
+  package var arrivalRound: UInt32 { shard.custody.arrivalRound }
+
   /// What the shard's log, or that of a shard which it was a part of, began with, if it did.
   var drawnSeed: UInt64? { shard.table.drawnSeed }
 

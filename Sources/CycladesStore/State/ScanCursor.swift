@@ -5,7 +5,7 @@
 /// visited in the order of their hashes, which is the same on all replicas. A cursor means: lower
 /// slots are done, and of this range all keys with a smaller hash. So it stays good after a failover.
 /// When the shard has been split since, its lower half goes on from the same hash, and the upper half
-/// begins anew; when shards were joined, the joined shard begins anew. Then some keys come twice, and
+/// begins anew; when a split was cancelled, its source may begin anew. Then some keys come twice, and
 /// none is left out that was there all the time.
 ///
 /// 52 bits, so that clients that hold numbers as doubles keep all of them.
@@ -38,11 +38,16 @@ struct ScanCursor {
   func adapted(to slots: Range<Int>) -> ScanCursor {
     // Where a shard that was just split ends. It returns the command until it is known here who has the rest.
     if slot > slots.lowerBound, position == 0 { return self }
-    let start = ScanCursor(slots: slots, position: 0)
-    let size = { (cursor: UInt64) in cursor >> Self.positionBits & (1 << Self.sizeBits - 1) }
-    guard slot == slots.lowerBound, size(rawValue) >= size(start.rawValue) else { return start }
-    return ScanCursor(slots: slots, position: position)
+    let goesOn = slot == slots.lowerBound && !isOfLowerPart(of: slots)
+    return ScanCursor(slots: slots, position: goesOn ? position : 0)
   }
+
+  /// Whether it is of the first half of these slots, or less.
+  func isOfLowerPart(of slots: Range<Int>) -> Bool {
+    slot == slots.lowerBound && size < ScanCursor(slots: slots, position: 0).size
+  }
+
+  private var size: UInt64 { rawValue >> Self.positionBits & (1 << Self.sizeBits - 1) }
 
   /// This place in the shard, further on; `end` when there is nothing further on.
   func advanced(to position: UInt64, orEnd end: UInt64) -> UInt64 {

@@ -96,12 +96,16 @@ extension Shard {
   mutating func scan(_ call: borrowing Invocation, _ reply: inout Reply) {
     let last = call[call.count - 1]
     let isWhole = last.byteCount == 0
-    guard let cursor = ScanCursor(call[0]), var end = isWhole ? 0 : last.unsigned else {
+    guard var cursor = ScanCursor(call[0]), var end = isWhole ? 0 : last.unsigned else {
       return reply.appendError("ERR invalid cursor")
     }
     // Whoever sent it may not know that another shard has the rest.
     if custody.isCut {
       end = ScanCursor(slots: custody.end..<KeySlot.count, position: 0).rawValue
+      // Or the rest may come back, so the cursor says that it was passed over.
+      if cursor.slot < custody.end {
+        cursor = ScanCursor(slots: cursor.slot..<custody.end, position: cursor.position)
+      }
     }
     guard var options = ScanOptions(call, 1..<call.count - 1, allowsType: true, &reply) else {
       return

@@ -15,6 +15,7 @@ public import CycladesReplication
 ///  watched| 6 | u64 changes | u64 looked at | u32 count | count x
 ///         |   | u64 change | u64 until | u32 key bytes | key |
 ///  seed   | 7 | u64 seed |
+///  rounds | 8 | u32 of arrival | u32 of departure |
 /// ```
 ///
 /// Little-endian. `total` counts the bytes of a string and the items of a collection, whose pieces
@@ -23,14 +24,14 @@ public import CycladesReplication
 /// in the next part. Keys and digest are checked at the end, so a part that was lost is found out.
 /// The head's session is the last one that began; those that are remembered follow the head, in the
 /// order of their numbers. Version 1 had none, nor version 2 watched keys. The slots come in between, when
-/// the shard was part of a move of slots; see `Custody`. Before all keys comes the seed of the table, if it was
-/// drawn; it was not where the log is older than that.
+/// the shard was part of a move of slots, and behind them the rounds unless both are 0; see `Custody`. Before all
+/// keys comes the seed of the table, if it was drawn; it was not where the log is older than that.
 enum SnapshotFormat {
   static let version: UInt8 = 3
   static let pieceBytesMax = 1 << 20
   static let noDeadline = UInt64.max
 
-  enum Record: UInt8 { case head, key, more, end, client, slots, watched, seed }
+  enum Record: UInt8 { case head, key, more, end, client, slots, watched, seed, rounds }
 }
 
 extension StoreShard {
@@ -190,6 +191,9 @@ struct Restoration {
         try sessions.decode(&reader)
       case .slots:
         shard.custody = try Custody(&reader)
+      case .rounds:
+        shard.custody.arrivalRound = try reader.integer()
+        shard.custody.departureRound = try reader.integer()
       case .watched:
         watched = try WatchedKeys(&reader)
       case .seed:

@@ -14,12 +14,20 @@ package struct SlotMove {
     case wait
     /// The target has its slots.
     case done
+    /// The source has them still, and the target nothing.
+    case undone
   }
 
-  private enum Step { case leave, receive, copy, freeze, finish, done }
+  private enum Step: Equatable {
+    case leave, receive, copy, freeze, finish, done
+    /// With where the source's slots ended before the move.
+    case refuse(end: Int), resume(end: Int)
+    case undone
+  }
 
   /// The first slot that moves.
   private let firstSlot: Int
+  private let round: UInt32
   private var step = Step.leave
   /// What the target has, if anything, is of no use.
   private var isWhole = false
@@ -38,8 +46,9 @@ package struct SlotMove {
   /// each pass, there may be twice as many after every four.
   private var lastKeysMax: Int { 256 << (keys.passCount / 4) }
 
-  package init(from firstSlot: Int) {
+  package init(from firstSlot: Int, round: UInt32) {
     self.firstSlot = firstSlot
+    self.round = round
     keys = DepartingKeys(firstSlot: firstSlot, isWhole: true)
   }
 
@@ -49,6 +58,16 @@ package struct SlotMove {
   /// Whether the slots are being refused by the source, or are about to be.
   package var isFreezing: Bool { step == .freeze || step == .finish }
 
+  /// Takes the move back from now on, unless the target has the slots by then; while nothing is under way.
+  ///
+  /// - Parameter end: where an earlier move cut the source's slots off, or behind the last of all.
+  package mutating func cancel(end: Int) {
+    switch step {
+    case .leave, .receive, .copy, .freeze, .finish: step = .refuse(end: end)
+    case .done, .refuse, .resume, .undone: break
+    }
+  }
+
   /// What to do next, while nothing is under way.
   ///
   /// - Parameters:
@@ -57,13 +76,13 @@ package struct SlotMove {
   package mutating func next(_ store: StoreShard, mayFreeze: Bool) -> Action {
     switch step {
     case .leave:
-      return .source(PackedCommand.move(.leave(firstSlot: firstSlot, isWhole: isWhole)))
+      return .source(packed(.leave(firstSlot: firstSlot, isWhole: isWhole)))
     case .receive:
       if isFrozen, !isWhole {
         guard store.knowsChanges(since: attempt) else { return beginAnew() }
         keys = DepartingKeys(firstSlot: firstSlot, isWhole: false)
       }
-      return .target(PackedCommand.move(.receive(attempt: attempt, seed: store.drawnSeed)))
+      return .target(packed(.receive(attempt: attempt, seed: store.drawnSeed)))
     case .copy:
       guard store.notesChanges(for: attempt) else { return beginAnew() }
       if !mayFreeze, keys.isNearEnd(of: store, count: .max) { return .wait }
@@ -74,17 +93,24 @@ package struct SlotMove {
       let bytes = keys.next(of: store, byteCountTarget: Self.partBytes)
       return bytes.isEmpty
         ? .goOn
-        : .target(PackedCommand.move(.take(stream: stream, part: part, bytes, time: nil)))
+        : .target(packed(.take(stream: stream, part: part, bytes, time: nil)))
     case .freeze:
-      return .source(PackedCommand.move(.freeze(firstSlot: firstSlot, attempt: attempt)))
+      return .source(packed(.freeze(firstSlot: firstSlot, attempt: attempt)))
     case .finish:
       guard store.isFrozen(from: firstSlot) else { return .wait }
       let (bytes, isLast) = keys.nextOfLast(of: store, byteCountTarget: Self.lastPartBytes)
       isLastPart = isLast
       let time = isLast ? store.logTime : nil
-      return .target(PackedCommand.move(.take(stream: stream, part: part, bytes, time: time)))
+      return .target(packed(.take(stream: stream, part: part, bytes, time: time)))
+    case .refuse: return .target(packed(.refuse))
+    case .resume(let end): return .source(packed(.resume(firstSlot: firstSlot, end: end)))
     case .done: return .done
+    case .undone: return .undone
     }
+  }
+
+  private func packed(_ step: PackedCommand.Move) -> [UInt8] {
+    PackedCommand.move(step, round: round)
   }
 
   /// Takes in the answer to what was submitted: its integers, or `nil` when it was refused. What was not
@@ -106,12 +132,14 @@ package struct SlotMove {
       part += 1
       if first == 0 || isLastPart { step = .done }
     case .freeze: step = .finish
-    case .done: break
+    case .refuse(let end): step = first == 0 ? .done : .resume(end: end)
+    case .resume: step = .undone
+    case .done, .undone: break
     }
   }
 
   private mutating func beginAnew() -> Action {
-    self = SlotMove(from: firstSlot)
+    self = SlotMove(from: firstSlot, round: round)
     isWhole = true
     return .wait
   }

@@ -1,0 +1,57 @@
+internal import CycladesReplication
+
+/// What a shard answers to a command whose keys are not its own: the command itself, to be taken to
+/// the shard that has them.
+///
+/// ```
+/// | 0 | u16 shard that answers | u16 slot of a key | u32 round | packed command |
+/// ```
+///
+/// No reply begins with a zero. So whoever sent the command need not have kept it. A round of 0 is left out; the
+/// highest bit of the slot says that there is one.
+package struct ReturnedCommand {
+  /// The shard that did not carry it out.
+  package let shard: Int
+  /// The slot of its keys.
+  package let slot: KeySlot
+  /// That of the shard's last move, when it answered.
+  let round: UInt32
+  /// The command, to be submitted as a write, or as a read when it avoids the log.
+  package let packed: [UInt8]
+
+  /// Whether the command does not go through the log; see ``Command/avoidsLog``.
+  package var avoidsLog: Bool {
+    guard let header = PackedCommand.decode(packed.rawSpan, into: ArgumentList()) else {
+      return false
+    }
+    return header.code == PackedCommand.slotCode
+      || Command.coded(header.code)?.avoidsLog ?? false
+  }
+
+  private static let hasRound: UInt16 = 1 << 15
+
+  /// The command in a reply; `nil` when it is a real reply.
+  package init?(_ reply: RawSpan) {
+    guard reply.byteCount > 5, reply.byte(0) == 0 else { return nil }
+    func number(_ bytes: Range<Int>) -> Int {
+      bytes.reversed().reduce(0) { $0 << 8 | Int(reply.byte($1)) }
+    }
+    let marked = UInt16(number(3..<5))
+    let headBytes = marked & Self.hasRound == 0 ? 5 : 9
+    guard reply.byteCount > headBytes else { return nil }
+    shard = number(1..<3)
+    slot = KeySlot(clamping: Int(marked & ~Self.hasRound))
+    round = UInt32(number(5..<headBytes))
+    packed = reply.extracting(headBytes..<reply.byteCount).array
+  }
+
+  static func append(
+    _ command: RawSpan, slot: KeySlot, of shard: UInt32, round: UInt32, to reply: inout Reply
+  ) {
+    reply.append(0)
+    reply.append(littleEndian: UInt16(truncatingIfNeeded: shard))
+    reply.append(littleEndian: slot.rawValue | (round > 0 ? hasRound : 0))
+    if round > 0 { reply.append(littleEndian: round) }
+    reply.append(command)
+  }
+}
