@@ -168,8 +168,8 @@ extension ReplicaHost {
       guard let replica = member(group), replica.leads else { continue }
       var members = replica.core.schedule.newest.members
       if let index = members.firstIndex(where: hasLostUndecidedFolder) {
-        // First that it had that one is decided. Else the new folder would pass for the voter, until the change is
-        // in force.
+        // The group decides on the lost folder first, and replaces it as any other. A member without one matches every
+        // folder: the new one would have its vote until the change is in force.
         members[index].incarnation = folder.identity.peers[members[index].id] ?? 0
         try? propose(members: members, of: UInt32(group))
         continue

@@ -68,7 +68,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   private var founding: ShardMap
   /// The shards that were split, or are to be.
   public private(set) var splits: [SlotTable.Split] = []
-  /// How many others were cancelled, and are over.
+  /// The round of the next split: how many were cancelled, and are over.
   private var round: UInt32 = 0
   /// What FCALL can call.
   package private(set) var functions = FunctionLibraries()
@@ -97,7 +97,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// The node with a number.
   public func node(_ id: UInt32) -> Node? { nodes.first { $0.id == id } }
 
-  /// That of ``ring``, in hexadecimal digits.
+  /// The digest of ``ring``, in hexadecimal digits.
   package var ringDigest: String? { ring.map { String($0.digest, radix: 16) } }
 
   // MARK: The plan
@@ -280,8 +280,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard max(new.source, new.target, new.slot) < KeySlot.count else {
       throw StoreError(.badPlacement, "shards and slots are numbers below 16384")
     }
-    // Where a shard's slots end changes only with a split, which takes a target. So whoever chose the
-    // slot by an old state of things chose a target that is taken, too.
+    // Whoever chose by an old state of things chose a target that is taken, or a slot that has left the source.
     guard !splits.contains(where: { $0.target == new.target }),
       !splits.contains(where: { $0.source == new.source && !$0.isDone })
     else { throw StoreError(.badPlacement, "shard \(new.source) is being split already") }
