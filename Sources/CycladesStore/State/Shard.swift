@@ -4,6 +4,8 @@ internal import CycladesTransport
 /// The state that commands work on; extensions beside this file hold the commands.
 struct Shard: ~Copyable {
   var table: Table
+  /// The rules by which commands are applied at this position of the log.
+  var clusterVersion = ClusterVersion.latest
   /// The longest value that a command may make.
   let valueBytesMax: Int
   /// What keys and values may come to by the command at hand.

@@ -1,0 +1,21 @@
+/// The rules by which replicas apply their logs. A cluster has the highest version that all its nodes support.
+///
+/// Code that changes the result of `apply` compares with the version of its shard, which rises only by an entry of
+/// the shard's log, and keeps the old behaviour for the entries before that one.
+public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
+  /// The number that `cyclades status` shows.
+  public let rawValue: UInt32
+
+  /// Makes a version of its number.
+  public init(rawValue: UInt32) { self.rawValue = rawValue }
+
+  /// The first release.
+  public static let v1 = Self(rawValue: 1)
+  /// `RESTORE` verifies its payload, and scripts do not depend on the processor.
+  public static let v2 = Self(rawValue: 2)
+  /// The highest version that this build supports.
+  public static let latest = v2
+
+  /// Compares the numbers.
+  public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+}
