@@ -30,7 +30,14 @@
 #include <fcntl.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <unistd.h>
+
+// Missing from kernel headers before 5.11. The number is the same on x86-64 and arm64.
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441
+#endif
 
 enum {
   EVENTS = 512,           // readiness events taken with one system call
@@ -416,7 +423,8 @@ static int wait_in_set(epoll_driver *d, struct epoll_event *events, uint64_t tim
   if (!d->waits_in_milliseconds) {
     struct timespec timeout = {.tv_sec = (time_t)(timeout_ns / 1000000000),
                                .tv_nsec = (long)(timeout_ns % 1000000000)};
-    int count = epoll_pwait2(d->set, events, EVENTS, &timeout, NULL);
+    // glibc has a wrapper only from 2.35 on.
+    int count = (int)syscall(SYS_epoll_pwait2, d->set, events, EVENTS, &timeout, NULL, (size_t)0);
     // Older kernels do not know the call; old seccomp profiles refuse it.
     if (count >= 0 || (errno != ENOSYS && errno != EPERM)) return count;
     d->waits_in_milliseconds = true;
