@@ -27,6 +27,7 @@ import Synchronization
   let pool: BufferPool
   /// The thread that runs the reactor, 0 while none does.
   private let owner = Atomic<UInt>(0)
+  private let fallback = FallbackQueue()
 
   // Below: only touched on the owner's thread.
   private var jobs: [UnownedJob] = []
@@ -48,7 +49,7 @@ import Synchronization
     if isCurrent {
       jobs.append(job)
     } else if !mailbox.post(job) {
-      Afterlife.run(job, for: self)
+      fallback.enqueue(job, of: self)
     }
   }
 
@@ -81,7 +82,7 @@ import Synchronization
   func abandon() {
     owner.store(0, ordering: .relaxed)
     reactor = nil
-    for job in jobs { Afterlife.run(job, for: self) }
+    fallback.start(with: jobs, of: self)
     jobs = []
   }
 
@@ -99,28 +100,8 @@ import Synchronization
     }
   }
 
-  fileprivate func run(_ job: UnownedJob) {
+  func run(_ job: UnownedJob) {
     unsafe job.runSynchronously(
       isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor())
-  }
-}
-
-/// Where the jobs of executors run whose reactors have stopped: one after the other, so that actors
-/// keep their isolation.
-private enum Afterlife {
-  private static let jobs = Mutex<[(UnownedJob, ReactorExecutor)]>([])
-
-  static func run(_ job: UnownedJob, for executor: ReactorExecutor) {
-    let isFirst = jobs.withLock { jobs in
-      jobs.append((job, executor))
-      return jobs.count == 1
-    }
-    guard isFirst else { return }
-    Task.detached {
-      while let (job, executor) = jobs.withLock({ $0.first }) {
-        executor.run(job)
-        jobs.withLock { _ = $0.removeFirst() }
-      }
-    }
   }
 }
