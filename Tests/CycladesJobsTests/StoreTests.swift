@@ -89,6 +89,28 @@ struct StoreTests {
     }
   }
 
+  @Test("a job that wrote into a store leaves no thread behind")
+  func threadsEnd() async throws {
+    func writerThreads() throws -> Set<String> {
+      let threads = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/task")
+      return Set(threads).filter {
+        (try? String(contentsOfFile: "/proc/self/task/\($0)/comm", encoding: .utf8)) == "parts-0\n"
+      }
+    }
+    try await withStore { client, server, _ in
+      try await client.set("in:a", "b")
+      let before = try writerThreads()
+      let job = JobConfiguration(
+        job: "wordcount", inputs: ["redis://\(server)/in:"], output: "redis://\(server)/out:")
+      #expect(try await run(job).outputRecords == 2)
+      let deadline = ContinuousClock.now + .seconds(30)
+      while try !writerThreads().isSubset(of: before) {
+        try #require(ContinuousClock.now < deadline, "the thread that wrote the parts still runs")
+        try await Task.sleep(for: .milliseconds(5))
+      }
+    }
+  }
+
   @Test("lines are joined with values, and every key is written")
   func join() async throws {
     try await withStore { client, server, folder in

@@ -28,7 +28,7 @@ final class MapTask {
     output = MapOutput(name, partitions: setup.partitions, memory: memory)
     let partitioner = Partitioner(
       count: setup.partitions, boundaries: setup.boundaries,
-      choose: store.map { MapTask.shardChooser($0, code, memory) } ?? task.choose)
+      choose: store.map { MapTask.shardChooser($0, code, memory.keyText) } ?? task.choose)
     work = try MapWork(
       code, memory: memory, partitioner: partitioner, output: output,
       badRecordLimit: setup.badRecordLimit, skips: skips)
@@ -36,11 +36,13 @@ final class MapTask {
   }
 
   /// Sends a key where the store has it. One without a text, which fails the reduce, may go anywhere.
+  ///
+  /// The task memory keeps this closure in its pair log, so capturing the memory would be a retain cycle.
   private static func shardChooser(
-    _ store: any PartStore, _ code: JobCode, _ memory: TaskMemory
+    _ store: any PartStore, _ code: JobCode, _ keyText: Region
   ) -> (RawSpan, Int) -> Int {
     { key, _ in
-      var text = ByteWriter(memory.keyText)
+      var text = ByteWriter(keyText)
       guard (try? code.writeKey(key, &text)) != nil else { return 0 }
       return store.partition(ofKey: text.span)
     }
