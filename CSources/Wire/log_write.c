@@ -11,6 +11,8 @@
 #include "CCycladesWire.h"
 
 enum { SECTOR = CYC_LOG_WRITE_ALIGNMENT, PREFIX = CYC_LOG_PREFIX_SIZE };
+enum { BLOCK = CYC_LOG_BLOCK_SIZE };
+static_assert(BLOCK == CYC_LOG_PARITY_SECTORS_MAX * SECTOR, "a full parity is one block");
 
 // Bytes that a search for the place of the damage may hash: some seconds.
 #define SEARCH_MAX ((uint64_t)1 << 36)
@@ -40,6 +42,21 @@ void cyc_log_parity_add(
     turned += run;
     count -= run;
   }
+}
+
+uint64_t cyc_log_locator(const void *bytes, size_t count, size_t position) {
+  const uint8_t *source = bytes;
+  uint64_t locator = 0;
+  while (count > 0) {
+    size_t run = BLOCK - position % BLOCK < count ? BLOCK - position % BLOCK : count;
+    uint32_t sum = 0;
+    for (size_t i = 0; i < run; i++) sum += source[i];
+    locator += (uint64_t)sum * (position / BLOCK + 1);
+    source += run;
+    position += run;
+    count -= run;
+  }
+  return locator;
 }
 
 static int decode(
@@ -72,7 +89,14 @@ size_t cyc_log_length(const void *bytes, size_t count, const cyc_log_place *plac
     if (!decode(start + length, count - length, 0, place, &prefix)) continue;
     if (prefix.start == place->start && prefix.length == length) return length;
   }
-  return 0;
+  // In a write of two blocks the END prefix may begin in the first, so that no prefix survives the
+  // loss of that block. Rebuild the first prefix from the second block and the parity.
+  if (count < 2 * BLOCK + PREFIX) return 0;
+  uint8_t first[PREFIX];
+  memcpy(first, start + BLOCK, PREFIX);
+  exclusive_or(first, start + 2 * BLOCK, PREFIX);
+  if (!decode(first, PREFIX, 0, place, &prefix)) return 0;
+  return prefix.start == place->start && prefix.length == 2 * BLOCK ? 2 * BLOCK : 0;
 }
 
 static int is_zero(const uint8_t *bytes, size_t count) {
@@ -144,6 +168,28 @@ static void mend(uint8_t *bytes, const uint8_t *columns, size_t sectors, size_t 
   }
 }
 
+// Mends the one damaged block of the entry at `at`, if its prefix is intact and has a locator. Only
+// a block whose repair restores the locator is verified by checksums.
+static int mend_by_locator(
+  uint8_t *bytes, size_t length, size_t at, const uint8_t *columns, const cyc_log_place *place) {
+  cyc_log_prefix prefix;
+  if (length % BLOCK != 0 || !decode(bytes + at, length - at, at, place, &prefix)) return 0;
+  if (prefix.kind != CYC_LOG_ENTRY || prefix.round == 0 || prefix.size > length - at) return 0;
+  size_t start = at + PREFIX, end = at + prefix.size, bad_from, bad_to;
+  uint64_t damaged = cyc_log_locator(bytes + start, end - start, start);
+  for (size_t block = start - start % BLOCK; block < end; block += BLOCK) {
+    size_t from = block > start ? block : start, to = block + BLOCK < end ? block + BLOCK : end;
+    uint64_t others = damaged - cyc_log_locator(bytes + from, to - from, from);
+    exclusive_or(bytes + block, columns, BLOCK);
+    if (others + cyc_log_locator(bytes + from, to - from, from) == prefix.round &&
+        walk(bytes, length, 0, length, place, &bad_from, &bad_to)) {
+      return 1;
+    }
+    exclusive_or(bytes + block, columns, BLOCK);
+  }
+  return 0;
+}
+
 int cyc_log_repair(void *bytes, size_t length, const cyc_log_place *place) {
   uint8_t columns[CYC_LOG_PARITY_SECTORS_MAX * SECTOR];
   size_t bad_from, bad_to, from, to;
@@ -157,6 +203,7 @@ int cyc_log_repair(void *bytes, size_t length, const cyc_log_place *place) {
   }
   if (is_zero(columns, width)) return CYC_LOG_DAMAGED;
   walk(bytes, length, 0, length, place, &bad_from, &bad_to);
+  if (mend_by_locator(bytes, length, bad_from, columns, place)) return CYC_LOG_RECORDS_DAMAGED;
   uint64_t size = bad_to - bad_from;
   if (size / SECTOR * size > SEARCH_MAX) return CYC_LOG_DAMAGED;
   size_t first = bad_from / SECTOR >= sectors ? bad_from / SECTOR - (sectors - 1) : 0;

@@ -14,7 +14,8 @@ struct JoinedCluster: Codable, Equatable {
   /// The other nodes, each as `NUMBER=HOST:PORT`.
   var peers: [String]
 
-  private static let fileName = "joined.json"
+  /// Two copies, so that a lost sector does not keep the node from starting.
+  private static let fileNames = ["joined.json", "joined-copy.json"]
 
   init(_ report: StatusReport, without node: UInt32) {
     name = report.cluster
@@ -28,8 +29,11 @@ struct JoinedCluster: Codable, Equatable {
 
   /// Reads what `save` wrote.
   init(savedIn folder: String) throws(CommandFailure) {
-    let data = FileManager.default.contents(atPath: "\(folder)/\(Self.fileName)") ?? Data()
-    guard let saved = try? JSONDecoder().decode(JoinedCluster.self, from: data) else {
+    let copies = Self.fileNames.compactMap { name in
+      let data = FileManager.default.contents(atPath: "\(folder)/\(name)") ?? Data()
+      return try? JSONDecoder().decode(JoinedCluster.self, from: data)
+    }
+    guard let saved = copies.first else {
       throw CommandFailure("\(folder) is not that of a node that has joined a cluster")
     }
     self = saved
@@ -39,7 +43,7 @@ struct JoinedCluster: Codable, Equatable {
   func save(in folder: String) throws {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    try Files.replace(
-      "\(folder)/\(Self.fileName)", in: folder, with: [UInt8](try encoder.encode(self)))
+    let bytes = [UInt8](try encoder.encode(self))
+    for name in Self.fileNames { try Files.replace("\(folder)/\(name)", in: folder, with: bytes) }
   }
 }

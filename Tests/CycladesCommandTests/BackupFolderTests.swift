@@ -35,6 +35,18 @@ struct BackupFolderTests {
     #expect(throws: CommandFailure.self) { try BackupFolder.make(folder.path) }
   }
 
+  @Test("lost+found does not make a folder non-empty, and outlives a backup that is discarded")
+  func lostAndFound() throws {
+    let manager = FileManager.default
+    let path = manager.temporaryDirectory.path + "/cyclades-backup-\(UUID())"
+    try manager.createDirectory(atPath: path + "/lost+found", withIntermediateDirectories: true)
+    defer { try? manager.removeItem(atPath: path) }
+    let folder = try BackupFolder.make(path)
+    _ = try BackupFolder.Writer(shard: 0, in: folder).finish(keys: 0)
+    folder.discard()
+    #expect(try manager.contentsOfDirectory(atPath: path) == ["lost+found"])
+  }
+
   @Test("nobody else can read a backup")
   func permissions() throws {
     let (folder, _) = try make()

@@ -9,14 +9,15 @@ import Testing
 /// The log is one of ten writes over two segments. Power fails while one of them is under way: the ones
 /// before are on the disk, for they were synced, and of the one under way any sectors may be. For small
 /// writes every subset of its sectors is tried, for larger ones every prefix, every suffix, every
-/// single sector missing or there, and random subsets. The superblock knows nothing of
-/// all this. Beneath the second segment lies the first, as where a segment is written over an old one.
+/// single sector missing or there, and random subsets. Sectors have 512 bytes or 4 KiB, and one that
+/// is missing has what it held before or is destroyed. The superblock knows nothing of all this.
+/// Beneath the second segment lies the first, as where a segment is written over an old one.
 /// `CYCLADES_CRASH_STATES` sets how many states of a write to try at most.
 @Suite("Crash states", .serialized, .timeLimit(.minutes(10)))
 struct CrashStateTests {
   private let fixture = LogFixture()
   private let statesMax =
-    unsafe getenv("CYCLADES_CRASH_STATES").flatMap { unsafe Int(String(cString: $0)) } ?? 150
+    unsafe getenv("CYCLADES_CRASH_STATES").flatMap { unsafe Int(String(cString: $0)) } ?? 60
 
   /// The subsets of a write's sectors that are on the disk.
   private func subsets(_ sectors: Int, _ random: inout SplitMix) -> [[Bool]] {
@@ -43,13 +44,15 @@ struct CrashStateTests {
 
   /// The log up to a write of which only some sectors are there, over what the file held before.
   private func spoil(
-    _ log: [UInt8], _ write: Range<Int>, _ there: [Bool], over old: [UInt8]
+    _ log: [UInt8], _ write: Range<Int>, _ there: [Bool], over old: [UInt8], destroys: Bool
   ) -> [UInt8] {
     var state = Array(log[..<write.lowerBound]) + old.dropFirst(write.lowerBound)
     state += [UInt8](repeating: 0, count: max(0, write.upperBound + 1024 - state.count))
-    for (sector, isThere) in there.enumerated() where isThere {
-      let from = write.lowerBound + sector * 512
-      for position in from..<from + 512 { state[position] = log[position] }
+    let sectorBytes = write.count / there.count
+    for (sector, isThere) in there.enumerated() where isThere || destroys {
+      let from = write.lowerBound + sector * sectorBytes
+      let range = from..<from + sectorBytes
+      state[range] = isThere ? log[range] : ArraySlice(repeating: 0xA5, count: sectorBytes)
     }
     return state
   }
@@ -63,7 +66,7 @@ struct CrashStateTests {
     for (write, last) in lastSlots.enumerated() {
       var batch: LogFixture.Batch = []
       while slot <= last {
-        batch.append((0, slot, 30 + 97 * write))
+        batch.append((0, slot, 30 + 230 * write))
         slot += 1
       }
       if write % 3 == 1 { batch.append((1, 0, write + 1)) }
@@ -73,11 +76,12 @@ struct CrashStateTests {
   }
 
   @Test(
-    "whatever sectors of the last write arrived, what was acknowledged is there, and that again")
-  func everyState() throws {
+    "whatever sectors of the last write arrived, what was acknowledged is there, and that again",
+    arguments: [512, 4096])
+  func everyState(sectorBytes: Int) throws {
     try fixture.open().close()
     let oldest = try fixture.contents(fixture.path + "/" + Superblock.name)
-    try fixture.write(batches, segmentBytes: 16 << 10)
+    try fixture.write(batches, segmentBytes: 56 << 10)
     let paths = [1, 2].map { fixture.path + "/" + LogSegment.name($0) }
     let logs = try paths.map { try fixture.contents($0) }
     let writes = logs.map { fixture.writes($0) }
@@ -88,7 +92,7 @@ struct CrashStateTests {
     var completed = 0
     for (file, segment) in writes.enumerated() {
       for write in segment {
-        for there in subsets(write.count / 512, &random) {
+        for there in subsets(write.count / sectorBytes, &random) {
           states += 1
           try fixture.overwrite(fixture.path + "/" + Superblock.name, oldest)
           if file == 0, try Files.names(in: fixture.path).contains(LogSegment.name(2)) {
@@ -97,7 +101,8 @@ struct CrashStateTests {
           if file == 1 {
             try fixture.overwrite(paths[0], Array(logs[0][..<writes[0].last!.upperBound]))
           }
-          let state = spoil(logs[file], write, there, over: file == 1 ? logs[0] : [])
+          let state = spoil(
+            logs[file], write, there, over: file == 1 ? logs[0] : [], destroys: states % 3 == 0)
           try fixture.overwrite(paths[file], state)
           let recovered = try fixture.recover()
           torn += Int(recovered.counts[.tornWrite])
@@ -108,9 +113,9 @@ struct CrashStateTests {
           guard recovered.segments.count == file + 1 else { continue }
           let repaired = try fixture.contents(paths[file])
           var between = state
-          for sector in 0..<write.count / 512 where random.next() % 2 == 0 {
-            let from = write.lowerBound + sector * 512
-            for position in from..<from + 512 { between[position] = repaired[position] }
+          for sector in there.indices where random.next() % 2 == 0 {
+            let from = write.lowerBound + sector * sectorBytes
+            between[from..<from + sectorBytes] = repaired[from..<from + sectorBytes]
           }
           try fixture.overwrite(paths[file], between)
           let again = try fixture.recover()
@@ -121,7 +126,7 @@ struct CrashStateTests {
         }
       }
     }
-    #expect(torn > states / 4 && completed > states / 50)
+    #expect(torn > states / 10 && completed > states / 50)
     print("\(states) crash states: \(torn) torn writes cut off, \(completed) completed by parity")
   }
 

@@ -83,8 +83,8 @@ struct DamageRepairTests {
     let path = segment(cluster.configurations[0])
     let end = try used(path)
     // Every third: each is a start of a replica.
-    for sector in stride(from: 0, to: end, by: 3 * 512) {
-      try overwrite(path, sector..<sector + 512)
+    for sector in stride(from: 0, to: end, by: 3 * 4096) {
+      try overwrite(path, sector..<sector + 4096)
       replica = try await cluster.start(0)
       #expect(integer(try await replica.read([])) == 60)
       #expect(await replica.logStatus()?.recovery.isClean == false)
@@ -105,7 +105,7 @@ struct DamageRepairTests {
   @Test("of a group of one any sector of the snapshot may be damaged")
   func snapshotAlone() async throws {
     let cluster = try CounterCluster(1)
-    let configuration = configurations(cluster)[0]
+    var configuration = configurations(cluster)[0]
     func start() async throws -> Replica {
       try await Replica.start(configuration, logger: quietLogger()) { Counter() }
     }
@@ -121,15 +121,15 @@ struct DamageRepairTests {
     await replica.stop()
     let path = configuration.directory + "/" + (try #require(try snapshot()))
     let size = try used(path)
-    var repaired: UInt64 = 0
-    for sector in stride(from: 0, to: size, by: 512) {
-      try overwrite(path, sector..<min(sector + 512, size))
+    // No newer snapshot must replace it.
+    configuration.limits.logBytesTarget = 64 << 20
+    for sector in stride(from: 0, to: size, by: 4096) {
+      try overwrite(path, sector..<min(sector + 4096, size))
       replica = try await start()
       #expect(integer(try await replica.read([])) == count)
-      repaired += try #require(await replica.logStatus()?.recovery)[.snapshotRepaired]
+      #expect(try #require(await replica.logStatus()?.recovery)[.snapshotRepaired] == 1)
       await replica.stop()
     }
-    #expect(repaired > 0)
   }
 
   @Test("whatever run of 4 KiB rots in a file, its parity gives it back")

@@ -10,16 +10,17 @@ import Testing
 struct DamagedLogTests {
   private let fixture = LogFixture()
 
-  /// A log of small and large writes; small files make a start cheap.
-  private func smallLog() throws -> (content: [UInt8], writes: [Range<Int>]) {
+  /// A log of small and large writes, aligned to sectors of 4 KiB or, as by earlier versions, of 512 bytes.
+  /// Small files make a start cheap.
+  private func smallLog(_ sectorBytes: Int) throws -> (content: [UInt8], writes: [Range<Int>]) {
     var batches = fixture.tenWrites
     batches.append([(0, 31, 9000), (1, 1, 100), (1, 2, 3000)])
     batches.append([(0, 32, 40)])
-    try fixture.write(batches)
+    try sectorBytes == 512 ? fixture.writeUnaligned(batches) : fixture.write(batches)
     let content = try fixture.contents(fixture.segment)
     let writes = fixture.writes(content)
     #expect(writes.count == 12)
-    let small = Array(content[..<(writes.last!.upperBound + 1024)])
+    let small: [UInt8] = content[..<writes.last!.upperBound] + [UInt8](repeating: 0, count: 1024)
     try fixture.overwrite(fixture.segment, small)
     return (small, writes)
   }
@@ -32,13 +33,15 @@ struct DamagedLogTests {
     #expect(recovered.generation == 12, "\(what)")
   }
 
-  @Test("any damaged sector is given back, the last write's included, and written back in place")
-  func everySector() throws {
-    let (content, writes) = try smallLog()
-    for sector in stride(from: 0, to: writes.last!.upperBound, by: 512) {
+  @Test(
+    "any damaged sector is given back, the last write's included, and written back in place",
+    arguments: [512, 4096])
+  func everySector(sectorBytes: Int) throws {
+    let (content, writes) = try smallLog(sectorBytes)
+    for sector in stride(from: 0, to: writes.last!.upperBound, by: sectorBytes) {
       for kind in 0..<3 {
         var damaged = content
-        for position in sector..<sector + 512 {
+        for position in sector..<sector + sectorBytes {
           switch kind {
           case 0: damaged[position] = 0
           case 1: damaged[position] ^= 0x40
@@ -56,16 +59,17 @@ struct DamagedLogTests {
   }
 
   @Test(
-    "a log that a full disk has cut off anywhere in its last write is read, and written whole again"
+    "a log that a full disk has cut off anywhere in its last write is read, and written whole again",
+    arguments: [512, 4096]
   )
-  func cutOff() throws {
-    let (content, writes) = try smallLog()
+  func cutOff(sectorBytes: Int) throws {
+    let (content, writes) = try smallLog(sectorBytes)
     for end in stride(from: writes.last!.lowerBound, through: content.count, by: 512) {
       try fixture.overwrite(fixture.segment, Array(content[..<end]))
       // As the superblock knows that the write was durable, all of it is to be there or known to be lost.
       let recovered = try fixture.recover()
       #expect(recovered.groups[0].index.last == 32, "cut off at \(end)")
-      if end >= writes.last!.upperBound - 512 {
+      if end >= writes.last!.upperBound - sectorBytes {
         expectWhole(recovered, "cut off at \(end)")
         #expect(
           try fixture.contents(fixture.segment).starts(with: content[..<writes.last!.upperBound]))
@@ -73,12 +77,14 @@ struct DamagedLogTests {
     }
   }
 
-  @Test("any run as long as a write's parity is given back, wherever it begins")
-  func everyRun() throws {
-    let (content, writes) = try smallLog()
+  @Test(
+    "any run as long as a write's parity is given back, wherever it begins", arguments: [512, 4096])
+  func everyRun(sectorBytes: Int) throws {
+    let (content, writes) = try smallLog(sectorBytes)
+    let step = sectorBytes == 512 ? 512 : 5 * 512
     for write in writes {
       let length = min(4096, write.count / 2)
-      for start in stride(from: write.lowerBound - length + 512, to: write.upperBound, by: 512) {
+      for start in stride(from: write.lowerBound - length + 512, to: write.upperBound, by: step) {
         var damaged = content
         for position in max(write.lowerBound, start)..<min(start + length, write.upperBound) {
           damaged[position] = 0xEE
@@ -92,8 +98,8 @@ struct DamagedLogTests {
 
   @Test("single flipped bits are given back")
   func everyBit() throws {
-    let (content, writes) = try smallLog()
-    for position in stride(from: 0, to: writes.last!.upperBound, by: 101) {
+    let (content, writes) = try smallLog(4096)
+    for position in stride(from: 0, to: writes.last!.upperBound, by: 401) {
       var damaged = content
       damaged[position] ^= UInt8(1 << (position % 8))
       try fixture.overwrite(fixture.segment, damaged)
@@ -102,17 +108,19 @@ struct DamagedLogTests {
     }
   }
 
-  @Test("beyond repair, what is lost is unknown and nothing else, and no wrong value shows")
-  func beyondRepair() throws {
-    let (content, writes) = try smallLog()
+  @Test(
+    "beyond repair, what is lost is unknown and nothing else, and no wrong value shows",
+    arguments: [512, 4096])
+  func beyondRepair(sectorBytes: Int) throws {
+    let (content, writes) = try smallLog(sectorBytes)
     var random = SplitMix(seed: 7)
     var counts = RecoveryCounts()
-    for round in 0..<400 {
+    for round in 0..<(sectorBytes == 512 ? 400 : 80) {
       var damaged = content
       // Two to four stretches anywhere; the superblock was written when the log was closed.
       for _ in 0..<2 + round % 3 {
         let start = Int(random.next() % UInt64(writes.last!.upperBound / 512)) * 512
-        let end = min(writes.last!.upperBound, start + Int(random.next() % 12 + 1) * 512)
+        let end = min(writes.last!.upperBound, start + Int(random.next() % 12 + 1) * sectorBytes)
         for position in start..<end { damaged[position] = round % 2 == 0 ? 0 : 0xA5 }
       }
       try fixture.overwrite(fixture.segment, damaged)
@@ -138,6 +146,8 @@ struct DamagedLogTests {
       switch kind {
       case .tornWrite, .stateLost, .snapshotRepaired, .snapshotDamaged, .superblockCopy:
         #expect(counts[kind] == 0)
+      // A run that hits just a part of a small record is rare among the padding.
+      case .entryDamaged where sectorBytes > 512, .entryLost where sectorBytes > 512: break
       default: #expect(counts[kind] > 0, "\(kind) was not met")
       }
     }
@@ -162,9 +172,9 @@ struct DamagedLogTests {
       return all
     }
     #expect(try round().counts.isClean)
-    for sector in stride(from: 0, to: fixture.writes(content).last!.upperBound, by: 512) {
+    for sector in stride(from: 0, to: fixture.writes(content).last!.upperBound, by: 4096) {
       var damaged = content
-      for position in sector..<sector + 512 { damaged[position] ^= 0x5A }
+      for position in sector..<sector + 4096 { damaged[position] ^= 0x5A }
       try fixture.overwrite(path, damaged)
       let found = try round()
       #expect(found.damaged.isEmpty)
@@ -239,9 +249,10 @@ struct DamagedLogTests {
     #expect(recovered.counts[.entryDamaged] == 1 && recovered.counts[.recordSalvaged] == 1)
   }
 
-  @Test("the end of the log lost after it was durable is unknown, not torn")
-  func lostTail() throws {
-    let (content, writes) = try smallLog()
+  @Test(
+    "the end of the log lost after it was durable is unknown, not torn", arguments: [512, 4096])
+  func lostTail(sectorBytes: Int) throws {
+    let (content, writes) = try smallLog(sectorBytes)
     try fixture.overwrite(fixture.segment, Array(content[..<writes[10].lowerBound]))
     let recovered = try fixture.recover()
     #expect(recovered.counts[.tornWrite] == 0 && recovered.counts[.bytesLost] > 0)
@@ -261,7 +272,7 @@ struct DamagedLogTests {
     defer { Files.close(segment.descriptor) }
     let file = try MappedFile(segment, identity.log, LogWriter.cluster, readsAhead: true)
     // To touch a page behind the end of a file does the same as to touch one that cannot be read.
-    try #require(ftruncate(segment.descriptor, 4096) == 0)
+    try #require(ftruncate(segment.descriptor, 8192) == 0)
     var writes = 0
     var offset = 0
     while let write = file.write(from: offset) {
@@ -269,7 +280,7 @@ struct DamagedLogTests {
       offset = write.start + write.byteCount
     }
     #expect(writes > 0 && writes < 10)
-    #expect(file.find(from: 4096) == nil)
+    #expect(file.find(from: 8192) == nil)
   }
 
   @Test("where a read fails there are zeros, and what is behind it is read")

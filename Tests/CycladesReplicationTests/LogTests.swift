@@ -73,8 +73,8 @@ struct LogTests {
     #expect(error?.code == .damagedLog)
   }
 
-  /// Group 1 promises once; group 0 writes 24 entries into six segments.
-  private var sixSegments: [[(group: Int, slot: Slot, size: Int)]] {
+  /// Group 1 promises once; group 0 writes 24 entries, three to a segment.
+  private var manySegments: [[(group: Int, slot: Slot, size: Int)]] {
     [[(1, 0, 7)]] + (0..<24).map { [(0, Slot($0 + 1), 3000)] }
   }
 
@@ -83,7 +83,7 @@ struct LogTests {
     _ covered: Slot, behind snapshot: Slot = 0
   ) throws -> (names: [String], compacted: Slot?) {
     let writer = try LogWriter(
-      open(), segmentBytes: 16 << 10, snapshots: [snapshot, 0], [])
+      open(), segmentBytes: 24 << 10, snapshots: [snapshot, 0], [])
     var rounds = 0
     writer.afterwards = { log in
       log.dropOldest { $0 == 0 ? covered : 0 }
@@ -99,7 +99,7 @@ struct LogTests {
 
   @Test("segments go when a snapshot covers them, and promises outlive them")
   func dropped() throws {
-    try write(sixSegments, segmentBytes: 16 << 10)
+    try write(manySegments, segmentBytes: 24 << 10)
     let whole = try cut(0)
     #expect(whole.compacted == nil)
     let (names, compacted) = try cut(11)
@@ -118,23 +118,23 @@ struct LogTests {
   @Test("a segment is written over one that is no longer needed, of which nothing comes back")
   func writtenOver() throws {
     func spares() throws -> [String] { try Files.names(in: path).filter { $0.hasPrefix("spare") } }
-    try write(sixSegments, segmentBytes: 16 << 10)
+    try write(manySegments, segmentBytes: 24 << 10)
     let segmentCount = try cut(24).names.count
     #expect(segmentCount == 1)
     #expect(try spares().count == 4, "more are not kept")
     try write(
-      (24..<36).map { [(0, Slot($0 + 1), 1000)] }, segmentBytes: 16 << 10, snapshots: [24, 0])
+      (24..<29).map { [(0, Slot($0 + 1), 1000)] }, segmentBytes: 24 << 10, snapshots: [24, 0])
     #expect(try (1..<4).contains(spares().count))
     let recovered = try recover(behind: 24)
     #expect(recovered.counts.isClean)
-    #expect(recovered.groups[0].index.last == 36 && recovered.groups[0].index.base == 24)
+    #expect(recovered.groups[0].index.last == 29 && recovered.groups[0].index.base == 24)
     let rest = try contents(recovered.segments.last!.path)[recovered.head...]
     #expect(rest.contains { $0 != 0 }, "old records are there, and were not taken for new ones")
     // A crash may leave a segment with both its old and its new name.
     let oldest = recovered.segments[0]
     #expect(unsafe link(oldest.path, path + "/" + LogSegment.spareName(oldest.number)) == 0)
     let kept = try spares().dropLast()
-    try write([[(0, 37, 10)]], segmentBytes: 16 << 10, snapshots: [24, 0])
+    try write([[(0, 30, 10)]], segmentBytes: 24 << 10, snapshots: [24, 0])
     #expect(try spares() == Array(kept), "what is written over must not be in the log")
     // A log that begins anew, after the loss of a quorum, has numbers that there were already.
     _ = try SpareSegments(in: path, oldest: 1, fileBytesMax: 0)
@@ -143,7 +143,7 @@ struct LogTests {
 
   @Test("without the snapshot that a cut log needs the group is begun anew")
   func snapshotMissing() throws {
-    try write(sixSegments, segmentBytes: 16 << 10)
+    try write(manySegments, segmentBytes: 24 << 10)
     let (_, compacted) = try cut(11)
     let through = try #require(compacted)
     #expect(try recover(behind: through).groups[0].index.last == 24)
@@ -155,11 +155,11 @@ struct LogTests {
 
   @Test("undecided entries that were logged again are there, whichever older segments are left")
   func repeatedUndecided() throws {
-    // In segments of four entries; from 9 on they are undecided, and repeated.
-    try write(sixSegments, segmentBytes: 16 << 10)
-    try write((8..<24).map { [(0, Slot($0 + 1), 3000)] }, segmentBytes: 16 << 10)
+    // In segments of three entries; from 9 on they are undecided, and repeated.
+    try write(manySegments, segmentBytes: 24 << 10)
+    try write((8..<24).map { [(0, Slot($0 + 1), 3000)] }, segmentBytes: 24 << 10)
     for oldest in 2...7 as ClosedRange<UInt64> {
-      let writer = try LogWriter(open(), segmentBytes: 16 << 10, snapshots: [8, 0], [])
+      let writer = try LogWriter(open(), segmentBytes: 24 << 10, snapshots: [8, 0], [])
       writer.afterwards = { log in
         if log.segments[0].number < oldest { log.dropOldest { $0 == 0 ? 8 : 0 } }
         log.flush()
@@ -177,7 +177,7 @@ struct LogTests {
   @Test("a group that was left leaves its promise and what it forgot, and can begin anew")
   func left() throws {
     let writer = try LogWriter(
-      open(), segmentBytes: 16 << 10, [[(0, 1, 10), (1, 1, 10), (0, 2, 10)]])
+      open(), segmentBytes: 24 << 10, [[(0, 1, 10), (1, 1, 10), (0, 2, 10)]])
     var rounds = 0
     writer.afterwards = { log in
       if rounds == 0 { log.append(dropOf: 0, behind: 2) }
@@ -194,8 +194,8 @@ struct LogTests {
     #expect(left.groups[0].promised == Ballot(round: 1, node: 1))
     #expect(left.groups[1].index.last == 1 && !left.groups[1].isDropped)
     // Many segments later, and with none of the first left, both are still known.
-    try write((0..<30).map { [(1, Slot($0 + 2), 3000)] }, segmentBytes: 16 << 10)
-    let cutter = try LogWriter(open(), segmentBytes: 16 << 10, [])
+    try write((0..<30).map { [(1, Slot($0 + 2), 3000)] }, segmentBytes: 24 << 10)
+    let cutter = try LogWriter(open(), segmentBytes: 24 << 10, [])
     rounds = 0
     cutter.afterwards = { log in
       log.dropOldest { _ in Slot.max }
@@ -209,7 +209,7 @@ struct LogTests {
     for segment in later.segments { Files.close(segment.descriptor) }
     #expect(later.groups[0].isDropped && later.groups[0].forgotten == 2)
     #expect(later.groups[0].promised == Ballot(round: 1, node: 1))
-    try write([[(0, 1, 20)]], segmentBytes: 16 << 10, snapshots: [0, 31])
+    try write([[(0, 1, 20)]], segmentBytes: 24 << 10, snapshots: [0, 31])
     let again = try LogRecovery.run(open(), cluster: LogWriter.cluster, snapshots: [0, 31])
     for segment in again.segments { Files.close(segment.descriptor) }
     #expect(again.groups[0].index.last == 1 && !again.groups[0].isDropped)

@@ -118,6 +118,41 @@ final class LogFixture {
     writer.log.stop()
   }
 
+  /// Writes the first segment as earlier versions did, with writes aligned to 512 bytes.
+  func writeUnaligned(_ batches: [Batch]) throws {
+    let writer = try LogWriter(open(), segmentBytes: 64 << 20, [])
+    let superblock = writer.log.folder.superblock
+    var marks = superblock.content.groups
+    var content: [UInt8] = []
+    for (number, batch) in batches.enumerated() {
+      var records: [LogRecord] = []
+      for (group, slot, size) in batch {
+        let ballot = Ballot(round: slot == 0 ? UInt64(size) : 1, node: 1)
+        let record: LogRecord.Content =
+          slot == 0 ? .promise(ballot) : .entry(writer.entryFrame(group, slot, size), slot)
+        records.append(LogRecord(group: group, content: record))
+        marks[group].promised = max(marks[group].promised, ballot)
+        marks[group].last = max(marks[group].last, slot)
+      }
+      let used = records.reduce(64) { $0 + LogEncoding.align(64 + ($1.frame?.byteCount ?? 0), 8) }
+      var place = cyc_log_prefix()
+      place.log = superblock.content.identity.log
+      place.segment = 1
+      place.start = UInt32(content.count)
+      place.length = UInt32(LogEncoding.align(used, 512))
+      place.generation = UInt64(number + 1)
+      for slice in try LogEncoding.encode(&records, place, pool: writer.reactor.pool) {
+        content += [UInt8](copying: slice.span)
+      }
+    }
+    try overwrite(segment, content)
+    superblock.content.groups = marks
+    superblock.content.position = LogPosition(
+      segment: 1, offset: UInt32(content.count), generation: UInt64(batches.count))
+    try superblock.storeNow()
+    writer.log.abandon()
+  }
+
   /// Ten writes of three entries each for group 0, and a promise for group 1 in each.
   var tenWrites: [Batch] {
     (0..<10).map { write in

@@ -69,6 +69,8 @@ struct SharedLogTests {
       try trio.run(for: .milliseconds(20))
     }
     try trio.restart(2)
+    // Snapshots of its own are read at the start, before any turn.
+    turns.restored = []
     try trio.run(for: .seconds(3))
     #expect(trio.hosts[2].logStatus.snapshotsInstalled == 4)
     #expect(turns.restored.count == 4 * Book.pageCount)

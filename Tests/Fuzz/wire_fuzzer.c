@@ -64,7 +64,7 @@ static size_t encode(uint8_t *write, const uint8_t *data, size_t size) {
     align(&offset, CYC_LOG_RECORD_ALIGNMENT);
   }
   size_t length = offset + CYC_LOG_PREFIX_SIZE;
-  align(&length, CYC_LOG_WRITE_ALIGNMENT);
+  align(&length, data[17] % 2 ? CYC_LOG_BLOCK_SIZE : CYC_LOG_WRITE_ALIGNMENT);
   memset(write, 0, 2 * length);
   offset = 0;
   for (size_t i = 0; i <= count; i++) {
@@ -106,7 +106,11 @@ static void repair(const uint8_t *data, size_t size) {
   for (size_t i = 0; i < run; i++) spoiled[from + i] ^= data[(13 + i) % size];
   int isSecond = data[13] % 2;
   if (isSecond) spoiled[(data[14] | (size_t)data[15] << 8) % total] ^= data[16];
-  if (!isSecond) CHECK(cyc_log_length(spoiled, total, &place) == length || run == parity);
+  // A run of a whole parity that spans two blocks may cover every prefix.
+  int isOneBlock = length % CYC_LOG_BLOCK_SIZE == 0 && from % CYC_LOG_BLOCK_SIZE == 0;
+  if (!isSecond && (isOneBlock || run < parity)) {
+    CHECK(cyc_log_length(spoiled, total, &place) == length);
+  }
   int state = cyc_log_repair(spoiled, length, &place);
   if (!isSecond) CHECK(state != CYC_LOG_DAMAGED);
   if (state != CYC_LOG_DAMAGED) {

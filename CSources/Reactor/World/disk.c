@@ -3,7 +3,9 @@
 //   write   done when its time has come; from then on reads see it
 //           durable: it survives from then on           else: it is on the list `unsynced` until a
 //                                                             sync that began later has ended
-//   crash   of a write on its way, and of every unsynced one, each sector is there or is not
+//   crash   of a write on its way, and of every unsynced one, each 4 KiB sector is there or is not;
+//           a sector that was being written may be destroyed, with whatever else it held;
+//           with `loses_sectors`, so may one sector of the last durable write
 //
 // What stood there before an unsynced write is kept beside it, so that a crash can put it back; a
 // durable write over it takes the place of that, too. The files are patched before anybody reads
@@ -95,7 +97,13 @@ static void settle(cyc_world *w, uint32_t host, const cyc_file_operation *sync) 
   }
 }
 
+static void forget_durable(world_host *h) {
+  if (h->last_durable.length > 0) close(h->last_durable.copy);
+  h->last_durable.length = 0;
+}
+
 void world_free_disks(cyc_world *w) {
+  for (uint32_t i = 0; w->hosts && i < w->options.hosts; i++) forget_durable(&w->hosts[i]);
   while (w->unsynced) {
     unsynced *u = w->unsynced;
     w->unsynced = u->next;
@@ -104,6 +112,14 @@ void world_free_disks(cyc_world *w) {
 }
 
 // --------------------------------------------------------------------------------- carrying out
+
+static void note_durable(world_host *h, const cyc_file_operation *operation, int length) {
+  forget_durable(h);
+  h->last_durable = (durable_write){.copy = dup(operation->fd),
+                                    .offset = operation->offset + (int64_t)operation->done,
+                                    .length = (uint64_t)length};
+  if (h->last_durable.copy < 0) abort();
+}
 
 static int transfer(const cyc_file_operation *operation) {
   off_t at = operation->offset + (off_t)operation->done;
@@ -125,7 +141,10 @@ static int carry_out(cyc_world *w, uint32_t host, cyc_file_operation *operation)
   bool survives = operation->durable && !w->options.disks_lie;
   if (is_write(operation) && !survives) remember(w, host, operation);
   int result = transfer(operation);
-  if (is_write(operation) && survives && result > 0) supersede(w, operation, result);
+  if (is_write(operation) && survives && result > 0) {
+    supersede(w, operation, result);
+    if (w->options.loses_sectors) note_durable(&w->hosts[host], operation, result);
+  }
   return result;
 }
 
@@ -163,6 +182,19 @@ static void write_sector(int fd, const uint8_t *bytes, size_t length, off_t at) 
   if (written != (ssize_t)length) abort();  // the file system under the simulation is full
 }
 
+// How many of `rest` bytes at `offset` of a file lie in the same sector.
+static uint64_t within_sector(off_t offset, uint64_t rest) {
+  uint64_t room = CYC_WORLD_SECTOR - (uint64_t)offset % CYC_WORLD_SECTOR;
+  return rest < room ? rest : room;
+}
+
+// An unreadable sector reads as zeros in the node.
+static void destroy_sector(cyc_world *w, int fd, off_t offset) {
+  static const uint8_t zeros[CYC_WORLD_SECTOR];
+  w->statistics.lost_sectors++;
+  write_sector(fd, zeros, sizeof zeros, offset - offset % CYC_WORLD_SECTOR);
+}
+
 // Writes that were on their way: a disk may have begun anywhere, or not at all.
 static void tear(cyc_world *w, const cyc_file_operation *operation) {
   uint64_t length = length_of(operation);
@@ -175,19 +207,21 @@ static void tear(cyc_world *w, const cyc_file_operation *operation) {
   }
   uint64_t odds = world_below(w, 3);  // nothing, some, everything
   w->statistics.torn_writes++;
-  for (uint64_t at = 0; at < length; at += CYC_WORLD_SECTOR) {
-    uint64_t part = length - at < CYC_WORLD_SECTOR ? length - at : CYC_WORLD_SECTOR;
-    bool is_there = odds == 2 || (odds == 1 && world_below(w, 2) == 0);
-    if (!is_there) continue;
-    write_sector(operation->fd, bytes + at, part,
-                 operation->offset + (off_t)(operation->done + at));
+  off_t start = operation->offset + (off_t)operation->done;
+  for (uint64_t at = 0, part; at < length; at += part) {
+    part = within_sector(start + (off_t)at, length - at);
+    if (odds == 2 || (odds == 1 && world_below(w, 2) == 0)) {
+      write_sector(operation->fd, bytes + at, part, start + (off_t)at);
+    } else if (odds == 1 && world_below(w, 2) == 0) {
+      destroy_sector(w, operation->fd, start + (off_t)at);
+    }
   }
   free(bytes);
 }
 
 static void lose(cyc_world *w, const unsynced *u) {
-  for (uint64_t at = 0; at < u->length; at += CYC_WORLD_SECTOR) {
-    uint64_t part = u->length - at < CYC_WORLD_SECTOR ? u->length - at : CYC_WORLD_SECTOR;
+  for (uint64_t at = 0, part; at < u->length; at += part) {
+    part = within_sector(u->offset + (off_t)at, u->length - at);
     if (world_below(w, 2) == 0) continue;
     w->statistics.lost_sectors++;
     write_sector(u->copy, u->before + at, part, u->offset + (off_t)at);
@@ -212,4 +246,9 @@ void world_crash_disk(cyc_world *w, uint32_t host) {
     lose(w, u);
     forget(u);
   }
+  const durable_write *last = &w->hosts[host].last_durable;
+  if (last->length > 0 && world_below(w, 2) == 0) {
+    destroy_sector(w, last->copy, last->offset + (off_t)world_below(w, last->length));
+  }
+  forget_durable(&w->hosts[host]);
 }

@@ -92,6 +92,13 @@ typedef struct unsynced {
   uint8_t *before;
 } unsynced;
 
+// A durable write; none when `length` is 0.
+typedef struct durable_write {
+  int copy;  // of the writer's descriptor
+  int64_t offset;
+  uint64_t length;
+} durable_write;
+
 typedef struct world_driver world_driver;
 
 typedef struct world_host {
@@ -102,6 +109,7 @@ typedef struct world_host {
   int64_t wall_offset;
   int32_t drift_ppm;
   cyc_file_operation *stalled;
+  durable_write last_durable;
 } world_host;
 
 struct cyc_world {

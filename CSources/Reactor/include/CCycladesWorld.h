@@ -12,7 +12,7 @@
 //
 // A host has one reactor at a time, and the address 10.0.(host / 256).(host % 256). Streams between
 // hosts are as TCP's: in order and whole, or reset. Files are real ones; what was written to them
-// and not synced, or was on its way, may be lost in a crash, sector by sector.
+// and not synced, or was on its way, may be lost in a crash, in sectors of 4 KiB.
 //
 // Not modelled: names of files (they are durable at once) and Unix sockets.
 
@@ -30,6 +30,7 @@ typedef struct cyc_world_options {
   uint64_t disk_spread_ns;
   uint32_t short_ppm;         ///< sends that are taken in part, in millionths
   bool disks_lie;             ///< what is called durable is not: a simulation must find that
+  bool loses_sectors;         ///< a crash may also destroy a sector of the last durable write
 } cyc_world_options;
 
 typedef enum cyc_disk_state {

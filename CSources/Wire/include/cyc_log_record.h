@@ -14,7 +14,7 @@
 //        32 u64 generation  number of the write; every record of one write carries the same
 //        40 u32 group
 //        44 u32 node    \   the ballot promised; 0 for an entry, whose frame says it
-//        48 u64 round   /   of drop and forgot: a slot
+//        48 u64 round   /   of drop and forgot: a slot; of an entry: its frame's locator, or 0
 //        56 u64 checksum    XXH3-64 of the 56 bytes before, seeded with `log`
 //
 // Invariants:

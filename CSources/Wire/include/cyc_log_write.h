@@ -1,7 +1,6 @@
 #pragma once
 
-// One write of the log: its records, and a parity that makes up for a run of sectors that rots: any
-// one sector, 4 KiB of a larger write.
+// One write of the log: its records, and a parity that restores any damaged run of up to 4 KiB.
 //
 //   |prefix|frame|prefix|frame|...|END|  zeros  |  parity  |
 //    64 B   as it travelled        64 B            n sectors
@@ -12,14 +11,19 @@
 // in n different columns, so whatever happens to a run of up to n sectors, wherever it begins, the
 // others of each column give it back; a write of up to 4 KiB simply stands there twice.
 //
+// Disks write and lose physical sectors of 4 KiB, called blocks here. The writer therefore pads
+// start and length to whole blocks, which makes n = 8 and gives the parity a block of its own. The
+// reader accepts any multiple of 512, because earlier versions wrote those.
+//
 // Which run it was nobody says. The columns that are not zero say what is wrong with it; each place
 // it may have in or around the first record that fails its checksum is tried, and the checksums of
-// all records say which one is right.
+// all records say which one is right. That search is quadratic, so the prefix of a large entry
+// carries a locator, which identifies a damaged block in linear time.
 //
 // Invariants:
 //  - Writes are numbered without a gap, and write g + 1 starts only after write g is durable.
-//  - A write starts at a multiple of 512, a record at a multiple of 8: a sector that holds
-//    acknowledged bytes is never written again, but to repair it.
+//  - A write starts at a multiple of 4 KiB, a record at a multiple of 8: a block that holds
+//    acknowledged bytes is never written again, except to repair that very block.
 //  - So a write was acknowledged only if all of its sectors were on the disk, and one that lacks
 //    more than the parity gives back, with no later write behind it, was either never acknowledged
 //    or has lost more than one run since.
@@ -31,6 +35,8 @@
 
 enum {
   CYC_LOG_PARITY_SECTORS_MAX = 8,
+  CYC_LOG_BLOCK_SIZE = 4096,
+  CYC_LOG_LOCATOR_THRESHOLD = 1 << 20, // larger frames have a locator
 };
 
 enum cyc_log_state {
@@ -55,6 +61,10 @@ size_t cyc_log_parity_size(size_t length);
 void cyc_log_parity_add(
   void *parity, size_t length, size_t position, const void *bytes, size_t count);
 
+/// The locator of `count` bytes at `position` of a write: the sum of the bytes, each weighted by
+/// the number of its block, counted from 1.
+uint64_t cyc_log_locator(const void *bytes, size_t count, size_t position);
+
 /// The length of the write at the start of `count` bytes, as any intact prefix in it tells, or 0.
 /// Reads no further than the first record of a write of another place.
 size_t cyc_log_length(const void *bytes, size_t count, const cyc_log_place *place);
@@ -63,8 +73,8 @@ size_t cyc_log_length(const void *bytes, size_t count, const cyc_log_place *plac
 int cyc_log_check(const void *bytes, size_t length, const cyc_log_place *place);
 
 /// As cyc_log_check, and mends in memory what is damaged. CYC_LOG_DAMAGED leaves the bytes as they
-/// were. Looking for the place of the damage takes time with the square of the damaged record's
-/// size: beyond 5 MiB it is not tried.
+/// were. Damage within one block of an entry with a locator is found in linear time. Any other
+/// search is quadratic in the size of the damaged record, and is not tried beyond 5 MiB.
 int cyc_log_repair(void *bytes, size_t length, const cyc_log_place *place);
 
 /// The offset of the first intact prefix at or behind `from`, at a multiple of 8; `count` when

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesRing
 import Foundation
 
@@ -58,18 +59,16 @@ struct BackupFolder {
 
   /// Makes the folder, which must be new or empty.
   static func make(_ path: String) throws -> BackupFolder {
-    let manager = FileManager.default
-    let isNew = !manager.fileExists(atPath: path)
-    do {
-      try manager.createDirectory(
-        atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-      guard try manager.contentsOfDirectory(atPath: path).isEmpty else {
-        throw CommandFailure("\(path) is not empty: name a new folder for the backup")
-      }
-    } catch let failure as CommandFailure {
-      throw failure
+    let isNew = !FileManager.default.fileExists(atPath: path)
+    let names: [String]
+    do throws(ReplicationError) {
+      try Files.makeFolder(path)
+      names = try Files.names(in: path)
     } catch {
-      throw CommandFailure("cannot make the folder \(path): \(error.localizedDescription)")
+      throw CommandFailure("cannot make the folder \(path): \(error.message)")
+    }
+    guard names.isEmpty else {
+      throw CommandFailure("\(path) is not empty: name a new folder for the backup")
     }
     return BackupFolder(path: path, isNew: isNew)
   }
@@ -77,7 +76,7 @@ struct BackupFolder {
   /// Removes what was written of a backup that is not finished.
   func discard() {
     if FileManager.default.fileExists(atPath: manifestPath) { return }
-    let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+    let names = (try? Files.names(in: path)) ?? []
     for name in names { try? FileManager.default.removeItem(atPath: "\(path)/\(name)") }
     if isNew { try? FileManager.default.removeItem(atPath: path) }
   }

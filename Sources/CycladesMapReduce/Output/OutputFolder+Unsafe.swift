@@ -1,3 +1,4 @@
+internal import CycladesReplication
 import Glibc
 internal import Logging
 
@@ -24,6 +25,7 @@ final class OutputFolder {
   private static let manifest = "MANIFEST"
   private static let success = "_SUCCESS"
   private static let bad = "_BAD"
+  private static let lostAndFound = CycladesReplication.Files.lostAndFound
   /// Behind the names of parts, when they are compressed.
   private let suffix: String
 
@@ -41,6 +43,11 @@ final class OutputFolder {
     madeHere = unsafe mkdir(self.path, 0o777) == 0
     guard madeHere || errno == EEXIST else {
       throw Files.failed(.output, "make output folder", self.path)
+    }
+    do throws(ReplicationError) {
+      if madeHere { try CycladesReplication.Files.syncParent(of: self.path) }
+    } catch {
+      throw MapReduceError(.output, error.message)
     }
     lock = try OutputFolder.lock(self.path)
     let marker = "\(self.path)/\(OutputFolder.marker)"
@@ -270,7 +277,7 @@ final class OutputFolder {
     guard let all = Files.names(in: path) else {
       throw Files.failed(.output, "use output folder", path)
     }
-    let names = all.filter { $0 != marker || !isNew }
+    let names = all.filter { ($0 != marker || !isNew) && $0 != lostAndFound }
     if names.isEmpty { return names }
     let isSigned = [marker, manifest].contains { hasSignature("\(path)/\($0)") }
     guard isSigned, names.allSatisfy(isOurs) else {
@@ -289,6 +296,8 @@ final class OutputFolder {
     if let first = name.utf8.first, [UInt8(ascii: "."), UInt8(ascii: "_")].contains(first) {
       return true
     }
+    // Only root can read it, and the root of a volume is as good an input as any folder.
+    if name == lostAndFound { return unsafe access("\(folder)/\(name)", R_OK) != 0 }
     return name == manifest && hasSignature("\(folder)/\(name)")
   }
 

@@ -178,6 +178,7 @@ public final class ReplicaHost {
         try makeReplica(index, loaded[index]?.state, found, segments: recovered.segments))
     }
     snapshots = Snapshots(loaded.map { $0?.stored }, host: self)
+    snapshots.replace(segmentsThrough: recovered.unalignedThrough)
     try files.tidy(keeping: loaded.map { $0?.stored.slot })
     if recovered.records > 0 || snapshots.byteCount > 0 {
       logger.info(

@@ -47,18 +47,31 @@ package enum Files {
     return (Int(disk.f_bavail) * block, Int(disk.f_blocks) * block)
   }
 
-  /// Makes the folder and its missing parents, for this user alone.
-  static func makeFolder(_ path: String) throws(ReplicationError) {
-    if unsafe mkdir(path, 0o700) == 0 || errno == EEXIST { return }
-    if errno == ENOENT, let cut = path.lastIndex(of: "/"), cut != path.startIndex {
-      try makeFolder(String(path[..<cut]))
-      if unsafe mkdir(path, 0o700) == 0 || errno == EEXIST { return }
+  /// The folder that `mkfs` creates at the root of a volume. It does not make a folder non-empty.
+  package static let lostAndFound = "lost+found"
+
+  /// Creates a folder and its missing parents durably, by default for this user alone.
+  package static func makeFolder(_ path: String, mode: UInt32 = 0o700) throws(ReplicationError) {
+    var code = unsafe mkdir(path, mode) == 0 ? 0 : errno
+    if code == ENOENT, let cut = path.lastIndex(of: "/"), cut != path.startIndex {
+      try makeFolder(String(path[..<cut]), mode: mode)
+      code = unsafe mkdir(path, mode) == 0 ? 0 : errno
     }
-    throw failure("make folder", path)
+    if code == 0 { return try syncParent(of: path) }
+    guard code == EEXIST else { throw failure("make folder", path, code) }
+    // An empty folder may be just as new. Its parent need not be ours to sync, as above a mount point.
+    if (try? names(in: path))?.isEmpty == true { try? syncParent(of: path) }
   }
 
-  /// The names in a folder, sorted, without `.` and `..`.
-  static func names(in path: String) throws(ReplicationError) -> [String] {
+  /// Makes the name of a new folder durable: syncing the folder itself does not promise that.
+  package static func syncParent(of path: String) throws(ReplicationError) {
+    let parent = path + "/.."
+    // A parent without read permission cannot be opened; syncing the folder is the closest there is.
+    try syncFolder(unsafe access(parent, R_OK) == 0 ? parent : path)
+  }
+
+  /// The names in a folder, sorted, without `.`, `..` and `lost+found`.
+  package static func names(in path: String) throws(ReplicationError) -> [String] {
     guard let folder = unsafe opendir(path) else { throw failure("list folder", path) }
     defer { _ = unsafe closedir(folder) }
     var names: [String] = []
@@ -68,7 +81,7 @@ package enum Files {
           unsafe String(cString: $0)
         }
       }
-      if name != "." && name != ".." { names.append(name) }
+      if name != "." && name != ".." && name != lostAndFound { names.append(name) }
     }
     return names.sorted()
   }
@@ -145,19 +158,29 @@ package enum Files {
     if wrote != bytes.count { throw failure("write", path, wrote < 0 ? errno : ENOSPC) }
   }
 
-  /// Puts back bytes of a file that had rotted, in whole pages: of one that the disk cannot give any more,
-  /// the kernel cannot change a part. Durable after a `sync`.
+  /// Restores bytes of a file; durable after a `sync`.
+  ///
+  /// Writes whole pages, because the kernel cannot change part of an unreadable one, and only those that
+  /// differ, because a power cut during the repair must not cost the intact ones as well.
   static func mend(
     _ descriptor: Int32, _ path: String, with bytes: [UInt8], at offset: Int
   ) throws(ReplicationError) {
-    let start = offset - offset % pageBytes
-    let end = (offset + bytes.count + pageBytes - 1) / pageBytes * pageBytes
-    var pages = try read(descriptor, path, at: start, count: end - start)
-    // A full disk may have cut the file off in the middle of what is put back.
-    let missing = offset - start + bytes.count - pages.count
-    if missing > 0 { pages += [UInt8](repeating: 0, count: missing) }
-    pages.replaceSubrange(offset - start..<offset - start + bytes.count, with: bytes)
-    try write(pages, to: descriptor, path, at: start)
+    let end = offset + bytes.count
+    for start in stride(from: offset - offset % pageBytes, to: end, by: pageBytes) {
+      let stored = try read(descriptor, path, at: start, count: pageBytes)
+      let (from, to) = (max(start, offset), min(start + pageBytes, end))
+      // A full disk may have cut the file off in the middle of what is put back.
+      var page = stored + [UInt8](repeating: 0, count: max(0, to - start - stored.count))
+      page.replaceSubrange(from - start..<to - start, with: bytes[from - offset..<to - offset])
+      let order = unsafe memcmp(page, stored, stored.count)
+      if order != 0 || page.count > stored.count {
+        try write(page, to: descriptor, path, at: start)
+      }
+    }
+  }
+
+  static func truncate(_ descriptor: Int32, _ path: String, to size: Int) throws(ReplicationError) {
+    if ftruncate(descriptor, off_t(size)) != 0 { throw failure("truncate", path) }
   }
 
   /// Asks the kernel to read a file, or a part of it, from the disk the next time; a wish, which cannot fail.
@@ -221,25 +244,41 @@ package enum Files {
   package static func replace(_ path: String, in folder: String, with content: [UInt8])
     throws(ReplicationError)
   {
+    try replace(path, in: folder) { file, name throws(ReplicationError) in
+      try write(content, to: file, name, at: 0)
+    }
+  }
+
+  /// Replaces a file with a copy of its first `offset` bytes followed by `tail`, like `replace`: for when
+  /// a change in place would rewrite a physical sector of the bytes that stay.
+  static func replaceTail(
+    of path: String, in folder: String, from offset: Int, with tail: [UInt8]
+  ) throws(ReplicationError) {
+    let source = try open(path, O_RDONLY)
+    defer { close(source) }
+    try replace(path, in: folder) { file, name throws(ReplicationError) in
+      let chunkBytes = 1 << 20
+      for start in stride(from: 0, to: offset, by: chunkBytes) {
+        let chunk = try read(source, path, at: start, count: min(chunkBytes, offset - start))
+        try write(chunk, to: file, name, at: start)
+      }
+      try write(tail, to: file, name, at: offset)
+    }
+  }
+
+  private static func replace(
+    _ path: String, in folder: String, _ fill: (Int32, String) throws(ReplicationError) -> Void
+  ) throws(ReplicationError) {
     let temporary = path + ".new"
     let descriptor = try open(temporary, O_WRONLY | O_CREAT | O_TRUNC)
-    var done = 0
-    while done < content.count {
-      let wrote = unsafe content.withUnsafeBytes {
-        unsafe Glibc.write(descriptor, $0.baseAddress! + done, content.count - done)
-      }
-      if wrote < 0 && errno == EINTR { continue }
-      if wrote < 0 {
-        let code = errno
-        close(descriptor)
-        throw failure("write", temporary, code)
-      }
-      done += wrote
+    defer { close(descriptor) }
+    do throws(ReplicationError) {
+      try fill(descriptor, temporary)
+      if fsync(descriptor) != 0 { throw failure("sync", temporary) }
+    } catch {
+      try? remove(temporary)
+      throw error
     }
-    let synced = fsync(descriptor)
-    let code = errno
-    close(descriptor)
-    if synced != 0 { throw failure("sync", temporary, code) }
     try rename(temporary, to: path)
     try syncFolder(folder)
   }

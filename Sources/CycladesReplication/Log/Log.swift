@@ -76,6 +76,8 @@ final class Log: FileCompletion {
   private let segmentBytes: Int
   private let zeros: Bytes
   private var spares: SpareSegments
+  /// Nothing is appended to segments up to this one, see `RecoveredLog.unalignedThrough`.
+  private let unalignedThrough: UInt64
   private var head: Int
   private var preparedThrough: Int
   private var generation: UInt64
@@ -127,6 +129,7 @@ final class Log: FileCompletion {
     promised = recovered.groups.map(\.promised)
     forgotten = recovered.groups.map(\.forgotten)
     isGone = recovered.groups.map(\.isDropped)
+    unalignedThrough = recovered.unalignedThrough
     head = recovered.head
     preparedThrough = recovered.head
     generation = recovered.generation
@@ -146,6 +149,7 @@ final class Log: FileCompletion {
       // The crash may have come before those at the start of the last segment were durable.
       repeatPromises()
     }
+    try storeHoles()
   }
 
   deinit {
@@ -197,7 +201,8 @@ final class Log: FileCompletion {
   /// Starts writing what was gathered, unless a write is under way.
   func flush() {
     if writing || failed || isStopping || gathered.isEmpty { return }
-    guard let segment = segments.last, head < segmentBytes else { return openSegment() }
+    guard let segment = segments.last, head < segmentBytes, segment.number > unalignedThrough
+    else { return openSegment() }
     let (count, length) = LogEncoding.measure(gathered)
     let byteCount = length + cyc_log_parity_size(length)
     // Zeros on their way to the disk must not land on records: wait for them.
@@ -415,6 +420,16 @@ extension Log {
     try folder.superblock.storeNow()
   }
 
+  /// Records the holes that recovery found, before compaction can drop the damage that explains them.
+  private func storeHoles() throws(ReplicationError) {
+    let before = folder.superblock.content.groups
+    for group in index.indices where index[group].firstHole != nil {
+      folder.superblock.content.groups[group].last = index[group].last
+      folder.superblock.content.groups[group].firstHole = index[group].firstHole
+    }
+    if folder.superblock.content.groups != before { try folder.superblock.storeNow() }
+  }
+
   private func keepAges() {
     for peer in ages.keys { folder.superblock.content.identity.lives[peer] = life(of: peer) }
   }
@@ -427,7 +442,7 @@ extension Log {
       let before = folder.superblock.content.groups[group].commit
       folder.superblock.content.groups[group] = GroupMark(
         promised: promised[group], forgotten: forgotten[group], last: index[group].last,
-        commit: max(before, owner.decided(group: group)))
+        commit: max(before, owner.decided(group: group)), firstHole: index[group].firstHole)
     }
   }
 }

@@ -25,6 +25,11 @@ extension LogEncoding {
     return end
   }
 
+  /// The locator of a frame at a position of its write.
+  static func locator(of frame: Bytes, at position: Int) -> UInt64 {
+    unsafe cyc_log_locator(frame.unsafeStart, frame.byteCount, position)
+  }
+
   /// The parity of a write of `length` bytes.
   static func parity(
     of slices: [Bytes], length: Int, pool: BufferPool

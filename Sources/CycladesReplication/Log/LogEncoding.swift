@@ -47,6 +47,8 @@ struct LogRecord {
 /// The bytes of one durable write: records, each behind a prefix, the end, padding, and a parity over all
 /// of it (`cyc_log_write.h`).
 enum LogEncoding {
+  /// The physical sector of a disk. Writes start and end at multiples of it.
+  static let blockBytes = Int(CYC_LOG_BLOCK_SIZE)
   private static let recordsMax = 400
   private static let bytesMax = 16 << 20
 
@@ -62,7 +64,7 @@ enum LogEncoding {
       count += 1
     }
     let end = align(byteCount, Int(CYC_LOG_RECORD_ALIGNMENT)) + Int(CYC_LOG_PREFIX_SIZE)
-    return (count, align(end, Int(CYC_LOG_WRITE_ALIGNMENT)))
+    return (count, align(end, blockBytes))
   }
 
   static func align(_ value: Int, _ alignment: Int) -> Int {
@@ -79,7 +81,8 @@ enum LogEncoding {
   static func encode(
     _ records: inout [LogRecord], _ place: cyc_log_prefix, pool: BufferPool
   ) throws(TransportError) -> [Bytes] {
-    let room = records.count * (Int(CYC_LOG_PREFIX_SIZE) + 8) + 2 * Int(CYC_LOG_WRITE_ALIGNMENT)
+    let room =
+      records.count * (Int(CYC_LOG_PREFIX_SIZE) + 8) + Int(CYC_LOG_PREFIX_SIZE) + blockBytes
     var prefixes = try Buffer(minimumCapacity: room, owedBy: pool)
     var cuts: [Int] = []
     cuts.reserveCapacity(records.count)
@@ -98,6 +101,9 @@ enum LogEncoding {
       prefix.offset = UInt32(start)
       prefix.group = UInt32(records[position].group)
       records[position].describe(in: &prefix)
+      if frame > Int(CYC_LOG_LOCATOR_THRESHOLD), let bytes = records[position].frame {
+        prefix.round = locator(of: bytes, at: start + Int(CYC_LOG_PREFIX_SIZE) - Int(place.start))
+      }
       append(prefix, to: &prefixes)
       cuts.append(prefixes.byteCount)
       offset = start + size

@@ -12,8 +12,10 @@ struct LogPiece {
 }
 
 extension Log {
-  /// Read at a time for a peer; more only for one large entry.
-  private static let pieceBytes = 256 << 10
+  /// Sent to a peer at a time; more only for one large entry.
+  private static let sentBytesMax = 256 << 10
+  /// Read for that at most: a log of small writes is mostly padding and parity.
+  private static let readBytesMax = 1 << 20
 
   /// The durable entries of a group from a slot on that lie in one piece of a segment: as many as
   /// follow each other there, and at least the first, when it is there.
@@ -24,12 +26,14 @@ extension Log {
     }
     var piece = LogPiece(descriptor: segment.descriptor, offset: Int(first.offset), frames: [])
     var slot = from
+    var sentBytes = 0
     while slot <= through, let location = index[group][slot], location.segment == first.segment,
       location.offset >= first.offset
     {
       let start = Int(location.offset - first.offset)
       let end = start + Int(location.byteCount)
-      if end > Log.pieceBytes && slot > from { break }
+      sentBytes += Int(location.byteCount)
+      if slot > from, end > Log.readBytesMax || sentBytes > Log.sentBytesMax { break }
       piece.frames.append(start..<end)
       slot += 1
     }

@@ -1,5 +1,6 @@
 import CCycladesWire
 import CycladesPaxos
+import Glibc
 
 /// What one group's records say.
 struct RecoveredGroup {
@@ -30,6 +31,10 @@ struct RecoveredLog {
   var head = 0
   /// The number of the last good write.
   var generation: UInt64 = 0
+  /// The last segment in which writes share physical sectors, as earlier versions wrote them; 0 for none.
+  /// Parity does not cover the loss of such a sector, and appending would rewrite one. So the log
+  /// continues in a new segment, and snapshots replace these.
+  var unalignedThrough: UInt64 = 0
   var records: UInt64 = 0
   var groups: [RecoveredGroup]
   var counts = RecoveryCounts()
@@ -48,6 +53,8 @@ struct RecoveredLog {
 ///   had room for behind the last slot is unknown, too, unless the superblock knows the last slot.
 /// - What is undecided is logged again, by a new leader or so that older segments can go. So the first
 ///   record behind a snapshot may be of a later slot than the next, if those before it follow.
+/// - A hole cannot be logged again, so it outlives the damaged segment in the superblock: slots that are
+///   missing from `GroupMark.firstHole` on are still unknown, and no sign of a lost snapshot.
 /// - Promises are in the superblock before anybody hears of them: no damage here costs one.
 /// - Running it again finds the same: repairs write back what stood there, and cutting the tail is
 ///   the last thing done.
@@ -109,11 +116,14 @@ struct LogRecovery {
       Files.forgetPages(segment.descriptor)
       files.append(try MappedFile(segment, folder.identity.log, cluster, readsAhead: true))
     }
-    let used = files.lastIndex { $0.find(from: 0) != nil || $0.number == mark.segment } ?? 0
+    let used = files.lastIndex { $0.number == mark.segment || $0.hasWrite(from: 0) } ?? 0
     for position in files.indices.prefix(used + 1) {
       result.head = try scan(files, position)
       result.segments[position].byteCount = result.head
       result.segments[position].preparedThrough = files[position].byteCount
+      if !result.head.isMultiple(of: LogEncoding.blockBytes) {
+        result.unalignedThrough = result.segments[position].number
+      }
     }
     result.generation = max(generation ?? 0, mark.generation)
     if hasRepaired { try syncAll() }
@@ -132,10 +142,11 @@ struct LogRecovery {
       guard let write = file.write(from: offset) else { break }
       skipped += write.start - offset
       if try !take(write, files, position) { return write.start }
+      if !write.isAligned { result.unalignedThrough = result.segments[position].number }
       offset = write.start + write.byteCount
     }
     if mark.segment == file.number, offset < Int(mark.offset),
-      files[(position + 1)...].allSatisfy({ $0.find(from: 0) == nil })
+      files[(position + 1)...].allSatisfy({ !$0.hasWrite(from: 0) })
     {
       // Writes that were durable have gone without a trace.
       lose(bytes: skipped + Int(mark.offset) - offset, from: file.number, offset)
@@ -153,8 +164,8 @@ struct LogRecovery {
     if mark.segment > file.number || mark.segment == file.number && Int(mark.offset) >= end {
       return false
     }
-    return file.find(from: end) == nil
-      && files[(position + 1)...].allSatisfy { $0.find(from: 0) == nil }
+    return !file.hasWrite(from: end)
+      && files[(position + 1)...].allSatisfy { !$0.hasWrite(from: 0) }
   }
 
   /// Enters the records of a write; false when it is where the log ends.
@@ -307,7 +318,7 @@ struct LogRecovery {
     let last = result.groups[group].index.last
     if header.slot > last + 1 {
       let missing = header.slot - 1 - last
-      if missing > result.groups[group].lostCount + Self.undecidedMax {
+      if missing > gapMax(group) {
         // Nothing that was read has the slots before it, or ever will: a snapshot had.
         result.groups[group].isStateLost = true
         result.groups[group].index = SlotIndex(base: header.slot - 1)
@@ -320,6 +331,19 @@ struct LogRecovery {
     }
     result.groups[group].promised = max(result.groups[group].promised, header.ballot)
     result.groups[group].commit = max(result.groups[group].commit, header.commit)
+  }
+
+  /// The most consecutive slots of a group that can lack a record while its snapshot is there.
+  private func gapMax(_ group: Int) -> Slot {
+    result.groups[group].lostCount + folder.superblock.content.groups[group].damagedSpan
+      + Self.undecidedMax
+  }
+
+  /// Whether a slot lacks its record although no damage, present or recorded, accounts for that.
+  private func hasUnexplainedHole(_ group: Int) -> Bool {
+    guard let hole = result.groups[group].index.firstHole else { return false }
+    return hole <= result.groups[group].missingThrough
+      && hole < folder.superblock.content.groups[group].firstHole ?? .max
   }
 
   private func group(_ record: cyc_log_prefix, _ path: String) throws(ReplicationError) -> Int {
@@ -346,9 +370,7 @@ struct LogRecovery {
   private mutating func lose(_ group: Int, slots: Slot, from segment: UInt32, _ offset: Int) {
     let index = result.groups[group].index
     // What was missing has come: this damage is another matter.
-    if index.holes.first ?? .max > result.groups[group].missingThrough {
-      result.groups[group].missingThrough = 0
-    }
+    if !hasUnexplainedHole(group) { result.groups[group].missingThrough = 0 }
     result.groups[group].index.lose(from: result.groups[group].commit + 1)
     let isMarked =
       mark.generation > 0 && (segment, offset) <= (mark.segment, Int(mark.offset))
@@ -365,11 +387,14 @@ struct LogRecovery {
       // Versions once repeated only what was forgotten, and not that the node had left.
       let hasNothing = found.index.isEmpty && found.index.base == 0 && found.reach == 0
       if found.forgotten > 0, hasNothing, mark.last == 0 { found.isDropped = true }
+      // The last slots may be holes whose damaged segment has been dropped.
+      if let hole = mark.firstHole, hole <= found.index.last + 1 {
+        found.reach = max(found.reach, mark.last)
+      }
       // Only a snapshot had them, and it is gone.
       let isMissing =
         found.index.isEmpty && found.reach == 0 && found.index.base < mark.last
-        || found.reach > found.index.last + found.lostCount + Self.undecidedMax
-        || found.index.holes.first ?? .max <= found.missingThrough
+        || found.reach > found.index.last + gapMax(group) || hasUnexplainedHole(group)
       if found.isStateLost || isMissing && !found.isDropped {
         result.counts[.stateLost] += 1
         found = RecoveredGroup(
@@ -400,9 +425,18 @@ struct LogRecovery {
   /// Puts zeros over a write that never finished, so that none of it can ever follow a new record.
   ///
   /// What the file held when it was another segment is left: it can follow none.
-  private func wipeTail(_ file: MappedFile) throws(ReplicationError) {
+  private mutating func wipeTail(_ file: MappedFile) throws(ReplicationError) {
     guard result.counts[.tornWrite] > 0 || file.find(from: result.head) != nil else { return }
     let segment = result.segments[result.segments.count - 1]
+    guard result.head.isMultiple(of: LogEncoding.blockBytes) else {
+      // The torn write shares a physical sector with acknowledged ones, which must not be rewritten.
+      try Files.replaceTail(of: segment.path, in: folder.path, from: result.head, with: [])
+      let descriptor = try Files.open(segment.path, O_RDWR)
+      Files.close(segment.descriptor)
+      result.segments[result.segments.count - 1].descriptor = descriptor
+      result.segments[result.segments.count - 1].preparedThrough = result.head
+      return
+    }
     let zeros = [UInt8](repeating: 0, count: 1 << 20)
     for offset in stride(from: result.head, to: file.byteCount, by: zeros.count) {
       let count = min(zeros.count, file.byteCount - offset)

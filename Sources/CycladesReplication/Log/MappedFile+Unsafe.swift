@@ -11,6 +11,11 @@ struct LogWrite {
 
   /// With its parity.
   var byteCount: Int { length + cyc_log_parity_size(length) }
+
+  /// Whether it has its physical sectors to itself. Earlier versions aligned writes to 512 bytes.
+  var isAligned: Bool {
+    start.isMultiple(of: LogEncoding.blockBytes) && length.isMultiple(of: LogEncoding.blockBytes)
+  }
 }
 
 /// A segment mapped for reading, and what can be found in it.
@@ -106,6 +111,11 @@ struct LogWrite {
     if length > 0 { return LogWrite(start: offset, length: length) }
     guard let prefix = find(from: offset), Int(prefix.start) >= offset else { return nil }
     return LogWrite(start: Int(prefix.start), length: Int(prefix.length))
+  }
+
+  /// Whether there is a trace of a write from the end of another on, if only its parity.
+  func hasWrite(from offset: Int) -> Bool {
+    find(from: offset) != nil || write(from: offset) != nil
   }
 
   /// Whether a write and its parity are as they were written.

@@ -1,7 +1,7 @@
 /// What a start, or the scrubber, can find in a data folder; each case is counted.
 ///
-/// A write is the records of one sync; see `cyc_log_write.h` for how its parity gives back any sector,
-/// or a run of 4 KiB of a larger write. "Confirmed" is a write that was certainly durable: a later one
+/// A write is the records of one sync; see `cyc_log_write.h` for how its parity restores any 4 KiB
+/// sector. "Confirmed" is a write that was certainly durable: a later one
 /// stands behind it, or the superblock says so.
 ///
 /// | case               | found                                         | done                         |

@@ -11,6 +11,8 @@ struct SlotIndex {
   /// Everything up to this slot has left the log, or was never in it: a snapshot stands for it.
   private(set) var base: Slot
   private var locations: [LogLocation] = []
+  /// The first slot whose record was damaged.
+  private(set) var firstHole: Slot?
 
   /// Behind every segment, so that a hole keeps none from being dropped.
   private static let hole = LogLocation(segment: .max, offset: 0, byteCount: 0)
@@ -46,6 +48,7 @@ struct SlotIndex {
       locations.append(location)
     } else {
       locations[Int(slot - base) - 1] = location
+      if slot == firstHole { findFirstHole(after: slot) }
     }
     return true
   }
@@ -54,7 +57,7 @@ struct SlotIndex {
   mutating func lose(from slot: Slot) {
     guard slot <= last else { return }
     for position in Int(max(slot, base + 1) - base - 1)..<locations.count {
-      locations[position] = SlotIndex.hole
+      makeHole(base + 1 + Slot(position))
     }
   }
 
@@ -62,11 +65,22 @@ struct SlotIndex {
   mutating func lose(_ slot: Slot) {
     guard slot > base else { return }
     extend(through: slot)
+    makeHole(slot)
+  }
+
+  private mutating func makeHole(_ slot: Slot) {
     locations[Int(slot - base) - 1] = SlotIndex.hole
+    firstHole = min(firstHole ?? slot, slot)
+  }
+
+  private mutating func findFirstHole(after slot: Slot) {
+    let position = locations[Int(slot - base)...].firstIndex { $0.byteCount == 0 }
+    firstHole = position.map { base + 1 + Slot($0) }
   }
 
   /// Makes holes behind the last slot, up to this one.
   mutating func extend(through slot: Slot) {
+    if last < slot, firstHole == nil { firstHole = last + 1 }
     while last < slot { locations.append(SlotIndex.hole) }
   }
 
@@ -81,6 +95,7 @@ struct SlotIndex {
       locations.removeFirst(Int(slot - base))
     }
     base = slot
+    if let firstHole, firstHole <= slot { findFirstHole(after: slot) }
   }
 
   /// The last slot whose record stands in this segment or an earlier one; `base` when none does.

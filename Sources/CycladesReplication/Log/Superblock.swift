@@ -12,6 +12,12 @@ struct GroupMark: Equatable {
   var last: Slot = 0
   /// Everything up to this slot is decided.
   var commit: Slot = 0
+  /// The first slot, at most `last`, whose record is damaged and not replaced yet. Compaction may drop the
+  /// damaged segment; then only this tells the missing records from those of a lost snapshot.
+  var firstHole: Slot?
+
+  /// How many slots there are from the first hole through `last`; stored in place of `firstHole`.
+  var damagedSpan: Slot { firstHole.map { last + 1 - $0 } ?? 0 }
 }
 
 /// A place in the log.
@@ -30,7 +36,8 @@ struct LogPosition: Equatable {
 /// ```
 ///   u64 magic  u128 checksum of the rest  u32 which copy  u32 bytes of the rest
 ///   rest: u64 sequence  u64 checksum of the one before  u32 segment  u32 offset  u64 generation
-///         u32 groups  u32 bytes of identity  { u64 round u32 node u32 0 u64 x 3 } ...  identity
+///         u32 groups  u32 bytes of identity  group ...  identity
+///   group: u64 round  u32 node  u32 damaged span  u64 forgotten  u64 last  u64 commit
 /// ```
 ///
 /// Two copies are written and synced at a time, in turn. So at any instant two are complete, and of
@@ -192,7 +199,7 @@ final class Superblock: FileCompletion {
     for group in content.groups {
       rest.append(littleEndian: group.promised.round)
       rest.append(littleEndian: group.promised.node.rawValue)
-      rest.append(littleEndian: UInt32(0))
+      rest.append(littleEndian: UInt32(clamping: group.damagedSpan))
       rest.append(littleEndian: group.forgotten)
       rest.append(littleEndian: group.last)
       rest.append(littleEndian: group.commit)
@@ -231,13 +238,13 @@ final class Superblock: FileCompletion {
     var groups: [GroupMark] = []
     for _ in 0..<count {
       guard let round = input.read(UInt64.self), let node = input.read(UInt32.self),
-        input.read(UInt32.self) != nil, let forgotten = input.read(UInt64.self),
-        let last = input.read(UInt64.self), let commit = input.read(UInt64.self)
+        let span = input.read(UInt32.self), let forgotten = input.read(UInt64.self),
+        let last = input.read(UInt64.self), let commit = input.read(UInt64.self), Slot(span) <= last
       else { return nil }
       groups.append(
         GroupMark(
           promised: Ballot(round: round, node: NodeID(rawValue: node)), forgotten: forgotten,
-          last: last, commit: commit))
+          last: last, commit: commit, firstHole: span > 0 ? last + 1 - Slot(span) : nil))
     }
     guard let text = input.read(byteCount: Int(identityBytes)),
       let identity = Identity(text: String(decoding: text, as: UTF8.self))

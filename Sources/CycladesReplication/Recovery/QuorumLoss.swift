@@ -292,6 +292,7 @@ public struct QuorumLoss {
       }
       folder.superblock.content.groups[index].last = isKept ? reports[index].last : 0
       folder.superblock.content.groups[index].commit = isKept ? reports[index].last : 0
+      folder.superblock.content.groups[index].firstHole = nil
     }
     folder.superblock.content.position = LogPosition()
     try folder.superblock.storeNow()

@@ -14,17 +14,12 @@ struct FileParity {
   private static let blockBytes = Int(CYC_BLOCK_SIZE)
   private static let columnCount = Int(CYC_BLOCK_COLUMNS)
   private static let stretchBlocks = Int(CYC_BLOCK_STRETCH)
-  private static let sectorBytes = 512
 
   init() { open.reserveCapacity(Self.blockBytes) }
 
   /// Where the parity of a block begins among all parities.
   private static func column(of block: Int) -> Int {
     (block / stretchBlocks * columnCount + block % columnCount) * blockBytes
-  }
-
-  private static func alignment(of length: Int) -> Int {
-    (sectorBytes - length % sectorBytes) % sectorBytes
   }
 
   /// Takes in the next bytes of the content.
@@ -55,14 +50,50 @@ struct FileParity {
     open.removeAll(keepingCapacity: true)
   }
 
+  /// The bytes that the content so far lacks of a whole block.
+  private var paddingBytes: Int { LogEncoding.align(length, Self.blockBytes) - length }
+
   /// What has to stand behind the content, all of which was added.
   mutating func finish() -> [UInt8] {
-    if !open.isEmpty { close() }
-    var bytes = [UInt8](repeating: 0, count: Self.alignment(of: length))
-    bytes += parity
-    bytes += [UInt8](repeating: 0, count: Self.alignment(of: parity.count))
-    let end = Self.end(checksums, length)
-    return bytes + end
+    let padding = [UInt8](repeating: 0, count: paddingBytes)
+    add(padding.rawSpan)
+    return padding + parity + Self.end(checksums, length)
+  }
+
+  /// Rewrites the parity of a file whose content was verified and added, if it is damaged, missing or in
+  /// the layout of an earlier version. No block with content is written.
+  ///
+  /// - Returns: Whether it was damaged.
+  mutating func renew(_ path: String, in folder: String) throws(ReplicationError) -> Bool {
+    let descriptor = try Files.open(path, O_RDWR)
+    defer { Files.close(descriptor) }
+    let (size, unpadded) = (try Files.size(descriptor, path), length)
+    guard size >= length + paddingBytes else {
+      try Files.replaceTail(of: path, in: folder, from: unpadded, with: finish())
+      return false
+    }
+    // Whatever follows the content in its last block serves as padding.
+    let padding = try Files.read(descriptor, path, at: length, count: paddingBytes)
+    add(padding.rawSpan)
+    let expected = finish()
+    let isSameSize = size == length + expected.count
+    let stored = try Files.read(descriptor, path, at: length, count: expected.count)
+    if isSameSize, stored == expected { return false }
+    let told = try Self.storedLength(descriptor, path, size)
+    let isEarlierLayout = unpadded < length && told == UInt64(unpadded)
+    try Files.mend(descriptor, path, with: expected, at: length)
+    try Files.truncate(descriptor, path, to: length + expected.count)
+    try Files.sync(descriptor, path)
+    return isSameSize && !isEarlierLayout
+  }
+
+  /// The length of the content, as the end of the file has it.
+  private static func storedLength(
+    _ descriptor: Int32, _ path: String, _ size: Int
+  ) throws(ReplicationError) -> UInt64? {
+    let tail = try Files.read(descriptor, path, at: max(0, size - 16), count: 8)
+    var reader = SpanReader(tail.rawSpan)
+    return reader.read(UInt64.self)
   }
 
   private static func end(_ checksums: [UInt64], _ length: Int) -> [UInt8] {
@@ -77,17 +108,18 @@ struct FileParity {
     let descriptor = try Files.open(path, O_RDWR)
     defer { Files.close(descriptor) }
     let size = try Files.size(descriptor, path)
-    let tail = try Files.read(descriptor, path, at: max(0, size - 16), count: 8)
-    var reader = SpanReader(tail.rawSpan)
-    guard let told = reader.read(UInt64.self), told > 0, told < size else { return false }
+    guard let told = try storedLength(descriptor, path, size), told > 0, told < size else {
+      return false
+    }
     let length = Int(told)
     let blocks = (length + blockBytes - 1) / blockBytes
-    let parityStart = length + alignment(of: length)
+    // Earlier versions did not pad the content to whole blocks.
+    let parityStart = LogEncoding.align(length, 512)
     let endBytes = (blocks + 2) * 8
     guard size - endBytes > parityStart else { return false }
     let end = try Files.read(descriptor, path, at: size - endBytes, count: endBytes)
     var checksums: [UInt64] = []
-    reader = SpanReader(end.rawSpan)
+    var reader = SpanReader(end.rawSpan)
     while checksums.count < blocks, let checksum = reader.read(UInt64.self) {
       checksums.append(checksum)
     }

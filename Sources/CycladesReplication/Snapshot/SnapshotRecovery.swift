@@ -49,16 +49,34 @@ struct SnapshotRecovery {
     let slots = files[group] ?? []
     for slot in slots {
       let path = path(group, slot)
-      if let loaded = try restore(path, group, slot, makeMachine()) { return loaded }
-      if try FileParity.repair(path), let loaded = try restore(path, group, slot, makeMachine()) {
-        repairedCount += 1
-        logger.warning("damaged snapshot mended", metadata: ["path": "\(path)"])
+      var restored = try restore(path, group, slot, makeMachine())
+      let isDamaged = restored == nil
+      if isDamaged, try FileParity.repair(path) {
+        restored = try restore(path, group, slot, makeMachine())
+      }
+      if let (loaded, parity) = restored {
+        if renew(parity, of: path) || isDamaged {
+          repairedCount += 1
+          logger.warning("damaged snapshot mended", metadata: ["path": "\(path)"])
+        }
         return loaded
       }
       damagedCount += 1
       logger.error("damaged snapshot", metadata: ["path": "\(path)"])
     }
     return nil
+  }
+
+  /// Rewrites a parity that would not restore a lost sector; true when it was damaged.
+  private func renew(_ parity: FileParity, of path: String) -> Bool {
+    var parity = parity
+    do {
+      return try parity.renew(path, in: folder.path)
+    } catch {
+      // The content is intact, so a full disk is no reason not to start.
+      logger.warning("cannot rewrite the parity of a snapshot", metadata: ["error": "\(error)"])
+      return false
+    }
   }
 
   /// Removes all snapshots but those that the groups begin with.
@@ -81,12 +99,13 @@ struct SnapshotRecovery {
 
   private func restore(
     _ path: String, _ group: UInt32, _ slot: Slot, _ machine: any StateMachine
-  ) throws(ReplicationError) -> LoadedSnapshot? {
+  ) throws(ReplicationError) -> (LoadedSnapshot, FileParity)? {
     let descriptor = try Files.open(path, O_RDONLY)
     defer { Files.close(descriptor) }
     let size = try Files.size(descriptor, path)
     var assembly: SnapshotAssembly?
     var offsets = [0]
+    var parity = FileParity()
     while let offset = offsets.last, offset < size {
       let head = try Files.read(descriptor, path, at: offset, count: WireHeader.byteCount)
       guard let header = try? WireHeader(verifyingHeaderOf: head.rawSpan, cluster: cluster),
@@ -109,10 +128,10 @@ struct SnapshotRecovery {
       }
       guard let progress else { return nil }
       offsets.append(offset + header.frameByteCount)
+      parity.add(frame.rawSpan)
       if case .complete(let state) = progress {
-        return LoadedSnapshot(
-          state: state,
-          stored: StoredSnapshot(id: SnapshotID(header), path: path, offsets: offsets))
+        let stored = StoredSnapshot(id: SnapshotID(header), path: path, offsets: offsets)
+        return (LoadedSnapshot(state: state, stored: stored), parity)
       }
     }
     return nil

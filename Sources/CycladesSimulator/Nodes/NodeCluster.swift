@@ -80,6 +80,7 @@ final class NodeCluster {
       weather.shortSends = Double(random.uniform(0...200)) / 1000
     }
     weather.disksLie = options.disksLie
+    weather.losesSectors = options.hasFaults
     world = World(weather)
     start = world.now
     lullEnd = start
@@ -155,8 +156,8 @@ final class NodeCluster {
     configuration.shards = shardCount
     configuration.spareShards = options.splitsShards ? shardCount : 0
     configuration.maximumValueBytes = 1 << 20
-    configuration.hostLimits.segmentBytes = 128 << 10
-    configuration.hostLimits.logBytesTarget = 256 << 10
+    configuration.hostLimits.segmentBytes = 512 << 10
+    configuration.hostLimits.logBytesTarget = 1 << 20
     do {
       let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silence)
       try reactor.begin()

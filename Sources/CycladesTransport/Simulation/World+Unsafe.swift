@@ -28,6 +28,8 @@ internal import CCycladesReactor
     package var shortSends = 0.0
     /// Whether disks call durable what is not: a simulation must find that.
     package var disksLie = false
+    /// Whether a crash may also destroy one 4 KiB sector of the last durable write.
+    package var losesSectors = false
 
     package init(seed: UInt64, hosts: Int) {
       self.seed = seed
@@ -59,6 +61,7 @@ internal import CCycladesReactor
     raw.disk_spread_ns = options.disk.spread.nanosecondsClamped
     raw.short_ppm = UInt32(options.shortSends * 1_000_000)
     raw.disks_lie = options.disksLie
+    raw.loses_sectors = options.losesSectors
     guard let world = unsafe cyc_world_create(&raw) else {
       preconditionFailure("out of memory for a world")
     }
