@@ -7,7 +7,8 @@ cd "${1:?the folder to make them in}"
 
 new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 1)
 make() { # ROOTS NAME
-  "${new[@]}" -subj "/CN=$1" -keyout "$1.key" -out "$1.pem"
+  "${new[@]}" -subj "/CN=$1" -keyout "$1.key" -out "$1.pem" \
+    -addext keyUsage=critical,keyCertSign,cRLSign
   "${new[@]}" -subj "/CN=$2" -CA "$1.pem" -CAkey "$1.key" -keyout "$2.key" -out "$2.pem" \
     -addext basicConstraints=critical,CA:FALSE \
     -addext subjectAltName=IP:127.0.0.1,IP:::1,DNS:localhost

@@ -26,6 +26,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <pthread.h>
@@ -49,6 +50,7 @@ struct cyc_tls {
   time_t looked_at;
   char *certificate, *key, *roots;  // paths, or NULL
   uint32_t references;
+  bool is_mutual;  // renewed certificates must be valid for both clients and servers
 };
 
 struct cyc_session {
@@ -74,15 +76,68 @@ static void explain(char *error, size_t capacity, const char *what, const char *
   ERR_clear_error();
 }
 
+// Replaces OpenSSL's prompt, which would block a reactor on the terminal.
+static int refuse_passphrase(char *buffer, int size, int is_writing, void *was_asked) {
+  (void)buffer, (void)size, (void)is_writing;
+  if (was_asked) *(bool *)was_asked = true;
+  return -1;
+}
+
+// Loads the key of the certificate that was just loaded.
+static bool load_key(SSL_CTX *context, const cyc_tls *tls, char *error, size_t capacity) {
+  bool is_encrypted = false;
+  BIO *file = BIO_new_file(tls->key, "r");
+  EVP_PKEY *key = NULL;
+  if (file) key = PEM_read_bio_PrivateKey(file, NULL, refuse_passphrase, &is_encrypted);
+  BIO_free(file);
+  // A context has one slot per key type and compares only within a slot, so it would accept an RSA
+  // key beside an EC certificate and then fail every handshake.
+  bool matches = key && X509_check_private_key(SSL_CTX_get0_certificate(context), key) == 1;
+  bool is_loaded = matches && SSL_CTX_use_PrivateKey(context, key) == 1;
+  if (is_encrypted) {
+    snprintf(error, capacity,
+             "cannot use the key %s: it is protected by a passphrase. Use a decrypted copy, as "
+             "written by 'openssl pkey -in KEY -out COPY'",
+             tls->key);
+  } else if (key && !matches) {
+    const char *why = ERR_reason_error_string(ERR_peek_last_error());
+    snprintf(error, capacity,
+             "cannot use the key %s: %s. It does not match the certificate %s; install the key "
+             "that the certificate was issued for",
+             tls->key, why ? why : "mismatch", tls->certificate);
+  } else if (!key && access(tls->key, R_OK) == 0) {
+    snprintf(error, capacity, "cannot use the key %s: it holds no private key in PEM format",
+             tls->key);
+  } else if (!is_loaded) {
+    explain(error, capacity, "cannot use the key", tls->key);
+  }
+  ERR_clear_error();
+  EVP_PKEY_free(key);
+  return is_loaded;
+}
+
+// Whether peers would accept the certificate from both a client and a server.
+static bool check_mutual(SSL_CTX *context, const cyc_tls *tls, char *error, size_t capacity) {
+  X509 *certificate = SSL_CTX_get0_certificate(context);
+  if (!certificate) return true;
+  const char *missing = NULL;
+  if (X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 0) != 1) missing = "serverAuth";
+  if (X509_check_purpose(certificate, X509_PURPOSE_SSL_CLIENT, 0) != 1) missing = "clientAuth";
+  if (!missing) return true;
+  snprintf(error, capacity,
+           "the certificate %s is not valid for %s, which connections between nodes need. Issue "
+           "it with extendedKeyUsage=serverAuth,clientAuth and keyUsage=digitalSignature",
+           tls->certificate, missing);
+  return false;
+}
+
 static bool load(SSL_CTX *context, const cyc_tls *tls, char *error, size_t capacity) {
   if (tls->certificate && SSL_CTX_use_certificate_chain_file(context, tls->certificate) != 1) {
     explain(error, capacity, "cannot use the certificate", tls->certificate);
     return false;
   }
-  if (tls->key && SSL_CTX_use_PrivateKey_file(context, tls->key, SSL_FILETYPE_PEM) != 1) {
-    explain(error, capacity, "cannot use the key", tls->key);
-    return false;
-  }
+  if (tls->certificate && !load_key(context, tls, error, capacity)) return false;
+  if (tls->is_mutual && !check_mutual(context, tls, error, capacity)) return false;
   if (tls->roots && SSL_CTX_load_verify_file(context, tls->roots) != 1) {
     explain(error, capacity, "cannot use the roots", tls->roots);
     return false;
@@ -104,6 +159,7 @@ static SSL_CTX *make_context(const cyc_tls *tls, char *error, size_t capacity) {
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(context, 0);
   SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+  SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
   if (load(context, tls, error, capacity)) return context;
   SSL_CTX_free(context);
   return NULL;
@@ -186,9 +242,22 @@ void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity) {
   pthread_mutex_unlock(&tls->lock);
 }
 
+void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity) {
+  error[0] = 0;
+  pthread_mutex_lock(&tls->lock);
+  tls->is_mutual = check_mutual(tls->context, tls, error, capacity);
+  pthread_mutex_unlock(&tls->lock);
+}
+
 void cyc_tls_describe(int64_t result, char *out, size_t capacity) {
   const char *words = NULL;
-  if (result & VERDICT) {
+  if (result == (VERDICT | X509_V_ERR_INVALID_PURPOSE)) {
+    words = "unsuitable certificate purpose: the peer's certificate needs the extended key usage "
+            "clientAuth to connect, and serverAuth to listen";
+  } else if (result == SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE) {
+    words = "unsupported certificate: this side's certificate needs the extended key usage "
+            "clientAuth to connect, and serverAuth to listen";
+  } else if (result & VERDICT) {
     words = X509_verify_cert_error_string((long)(result & ~VERDICT));
   } else if (result == SSL_R_WRONG_VERSION_NUMBER) {
     words = "the other side does not speak it";
@@ -512,6 +581,11 @@ cyc_tls *cyc_tls_retain(cyc_tls *tls) {
 void cyc_tls_release(cyc_tls *tls) { assert(!tls); }
 
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity) {
+  (void)error, (void)capacity;
+  assert(!tls);
+}
+
+void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity) {
   (void)error, (void)capacity;
   assert(!tls);
 }

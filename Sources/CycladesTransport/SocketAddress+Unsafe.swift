@@ -11,6 +11,8 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   private let kind: Host
   /// The port; 0 lets the system choose one when listening, and is that of every Unix socket.
   public let port: UInt16
+  /// The name that was resolved, for certificate checks; `nil` for an IP literal. Ignored by `==`.
+  package private(set) var hostName: String?
 
   /// Resolves a literal (`127.0.0.1`, `::1`) or a name.
   ///
@@ -27,6 +29,25 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
       throw TransportError(.addressUnresolved, "cannot resolve host \"\(host)\": \(why)")
     }
     self.init(address)
+    if Self.isHostName(host) { hostName = host }
+  }
+
+  /// Whether `host` is a name rather than an IP literal.
+  static func isHostName(_ host: String) -> Bool {
+    var address = in_addr()
+    guard !host.isEmpty, !host.contains(":") else { return false }
+    return unsafe inet_aton(host, &address) == 0
+  }
+
+  /// Two addresses are equal when host and port are, whatever names they were resolved from.
+  public static func == (a: SocketAddress, b: SocketAddress) -> Bool {
+    a.kind == b.kind && a.port == b.port
+  }
+
+  /// Hashes host and port.
+  public func hash(into hasher: inout Hasher) {
+    hasher.combine(kind)
+    hasher.combine(port)
   }
 
   /// A Unix socket. The path must fit what the system takes, 107 bytes.
@@ -73,7 +94,9 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   /// The same host with another port; a Unix socket stays as it is.
   public func withPort(_ port: UInt16) -> SocketAddress {
     if case .local = kind { return self }
-    return SocketAddress(kind: kind, port: port)
+    var address = SocketAddress(kind: kind, port: port)
+    address.hostName = hostName
+    return address
   }
 
   private init(kind: Host, port: UInt16) {

@@ -19,13 +19,20 @@ package var environmentPassword: String? { environmentVariable("CYCLADES_PASSWOR
 /// Whose password that is.
 package var environmentUser: String { environmentVariable("CYCLADES_USER") ?? "default" }
 
+/// The name that tools expect in every server's certificate, instead of the host they connect to.
+var environmentServerName: String? { environmentVariable("CYCLADES_TLS_SERVER_NAME") }
+
 /// How tools talk to servers with TLS: when there are roots to trust in `CYCLADES_TLS_ROOTS`, and, for
 /// servers that want to see one, with the certificate of two more variables.
+///
+/// Pass the result through `TLS.naming` for each connection, so that the host name is verified.
 package func environmentTLS() throws(TransportError) -> TLS? {
   guard let roots = environmentVariable("CYCLADES_TLS_ROOTS") else { return nil }
-  return try TLS(
+  var tls = try TLS(
     certificate: environmentVariable("CYCLADES_TLS_CERTIFICATE"),
     key: environmentVariable("CYCLADES_TLS_KEY"), roots: roots, server: .any)
+  tls.verifiesHostNames = true
+  return tls
 }
 
 /// What the processes of MapReduce show each other: the same, when it has a certificate.

@@ -34,13 +34,16 @@ internal import CCycladesReactor
   private let context: Context
   /// Looked at when connecting.
   public var server: Server
+  /// Makes `naming` check host names although `server` is `.any`. Set for command-line tools, which may trust a
+  /// company-wide root and then send a password.
+  package var verifiesHostNames = false
 
   /// Reads what this side shows and trusts.
   ///
   /// - Parameters:
   ///   - certificate: a file with this side's certificate, and behind it those between it and a root.
   ///     Whoever listens needs one; who connects, where it is asked for.
-  ///   - key: the file of the certificate's key.
+  ///   - key: the file of the certificate's key, without a passphrase.
   ///   - roots: a file of the certificates trusted. Who listens with roots asks those who connect for
   ///     certificates that lead to them, and refuses others. Without, who connects trusts the
   ///     system's roots.
@@ -67,16 +70,45 @@ internal import CCycladesReactor
     return flaw.isEmpty ? nil : flaw
   }
 
-  /// The same, for a connection to a host that has a name.
+  /// Returns why the certificate cannot be used both to connect and to listen, or `nil` if it can. In that case a
+  /// renewed certificate that cannot is not loaded.
+  package func requireMutualAuthentication() -> String? {
+    let problem = unsafe text { unsafe cyc_tls_require_mutual(raw, $0, $1) }
+    return problem.isEmpty ? nil : problem
+  }
+
+  /// The settings for a connection to `host`, a name or an IP address.
   package func naming(_ host: String) -> TLS {
-    guard server == .host else { return self }
+    server == .host ? expecting(host) : verifying(SocketAddress.isHostName(host) ? host : nil)
+  }
+
+  /// The settings for a connection to `address`: with `verifiesHostNames`, the certificate must have the name that
+  /// the address was resolved from.
+  package func naming(_ address: SocketAddress) -> TLS { verifying(address.hostName) }
+
+  private func verifying(_ hostName: String?) -> TLS {
+    guard verifiesHostNames, server == .any, let name = environmentServerName ?? hostName else {
+      return self
+    }
+    return expecting(name)
+  }
+
+  private func expecting(_ name: String) -> TLS {
     var named = self
-    named.server = .named(host)
+    // Certificates have fully qualified names without the final dot.
+    named.server = .named(name.hasSuffix(".") ? String(name.dropLast()) : name)
     return named
   }
 
   /// Valid as long as this value is.
   var raw: OpaquePointer { unsafe context.raw }
+}
+
+extension Reactor {
+  /// The TLS settings for a framed connection to an address that the user gave.
+  package func frameTLS(naming address: SocketAddress) -> TLS? {
+    configuration.frameTLS?.naming(address)
+  }
 }
 
 /// OpenSSL's words for why TLS failed.
@@ -86,7 +118,7 @@ func tlsFailureText(_ result: Int) -> String {
 
 /// What C writes: a line, terminated.
 private func text(_ write: (UnsafeMutablePointer<CChar>, Int) -> Void) -> String {
-  unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 512) { room in
+  unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 1024) { room in
     guard let start = room.baseAddress else { return "" }
     unsafe start.pointee = 0
     unsafe write(start, room.count)

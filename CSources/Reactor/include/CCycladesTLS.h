@@ -26,6 +26,10 @@ void cyc_tls_release(cyc_tls *tls);
 /// what they held before stays in use, and `error` gets a line of why; else it becomes empty.
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity);
 
+/// Checks that the certificate is valid for both clients and servers. If so, `error` becomes empty
+/// and a renewed certificate is used only if it is too; otherwise `error` says what is missing.
+void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity);
+
 /// How an outgoing connection is secured.
 typedef struct cyc_tls_use {
   cyc_tls *tls;      ///< NULL: not at all

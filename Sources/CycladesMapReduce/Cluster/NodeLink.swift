@@ -63,9 +63,10 @@ final class NodeLink: Endpoint {
   private func connect() {
     guard !isClosed else { return }
     silentLooks = 0
+    let address = nodes[next % nodes.count]
     connection = reactor.connect(
-      to: nodes[next % nodes.count], mode: .frames(maximumSize: Frame.maximumSize),
-      timeout: .seconds(2), endpoint: self)
+      to: address, mode: .frames(maximumSize: Frame.maximumSize),
+      tls: reactor.frameTLS(naming: address), timeout: .seconds(2), endpoint: self)
   }
 
   private func watch() {

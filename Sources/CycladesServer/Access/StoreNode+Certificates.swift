@@ -20,7 +20,7 @@ extension StoreNode {
       let isNews = flaw != nil && flaw == seen && flaw != said
       if let flaw, isNews {
         logger.error(
-          "the certificates stay as they were, and this node would not start again: \(flaw)")
+          "the certificates stay as they were; fix the renewed files before a restart: \(flaw)")
       }
       watchCertificates(seen: flaw, said: isNews || flaw == nil ? flaw : said)
     }

@@ -22,7 +22,7 @@ public enum NodeRequest {
     configuration.receiveBlocks = 4
     configuration.poolBudgetBytes = 64 << 20
     do {
-      let tls = try tls ?? environmentTLS()
+      let tls = try (tls ?? environmentTLS())?.naming(address)
       let thread = try ReactorThread.start(
         name: "cyclades-request", configuration: configuration,
         logger: Logger(label: "cyclades.request") { _ in SwiftLogNoOpLogHandler() }
@@ -49,6 +49,10 @@ public enum NodeRequest {
     let advice =
       switch reason {
       case .endOfInput: "; if it speaks TLS, name the roots to trust in CYCLADES_TLS_ROOTS"
+      case .tlsFailed where reason.description.hasSuffix("mismatch"):
+        "; the certificate must be valid for the name in CYCLADES_TLS_SERVER_NAME if that is set, "
+          + "otherwise for \(address.hostName ?? address.host). Connect by a name that it has, or set "
+          + "that variable to one"
       case .tlsFailed:
         "; CYCLADES_TLS_ROOTS names the roots to trust, and where clients have to show a certificate, "
           + "CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY name that"
