@@ -170,8 +170,9 @@ extension StoreNode {
         node == id ? "myself" : nil, master == nil ? "master" : "slave", isConnected ? nil : "fail",
       ]
       let peerPort = peerAddress(of: node)?.port ?? 0
+      // Redis writes IPv6 hosts without brackets here; clients split at the last colon.
       var fields = [
-        directory.clusterID(of: node), "\(address)@\(peerPort)",
+        directory.clusterID(of: node), "\(address.host):\(address.port)@\(peerPort)",
         flags.compactMap(\.self).joined(separator: ","),
         master.map(directory.clusterID) ?? "-",
       ]

@@ -42,6 +42,24 @@ extension ServerTests {
       #expect(try client.ask("CLUSTER", "FROB").isError("ERR"))
     }
 
+    @Test("IPv6 hosts have no brackets, as in Redis")
+    func ipv6() throws {
+      let server = try FakeServer { $0.announcedHost = "fd00::1" }
+      defer { server.stop() }
+      let (cluster, plain) = (try server.clusterClient(), try server.client())
+      let nodes = try cluster.ask("CLUSTER", "NODES").text ?? ""
+      #expect(nodes.contains(" fd00::1:\(server.ports.cluster)@"))
+      let replies = [
+        try cluster.ask("CLUSTER", "SLOTS"), try cluster.ask("CLUSTER", "SHARDS"),
+        try plain.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"),
+        try plain.ask("SENTINEL", "MASTERS"),
+      ]
+      for reply in replies {
+        let leaves = (0..<5).reduce([reply]) { all, _ in all + all.flatMap(\.elements) }
+        #expect(leaves.contains(.bulk("fd00::1")))
+      }
+    }
+
     @Test("keys that another node leads are answered with MOVED")
     func moved() throws {
       let server = try FakeServer(FakeHost.Script(leader: NodeID(2)))
