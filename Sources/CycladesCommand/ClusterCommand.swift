@@ -57,7 +57,8 @@ struct ClusterCommand: AsyncParsableCommand {
   @OptionGroup var tls: TLSSettings
 
   func validate() throws {
-    guard ReactorConfiguration.IO(rawValue: io) != nil else {
+    try tls.checkClientRoots()
+    guard ReactorConfiguration.IO(rawValue: io.lowercased()) != nil else {
       throw ValidationError("--io: '\(io)' is none of auto, uring, epoll")
     }
     guard (1...ClusterMap.nodesMax).contains(nodes) else {
@@ -102,11 +103,13 @@ struct ClusterCommand: AsyncParsableCommand {
   /// How this command talks to the nodes.
   private func ownTLS() throws -> TLS? {
     if tls.tlsClientRoots == nil { return try tls.ofNodes() }
-    guard let own = try environmentFrameTLS() else {
+    guard var own = try environmentFrameTLS() else {
       throw ValidationError(
         "with --tls-client-roots this command has to show a client's certificate, too: name it in "
           + "CYCLADES_TLS_CERTIFICATE, its key in _KEY, and the nodes' roots in _ROOTS")
     }
+    // The nodes are this command's own children.
+    own.verifiesHostNames = false
     return own
   }
 

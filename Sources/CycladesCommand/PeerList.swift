@@ -8,6 +8,7 @@ struct PeerList {
   init(parsing text: String) throws(CommandFailure) {
     for item in text.split(separator: ",", omittingEmptySubsequences: false) {
       let sides = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        .map(Self.trimmed)
       guard sides.count == 2, let number = UInt32(sides[0]) else {
         throw CommandFailure("--peers: '\(item)' is not NUMBER=HOST:PORT")
       }
@@ -15,6 +16,12 @@ struct PeerList {
         throw CommandFailure("--peers: node \(number) is listed twice")
       }
     }
+  }
+
+  private static func trimmed(_ text: Substring) -> Substring {
+    var text = text.drop(while: \.isWhitespace)
+    while text.last?.isWhitespace == true { text.removeLast() }
+    return text
   }
 
   /// The addresses of all nodes.

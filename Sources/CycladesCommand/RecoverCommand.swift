@@ -51,12 +51,13 @@ struct RecoverCommand: ParsableCommand {
     }
   }
 
-  mutating func run() throws {
-    if let config {
-      let file = try ConfigurationFile(path: config, names: ServeSettings.names)
-      settings.fill(from: try ServeSettings.parse(file.arguments))
-    }
-    try settings.completeAlone()
+  func run() throws {
+    let source = try SettingsSource(flags: settings, config: config)
+    do { try recover(source.settings) } catch { throw source.locating(error) }
+  }
+
+  private func recover(_ settings: ServeSettings) throws {
+    var settings = settings
     // Nothing is listened on.
     settings.listen = settings.listen ?? "127.0.0.1:0"
     settings.plain = settings.plain ?? "127.0.0.1:0"

@@ -64,7 +64,8 @@ enum EntryPoint {
     // Help, version and explicit exit codes print themselves.
     if code.isSuccess || error is ExitCode { RootCommand.exit(withError: error) }
     let isUsage = code == .validationFailure
-    let message = RootCommand.message(for: error).split(separator: "\n").joined(separator: " ")
+    let message = Redaction.hidingPasswords(in: RootCommand.message(for: error))
+      .split(separator: "\n").joined(separator: " ")
     writeAll(
       "cyclades: \(message)\(isUsage ? " (see '\(commandName) --help')" : "")\n", to: STDERR_FILENO)
     exit(isUsage ? code.rawValue : EXIT_FAILURE)

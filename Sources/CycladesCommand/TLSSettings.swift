@@ -5,13 +5,13 @@ import CycladesTransport
 struct TLSSettings: ParsableArguments {
   @Option(
     help: """
-      This node's certificate, in PEM format, with those between it and a root behind it. With it all \
-      ports speak TLS. 'cyclades' itself trusts the roots that $CYCLADES_TLS_ROOTS names, and shows the \
+      This node's certificate, in PEM format, with those between it and a root behind it; valid for \
+      serverAuth and clientAuth. With it all ports speak TLS. 'cyclades' itself trusts the roots that $CYCLADES_TLS_ROOTS names, and shows the \
       certificate of $CYCLADES_TLS_CERTIFICATE and $CYCLADES_TLS_KEY.
       """)
   var tlsCertificate: String?
 
-  @Option(help: "The key of --tls-certificate.")
+  @Option(help: "The key of --tls-certificate, without a passphrase.")
   var tlsKey: String?
 
   @Option(
@@ -24,15 +24,8 @@ struct TLSSettings: ParsableArguments {
 
   static let names: Set<String> = ["tls-certificate", "tls-key", "tls-roots", "tls-client-roots"]
 
-  /// Takes from a file what the command line left open.
-  mutating func fill(from file: TLSSettings) {
-    tlsCertificate = tlsCertificate ?? file.tlsCertificate
-    tlsKey = tlsKey ?? file.tlsKey
-    tlsRoots = tlsRoots ?? file.tlsRoots
-    tlsClientRoots = tlsClientRoots ?? file.tlsClientRoots
-  }
-
-  func validate() throws {
+  /// Not `validate()`, which would run before flags and file are merged.
+  func checkClientRoots() throws {
     guard tlsClientRoots == nil || tlsCertificate != nil else {
       throw ValidationError("--tls-client-roots needs --tls-certificate")
     }
@@ -40,6 +33,7 @@ struct TLSSettings: ParsableArguments {
 
   /// What nodes show each other; nil without TLS.
   func ofNodes() throws -> TLS? {
+    try checkClientRoots()
     let settings = [tlsCertificate, tlsKey, tlsRoots]
     guard settings.contains(where: { $0 != nil }) else { return nil }
     guard settings.allSatisfy({ $0 != nil }) else {
@@ -51,7 +45,8 @@ struct TLSSettings: ParsableArguments {
   /// What this process shows where clients are listened to: the node's certificate, unless clients' certificates lead
   /// to other roots and the environment has one.
   func asClient() throws -> TLS? {
-    let nodes = try ofNodes()
+    var nodes = try ofNodes()
+    nodes?.verifiesHostNames = true
     return tlsClientRoots == nil ? nodes : try environmentFrameTLS() ?? nodes
   }
 

@@ -75,6 +75,14 @@ final class Rights: Sendable {
 
   // MARK: Rules
 
+  /// Whether a word has the form of a rule about commands, keys or channels.
+  static func isRule(_ word: Substring) -> Bool {
+    let keywords = [
+      "allkeys", "resetkeys", "allchannels", "resetchannels", "allcommands", "nocommands",
+    ]
+    return word.first.map("~%&+-".contains) == true || keywords.contains(word.lowercased())
+  }
+
   /// Reads rules; `nil` when they allow everything.
   ///
   /// - Throws: ``AccessError`` for a word that is no rule about commands, keys or channels.
@@ -84,7 +92,7 @@ final class Rights: Sendable {
     var channels: [Substring]? = []
     for rule in rules {
       let rest = rule.dropFirst()
-      switch rule {
+      switch rule.lowercased() {
       case "allkeys", "~*": keys = nil
       case "resetkeys": keys = []
       case "allchannels", "&*": channels = nil

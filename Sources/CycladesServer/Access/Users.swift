@@ -26,8 +26,10 @@ final class User: Sendable {
   /// Reads `on | off`, `nopass`, `>password`, and the rules of ``Rights``, in their order.
   init(_ name: String, rules: [Substring]) throws(AccessError) {
     var (isOn, needsNoPassword, passwords, others) = (false, false, [Password](), [Substring]())
+    var previous: Substring?
     for rule in rules {
-      switch rule {
+      defer { previous = rule }
+      switch rule.lowercased() {
       case "on": isOn = true
       case "off": isOn = false
       case "nopass": (needsNoPassword, passwords) = (true, [])
@@ -35,9 +37,21 @@ final class User: Sendable {
       case "reset": (isOn, needsNoPassword, passwords, others) = (false, false, [], [])
       case "sanitize-payload", "skip-sanitize-payload": break
       default:
-        guard rule.first != "#" else {
-          throw AccessError("a password is written as >password, not as its hash")
+        guard rule.first != "#", rule.first != "!" else {
+          throw AccessError(
+            "a password is written as >password, not as its hash; for a comment, put a space after '#'"
+          )
         }
+        // Error messages quote unknown rules, and must not quote a password.
+        guard Rights.isRule(rule) || rule.first == ">" || previous?.first != ">" else {
+          throw AccessError(
+            "the word after the password is no rule; write a password with spaces as >\"two words\""
+          )
+        }
+        guard rule.first != "<" else {
+          throw AccessError("'<password' is not supported; delete the >password rule instead")
+        }
+        guard rule != ">" else { throw AccessError("'>' needs a password directly after it") }
         if rule.first == ">", let password = Password(String(rule.dropFirst())) {
           passwords.append(password)
           needsNoPassword = false
@@ -144,27 +158,32 @@ final class Users {
   private static func read(_ path: String, _ password: Password?) throws(AccessError) -> [String:
     User]
   {
-    guard let bytes = FileManager.default.contents(atPath: path) else {
-      throw AccessError("cannot read \(path)")
+    let text: String
+    do {
+      text = try TextFile.read(path, kind: "users file")
+    } catch {
+      throw AccessError(error.description)
     }
     var users: [String: User] = [:]
-    let lines = String(decoding: bytes, as: UTF8.self).split(
-      omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-    for (index, line) in lines.enumerated() {
-      let words = line.split(whereSeparator: \.isWhitespace)
-      guard let first = words.first, !first.hasPrefix("#") else { continue }
+    var lookalike: (name: String, line: Int)?
+    for (index, text) in TextFile.lines(of: text).enumerated() {
       do throws(AccessError) {
-        guard first == "user", words.count > 1 else {
-          throw AccessError("a line has the form 'user NAME rule ...'")
-        }
-        let name = String(words[1])
+        guard let line = try UserLine(text) else { continue }
+        let name = line.name
         guard users[name] == nil else { throw AccessError("'\(name)' is there already") }
-        users[name] = try User(name, rules: Array(words.dropFirst(2)))
+        users[name] = try User(name, rules: line.rules)
+        if name.lowercased() == defaultName { lookalike = (name, index + 1) }
       } catch {
         throw AccessError("\(path), line \(index + 1): \(error)")
       }
     }
     if users[defaultName] == nil {
+      // Otherwise 'user Default off' would leave the default user on.
+      if let lookalike {
+        throw AccessError(
+          "\(path), line \(lookalike.line): user names are case-sensitive, so '\(lookalike.name)' is not "
+            + "the default user. Write 'default', or add a line for 'default'")
+      }
       guard let password else {
         throw AccessError(
           "\(path) does not say what those may do who give no name: add 'user default off', or set a password"

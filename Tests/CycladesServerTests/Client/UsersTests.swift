@@ -202,6 +202,17 @@ extension ServerTests {
         ("users", "has the form 'user NAME rule ...'"),
         ("user default on\nuser default off", "'default' is there already"),
         ("user default on #30c952", "a password is written as >password"),
+        ("user default on +@all #\(String(repeating: "5e", count: 31))5z -del", "not as its hash"),
+        ("user default off\nuser 'app on", "line 2: unbalanced quote"),
+        ("user default off\nuser a on ~\"app:* +get", "line 2: unbalanced quote"),
+        ("user default on >“secret”", "line 1: the line has typographic quotes"),
+        ("user “default” off", "line 1: the line has typographic quotes"),
+        ("user default on >sec\u{200B}ret", "line 1: the line has the invisible character U+200B"),
+        ("user default on >secret\0", "line 1: the line has a NUL byte"),
+        ("user default on >open sesame", "line 1: the word after the password is no rule"),
+        ("user default on > secret", "line 1: '>' needs a password"),
+        ("user: default off", "line 1: a line has the form"),
+        ("user Default off", "line 1: user names are case-sensitive"),
       ]
       for (text, message) in cases {
         let file = try File(text)
@@ -210,6 +221,45 @@ extension ServerTests {
         }
         #expect(error.map { "\($0)".contains(message) } == true, "\(text): \(error as Any)")
       }
+    }
+
+    @Test(
+      "a users file may be written in several ways",
+      arguments: [
+        "\u{FEFF}user default off\r\nuser app on >secret ~app:* +get\r\n",
+        "USER default OFF\nUser app On >secret ResetKeys ~app:* NoCommands +GET",
+        "user = default off\nuser=app on >secret ~app:* +get",
+        "user default off # nobody\nuser app on >secret ~app:* +get #it's read-only, no +set",
+        "user 'default' off\nuser \"app\" on '>secret' \"~app:*\" '+get'",
+        "user default off\nuser app on >'secret' %R~\"app:*\" +get",
+      ])
+    func spellings(text: String) throws {
+      let file = try File(text)
+      let server = try FakeServer { $0.usersFile = file.path }
+      defer { server.stop() }
+      let client = try server.client()
+      #expect(try client.ask("GET", "app:1").isError("NOAUTH"))
+      #expect(try client.ask("AUTH", "app", "Secret").isError("WRONGPASS"))
+      #expect(try client.ask("AUTH", "app", "secret") == .ok)
+      #expect(try client.ask("GET", "app:1") == .null)
+      #expect(try client.ask("GET", "other").isError("NOPERM"))
+      #expect(try client.ask("SET", "app:1", "1").isError("NOPERM"))
+    }
+
+    @Test("passwords keep their special characters, and quotes allow spaces")
+    func passwords() throws {
+      let literal = ["a#b", "#a", "it's", "'open", "a=b", "x\"", "\"quoted\"", "Zürich;", "a\\"]
+      let file = try File(
+        "user default off\nuser literal on \(literal.map { ">" + $0 }.joined(separator: " "))\n"
+          + "user spaced on >\"two # words\" '>it is' # comment")
+      let server = try FakeServer { $0.usersFile = file.path }
+      defer { server.stop() }
+      let client = try server.client()
+      for password in literal { #expect(try client.ask("AUTH", "literal", password) == .ok) }
+      #expect(try client.ask("AUTH", "literal", "a").isError("WRONGPASS"))
+      #expect(try client.ask("AUTH", "spaced", "two # words") == .ok)
+      #expect(try client.ask("AUTH", "spaced", "it is") == .ok)
+      #expect(try client.ask("AUTH", "spaced", "two").isError("WRONGPASS"))
     }
 
     @Test("who connects after the anonymous user was switched off has to log in")

@@ -1,0 +1,76 @@
+import FoundationEssentials
+
+/// A data folder that an earlier version created by taking `=`, single quotes or `~` as part of its name.
+///
+/// A node that started beside it would come up empty.
+struct MisnamedFolder {
+  /// The absolute path.
+  let path: String
+
+  /// Finds the folder that a `data` line used to mean.
+  ///
+  /// - Parameters:
+  ///   - text: the line after the setting's name.
+  ///   - intended: what the line means now; `nil` if it is refused.
+  init?(text: Substring, intended: String?) {
+    var candidates = [Self.literalValue(of: text)]
+    // The line may have been corrected without moving the folder.
+    if let intended, !Self.hasContents(intended) { candidates += Self.misspellings(of: intended) }
+    let found = candidates.first { candidate in
+      Self.hasContents(candidate) && !(intended.map { Self.isSameFolder($0, candidate) } ?? false)
+    }
+    guard let found else { return nil }
+    path = Self.absolute(found)
+  }
+
+  /// Names the folder and says how to keep its data.
+  func advice(intended: String?) -> String {
+    let quote = path.contains("\"") || path.contains("$") ? "'" : "\""
+    let keep = "keep using it with the line: data \(quote)\(path)\(quote)"
+    let found = "An earlier version kept the data in the folder \"\(path)\""
+    guard let intended else { return "\(found). Rename it to the path you mean, or \(keep)" }
+    let meaning = "'data' means \"\(Self.absolute(intended))\""
+    return Self.hasContents(intended)
+      ? "\(meaning), which is not empty. \(found). Move that one away if it is obsolete, or \(keep)"
+      : "\(meaning), which has no data. \(found). Move it to the new path, or \(keep)"
+  }
+
+  /// The value as earlier versions read it: only double quotes and comments were removed.
+  private static func literalValue(of text: Substring) -> String {
+    let value = text.drop(while: \.isWhitespace)
+    if value.first == "\"", let end = value.dropFirst().lastIndex(of: "\"") {
+      let next = value[end...].dropFirst().first { !$0.isWhitespace }
+      if next == nil || next == "#" { return String(value[..<end].dropFirst()) }
+    }
+    return String(SettingValue.withoutComment(value))
+  }
+
+  /// The names that the usual ways to write `path` resulted in.
+  private static func misspellings(of path: String) -> [String] {
+    var spellings = [path]
+    if let home = homeDirectory(of: nil), path.hasPrefix(home + "/") {
+      let rest = path.dropFirst(home.count)
+      spellings += ["~\(rest)", "$HOME\(rest)", "${HOME}\(rest)"]
+    }
+    let quotes = [("", ""), ("'", "'"), ("\"", "\""), ("“", "”"), ("‘", "’"), ("", ";")]
+    return ["", "= ", "=", ": "].flatMap { separator in
+      quotes.flatMap { open, close in spellings.map { "\(separator)\(open)\($0)\(close)" } }
+    }
+  }
+
+  /// A folder that cannot be listed counts as having contents.
+  private static func hasContents(_ path: String) -> Bool {
+    guard folderIdentity(of: path) != nil else { return false }
+    let names = try? FileManager.default.contentsOfDirectory(atPath: path)
+    return names?.contains { $0 != "lost+found" } ?? true
+  }
+
+  private static func isSameFolder(_ a: String, _ b: String) -> Bool {
+    folderIdentity(of: a) == folderIdentity(of: b)
+  }
+
+  private static func absolute(_ path: String) -> String {
+    let current = FileManager.default.currentDirectoryPath
+    return path.hasPrefix("/") ? path : (current == "/" ? "" : current) + "/" + path
+  }
+}
