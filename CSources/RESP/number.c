@@ -3,10 +3,11 @@
  * may rely on being refused, and the same text must mean the same on every replica.
  *
  * INCRBYFLOAT adds in `long double`, which is what Redis does and what its documented results come
- * from: 80-bit on x86-64, 128-bit on arm64. Replicas of one group must therefore run on one
- * architecture; the state digest shows it when they do not.
+ * from: 80-bit on x86-64, 128-bit on arm64. So nodes and data folders of different architectures
+ * refuse each other.
  */
 #include "CCycladesRESP.h"
+#include "c_locale.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -14,6 +15,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+locale_t cyc_c_locale;
+
+__attribute__((constructor)) static void make_locale(void) {
+  cyc_c_locale = newlocale(LC_ALL_MASK, "C", NULL);
+}
 
 bool cyc_integer_parse(const uint8_t *text, size_t length, int64_t *value) {
   if (length == 0 || length > CYC_INTEGER_MAX_BYTES) return false;
@@ -51,24 +58,25 @@ size_t cyc_integer_format(int64_t value, uint8_t *out) {
 
 bool cyc_double_parse(const uint8_t *text, size_t length, bool is_lenient, double *value) {
   char buffer[CYC_DECIMAL_MAX_BYTES];
-  if (length >= sizeof buffer || (!is_lenient && (length == 0 || isspace(text[0])))) return false;
+  if (length >= sizeof buffer) return false;
+  if (!is_lenient && (length == 0 || isspace_l(text[0], cyc_c_locale))) return false;
   if (length != 0) memcpy(buffer, text, length);
   buffer[length] = 0;
   char *end = NULL;
   errno = 0;
-  *value = strtod(buffer, &end);
+  *value = strtod_l(buffer, &end, cyc_c_locale);
   if (end != buffer + (is_lenient ? strlen(buffer) : length) || isnan(*value)) return false;
   return is_lenient || errno != ERANGE || !(isinf(*value) || fpclassify(*value) == FP_ZERO);
 }
 
 static bool decimal_parse(const uint8_t *text, size_t length, long double *value) {
   char buffer[CYC_DECIMAL_MAX_BYTES];
-  if (length == 0 || length >= sizeof buffer || isspace(text[0])) return false;
+  if (length == 0 || length >= sizeof buffer || isspace_l(text[0], cyc_c_locale)) return false;
   memcpy(buffer, text, length);
   buffer[length] = 0;
   char *end = NULL;
   errno = 0;
-  *value = strtold(buffer, &end);
+  *value = strtold_l(buffer, &end, cyc_c_locale);
   if (end != buffer + length || isnan(*value) || errno == EINVAL) return false;
   return errno != ERANGE || !(isinf(*value) || fpclassify(*value) == FP_ZERO);
 }
@@ -96,12 +104,16 @@ cyc_decimal_status cyc_decimal_add(
   x += y;
   if (isnan(x) || isinf(x)) return CYC_DECIMAL_OVERFLOW;
   /* The largest long double has 4933 digits before the point, so the buffer is large enough. */
+  const locale_t outer = uselocale(cyc_c_locale);
   *out_length = trim(out, snprintf((char *)out, CYC_DECIMAL_MAX_BYTES, "%.17Lf", x));
+  uselocale(outer);
   return CYC_DECIMAL_OK;
 }
 
 size_t cyc_fixed_format(double value, int places, bool is_trimmed, uint8_t *out) {
   /* The largest double has 309 digits before the point. */
+  const locale_t outer = uselocale(cyc_c_locale);
   const int length = snprintf((char *)out, CYC_FIXED_MAX_BYTES, "%.*f", places, value);
+  uselocale(outer);
   return is_trimmed ? trim(out, length) : (size_t)length;
 }

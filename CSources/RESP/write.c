@@ -6,6 +6,7 @@
  * and doubles, which RESP2 lacks, become bulk strings there, as in Redis.
  */
 #include "CCycladesRESP.h"
+#include "c_locale.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -24,8 +25,10 @@ size_t cyc_resp_write_number(uint8_t *out, char mark, int64_t value) {
 
 size_t cyc_resp_write_double(uint8_t *out, bool resp3, double value) {
   char text[32]; /* sign, 17 digits, point, exponent */
+  const locale_t outer = uselocale(cyc_c_locale);
   const int length = isinf(value) ? snprintf(text, sizeof text, value > 0 ? "inf" : "-inf")
                                   : snprintf(text, sizeof text, "%.17g", value);
+  uselocale(outer);
   size_t at = 1;
   if (resp3) {
     out[0] = ',';

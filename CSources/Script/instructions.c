@@ -12,8 +12,6 @@
 
 #include "layout.h"
 
-#include <assert.h>
-
 enum {
   // Instructions between two calls of the hook as long as it need not look at each.
   PORTION = 1000,
@@ -120,18 +118,14 @@ static void stop_at_comparison(lua_State *L, lua_Debug *here) {
   if (constant_length(L, here, i.c - CONSTANT) == 5) luaL_error(L, "found");
 }
 
-void cyc_script_check_layout(void) {
-  lua_State *L = luaL_newstate();
-  assert(L);
+bool cyc_script_check_layout(lua_State *L) {
   const thread *t = thread_of(L);
-  assert(t->stack < t->base && t->base == t->call->base);
-  assert(t->last - t->stack == 2 * LUA_MINSTACK - 1);
+  if (t->stack >= t->base || t->last - t->stack != 2 * LUA_MINSTACK - 1) return false;
+  if (t->base != t->call->base) return false;
   lua_sethook(L, stop_at_comparison, LUA_MASKCOUNT, 1);
   bool is_found = luaL_dostring(L, "local a = 'one' return a < 'other'") != 0;
-  cyc_script_check_texts(L);
-  cyc_script_check_json(L);
-  lua_close(L);
-  assert(is_found);
+  lua_sethook(L, NULL, 0, 0);
+  return is_found;
 }
 
 #endif

@@ -128,16 +128,18 @@ static inline double cyc_script_number(uint64_t bits, size_t size) {
   return value;
 }
 
-// Makes sure that this is the Lua that layout.h describes; the others, of the way it keeps texts,
-// and that the library for JSON is the one that json.c knows.
-void cyc_script_check_layout(void);
-void cyc_script_check_texts(lua_State *L);
-void cyc_script_check_json(lua_State *L);
+// Parts of `cyc_script_check_runtime`: whether Lua's threads and instructions, and its strings, are
+// laid out as layout.h says, and whether the library for JSON is the one that json.c knows.
+bool cyc_script_check_layout(lua_State *L);
+bool cyc_script_check_texts(lua_State *L);
+bool cyc_script_check_json(lua_State *L);
 
 // Fills the globals of a new state.
 int cyc_script_open_library(lua_State *L);
 // Puts the matching functions into the table of strings on top of the stack.
 void cyc_script_open_patterns(lua_State *L);
+// Redirects the transcendental functions of the table `math` on top to those of math.c.
+void cyc_script_redirect_math(lua_State *L);
 // Puts those for lists into the table of tables on top.
 void cyc_script_open_lists(lua_State *L);
 

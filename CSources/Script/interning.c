@@ -11,7 +11,6 @@
 
 #include "layout.h"
 
-#include <assert.h>
 #include <limits.h>
 #include <xxhash.h>
 
@@ -124,13 +123,13 @@ userdata *luaS_newudata(lua_State *L, size_t length, void *environment) {
   return u;
 }
 
-void cyc_script_check_texts(lua_State *L) {
+bool cyc_script_check_texts(lua_State *L) {
   common *all = common_of(L);
   uint32_t count = 0;
   for (int i = 0; i < all->texts.chain_count; i++) {
     for (text *t = all->texts.chains[i]; t; t = t->next) count++;
   }
-  assert(count == all->texts.count && all->main_thread == (object *)(void *)L);
+  return count == all->texts.count && all->main_thread == (object *)(void *)L;
 }
 
 #endif

@@ -8,8 +8,6 @@
 
 #include "internal.h"
 
-#include <assert.h>
-
 enum {
   // Steps that a value costs which becomes JSON.
   VALUE_STEPS = 20,
@@ -132,7 +130,7 @@ int cyc_script_open_json(lua_State *L) {
   return 1;
 }
 
-void cyc_script_check_json(lua_State *L) {
+bool cyc_script_check_json(lua_State *L) {
   run_state run = {.state = L, .steps = UINT64_MAX};
   cyc_script_running = &run;
   lua_pushcfunction(L, luaopen_cjson);
@@ -144,7 +142,7 @@ void cyc_script_check_json(lua_State *L) {
   lua_setglobal(L, "cjson");
   lua_gc(L, LUA_GCCOLLECT, 0);
   cyc_script_running = NULL;
-  assert(is_known);
+  return is_known;
 }
 
 #endif

@@ -3,7 +3,7 @@
 
 // How Lua 5.1.5 lays out what the files have to know that take the place of
 // its own, or look into it, and tells nobody.
-// It is the last version of 5.1; `cyc_script_check_layout` makes sure that it is the one.
+// It is the last version of 5.1; `cyc_script_check_runtime` makes sure that it is the one.
 
 #include "internal.h"
 
@@ -106,7 +106,10 @@ typedef struct function {
   OBJECT;
   uint8_t is_native, upvalue_count;
   void *gray, *globals;
-  const code *code;
+  union {
+    const code *code;
+    lua_CFunction native;
+  };
 } function;
 
 // Made in interning.c; raises an error.

@@ -489,6 +489,7 @@ int cyc_script_open_library(lua_State *L) {
 
   lua_getfield(L, -1, "math");
   luaL_register(L, NULL, numbers);
+  cyc_script_redirect_math(L);
   wrap_all(L);
   lua_pop(L, 1);
   open_redis(L);

@@ -19,6 +19,7 @@
 #include "layout.h"
 
 #include <assert.h>
+#include <locale.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,6 +61,9 @@ struct cyc_script_arena {
   large_block large;  // the head of a ring
   _Alignas(UNIT) uint8_t bytes[];
 };
+
+_Static_assert(offsetof(arena, bytes) == 752,
+               "moving Lua's objects changes the order of `pairs`, and so how old logs replay");
 
 static const size_t room = ARENA_BYTES - offsetof(arena, bytes);
 
@@ -138,33 +142,32 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
 // ------------------------------------------------------------------------------------- arenas
 
 _Thread_local run_state *cyc_script_running;
+// The thread's locale, put back at the end of a run.
+static _Thread_local locale_t outer_locale;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static arena *idle;
 
 static const int private = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
-// Address space for an arena, all zeros.
+// Address space for an arena, all zeros, at a multiple of 4 GiB. The place is asked for, not cut
+// out of a larger reservation, which a limit on the process' address space may not allow.
 static arena *reserve(void) {
-  const size_t half = (size_t)1 << 32;
-  uint8_t *all = mmap(NULL, half + ARENA_BYTES, PROT_NONE, private, -1, 0);
-  if (all == MAP_FAILED) {
-    // Somebody allows this process few addresses: then the order of such keys is one of its own.
-    void *any = mmap(NULL, ARENA_BYTES, PROT_READ | PROT_WRITE, private, -1, 0);
-    assert(any != MAP_FAILED);
-    return any;
+  const uintptr_t step = (uintptr_t)1 << 32;
+  const int access = PROT_READ | PROT_WRITE;
+  uint8_t *found = mmap(NULL, ARENA_BYTES, access, private, -1, 0);
+  assert(found != MAP_FAILED);
+  for (uintptr_t at = (uintptr_t)found & ~(step - 1); (uintptr_t)found % step != 0; at -= step) {
+    munmap(found, ARENA_BYTES);
+    found = mmap((void *)at, ARENA_BYTES, access, private, -1, 0);
+    assert(found != MAP_FAILED && at > 0);
   }
-  uint8_t *start = (uint8_t *)(((uintptr_t)all + half - 1) & ~(half - 1));
-  size_t before = (size_t)(start - all);
-  if (before > 0) munmap(all, before);
-  if (before < half) munmap(start + ARENA_BYTES, half - before);
-  int code = mprotect(start, ARENA_BYTES, PROT_READ | PROT_WRITE);
-  assert(code == 0);
-  return (arena *)start;
+  return (arena *)found;
 }
 
 static arena *make(void) {
-  cyc_script_check_layout();
+  const char *fault = cyc_script_check_runtime();
+  assert(!fault);
   arena *a = reserve();
   a->large.next = a->large.previous = &a->large;
   a->run = (run_state){.steps = UINT64_MAX, .memory = LIBRARY_BYTES};
@@ -184,6 +187,9 @@ lua_State *cyc_script_begin(run_state run) {
   arena *a = idle;
   if (a) idle = a->next;
   pthread_mutex_unlock(&lock);
+  // Lua parses, prints and compares by the locale, which a program that embeds the store may have
+  // set. The C library hands out the "C" locale without allocating.
+  outer_locale = uselocale(newlocale(LC_ALL_MASK, "C", NULL));
   if (!a) a = make();
   run.state = a->run.state;
   a->run = run;
@@ -194,6 +200,7 @@ lua_State *cyc_script_begin(run_state run) {
 void cyc_script_end(lua_State *L) {
   arena *a = (arena *)run_of(L);
   cyc_script_running = NULL;
+  freelocale(uselocale(outer_locale));
   while (a->large.next != &a->large) give_back(a, a->large.next + 1, 0);
   free(a->run.answer.bytes);
   if (a->mark.used > KEPT_BYTES) {

@@ -16,10 +16,6 @@
 // seconds.
 // An entry of the log that never ended would end the shard for good. So nothing may be added to
 // the library that can take long without spending.
-//
-// Beyond this library's reach: transcendental functions of libm may differ in the last bit between
-// processors. A script whose writes depend on that makes replicas differ, which they notice and
-// mend.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -98,6 +94,23 @@ void cyc_script_end_text(lua_State *L) {
   cyc_script_buffer *text = &run_of(L)->answer;
   lua_pushlstring(L, text->length > 0 ? (char *)text->bytes : "", text->length);
   run_of(L)->memory += text->length;
+}
+
+// ------------------------------------------------------------------------------------- runtime
+
+const char *cyc_script_check_runtime(void) {
+  extern const char lua_ident[];
+  if (!strstr(lua_ident, " 5.1.5 ")) return "the Lua library is not version 5.1.5";
+  lua_State *L = luaL_newstate();
+  assert(L);
+  const char *fault = NULL;
+  if (!cyc_script_check_layout(L) || !cyc_script_check_texts(L)) {
+    fault = "the Lua library was built with another memory layout";
+  } else if (!cyc_script_check_json(L)) {
+    fault = "the lua-cjson library is not version 2.1.0";
+  }
+  lua_close(L);
+  return fault;
 }
 
 // -------------------------------------------------------------------------------------- errors

@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesReplication
+import CycladesStore
 public import CycladesTransport
 public import Logging
 import Synchronization
@@ -113,6 +114,13 @@ public final class StoreServer: Sendable {
   /// Starts the reactors: the first recovers its part of the data, the others theirs at the same time. Only then the
   /// first opens the ports, so that no client waits meanwhile; the others join them, and all serve.
   private func launch() throws -> Phase {
+    // At the first script it would be too late: that is in the log, and would stop every replica.
+    if let fault = Script.runtimeFault {
+      throw ServerError(
+        .startFailed,
+        "scripts cannot run: \(fault). Build Cyclades with Lua 5.1.5 and lua-cjson 2.1.0, or "
+          + "without the trait Scripts")
+    }
     var configuration = configuration
     configuration.memoryCeiling = memoryBytes().map { $0 / 4 * 3 }
     try SharedFolder.prepare(

@@ -7,6 +7,7 @@
  *   instructions.c  what instructions cost that may take long
  *   library.c   what a script finds there: Lua's own functions, and `redis`; further functions by
  *               their subjects in lists.c, pattern.c, json.c, msgpack.c and struct.c
+ *   math.c      `math` and `^`, with the same results on every processor
  *   functions.c libraries, which register functions that are called by their names
  *   interning.c, tables.c and objects.c, in place of Lua's own: how it keeps texts and tables and
  *               takes texts for numbers, and what that costs; layout.h describes what they share
@@ -75,11 +76,18 @@ typedef struct cyc_script {
   uint64_t seed;
   /* The protocol version of the caller, which shows in nulls alone. */
   bool resp3;
+  /* Computes with the C library's functions for doubles, whose last bit depends on the processor.
+   * Cluster version 1 does. */
+  bool uses_native_math;
   cyc_script_call *call;
   void *context;
   /* Set by the run: those that it took. */
   uint64_t steps;
 } cyc_script;
+
+/* NULL when the Lua that is linked in is the one whose internals this library relies on; else what
+ * differs. Running a script with another one aborts the process. */
+const char *cyc_script_check_runtime(void);
 
 /* Runs a script. The reply, of `length` bytes, is to be given to free(). */
 uint8_t *cyc_script_run(cyc_script *script, size_t *length);

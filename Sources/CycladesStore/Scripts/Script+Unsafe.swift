@@ -10,6 +10,11 @@ internal import CycladesReplication
     /// Whether this build can run them: with the package trait `Scripts`.
     package static let areKnown = true
 
+    /// Why the Lua that this build was linked with cannot be used; `nil` when it can.
+    package static var runtimeFault: String? {
+      unsafe cyc_script_check_runtime().map { unsafe String(cString: $0) }
+    }
+
     /// The name by which EVALSHA knows a script, its SHA-1 in hexadecimal digits.
     package static func name(of text: RawSpan) -> String {
       unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_NAME_BYTES)) {
@@ -105,6 +110,7 @@ internal import CycladesReplication
       for index in 2..<2 + keyCount { slots.insert(KeySlot(call[index])) }
       let given = onlyWithKeysGiven ? Set((2..<2 + keyCount).map { call[$0].array }) : nil
       let random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
+      let usesNativeMath = clusterVersion < .v2
       unsafe withUnsafeMutablePointer(to: &self) { shard in
         var calls = unsafe ScriptCalls(
           shard, call, slots, given, mayPublish: mayPublish && !onlyWithKeysGiven)
@@ -127,6 +133,7 @@ internal import CycladesReplication
               unsafe script.arguments = words.baseAddress! + 2 + keyCount
               unsafe script.argument_count = UInt32(words.count - 2 - keyCount)
               unsafe script.seed = random
+              unsafe script.uses_native_math = usesNativeMath
               unsafe script.resp3 = call.version == .v3
               unsafe script.context = UnsafeMutableRawPointer(calls)
               unsafe script.call = { context, words, count, flags, answer in
@@ -387,6 +394,7 @@ internal import CycladesReplication
 #else
   package enum Script {
     package static let areKnown = false
+    package static var runtimeFault: String? { nil }
     package static func name(of text: RawSpan) -> String { "" }
     package static func flaw(in text: RawSpan) -> String? { nil }
 
