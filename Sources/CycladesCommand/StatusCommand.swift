@@ -131,8 +131,22 @@ struct ClusterView {
     let head =
       "cluster \(asked.cluster): \(asked.nodes.count) nodes, \(led) of \(shards.count) shards led, "
       + "\(keys.grouped) keys" + (isMapLed ? "" : "; the cluster map has no leader")
+      + versionRemark
     return ([head, ""] + nodeTable(shards).lines + [""] + shardTable(shards).lines)
       .joined(separator: "\n")
+  }
+
+  /// The cluster version, and the nodes that keep it from rising.
+  private var versionRemark: String {
+    let reports = [asked] + others
+    guard let version = reports.compactMap(\.clusterVersion).max() else { return "" }
+    let nodes = reports.flatMap(\.nodes)
+    let highest = nodes.compactMap(\.supportedVersion).max() ?? version
+    let upgraded = Set(nodes.filter { $0.supportedVersion == highest }.map(\.id))
+    let behind = asked.nodes.filter { !upgraded.contains($0.id) }.map { String($0.id) }
+    guard highest > version, !behind.isEmpty else { return "; cluster version \(version)" }
+    return "; cluster version \(version), until node \(behind.joined(separator: ", ")) "
+      + "\(behind.count == 1 ? "supports" : "support") \(highest)"
   }
 
   private var isMapLed: Bool {

@@ -4,6 +4,7 @@ public struct ReplicationError: Error, CustomStringConvertible {
   public struct Code: Sendable, Hashable, CustomStringConvertible {
     private enum Kind: String {
       case badConfiguration, foreignFolder, folderBusy, damagedLog, ioFailed, notDone, unknown
+      case incompatibleVersion
     }
     private let kind: Kind
     /// The name of the code.
@@ -19,6 +20,8 @@ public struct ReplicationError: Error, CustomStringConvertible {
     public static let damagedLog = Code(kind: .damagedLog)
     /// The operating system refused a file operation.
     public static let ioFailed = Code(kind: .ioFailed)
+    /// The cluster, or the data folder, is at a cluster version that this build does not support.
+    public static let incompatibleVersion = Code(kind: .incompatibleVersion)
     /// The command was not executed and never will be.
     public static let notDone = Code(kind: .notDone)
     /// Nobody can say whether the command was, or will be, executed.

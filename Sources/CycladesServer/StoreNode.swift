@@ -24,6 +24,7 @@ final class StoreNode {
   /// `nil` where a test put another host in place.
   let rebalancer: Rebalancer?
   private(set) var splitter: ShardSplitter?
+  private var upgrader: VersionUpgrader?
   let commands = ServerCommands()
   let parser: RequestParser
   /// For clients that have not said the password.
@@ -157,6 +158,7 @@ final class StoreNode {
         configuration, $0, reactor: reactor, reactorIndex: share.index, logger: logger)
     }
     splitter = rebalancer == nil ? nil : ShardSplitter(self, logger: logger)
+    upgrader = replicaHost.map { VersionUpgrader(self, host: $0) }
     if share.index == 0, clientsMax < configuration.maximumClients {
       logger.notice(
         "fewer clients are served at once than configured: the process may not open more files",
@@ -172,6 +174,7 @@ final class StoreNode {
     for endpoint in endpoints { endpoint.node = nil }
     outcomes.node = nil
     siblings?.release()
+    upgrader?.stop()
     // Connections that end in an orderly way have taken their clients along already.
     clients = ClientTable(HostShare())
     subscriptions = Subscriptions()
@@ -182,6 +185,9 @@ final class StoreNode {
   }
 
   var id: NodeID { configuration.node }
+
+  /// The host of this reactor's replicas; `nil` where a test put another in place.
+  var replicaHost: ReplicaHost? { siblings?.host ?? host as? ReplicaHost }
 
   /// This reactor's copies of the shards it holds.
   var copies: some Sequence<StoreShard> {
@@ -224,6 +230,7 @@ final class StoreNode {
     try host.start()
     rebalancer?.start()
     splitter?.start()
+    upgrader?.start()
     if configuration.usersFile != nil { watchUsers() }
     if share.index > 0 { return }
     if configuration.tls != nil || configuration.reactor.frameTLS != nil { watchCertificates() }

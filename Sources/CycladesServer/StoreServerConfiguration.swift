@@ -120,6 +120,10 @@ public struct StoreServerConfiguration: Sendable {
   public var drainTimeout = Duration.seconds(5)
   /// Bounds of the replication layer, where nothing above decides them.
   package var hostLimits = HostLimits()
+  /// The highest cluster version that this node takes part in; tests stand in for other builds with it.
+  package var supportedVersion = ClusterVersion.latest
+  /// Shards depend on it: `INCRBYFLOAT` adds in `long double`, and Lua converts numbers as the processor does.
+  package var architecture = Architecture.native
   /// The reactor's limits and backend.
   public var reactor = ReactorConfiguration()
 

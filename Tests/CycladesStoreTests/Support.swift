@@ -78,9 +78,13 @@ final class Harness {
     return context
   }
 
-  init(valueBytesMax: Int = 512 << 20, memoryBytesMax: Int = .max, isAlone: Bool = true) {
+  init(
+    valueBytesMax: Int = 512 << 20, memoryBytesMax: Int = .max, isAlone: Bool = true,
+    clusterVersion: ClusterVersion = .latest
+  ) {
     shard = StoreShard(
       seed: 7, valueBytesMax: valueBytesMax, memoryBytesMax: memoryBytesMax, isAlone: isAlone)
+    shard.shard.clusterVersion = clusterVersion
   }
 
   /// A request with the names that keys have in the database.

@@ -100,6 +100,10 @@ public struct HostConfiguration: Sendable {
     initialState == 0 || other == 0 || initialState == other
   }
 
+  /// The highest cluster version that the groups' machines support; see `ReplicaHost+Versions.swift`.
+  package var supportedVersion: UInt32 = 1
+  /// Set where the machines' results depend on the architecture: peers and folders of another one are refused.
+  package var architecture: Architecture?
   /// Which of the node's groups the host has, where a node has several.
   package var share = HostShare()
   /// The life of the node, where another host of it has begun it.

@@ -59,9 +59,10 @@ extension ReplicaHost {
 }
 
 extension ReplicaHost: PeerHost {
-  func sendHello(_ connection: ConnectionID, _ doubt: LifeDoubt?) {
+  func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
+    if refusal?.isOfFirstRelease == true { return sendUnknownVersion(connection) }
     let body = introduction
-    var header = helloHeader(bodyByteCount: body.count, doubt)
+    var header = helloHeader(bodyByteCount: body.count, refusal?.doubt)
     reactor.send(connection, &header, body.rawSpan)
   }
 
@@ -78,6 +79,7 @@ extension ReplicaHost: PeerHost {
       kind: .hello, cluster: cluster, group: doubt?.rawValue ?? 0, sender: node,
       bodyByteCount: bodyByteCount)
     header.token = incarnation
+    header.configuration = compatibility.encoded
     header.extra = folder.identity.placement
     header.chain = configuration.initialState
     header.time = configuration.lease?.duration ?? 0
@@ -104,10 +106,10 @@ extension ReplicaHost: PeerHost {
     _ frame: Bytes, isVouchedFor: Bool = false
   ) -> Result<(PeerIdentity, isNews: Bool), PeerRefusal> {
     func refuse(
-      _ reason: String, _ doubt: LifeDoubt? = nil
+      _ reason: String, _ doubt: LifeDoubt? = nil, isOfFirstRelease: Bool = false
     ) -> Result<(PeerIdentity, isNews: Bool), PeerRefusal> {
       peersRefused += 1
-      return .failure(PeerRefusal(reason: reason, doubt: doubt))
+      return .failure(PeerRefusal(reason: reason, doubt: doubt, isOfFirstRelease: isOfFirstRelease))
     }
     let header: WireHeader
     do {
@@ -138,6 +140,15 @@ extension ReplicaHost: PeerHost {
       // What it is told on the way there is not for it either; but another node may only say that it is this one.
       if disks.incarnation(peer) == header.token { links[peer]?.renew() }
       return refuse(flaw)
+    }
+    let other = Compatibility(encoded: header.configuration)
+    // A node that founded a cluster of its own by mistake must not impose its version on this one.
+    let speaksForCluster = origin == nil || header.commit == origin
+    if let reason = incompatibility(with: other, of: peer) {
+      if speaksForCluster, other.requiredVersion > configuration.supportedVersion {
+        stopAsTooOld(reason)
+      }
+      return refuse(reason, isOfFirstRelease: header.configuration == 0)
     }
     let life = Life(
       folder: header.token, age: header.ballot.round, number: header.ballot.node.rawValue)
@@ -184,8 +195,11 @@ extension ReplicaHost: PeerHost {
     }
     let isOther = disks.incarnation(peer) != header.token
     if isOther { origins[peer] = nil }
-    let isNews = note(life, of: peer) || hasMoved || isOther || origins[peer] ?? 0 != header.commit
-    disks.note(peer, header.token, life: life.number, now: now)
+    let isNews =
+      note(life, of: peer) || hasMoved || isOther || origins[peer] ?? 0 != header.commit
+      || other.requiredVersion > disks.compatibility(peer)?.requiredVersion ?? 0
+    disks.note(peer, header.token, life: life.number, other, now: now)
+    if speaksForCluster { require(version: other.requiredVersion) }
     note(origin: header.commit, of: peer)
     announcements[peer] = announcement
     if links[peer] == nil || hasMoved { connect(to: peer, at: address) }
@@ -204,8 +218,10 @@ extension ReplicaHost: PeerHost {
     // Its introduction may be the last that it says, and only who was there can fall silent.
     noteSignOfLife(of: peer)
     pulse(to: peer)
-    // It may have been kept since the connection's first frame was written.
-    if origin != nil, origins[peer] != nil { repeatHello(to: peer) }
+    // Origin and required version may have changed since the connection's first frame was written.
+    if origin != nil && origins[peer] != nil || compatibility.requiredVersion > 1 {
+      repeatHello(to: peer)
+    }
     for index in replicas.indices {
       guard let replica = member(index), mayCount(peer, replica) else { continue }
       replica.step(.connected(peer, incarnation: disks.incarnation(peer)))

@@ -24,15 +24,28 @@ struct Identity: Equatable {
   var origin: UInt64?
   /// Nodes that this one went on without when a quorum was lost, and must never hear again.
   var givenUp: Set<NodeID> = []
+  /// The cluster version that a build must support to open the folder.
+  var requiredVersion: UInt32 = 1
+  /// Where the log was applied, if that matters to its state machines.
+  var architecture: Architecture?
 
   private static let head = "cyclades-data 1"
+  /// The required version is stored behind the cluster's name, between these. The first release knows of no
+  /// versions, but refuses a folder with another name and prints that name.
+  private static let versionNote = (
+    start: " (needs a Cyclades that supports cluster version ", end: ")"
+  )
 
   var text: String {
+    let note = Identity.versionNote
+    let name =
+      requiredVersion > 1 ? "\(cluster)\(note.start)\(requiredVersion)\(note.end)" : cluster
     var lines = [
-      Identity.head, "cluster \(cluster)", "node \(node.rawValue)", "log \(log)",
+      Identity.head, "cluster \(name)", "node \(node.rawValue)", "log \(log)",
       "incarnation \(incarnation)", "placement \(placement)",
     ]
     if initialState > 0 { lines.append("initial-state \(initialState)") }
+    if let architecture { lines.append("architecture \(architecture.rawValue)") }
     if let origin { lines.append("origin \(origin)") }
     if life > 0 { lines.append("life \(life)") }
     for peer in peers.keys.sorted() { lines.append("peer \(peer.rawValue) \(peers[peer]!)") }
@@ -77,7 +90,8 @@ struct Identity: Equatable {
       let incarnation = strings["incarnation"].flatMap({ UInt64($0) }),
       let placement = strings["placement"].flatMap({ UInt64($0) })
     else { return nil }
-    self.cluster = String(cluster)
+    (self.cluster, requiredVersion) = Identity.nameAndVersion(in: cluster)
+    architecture = strings["architecture"].map { UInt8($0).flatMap(Architecture.init) ?? .other }
     self.node = NodeID(rawValue: node)
     self.log = log
     self.incarnation = incarnation
@@ -88,6 +102,14 @@ struct Identity: Equatable {
     isCopy = strings["refused"] != nil
   }
 
+  private static func nameAndVersion(in text: Substring) -> (String, UInt32) {
+    let rest = text.dropLast(versionNote.end.count)
+    let digits = String(rest.reversed().prefix(while: \.isNumber).reversed())
+    guard let version = UInt32(digits), text.hasSuffix(versionNote.start + digits + versionNote.end)
+    else { return (String(text), 1) }
+    return (String(rest.dropLast(digits.count + versionNote.start.count)), version)
+  }
+
   /// Names a new folder.
   init(_ configuration: HostConfiguration, log: UInt64, incarnation: UInt64) {
     cluster = configuration.cluster
@@ -96,6 +118,7 @@ struct Identity: Equatable {
     self.incarnation = incarnation
     placement = DataFolder.placement(of: configuration.groups)
     initialState = configuration.initialState
+    architecture = configuration.architecture
   }
 }
 
@@ -141,6 +164,9 @@ final class DataFolder {
         try DataFolder.check(superblock.content.identity, against: configuration, path)
         if configuration.initialState > 0 {
           superblock.content.identity.initialState = configuration.initialState
+        }
+        if let architecture = configuration.architecture {
+          superblock.content.identity.architecture = architecture
         }
       } else {
         superblock = try Superblock.create(
@@ -190,6 +216,18 @@ final class DataFolder {
     if identity.node != configuration.node {
       throw ReplicationError(
         .foreignFolder, "\(path) belongs to node \(identity.node), not node \(configuration.node)")
+    }
+    if identity.requiredVersion > configuration.supportedVersion {
+      throw ReplicationError(
+        .incompatibleVersion,
+        "\(path) is at cluster version \(identity.requiredVersion), but this build supports only "
+          + "version \(configuration.supportedVersion): upgrade Cyclades on this node")
+    }
+    if let written = identity.architecture, let own = configuration.architecture, written != own {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(path) was written on \(written), and its log would give different results on \(own): "
+          + "run the node on \(written), or restore a backup into a new cluster")
     }
     guard identity.placement == placement(of: configuration.groups),
       configuration.mayShareState(with: identity.initialState)

@@ -13,16 +13,28 @@ extension MembershipSchedule {
 /// must be told what it missed, but it counts for nothing until the group has made it a member anew.
 struct PeerDisks {
   private var seen: [NodeID: (incarnation: UInt64, since: UInt64, life: UInt32)] = [:]
+  private var compatibilities: [NodeID: Compatibility] = [:]
 
   /// A peer that shows the same folder for so long is no other node with the same id, by mistake,
   /// that takes turns with the first.
   private static let settleTime: UInt64 = 3_000_000_000
 
   /// Notes what a peer said of itself at `now`, in nanoseconds.
-  mutating func note(_ peer: NodeID, _ incarnation: UInt64, life: UInt32, now: UInt64) {
+  mutating func note(
+    _ peer: NodeID, _ incarnation: UInt64, life: UInt32, _ compatibility: Compatibility, now: UInt64
+  ) {
     let last = seen[peer]
+    var compatibility = compatibility
+    // Handshakes on different connections overtake each other, and a folder's version only rises.
+    if last?.incarnation == incarnation, let known = compatibilities[peer] {
+      compatibility.requiredVersion = max(compatibility.requiredVersion, known.requiredVersion)
+    }
+    compatibilities[peer] = compatibility
     seen[peer] = (incarnation, last?.incarnation == incarnation ? last!.since : now, life)
   }
+
+  /// What a peer supports, and what its folder requires; `nil` when it never introduced itself.
+  func compatibility(_ peer: NodeID) -> Compatibility? { compatibilities[peer] }
 
   /// Whether a peer was last seen with that folder, and in that life.
   func isCurrent(_ peer: PeerIdentity) -> Bool {

@@ -8,9 +8,9 @@ protocol PeerHost: AnyObject {
   var logger: Logger { get }
   /// How many entries were decided in groups while this node led them.
   var decisions: UInt64 { get }
-  /// This node's introduction, the first frame on every connection in both directions; it says what speaks against
-  /// the other one's life.
-  func sendHello(_ connection: ConnectionID, _ doubt: LifeDoubt?)
+  /// This node's introduction, the first frame on every connection in both directions; it tells a peer that is
+  /// refused why.
+  func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?)
   /// Judges a first frame: who it is from, or why it is refused.
   func recognise(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
   /// Where to look for a peer that is not found at an address.
@@ -43,6 +43,8 @@ struct PeerRefusal: Error {
   var reason: String
   /// What speaks against its life, if that is why.
   var doubt: LifeDoubt?
+  /// The peer is too old, and predates cluster versions: it cannot tell that from a handshake.
+  var isOfFirstRelease = false
 }
 
 /// The frames that peers exchange.
@@ -207,7 +209,7 @@ final class PeerLink: Endpoint {
 
   func opened(_ connection: ConnectionID) {
     isConnected = true
-    host.sendHello(connection, nil)
+    host.sendHello(connection, refusing: nil)
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
       guard let self, !isReady, connection == self.connection else { return }
       host.reactor.close(connection, flush: false, reason: .timedOut)
@@ -345,7 +347,7 @@ final class PeerListener: Endpoint {
     switch host.recognise(frame) {
     case .success(let peer):
       peers[connection] = peer
-      host.sendHello(connection, nil)
+      host.sendHello(connection, refusing: nil)
     case .failure(let refusal):
       if refusals.isNews(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
@@ -356,7 +358,7 @@ final class PeerListener: Endpoint {
           ])
       }
       // Say who is here before closing: the other side then knows why, too.
-      host.sendHello(connection, refusal.doubt)
+      host.sendHello(connection, refusing: refusal)
       host.reactor.close(connection, flush: true)
     }
   }

@@ -43,12 +43,12 @@ extension StoreNode {
   }
 
   /// How long a hold lasts at most: who asked for it may be gone.
-  private static let holdMax = Duration.milliseconds(500)
+  static let holdMax = Duration.milliseconds(500)
 
   /// Holds writes back for one client, as CLIENT PAUSE does; but neither ends the other.
-  func hold(for client: UInt64) {
+  func hold(for client: UInt64, atMost duration: Duration = StoreNode.holdMax) {
     guard holds[client] == nil else { return }
-    holds[client] = reactor.schedule(after: Self.holdMax) { [weak self] in
+    holds[client] = reactor.schedule(after: duration) { [weak self] in
       _ = self?.endHold(for: client)
     }
   }

@@ -52,7 +52,7 @@ extension StoreNode {
     guard words.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
       return reply.appendError("ERR syntax error")
     }
-    guard !["join", "away", "back", "moved", "kept", "origin"].contains(words[0]) else {
+    guard !["join", "away", "back", "moved", "kept", "origin", "version"].contains(words[0]) else {
       return reply.appendError("ERR nodes see to that by themselves")
     }
     var change = words.joined(separator: " ")
@@ -168,7 +168,7 @@ extension StoreNode {
       origin: rebalancer?.map?.origin.map { String($0, radix: 16) }, epoch: rebalancer?.map?.epoch,
       ring: rebalancer?.map?.ringDigest,
       node: id.rawValue,
-      version: ServerVersion.cyclades,
+      version: ServerVersion.cyclades, clusterVersion: rebalancer?.map?.version.rawValue,
       uptimeSeconds: uptimeSeconds, clients: parts.total(\.clientCount),
       founders: configuration.founders.map(\.rawValue).sorted(),
       nodes: knownNodes.map { node in
@@ -182,7 +182,8 @@ extension StoreNode {
           plainAddress: directory.address(of: node, for: .plain)?.description,
           isConnected: directory.isConnected(to: node),
           isDiskFull: memory.disks.nodes.contains(node) ? true : nil,
-          clockError: clockErrors[node])
+          clockError: clockErrors[node],
+          supportedVersion: replicaHost?.compatibility(of: node)?.supportedVersion)
       },
       foundingShards: configuration.shards,
       shards: groups.filter { used.contains($0.id) }.map { status(of: $0, keyCounts) },

@@ -87,6 +87,8 @@ extension StoreServerConfiguration {
     // Spare shards begin without slots.
     host.initialState = UInt64(self.shards)
     host.isJoining = isJoining
+    host.supportedVersion = supportedVersion.rawValue
+    host.architecture = architecture
     // A command has other arguments beside its largest; more than that are refused as too large. Elements of
     // collections may have been put together inside, and have to fit when a shard is split.
     host.limits.commandBytesMax = max(maximumValueBytes, StoreShard.elementBytesMax) + (1 << 20)

@@ -29,6 +29,8 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var isDiskFull: Bool?
     /// By how many seconds its clock is ahead, or behind, below zero; `nil` when it agrees with those of most nodes.
     public var clockError: Int?
+    /// The highest cluster version that its build supports; `nil` until the node was heard once.
+    public var supportedVersion: UInt32?
   }
 
   /// A shard, seen from the reporting node's replica.
@@ -100,6 +102,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public var node: UInt32
   /// The version of the server software.
   public var version: String
+  /// The cluster version in the reporting node's copy of the map; `nil` while it has none, and from a node of the
+  /// first release.
+  public var clusterVersion: UInt32?
   /// Seconds since the reporting node started.
   public var uptimeSeconds: Int
   /// Connected clients of the reporting node.

@@ -25,6 +25,7 @@ public import CycladesRing
 ///     cancel 3                 shard 3 should keep its slots, unless it is too late for that
 ///     kept 16 0                it has, and 16 is spare again; with the round of the split
 ///     origin 8241              tells this cluster from others of its name, once and for all
+///     version 2                every node requires this cluster version: shards may use it
 ///
 /// The map also has what else all nodes must know: the libraries of functions, which come behind a zero byte, as
 /// FUNCTION DUMP answers them.
@@ -74,6 +75,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   package private(set) var functions = FunctionLibraries()
   /// A random number that tells this cluster from others of its name; `nil` until its nodes have agreed on one.
   public private(set) var origin: UInt64?
+  /// The cluster version: the highest that all nodes supported at one time. It never falls.
+  public private(set) var version = ClusterVersion.v1
   /// How many changes led to this map.
   public private(set) var epoch: UInt64 = 0
 
@@ -209,6 +212,10 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       origin = number
       return
     }
+    if words.first == "version", words.count == 2, let number = UInt32(words[1]) {
+      version = max(version, ClusterVersion(rawValue: number))
+      return
+    }
     guard words.count >= 2, let id = UInt32(words[1]), id > 0 else {
       throw StoreError(.badPlacement, "a change of the nodes names one by its number")
     }
@@ -337,6 +344,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
           + (split.round > 0 ? " \(split.round)" : ""))
     }
     if round > 0 { lines.append("round \(round)") }
+    if version > .v1 { lines.append("version \(version.rawValue)") }
     let text = Array(lines.joined(separator: "\n").utf8)
     return WholeSnapshot(functions.all.isEmpty ? text : text + [0] + functions.dump)
   }
@@ -347,10 +355,15 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   public mutating func restore(_ part: RawSpan) throws {
     let (text, dump) = Self.parts(of: part)
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-    let round = lines.dropFirst().last.flatMap {
-      $0.hasPrefix("round ") ? UInt32($0.dropFirst(6)) : nil
+    func popNumber(_ prefix: String) -> UInt32? {
+      guard let line = lines.dropFirst().last, line.hasPrefix(prefix),
+        let number = UInt32(line.dropFirst(prefix.count))
+      else { return nil }
+      lines.removeLast()
+      return number
     }
-    if round != nil { lines.removeLast() }
+    let version = popNumber("version ")
+    let round = popNumber("round ")
     let head = lines[0].split(separator: " ")
     // Maps had no origin once.
     guard (2...3).contains(head.count), head[0] == "map", let epoch = UInt64(head[1]),
@@ -398,6 +411,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     self.nodes = nodes
     self.splits = splits
     self.round = round ?? 0
+    self.version = version.map(ClusterVersion.init) ?? .v1
     // Maps had no plan once: it followed from the nodes alone.
     if members.isEmpty { return replan() }
     ring = makeRing()

@@ -19,3 +19,11 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// Compares the numbers.
   public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }
+
+extension PackedCommand {
+  /// The write that raises a shard to a cluster version; idempotent. Submit it only when every replica supports
+  /// that version. A `StoreServer` does so by itself.
+  public static func upgrade(to version: ClusterVersion) -> [UInt8] {
+    pack(code: upgradeCode, [Array(String(version.rawValue).utf8)], .v2)
+  }
+}

@@ -54,6 +54,7 @@ public struct TransactionBuilder {
 
 extension PackedCommand {
   /// Codes of what is packed without being a command of Redis.
+  static let upgradeCode: UInt16 = 118
   static let evictCode: UInt16 = 119
   static let endsCode: UInt16 = 120
   static let wideCode: UInt16 = 121

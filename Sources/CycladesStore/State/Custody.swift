@@ -308,7 +308,9 @@ extension StoreShard {
     _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) -> Bool {
     guard let header = PackedCommand.decode(bytes, into: arguments) else { return true }
-    if header.code == PackedCommand.moveCode { return true }
+    if header.code == PackedCommand.moveCode || header.code == PackedCommand.upgradeCode {
+      return true
+    }
     var reach = Reach()
     look(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &reach)
     if let slot = reach.elsewhere, !reach.isHere {

@@ -5,7 +5,7 @@ internal import CycladesTransport
 struct Shard: ~Copyable {
   var table: Table
   /// The rules by which commands are applied at this position of the log.
-  var clusterVersion = ClusterVersion.latest
+  var clusterVersion = ClusterVersion.v1
   /// The longest value that a command may make.
   let valueBytesMax: Int
   /// What keys and values may come to by the command at hand.

@@ -16,6 +16,7 @@ public import CycladesReplication
 ///         |   | u64 change | u64 until | u32 key bytes | key |
 ///  seed   | 7 | u64 seed |
 ///  rounds | 8 | u32 of arrival | u32 of departure |
+///  rules  | 9 | u32 cluster version |
 /// ```
 ///
 /// Little-endian. `total` counts the bytes of a string and the items of a collection, whose pieces
@@ -25,13 +26,15 @@ public import CycladesReplication
 /// The head's session is the last one that began; those that are remembered follow the head, in the
 /// order of their numbers. Version 1 had none, nor version 2 watched keys. The slots come in between, when
 /// the shard was part of a move of slots, and behind them the rounds unless both are 0; see `Custody`. Before all
-/// keys comes the seed of the table, if it was drawn; it was not where the log is older than that.
+/// keys comes the seed of the table, if it was drawn; it was not where the log is older than that. The cluster
+/// version is there when it is above 1, except in copies for backups and jobs: no log goes on from those, and older
+/// releases can read them.
 enum SnapshotFormat {
   static let version: UInt8 = 3
   static let pieceBytesMax = 1 << 20
   static let noDeadline = UInt64.max
 
-  enum Record: UInt8 { case head, key, more, end, client, slots, watched, seed, rounds }
+  enum Record: UInt8 { case head, key, more, end, client, slots, watched, seed, rounds, rules }
 }
 
 extension StoreShard {
@@ -71,6 +74,7 @@ final class ShardSnapshot: SnapshotSource {
   private let custody: Custody
   private let watched: WatchedKeys
   private let seed: UInt64?
+  private let clusterVersion: ClusterVersion
   private var sessionsWritten = 0
   private var hasBegun = false
   private var hasEnded = false
@@ -88,6 +92,7 @@ final class ShardSnapshot: SnapshotSource {
     custody = owner.shard.custody
     watched = owner.shard.table.watched
     seed = owner.shard.table.drawnSeed
+    clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
   }
 
@@ -114,6 +119,10 @@ final class ShardSnapshot: SnapshotSource {
       if let seed {
         part.append(SnapshotFormat.Record.seed.rawValue)
         part.append(littleEndian: seed)
+      }
+      if clusterVersion > .v1, !isLent {
+        part.append(SnapshotFormat.Record.rules.rawValue)
+        part.append(littleEndian: clusterVersion.rawValue)
       }
       if custody != Custody() { custody.encode(into: &part) }
       if watched.hasCounted {
@@ -194,6 +203,8 @@ struct Restoration {
       case .rounds:
         shard.custody.arrivalRound = try reader.integer()
         shard.custody.departureRound = try reader.integer()
+      case .rules:
+        shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
       case .watched:
         watched = try WatchedKeys(&reader)
       case .seed:

@@ -61,6 +61,9 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   package func begin(seed: UInt64) { shard.table.draw(seed: seed) }
 
+  /// The rules by which the next command is applied; see ``PackedCommand/upgrade(to:)``.
+  public var clusterVersion: ClusterVersion { shard.clusterVersion }
+
   /// The number of keys.
   public var keyCount: Int { Int(shard.table.count) }
 
@@ -164,6 +167,13 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     case PackedCommand.moveCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
       performMove(given, context, &reply)
+    case PackedCommand.upgradeCode:
+      guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
+      guard given.count == 1, let number = given.integer(0).flatMap(UInt32.init(exactly:)) else {
+        return reply.appendError("ERR malformed command")
+      }
+      shard.clusterVersion = max(shard.clusterVersion, ClusterVersion(rawValue: number))
+      reply.appendOK()
     case PackedCommand.wideCode:
       guard given.count == 2, let header = PackedCommand.decode(given[1], into: wrapped) else {
         return reply.appendError("ERR malformed command")

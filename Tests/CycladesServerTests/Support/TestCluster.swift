@@ -47,6 +47,8 @@ final class TestCluster {
   private var moved: [NodeID: SocketAddress] = [:]
   /// Whether nodes are told names for each other, and not addresses.
   var hasNames = false
+  /// Changes the configuration of nodes that are started from now on.
+  var adjust: [NodeID: (inout StoreServerConfiguration) -> Void] = [:]
   private var servers: [NodeID: StoreServer] = [:]
 
   static let nodes = [NodeID(1), NodeID(2), NodeID(3)]
@@ -96,6 +98,7 @@ final class TestCluster {
     configuration.leadsNearClients = leadsNearClients
     configuration.tls = tls[node]
     configuration.reactor.frameTLS = tls[node]
+    adjust[node]?(&configuration)
     return configuration
   }
 
@@ -202,6 +205,9 @@ final class TestCluster {
   func unusedPeerAddress() throws -> SocketAddress { .loopback(port: try freePorts(1)[0]) }
 
   func client(of node: NodeID) throws -> TestClient { try TestClient(port: plainPort(of: node)) }
+
+  /// Waits until a node stops by itself, and throws why.
+  func awaitEnd(of node: NodeID) async throws { try await servers.removeValue(forKey: node)?.run() }
 
   func stop(_ node: NodeID) async {
     await servers.removeValue(forKey: node)?.stop()
