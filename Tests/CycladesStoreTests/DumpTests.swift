@@ -120,7 +120,7 @@ struct DumpTests {
 
   /// A packed list of elements that are in its form.
   private static func packed(_ elements: [[UInt8]]) -> [UInt8] {
-    [0, 0, 0, 0, 0xff, 0xff] + elements.joined() + [0xff]
+    RestoreVerificationTests.listpack(raw: Array(elements.joined()), count: .max)
   }
 
   /// A string in the form that a dump has for long ones.
@@ -130,10 +130,11 @@ struct DumpTests {
 
   @Test("a few bytes do not stand for a list without end")
   func packedLists() throws {
-    // 264 zeros in three bytes, which are 132 elements.
-    let zeros = Array(repeating: [0xe0, 0xff, 0] as [UInt8], count: 400).joined()
-    let bytes = [1, 0, 0] + zeros + [0, 0xff]
-    let length = 2 + 400 * 264 + 1
+    // 132 elements in three bytes.
+    let repeats = Array(repeating: [0xe0, 0xff, 1] as [UInt8], count: 400).joined()
+    let length = 6 + 2 + 400 * 264 + 1
+    let header = (0..<4).map { UInt8(truncatingIfNeeded: length >> (8 * $0)) } + [0xff, 0xff]
+    let bytes = [7] + header + [0, 1] + repeats + [0, 0xff] as [UInt8]
     func big(_ number: Int) -> [UInt8] {
       [0x80] + (0..<4).map { UInt8(truncatingIfNeeded: number >> (24 - 8 * $0)) }
     }
@@ -151,7 +152,7 @@ struct DumpTests {
     let name = [UInt8](repeating: 110, count: 1 << 20)
     let length = (0..<4).map { UInt8(truncatingIfNeeded: name.count >> (8 * $0)) }
     let head =
-      [[1, 1], [0, 1], [1, 1], [0xf0] + length + name + [0, 0, 0], [0, 1]] as [[UInt8]]
+      [[1, 1], [0, 1], [1, 1], [0xf0] + length + name + [0x40, 0x80, 0x85], [0, 1]] as [[UInt8]]
     let entries = (0..<1200).map { number in
       [2, 1, 0, 1, 0xc0 | UInt8(number >> 8), UInt8(number & 0xff), 2, 0, 1, 4, 1] as [UInt8]
     }

@@ -73,6 +73,27 @@ struct RedisDumpTests {
       ])
   }
 
+  @Test("a dump says how many changes came before it")
+  func replicationOffset() throws {
+    let values: [[UInt8]: Int] = [
+      [0xc0, 14]: 14, [0xc2, 0, 0, 1, 0]: 65536, [12] + Array("123456789012".utf8): 123_456_789_012,
+    ]
+    for (value, offset) in values {
+      let field = [0xfa, 11] + Array("repl-offset".utf8) + value as [UInt8]
+      var dump = try RedisDump(DumpReader(Array("REDIS0004".utf8) + field + [0xff]))
+      #expect(try dump.next() == nil)
+      #expect(dump.metadata.replicationOffset == offset)
+    }
+  }
+
+  @Test("commands after the checksum mark an append-only file")
+  func appendOnlyFile() {
+    let damage = #expect(throws: DumpReader.Damage.self) {
+      try keys(of: Self.dumps["6.2"]! + Array("*1\r\n$5\r\nMULTI\r\n".utf8))
+    }
+    #expect(damage?.kind == .appendOnlyFile)
+  }
+
   @Test("a byte that is not as it was written is found")
   func checksum() throws {
     var sum = RedisChecksum()

@@ -30,10 +30,13 @@ extension Shard {
     let commands: [[[UInt8]]]
     do {
       commands = try RedisDump.commands(
-        of: payload, key, growingBy: min(room, StoreShard.largestValueByteCount))
+        of: payload, key, growingBy: min(room, StoreShard.largestValueByteCount),
+        isLegacy: clusterVersion < .v2)
     } catch {
-      let isTooLarge = (error as? DumpReader.Damage)?.isTooLarge ?? false
-      if isTooLarge, room < StoreShard.largestValueByteCount { return reply.appendOutOfMemory() }
+      let kind = (error as? DumpReader.Damage)?.kind
+      if kind == .tooLarge, room < StoreShard.largestValueByteCount {
+        return reply.appendOutOfMemory()
+      }
       return reply.appendError("ERR Bad data format")
     }
     let (sum, isLate) = ttl.addingReportingOverflow(options.isAbsolute ? 0 : call.time)
@@ -45,7 +48,7 @@ extension Shard {
     // Apart from all others, so that the old value stays when the new one is refused.
     var made = Table(seed: 0)
     swap(&table, &made)
-    let refusal = make(by: commands, call)
+    let refusal = make(by: commands, time: call.time, slot: call.slot, isLogged: call.isLogged)
     swap(&table, &made)
     if let refusal { return reply.append(contentsOf: refusal) }
     _ = table.copy(call[0], from: made)
@@ -56,7 +59,9 @@ extension Shard {
   }
 
   /// Carries out the commands that make a key; an error if one is refused.
-  private mutating func make(by commands: [[[UInt8]]], _ call: borrowing Invocation) -> [UInt8]? {
+  mutating func make(
+    by commands: [[[UInt8]]], time: Int64, slot: UInt64, isLogged: Bool
+  ) -> [UInt8]? {
     let list = ArgumentList()
     for words in commands {
       let name = words[0]
@@ -69,8 +74,8 @@ extension Shard {
       }
       var answer = Reply()
       let step = Invocation(
-        command: command, arguments: Arguments(packed.rawSpan, list), time: call.time,
-        slot: call.slot, version: .v2, isLogged: call.isLogged)
+        command: command, arguments: Arguments(packed.rawSpan, list), time: time,
+        slot: slot, version: .v2, isLogged: isLogged)
       run(&self, step, &answer)
       if answer.bytes.first == UInt8(ascii: "-") { return answer.bytes }
     }
@@ -118,8 +123,12 @@ extension FunctionLibraries {
   package var dump: [UInt8] { Self.dump(of: all) }
 
   package static func dump(of libraries: [FunctionLibrary]) -> [UInt8] {
+    dump(ofCodes: libraries.map(\.code))
+  }
+
+  package static func dump(ofCodes codes: [[UInt8]]) -> [UInt8] {
     var writer = DumpWriter()
-    for library in libraries { writer.append(function: library.code) }
+    for code in codes { writer.append(function: code) }
     return writer.finished()
   }
 
@@ -127,6 +136,15 @@ extension FunctionLibraries {
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badLibrary``, in Redis' words.
   package static func libraries(in dump: [UInt8]) throws(StoreError) -> [FunctionLibrary] {
+    let codes = try codes(in: dump)
+    try check(codes)
+    var libraries: [FunctionLibrary] = []
+    for code in codes { libraries.append(try FunctionLibrary(code)) }
+    return libraries
+  }
+
+  /// The source code of each library in a reply to FUNCTION DUMP.
+  package static func codes(in dump: [UInt8]) throws(StoreError) -> [[UInt8]] {
     guard RedisDump.isSound(dump) else {
       throw StoreError(.badLibrary, "DUMP payload version or checksum are wrong")
     }
@@ -137,10 +155,7 @@ extension FunctionLibraries {
       }
       codes.append(code)
     }
-    try check(codes)
-    var libraries: [FunctionLibrary] = []
-    for code in codes { libraries.append(try FunctionLibrary(code)) }
-    return libraries
+    return codes
   }
 }
 

@@ -14,10 +14,23 @@
 package struct DumpReader {
   /// What is wrong, and where.
   package struct Damage: Error, CustomStringConvertible {
+    package enum Kind: Sendable {
+      case corrupt
+      /// Decoding would take more memory than is allowed.
+      case tooLarge
+      /// Valid for the server that wrote it, but Cyclades has no such type or feature.
+      case unsupported
+      /// The dump is only the beginning of an append-only file.
+      case appendOnlyFile
+    }
+
     package let description: String
-    /// It would take more memory than there may be.
-    var isTooLarge = false
+    package var kind = Kind.corrupt
   }
+
+  /// Whether to decode as cluster version 1 does, which ignores most counts and misreads listpack elements of three
+  /// sizes. `RESTORE` entries of that version must replay with the same result, so that behaviour is frozen.
+  var isLegacy = false
 
   /// Reads on, at most that many bytes; none at the end.
   private let source: (Int) throws -> [UInt8]
@@ -37,16 +50,22 @@ package struct DumpReader {
   package init(_ source: @escaping (Int) throws -> [UInt8]) { self.source = source }
 
   /// Reads a string that is a list of its own.
-  init(_ bytes: [UInt8]) {
+  init(_ bytes: [UInt8], isLegacy: Bool = false) {
     self.init { _ in [] }
     piece = bytes
+    self.isLegacy = isLegacy
   }
 
   /// How many bytes were read.
   var offset: Int { passed + position }
 
-  func damage(_ what: String, isTooLarge: Bool = false) -> Damage {
-    Damage(description: "\(what), near byte \(offset)", isTooLarge: isTooLarge)
+  func damage(_ what: String, _ kind: Damage.Kind = .corrupt) -> Damage {
+    Damage(description: "\(what), near byte \(offset)", kind: kind)
+  }
+
+  /// Throws unless a condition holds. For checks that cluster version 1 does not make.
+  func verify(_ condition: @autoclosure () -> Bool, _ what: @autoclosure () -> String) throws {
+    if !isLegacy, !condition() { throw damage(what()) }
   }
 
   /// The CRC-64 of all that was read so far.
@@ -62,7 +81,16 @@ package struct DumpReader {
     _ = checksum()
     passed += position
     (piece, position, summed) = (try source(Self.pieceBytes), 0, 0)
-    if piece.isEmpty { throw damage("the end is missing") }
+    if piece.isEmpty { throw damage("the data is truncated") }
+  }
+
+  /// The unread bytes, up to `limit` of them.
+  mutating func remainder(limit: Int) throws -> [UInt8] {
+    var rest = Array(piece[position...].prefix(limit))
+    while rest.count < limit, case let more = try source(limit - rest.count), !more.isEmpty {
+      rest += more
+    }
+    return rest
   }
 
   mutating func byte() throws -> UInt8 {
@@ -140,11 +168,11 @@ package struct DumpReader {
     case .form(3):
       let (packed, length) = (try length(), try length())
       guard length <= unpackedMax else {
-        throw damage("packed strings are too long", isTooLarge: true)
+        throw damage("packed strings are too long", .tooLarge)
       }
       unpackedMax -= length
       guard let string = Self.unpack(try bytes(packed), to: length) else {
-        throw damage("a string cannot be unpacked")
+        throw damage("an LZF string is corrupt")
       }
       return string
     case .form(let other): throw damage("there is no string of form \(other)")

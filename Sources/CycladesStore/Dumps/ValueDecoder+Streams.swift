@@ -14,7 +14,7 @@
 /// ```
 ///
 /// An ID is two numbers in the form of lengths, but where it says 16 bytes: there it is big-endian.
-extension RedisDump {
+extension ValueDecoder {
   private struct ID: Hashable, Comparable {
     var milliseconds: UInt64
     var sequence: UInt64
@@ -24,6 +24,13 @@ extension RedisDump {
     static func < (one: ID, other: ID) -> Bool {
       (one.milliseconds, one.sequence) < (other.milliseconds, other.sequence)
     }
+  }
+
+  /// The entries of a stream that were read so far, without the deleted ones.
+  private struct EntryTally {
+    var count = 0
+    var first: ID?
+    var last: ID?
   }
 
   private mutating func id() throws -> ID {
@@ -37,17 +44,18 @@ extension RedisDump {
 
   mutating func stream(_ name: [UInt8], form: UInt8) throws -> [[[UInt8]]] {
     var commands = StreamCommands(name)
-    var oldest: ID?
+    var entries = EntryTally()
     for _ in 0..<(try reader.length()) {
-      var head = DumpReader(try reader.string())
-      let (first, elements) = (
-        try Self.fullID(&head), try PackedList.listpack(try reader.string())
-      )
+      let nodeKey = try reader.string()
+      try reader.verify(nodeKey.count == 16, "the ID of a stream node has \(nodeKey.count) bytes")
+      var head = DumpReader(nodeKey)
+      let (first, elements) = (try Self.fullID(&head), try packed(PackedList.listpack))
       try count(elements: elements.count)
-      let own = try entries(of: elements, behind: first, into: &commands)
-      oldest = oldest ?? own
+      try node(of: elements, base: first, into: &commands, &entries)
     }
     let length = try reader.number()
+    try reader.verify(
+      length == entries.count, "a stream has \(entries.count) entries, but its length is \(length)")
     let last = try id()
     var (deleted, added) = (ID(milliseconds: 0, sequence: 0), length)
     if form >= 19 {
@@ -59,7 +67,7 @@ extension RedisDump {
     for _ in 0..<(try reader.length()) {
       try group(form, into: &commands) { position in
         // As Redis estimates it: what was ever added is what there is.
-        guard let oldest, position >= oldest else { return 0 }
+        guard let oldest = entries.first, position >= oldest else { return 0 }
         return position == oldest ? 1 : position == last ? Int64(clamping: length) : nil
       }
     }
@@ -70,19 +78,20 @@ extension RedisDump {
   private mutating func skipDuplicates() throws {
     _ = (try reader.number(), try reader.number())
     for _ in 0..<(try reader.length()) {
-      leftOut.insert("the names by which streams know messages that are sent twice")
+      leftOut.insert("the idempotency IDs of streams (XADD IDMP)")
       _ = try reader.string()
       for _ in 0..<(try reader.length()) { _ = (try reader.string(), try id()) }
     }
     _ = (try reader.number(), try reader.number())
   }
 
-  /// Reads the entries of a node, and returns the ID of the first one. The first element says how many there are,
-  /// the second how many were deleted; then come the names of fields that most entries have.
-  private mutating func entries(
-    of elements: [[UInt8]], behind first: ID, into commands: inout StreamCommands
-  ) throws -> ID? {
-    var (index, oldest) = (0, ID?.none)
+  /// Reads the entries of a node. The first element says how many there are, the second how many were deleted;
+  /// then come the names of fields that most entries have.
+  private mutating func node(
+    of elements: [[UInt8]], base first: ID, into commands: inout StreamCommands,
+    _ entries: inout EntryTally
+  ) throws {
+    var index = 0
     func next() throws -> [UInt8] {
       guard index < elements.count else { throw reader.damage("an entry of a stream is cut off") }
       index += 1
@@ -100,11 +109,14 @@ extension RedisDump {
       }
       return try (0..<count).map { _ in try next() }
     }
-    _ = (try number(), try number())
+    let announced = (live: try number(), deleted: try number())
+    var (live, deleted) = (0, 0)
     let usualFields = try strings(try number())
     let usualBytes = usualFields.reduce(0) { $0 + $1.count }
-    _ = try next()
+    let terminator = try next()
+    try reader.verify(terminator == DumpReader.digits(0), "a stream node has a malformed header")
     while index < elements.count {
+      let start = index
       let flags = try number()
       let id = ID(
         milliseconds: first.milliseconds &+ UInt64(bitPattern: try number()),
@@ -117,13 +129,25 @@ extension RedisDump {
         let count = try number()
         pairs = try strings(count) + strings(count)
       }
-      // How many elements the entry has, for reading backwards.
-      _ = try next()
-      if flags & 1 != 0 { continue }
+      let (size, announcedSize) = (index - start, try next())
+      try reader.verify(
+        announcedSize == DumpReader.digits(size),
+        "stream entry \(id.text) has a wrong element count")
+      if flags & 1 != 0 {
+        deleted += 1
+        continue
+      }
+      try reader.verify(
+        entries.last.map { $0 < id } ?? true, "stream entry \(id.text) is out of order")
       commands.add(id.text, pairs)
-      oldest = oldest ?? id
+      live += 1
+      (entries.first, entries.last) = (entries.first ?? id, id)
     }
-    return oldest
+    try reader.verify(
+      announced.live == live && announced.deleted == deleted,
+      "a stream node has \(live) entries and \(deleted) deleted ones, but its header says "
+        + "\(announced.live) and \(announced.deleted)")
+    entries.count += live
   }
 
   /// - Parameter estimate: how many entries were read up to an ID, where the dump does not say.
@@ -137,10 +161,13 @@ extension RedisDump {
     var deliveries: [ID: (time: Int64, count: Int64)] = [:]
     for _ in 0..<(try reader.length()) {
       let id = try Self.fullID(&reader)
+      try reader.verify(deliveries[id] == nil, "stream entry \(id.text) is pending twice")
       deliveries[id] = (try reader.littleEndian(), Int64(clamping: try reader.number()))
     }
+    var (unowned, consumers) = (Set(deliveries.keys), Set<[UInt8]>())
     for _ in 0..<(try reader.length()) {
       let consumer = try reader.string()
+      try reader.verify(consumers.insert(consumer).inserted, "a group has a consumer twice")
       _ = try reader.bytes(form >= 21 ? 16 : 8)
       commands.addConsumer(consumer, to: name)
       for _ in 0..<(try reader.length()) {
@@ -148,13 +175,15 @@ extension RedisDump {
         guard let delivery = deliveries[id] else {
           throw reader.damage("a consumer has an entry that its group did not deliver")
         }
+        try reader.verify(unowned.remove(id) != nil, "stream entry \(id.text) has two consumers")
         commands.addDelivery(
           id.text, to: consumer, of: name, time: delivery.time, count: delivery.count)
       }
     }
-    guard form < 27 ? true : try reader.length() == 0 else {
-      throw reader.damage(
-        "a stream has entries that were given back (XNACK), which Cyclades does not know")
+    if form >= 27, case let released = try reader.length(), released > 0 {
+      try markUnsupported("has pending entries that were released with XNACK")
+      for _ in 0..<released { unowned.remove(try Self.fullID(&reader)) }
     }
+    try reader.verify(unowned.isEmpty, "a pending stream entry has no consumer")
   }
 }

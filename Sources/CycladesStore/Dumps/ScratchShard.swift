@@ -1,0 +1,32 @@
+internal import CycladesReplication
+
+/// Runs the commands of a key on an empty shard, to learn whether a cluster would accept them and how much memory
+/// the key would take there.
+package final class ScratchShard {
+  package enum Verdict {
+    case accepted(usedBytes: Int)
+    /// The error reply.
+    case refused(String)
+  }
+
+  private var shard: Shard
+
+  /// - Parameter valueBytesMax: the cluster's `proto-max-bulk-len`.
+  package init(valueBytesMax: Int) {
+    shard = Shard(table: Table(seed: 0), valueBytesMax: valueBytesMax, isAlone: true)
+  }
+
+  /// - Parameter commands: those of a ``RedisDump/Key``.
+  package func run(_ commands: [[[UInt8]]], creating key: [UInt8]) -> Verdict {
+    guard key.count <= StoreShard.keyBytesMax else {
+      return .refused("ERR a key name may have at most \(StoreShard.keyBytesMax >> 10) KiB")
+    }
+    let refusal = shard.make(by: commands, time: 0, slot: 0, isLogged: true)
+    let usedBytes = Int(shard.table.usedBytes(of: key.rawSpan))
+    _ = shard.table.remove(key.rawSpan)
+    // Large collections are freed step by step.
+    while shard.table.sweep() {}
+    guard let refusal else { return .accepted(usedBytes: usedBytes) }
+    return .refused(String(decoding: refusal.dropFirst().dropLast(2), as: UTF8.self))
+  }
+}
