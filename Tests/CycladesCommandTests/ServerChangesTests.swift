@@ -5,28 +5,29 @@ import Testing
 @Suite("Changes that a server tells")
 struct ServerChangesTests {
   @Test("of what replicas are told, changes of databases up to 15 are taken")
-  func changes() {
+  func changes() throws {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
-    var changes = ServerChanges()
+    var changes = ServerChanges(allowsPartial: true)
     let first = [
       "PING", "SELECT 0", "MULTI", "set a 1", "EXEC", "SELECT 3", "SET b 2", "SELECT 16", "SET c 3",
     ].map(words)
     #expect(
-      changes.requests(first) == ["SELECT 0", "set a 1", "SELECT 3", "SET b 2"].map(words))
+      try changes.requests(first) == ["SELECT 0", "set a 1", "SELECT 3", "SET b 2"].map(words))
     let second = ["DEL b", "FLUSHALL", "SELECT 0", "DEL a", "REPLCONF GETACK *"].map(words)
-    #expect(changes.requests(second) == ["FLUSHALL", "SELECT 0", "DEL a"].map(words))
-    #expect(second.map(ServerChanges.concernsAllKeys) == [false, true, false, false, false])
+    #expect(try changes.requests(second) == ["FLUSHALL", "SELECT 0", "DEL a"].map(words))
   }
 
   @Test(
-    "a password is taken from the place of a server, as by redis-cli",
+    "a change that cannot be followed is an error",
     arguments: [
-      ("h:1", nil, "h:1"), (":a%20b@h:1", ["a b"], "h:1"), ("u:a:b@c@h:1", ["u", "a:b@c"], "h:1"),
-      ("secret@[::1]:1", ["secret"], "[::1]:1"),
-    ] as [(Substring, [String]?, Substring)])
-  func login(text: Substring, login: [String]?, place: Substring) {
-    let parts = RedisServer.split(text)
-    #expect(parts.login == login && parts.place == place)
+      ["SWAPDB 0 1"], ["FLUSHDB"], ["SELECT 16", "SET a 1"], ["RESTORE-ASKING a 0 x"],
+      ["RESTORE a 0 x"],
+    ])
+  func refusals(lines: [String]) {
+    var changes = ServerChanges(ownsAllKeys: false)
+    #expect(throws: (any Error).self) {
+      try changes.requests(lines.map { $0.split(separator: " ").map { Array($0.utf8) } })
+    }
   }
 
   @Test(
@@ -44,18 +45,24 @@ struct ServerChangesTests {
       ),
       ("XDELEX x IDS 2 1-1 1-2", ["XDEL x 1-1 1-2"]),
       ("XDELEX x KEEPREF IDS 1 1-1", ["XDEL x 1-1"]),
+      ("XADD x KEEPREF MAXLEN = 2 1-1 KEEPREF v", ["XADD x MAXLEN = 2 1-1 KEEPREF v"]),
+      ("XADD x NOMKSTREAM IDMP p i 1-1 a b", ["XADD x NOMKSTREAM 1-1 a b"]),
+      ("XADD x IDMPAUTO p * a b", []),
+      ("XADD x DELREF 1-1 a b", ["XADD x 1-1 a b"]),
+      ("XTRIM x MINID 3 KEEPREF", ["XTRIM x MINID 3"]),
       // What has no older form is left to be refused.
       ("HSETEX h PXAT 1798020467423 FIELDS 1 a 5", ["HSETEX h PXAT 1798020467423 FIELDS 1 a 5"]),
+      ("XADD x ACKED MAXLEN 2 1-1 a b", ["XADD x ACKED MAXLEN 2 1-1 a b"]),
       ("XDELEX x ACKED IDS 1 1-1", ["XDELEX x ACKED IDS 1 1-1"]),
       // It leaves entries that were not pending, which XDEL would not.
       ("XACKDEL x g IDS 1 1-1", ["XACKDEL x g IDS 1 1-1"]),
       ("MSETEX 9223372036854775807 a 1", ["MSETEX 9223372036854775807 a 1"]),
       ("XDELEX x", ["XDELEX x"]),
     ])
-  func newerCommands(said: String, older: [String]) {
+  func newerCommands(said: String, older: [String]) throws {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
     var changes = ServerChanges()
-    #expect(changes.requests([words(said)]) == older.map(words))
+    #expect(try changes.requests([words(said)]) == older.map(words))
   }
 
   @Test(
@@ -70,26 +77,10 @@ struct ServerChangesTests {
       ("EXPIRE a 1", "PEXPIREAT a 4503599627371506"),
       ("EXPIREAT a 1", "PEXPIREAT a 4503599627371496"),
       ("PEXPIREAT a 9223372036854775807", "PEXPIREAT a 9007199254740992"),
-      ("RESTORE a 0 x REPLACE", "RESTORE a 0 x REPLACE"),
-      ("RESTORE a 5 x ABSTTL", "RESTORE a 4503599627370501 x ABSTTL"),
-      ("RESTORE a 5 x REPLACE", "RESTORE a 4503599627370511 x REPLACE ABSTTL"),
       ("EXPIRE a", "EXPIRE a"),
     ])
   func postponedDeadlines(said: String, done: String) {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
     #expect(PostponedDeadlines.postponing(words(said), now: 10) == words(done))
-  }
-
-  @Test("a dump says how many changes came before it")
-  func position() {
-    func position(_ value: [UInt8]) -> Int? {
-      RedisServer.position(inHead: Array("REDIS0010\u{b}repl-offset".utf8) + value)
-    }
-    #expect(position([0xc0, 14, 0xfa]) == 14)
-    #expect(position([0xc1, 0, 2, 0xfa]) == 512)
-    #expect(position([0xc2, 0, 0, 1, 0, 0xfa]) == 65536)
-    #expect(position([12] + Array("123456789012".utf8) + [0xfa]) == 123_456_789_012)
-    #expect(position([]) == nil)
-    #expect(RedisServer.position(inHead: Array("REDIS0006".utf8)) == nil)
   }
 }

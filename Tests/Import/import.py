@@ -5,7 +5,7 @@ usage: import.py CYCLADES
 
 Redis gets a key of every type in every form that it has for it, which its settings choose. The cluster must
 then answer what Redis answers, also after changes that were followed while a client went on writing. Redis is
-the redis-server that PATH names first; Valkey comes with one, too.
+the program that REDIS_SERVER names, by default redis-server; valkey-server works too.
 """
 
 import os
@@ -21,6 +21,7 @@ import time
 import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "Benchmarks"))
+from fixtures import REDIS_SERVER
 from servers import free_ports
 
 
@@ -167,7 +168,7 @@ def main():
         return text
 
     try:
-        Process("redis-server", "--port", ports, "--dir", folder, "--save", "",
+        Process(REDIS_SERVER, "--port", ports, "--dir", folder, "--save", "",
                 "--repl-diskless-sync", "yes", "--requirepass", "")
         source = connect(ports)
         dump, empty = f"{folder}/dump.rdb", f"{folder}/empty.rdb"
@@ -199,7 +200,7 @@ def main():
         compare(source, target, "once more")
 
         back = ports + 1
-        Process("redis-server", "--port", back, "--dir", folder, "--dbfilename", "none.rdb", "--save", "")
+        Process(REDIS_SERVER, "--port", back, "--dir", folder, "--dbfilename", "none.rdb", "--save", "")
         returned = connect(back)
         port = target.connection_pool.connection_kwargs["port"]
         subprocess.run(

@@ -42,10 +42,6 @@ enum PostponedDeadlines {
       else { return words }
       return words[..<place] + [word("PXAT"), postponed(words[place + 1], name(words[place]))]
         + words[(place + 2)...]
-    case "RESTORE" where words[2] != word("0"):
-      let isAbsolute = words.dropFirst(4).contains { name($0) == "ABSTTL" }
-      return [words[0], words[1], postponed(words[2], isAbsolute ? "PXAT" : "PX")] + words[3...]
-        + (isAbsolute ? [] : [word("ABSTTL")])
     default: return words
     }
   }

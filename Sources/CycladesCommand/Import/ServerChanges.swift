@@ -1,34 +1,74 @@
 import CycladesStore
 
-/// Of what a server tells its replicas, that which changes keys of databases that there are, in the commands of
-/// Redis 7.
+/// Translates a server's replication stream into the commands that the cluster runs, which are those of Redis 7.0.
 struct ServerChanges {
   typealias Words = [[UInt8]]
 
-  private var database = 0
+  private var database: Int
+  /// Whether the cluster's connection has yet to select the database in which the stream begins.
+  private var mustSelect: Bool
+  private let ownsAllKeys: Bool
+  private let allowsPartial: Bool
 
-  /// What concerns the connection, or tells which commands took effect together, which those who read
-  /// here meanwhile do not see; and that fields do not end, which none does here.
-  private static let others: Set<String> = [
-    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "HPERSIST",
+  /// Commands that change no key here: those of the connection, transaction brackets, messages, and what concerns
+  /// field TTLs and idempotency IDs, which the cluster does not have.
+  private static let ignored: Set<String> = [
+    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "HPERSIST", "XCFGSET",
+    "XIDMPRECORD",
   ]
 
-  mutating func requests(_ changes: [Words]) -> [Words] {
-    changes.flatMap { (words) -> [Words] in
-      let name = words.first.map(Self.name) ?? "PING"
-      if name == "SELECT" {
-        database = Int(String(decoding: words.last!, as: UTF8.self)) ?? 0
-        return database < KeyName.databaseCount ? [words] : []
-      }
-      guard database < KeyName.databaseCount || name == "FLUSHALL", !Self.others.contains(name)
-      else { return [] }
-      return Self.older(name, words) ?? [words]
+  /// - Parameters:
+  ///   - ownsAllKeys: whether all keys of the cluster come from this server, so that it may flush them.
+  ///   - allowsPartial: whether to drop changes in databases that the cluster does not have.
+  init(database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false) {
+    (self.database, self.ownsAllKeys, self.allowsPartial) = (database, ownsAllKeys, allowsPartial)
+    mustSelect = (1..<KeyName.databaseCount).contains(database)
+  }
+
+  /// Throws at a change that the cluster cannot follow.
+  mutating func requests(_ changes: [Words]) throws -> [Words] {
+    var requests = mustSelect ? [[Array("SELECT".utf8), Array(String(database).utf8)]] : []
+    mustSelect = false
+    for words in changes { requests += try translate(words) }
+    return requests
+  }
+
+  private mutating func translate(_ words: Words) throws -> [Words] {
+    let name = words.first.map(Self.name) ?? "PING"
+    if Self.ignored.contains(name) { return [] }
+    switch name {
+    case "SELECT":
+      database = Int(String(decoding: words.last!, as: UTF8.self)) ?? 0
+      return database < KeyName.databaseCount ? [words] : []
+    case "SWAPDB": throw Self.refusal(words, "Cyclades has no SWAPDB")
+    case "RESTORE-ASKING": throw Self.refusal(words, "the Redis Cluster is migrating hash slots")
+    case "FLUSHALL" where !ownsAllKeys, "FLUSHDB" where !ownsAllKeys:
+      throw Self.refusal(words, "the cluster also has keys that are not from this server")
+    case "FLUSHALL", "FUNCTION", "SCRIPT": return [words]
+    case _ where database >= KeyName.databaseCount:
+      // MOVE and COPY can write to a database that the cluster has.
+      if allowsPartial, name != "MOVE", name != "COPY" { return [] }
+      throw Self.refusal(words, "the cluster has no database \(database)")
+    case "RESTORE" where words.count >= 4: return try Self.restoring(words)
+    default: return Self.older(name, words) ?? [words]
     }
   }
 
-  /// Whether a command is about all keys of a database, wherever they are from.
-  static func concernsAllKeys(_ words: Words) -> Bool {
-    ["FLUSHALL", "FLUSHDB", "SWAPDB"].contains(name(words[0]))
+  /// The error for a change that cannot be followed.
+  static func refusal(_ words: Words, _ cause: String) -> CommandFailure {
+    let command = words.prefix(2).map { String(decoding: $0.prefix(128), as: UTF8.self) }
+    return CommandFailure("cannot follow '\(command.joined(separator: " "))': \(cause)")
+  }
+
+  /// Decodes `RESTORE key ttl payload [ABSTTL]` here, because a cluster of version 1 misreads some payloads.
+  private static func restoring(_ words: Words) throws -> [Words] {
+    // The connection has selected the database.
+    var key = RedisDump.Key(words[1], database: 0, deadline: nil)
+    _ = try RedisDump.decode(words[3], into: &key, now: 0)
+    if let reason = key.unsupported { throw refusal(words, "the key \(reason)") }
+    let expire = words[4...].contains { name($0) == "ABSTTL" } ? "PEXPIREAT" : "PEXPIRE"
+    return [[Array("DEL".utf8), words[1]]] + key.commands
+      + (words[2] == Array("0".utf8) ? [] : [[Array(expire.utf8), words[1], words[2]]])
   }
 
   private static func name(_ word: [UInt8]) -> String {
@@ -81,7 +121,35 @@ struct ServerChanges {
         return nil
       }
       return [command("XDEL", [words[1]] + words.dropFirst(place + 4))]
+    case "XADD", "XTRIM": return withoutNewStreamOptions(words)
     default: return nil
     }
+  }
+
+  /// `XADD key [options] id ...` and `XTRIM key options` without KEEPREF, which is what Redis 7 does, and IDMP.
+  private static func withoutNewStreamOptions(_ words: Words) -> [Words]? {
+    var (kept, rest) = (Array(words.prefix(2)), words.dropFirst(2))
+    var (isIdempotent, trims, changesGroups) = (false, false, false)
+    options: while let option = rest.first.map(name) {
+      var (length, isKept) = (1, true)
+      switch option {
+      case "NOMKSTREAM": break
+      case "LIMIT": length = 2
+      case "MAXLEN", "MINID":
+        trims = true
+        length = ["=", "~"].contains(rest.dropFirst().first.map(name) ?? "") ? 3 : 2
+      case "KEEPREF": isKept = false
+      case "DELREF", "ACKED": (isKept, changesGroups) = (false, true)
+      case "IDMP", "IDMPAUTO":
+        (length, isKept, isIdempotent) = (option == "IDMP" ? 3 : 2, false, true)
+      default: break options
+      }
+      if isKept { kept += rest.prefix(length) }
+      rest = rest.dropFirst(length)
+    }
+    // DELREF and ACKED matter only for trimming, where they have no older form.
+    if trims, changesGroups { return nil }
+    // A duplicate, which added nothing, is replicated without an ID.
+    return isIdempotent && rest.first == Array("*".utf8) ? [] : [kept + rest]
   }
 }

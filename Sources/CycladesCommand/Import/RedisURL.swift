@@ -1,0 +1,57 @@
+import ArgumentParser
+import Foundation
+
+/// `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, as redis-cli and valkey-cli take it.
+struct RedisURL: Equatable {
+  var usesTLS: Bool
+  /// The arguments of AUTH.
+  var credentials: [String]?
+  var host: String
+  var port = 6379
+  var database: Int?
+
+  private static let schemes = ["redis": false, "rediss": true, "valkey": false, "valkeys": true]
+
+  /// Returns `nil` for a path. Errors never quote the text: in a malformed URL, any part may be the password.
+  init?(_ text: String) throws {
+    let text = text.trimmingCharacters(in: .whitespacesAndNewlines)
+    guard let separator = text.firstRange(of: "://") else { return nil }
+    guard let usesTLS = Self.schemes[text[..<separator.lowerBound].lowercased()] else {
+      if FileManager.default.fileExists(atPath: text) { return nil }
+      throw Self.malformed("an unknown scheme")
+    }
+    self.usesTLS = usesTLS
+    var rest = text[separator.upperBound...]
+    if let at = rest.lastIndex(of: "@") {
+      let login = rest[..<at]
+      guard !login.contains("?password="), !login.contains("&password=") else {
+        throw Self.malformed("a query")
+      }
+      let parts = login.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        .map { $0.removingPercentEncoding ?? String($0) }
+      if !login.isEmpty { credentials = parts[0].isEmpty ? Array(parts.dropFirst()) : parts }
+      rest = rest[at...].dropFirst()
+    }
+    guard !rest.contains("?") else { throw Self.malformed("a query") }
+    if let slash = rest.firstIndex(of: "/") {
+      let path = rest[slash...].dropFirst()
+      database = UInt16(path).map { Int($0) }
+      guard path.isEmpty || database != nil else { throw Self.malformed("no valid database") }
+      rest = rest[..<slash]
+    }
+    if !rest.hasSuffix("]"), let colon = rest.lastIndex(of: ":") {
+      guard let port = UInt16(rest[colon...].dropFirst()) else {
+        throw Self.malformed("no valid port")
+      }
+      (self.port, rest) = (Int(port), rest[..<colon])
+    }
+    host = rest.trimmingCharacters(in: ["[", "]"])
+    guard !host.isEmpty else { throw Self.malformed("no host") }
+  }
+
+  private static func malformed(_ flaw: String) -> ValidationError {
+    ValidationError(
+      "--from: the URL has \(flaw). Write redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS"
+    )
+  }
+}
