@@ -17,7 +17,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "Benchmarks"))
-from servers import free_ports  # noqa: E402
+from servers import free_ports
 
 REDIS_SERVER = os.environ.get("REDIS_SERVER", "redis-server")
 

@@ -1,5 +1,5 @@
 // A Redis module that saves auxiliary data into every dump, as RediSearch does, and has a type of
-// its own: PROBE.SET key. Debian has no package with redismodule.h, so the few declarations are here.
+// its own: PROBE.SET key. It declares the little that it needs of redismodule.h.
 
 #include <stddef.h>
 #include <stdint.h>
