@@ -12,7 +12,7 @@ package struct ServerDialogue: ~Copyable {
   ) async throws -> ServerDialogue {
     var dialogue = ServerDialogue(
       connection: try await Connection.connect(
-        to: [address], on: executor, tls: try environmentTLS(), timeout: timeout))
+        to: [address], on: executor, tls: try environmentTLS()?.naming(address), timeout: timeout))
     let password = environmentPassword.map { ["AUTH", environmentUser, $0] } ?? []
     _ = try await dialogue.ask(["HELLO", "3"] + password, within: timeout)
     return dialogue
