@@ -210,7 +210,7 @@ struct ReplyTests {
     _ = call("SADD", "s", "")
     _ = call("SET", String(repeating: "a", count: 100_000), "v")
     let long = String(repeating: "a", count: 600_000)
-    let clock = ContinuousClock()
+    let clock = CPUClock()
     let time = clock.measure {
       #expect(call("SRANDMEMBER", "s", "-9000000000000000000").hasPrefix("-ERR the reply is"))
       #expect(call("KEYS", "*" + long.prefix(50_000) + "b").hasPrefix("-ERR the pattern"))

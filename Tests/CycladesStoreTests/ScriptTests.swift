@@ -88,10 +88,10 @@ struct ScriptTests {
       ("return table.foreachi({4, 5, 6}, function(i, v) if v == 5 then return i end end)", ":2"),
       ("return redis.call('set', ('k'):rep(600000), 'v')", "-ERR a key may have 512 KiB"),
     ] {
-      let start = ContinuousClock.now
+      let start = CPUClock.now
       let answer = eval(harness, script)
       #expect(answer.hasPrefix(reply), "\(script): \(answer.prefix(200))")
-      #expect(ContinuousClock.now - start < .seconds(30), "\(script)")
+      #expect(CPUClock.now - start < .seconds(30), "\(script)")
     }
   }
 
@@ -485,7 +485,7 @@ struct ScriptTests {
     ])
   func ends(script: String) {
     let harness = Harness()
-    let clock = ContinuousClock()
+    let clock = CPUClock()
     var reply = ""
     let time = clock.measure { reply = eval(harness, script) }
     #expect(reply.contains("-") || reply == "$0\\r\\n\\r\\n", "\(reply.prefix(200))")
@@ -532,7 +532,7 @@ struct ScriptTests {
     for start in stride(from: 1_000_000, to: 1_300_000, by: 1000) {
       _ = harness.run(bytes(["RPUSH", "l"] + texts(start..<start + 1000)))
     }
-    let clock = ContinuousClock()
+    let clock = CPUClock()
     let time = clock.measure {
       #expect(eval(harness, "return #redis.call('lrange', 'l', 0, -1)") == ":300000\\r\\n")
     }

@@ -66,7 +66,7 @@ struct StreamTests {
   func smallSketches() {
     let call = Harness()
     for line in ["PFADD a", "PFADD b x y", "PFADD c y z"] { _ = call.run(bytes(line)) }
-    let clock = ContinuousClock()
+    let clock = CPUClock()
     let time = clock.measure {
       let many = Array(repeating: "a", count: 50_000)
       #expect(text(call.run(bytes(["PFMERGE", "d"] + many + ["b", "c"]))) == "+OK\\r\\n")

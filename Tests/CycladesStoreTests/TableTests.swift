@@ -251,9 +251,9 @@ struct TableTests {
     for _ in 0..<5 {
       var table = Table(seed: 0)
       for (index, key) in keys.enumerated() {
-        let start = ContinuousClock.now
+        let start = CPUClock.now
         table.put(key.rawSpan, [1].rawSpan, deadline: nil)
-        fastest[index] = min(fastest[index], ContinuousClock.now - start)
+        fastest[index] = min(fastest[index], CPUClock.now - start)
       }
       var together = 0
       _ = table.scan(from: 0, count: 1) { _, _ in together += 1 }

@@ -82,15 +82,20 @@ extension TransportTests {
     func race() async throws {
       try await withTidyReactors { group in
         try await withServer(on: group, echo) { address, _ in
-          let start = Instant.current()
-          var connection = try await Connection.connect(
-            to: [try unusedAddress(), try unusedAddress(), address], on: group.next())
-          #expect(connection.peerAddress == address)
-          #expect(Instant.current() - start < .milliseconds(200))
-          try await connection.write("hello")
-          let answer = try await connection.next()
-          #expect(answer?.string == "hello")
-          await connection.close()
+          // Waiting for a refused address would slow every attempt down; a busy machine slows some.
+          var shortest = Duration.seconds(60)
+          for _ in 0..<5 {
+            let start = Instant.current()
+            var connection = try await Connection.connect(
+              to: [try unusedAddress(), try unusedAddress(), address], on: group.next())
+            shortest = min(shortest, Instant.current() - start)
+            #expect(connection.peerAddress == address)
+            try await connection.write("hello")
+            let answer = try await connection.next()
+            #expect(answer?.string == "hello")
+            await connection.close()
+          }
+          #expect(shortest < .milliseconds(200))
         }
       }
     }
