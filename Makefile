@@ -16,6 +16,11 @@ TRAITS := --traits Compression,Scripts,TLS
 SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
 # The tests have a build folder of their own, so that both can be built at the same time.
 TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
+TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
+RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
+# The tests that `make test` leaves to `make nightly`: many simulator seeds, which are slow in a debug build.
+NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests/(faults|membership|memory)
+export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
 
@@ -24,11 +29,17 @@ REQUESTS ?= 100000
 SEEDS ?= 200
 BUG_SEEDS ?= 6000
 NIGHTLY_SEEDS ?= 10000
+CRASH_STATES ?= 4096
+SEED_BLOCKS ?= 100
+SANITIZERS ?= address thread
 JOBS ?= $(shell nproc)
 KILLS ?= 20
 IO ?= $(CYCLADES_IO)
 BUILD_FLAGS ?=
-TEST_BUILD_FLAGS ?=
+# The fastest cold build: no debug information, one compiler process per module. The C core is optimised, which
+# costs seconds and saves the tests more. For a debugger, or to recompile file by file, set TEST_BUILD_FLAGS to ''.
+TEST_BUILD_FLAGS ?= -debug-info-format none -Xcc -O2 -Xswiftc -whole-module-optimization \
+  -Xswiftc -num-threads -Xswiftc 2 -Xswiftc -no-emit-module-separately-wmo -Xswiftc -disable-batch-mode
 # Beside those of TRAITS, for the tests; each with a comma in front.
 MORE_TRAITS ?=
 FUZZ_SECONDS ?= 600
@@ -44,8 +55,8 @@ setup: ## Install the system libraries that are missing (apt, with sudo when not
 	@.ci/setup libraries
 
 .PHONY: tools
-tools: ## Install what only tests use: redis-cli, redis-benchmark, redis-py, xxhash for Python.
-	@.ci/setup libraries redis
+tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for Python.
+	@.ci/setup libraries test_programs redis
 	@.ci/setup python "$(TOOLS)/python"
 
 .PHONY: build
@@ -57,16 +68,25 @@ demo: build ## Run three nodes, kill one, count words: the whole idea in a minut
 	.build/release/cyclades demo $(ARGS)
 
 .PHONY: built-tests
-built-tests: setup ## Build all tests.
-	timeout 1200 $(SWIFT) build --build-tests $(TESTED) $(BUILD_FLAGS) \
-	  $(TEST_BUILD_FLAGS)
+built-tests: setup ## Build all tests, and install the programs that they run.
+	@.ci/setup test_programs
+	@echo 'Building the tests; the first build takes a few minutes.'
+	@# SwiftPM needs an index store to link tests, but not an index of the system's modules.
+	@$(SWIFT) build --quiet --build-tests $(TESTED) -Xswiftc -index-ignore-system-modules \
+	  $(TEST_BUILD_FLAGS) 2>&1 | sed -u '/^remark: Incremental compilation has been disabled/d'
 
 .PHONY: test
-test: built-tests ## Build and run all tests, or those of ARGS="--filter NAME"; IO=epoll: without io_uring.
-	@# One at a time: tests with real clocks and processes must not starve each other of two cores. Not by way
-	@# of 'swift test', of which two cannot begin at the same time.
-	CYCLADES_IO=$(IO) timeout 1800 .build/tests/debug/cycladesPackageTests.xctest \
-	  --testing-library swift-testing --no-parallel $(ARGS)
+test: built-tests ## Build and run the tests, or those of ARGS="--filter NAME"; IO=epoll: without io_uring.
+	@$(RUN_TESTS) $(if $(findstring --filter,$(ARGS)),,--skip '$(NIGHTLY_TESTS)') $(ARGS)
+
+.PHONY: test-runner
+test-runner: built-tests ## Check that `make test` reports failures, crashes and hangs.
+	python3 Tests/Runner/test_runner.py $(TEST_EXECUTABLE)
+
+.PHONY: long-tests
+long-tests: built-tests ## Run NIGHTLY_TESTS, and the job coordinator on SEED_BLOCKS hundred seeds.
+	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) $(RUN_TESTS) --timeout 1800 \
+	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 
 .PHONY: lint
 lint: ## Check the format of Swift and C.
@@ -74,6 +94,11 @@ lint: ## Check the format of Swift and C.
 	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' \
 	  || { echo 'error: tab, trailing space or a line above 100 columns in C' >&2; exit 1; }
 	@echo 'Format is clean.'
+
+.PHONY: lint-scripts
+lint-scripts: ## Check Python with ruff and mypy, and shell scripts with shellcheck.
+	@.ci/setup linters "$(TOOLS)/linters"
+	.ci/lint-scripts "$(TOOLS)/linters"
 
 .PHONY: format
 format: ## Format all Swift files in place.
@@ -94,9 +119,9 @@ vectors: tools ## Check the golden vectors of placement against PyPI's xxhash an
 	"$(CYCLADES_PYTHON)" Tests/Golden/ring_others_vectors.py --check
 
 .PHONY: crash-states
-crash-states: setup ## Recover a recorded log from every state a power cut can leave it in: over 10,000.
-	CYCLADES_CRASH_STATES=4096 timeout 1200 \
-	  $(SWIFT) test --no-parallel $(TESTED) --filter CycladesReplicationTests.CrashStateTests
+crash-states: built-tests ## Recover a log from the states a power cut can leave it in, CRASH_STATES for each write.
+	CYCLADES_CRASH_STATES=$(CRASH_STATES) $(RUN_TESTS) --timeout 1200 \
+	  --filter CycladesReplicationTests.CrashStateTests
 
 .PHONY: fuzz-ring
 fuzz-ring: setup ## Fuzz the decoder of ring snapshots for FUZZ_SECONDS.
@@ -121,13 +146,30 @@ simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults
 bugs: build ## Plant one bug after the other in the protocol; print how many seeds find each.
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 
-.PHONY: nightly
-nightly: build crash-states ## What takes longer than CI may: crash states, seeds, planted bugs, fuzzers.
-	@# Fails when a recovery case or a kind of message was not met: their tests demand each.
-	$(MAKE) test ARGS="--filter CycladesReplicationTests --filter CycladesPaxosTests"
-	CYCLADES_SEED_BLOCKS=100 $(MAKE) test ARGS="--filter CycladesMapReduceTests.CoordinatorTests"
+.PHONY: simulate-all
+simulate-all: build ## Run NIGHTLY_SEEDS simulated clusters in every scenario.
 	.build/release/cyclades simulate --all --seeds $(NIGHTLY_SEEDS) --jobs $(JOBS)
-	$(MAKE) simulate-nodes bugs fuzz fuzz-commands redis-tests
+
+.PHONY: fixtures
+fixtures: tools build ## Open what the first release stored; check that results do not depend on the processor.
+	"$(CYCLADES_PYTHON)" Tests/Upgrade/fixtures.py .build/release/cyclades
+	"$(CYCLADES_PYTHON)" Tests/Upgrade/machines.py .build/release/cyclades
+
+.PHONY: upgrade-test
+upgrade-test: tools build ## Replace the nodes of a cluster of the previous release one at a time, under checked load.
+	Tests/Upgrade/run.sh .build/release/cyclades
+
+# What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
+# COMMANDS, NIGHTLY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
+NIGHTLY := long-tests crash-states differential simulate-all simulate-nodes bugs upgrade-test \
+  import-sizes redis-tests fuzz fuzz-commands sanitize
+
+.PHONY: nightly
+nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
+	@# The two builds that most steps share: each leaves a core idle at times.
+	$(MAKE) -j 2 build built-tests
+	$(MAKE) --keep-going -o build -o built-tests $(NIGHTLY)
+	@echo 'All nightly steps passed.'
 
 .PHONY: clients
 clients: tools build ## Drive a cluster with the Redis clients that people have; print the table of them.
@@ -165,6 +207,18 @@ nodes: tools build ## Add a node, and put it in the place of another, with the c
 import: tools build ## Take the keys of a real Redis over, from its dump and while clients write, and compare.
 	@.ci/setup redis_server
 	timeout 120 "$(CYCLADES_PYTHON)" Tests/Import/import.py .build/release/cyclades
+	timeout 300 "$(CYCLADES_PYTHON)" Tests/Import/sources.py .build/release/cyclades
+	timeout 600 "$(CYCLADES_PYTHON)" Tests/Import/sizes.py .build/release/cyclades --boundaries
+
+.PHONY: import-sizes
+import-sizes: tools build ## Import and RESTORE elements of every size to 20,000 bytes, from Redis and Valkey.
+	@.ci/setup redis_server valkey "$(TOOLS)/valkey"
+	for server in redis-server "$${VALKEY_SERVER:-$(TOOLS)/valkey/bin/valkey-server}"; do \
+	  for script in sizes sources import; do \
+	    REDIS_SERVER="$$server" timeout 1800 "$(CYCLADES_PYTHON)" Tests/Import/$$script.py \
+	      .build/release/cyclades; \
+	  done; \
+	done
 
 .PHONY: packaging
 packaging: build ## Start a node as the unit of systemd does; check what the binary needs of a machine.
@@ -185,10 +239,9 @@ crowd: tools build ## 10,000 clients, half of which do not read: memory, and wha
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
-differential: setup ## Compare COMMANDS random commands with redis-server 7.0, reply by reply.
-	CYCLADES_DIFFERENTIAL=$(COMMANDS) timeout 1800 \
-	  $(SWIFT) test --no-parallel $(TESTED) \
-	    --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
+differential: built-tests ## Compare COMMANDS random commands with redis-server 7.0, reply by reply.
+	CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
+	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
 
 .PHONY: fuzz-client
 fuzz-client: setup ## Fuzz what a client reads from a server for FUZZ_SECONDS.
@@ -214,8 +267,9 @@ fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SEC
 fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run all fuzzers that are quickly built.
 
 .PHONY: sanitize
-sanitize: setup ## Run the tests of transport and MapReduce under the address and the thread sanitizer.
-	Tests/Sanitizers/run.sh .build/sanitize
+sanitize: setup ## Run the tests of transport and MapReduce under each of SANITIZERS.
+	@.ci/setup test_programs
+	Tests/Sanitizers/run.sh .build/sanitize $(SANITIZERS)
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.

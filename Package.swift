@@ -233,6 +233,11 @@ let package = Package(
   cLanguageStandard: .gnu17
 )
 
+// A sanitizer's build leaves out the test targets that it does not run: CYCLADES_TEST_TARGETS names the others.
+if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " ") {
+  package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
+}
+
 // CI builds the examples with the tests, and so the libraries once. For everybody else they are a package
 // of their own, whose manifest says what each of them needs.
 if Context.environment["CYCLADES_EXAMPLES"] != nil {

@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# run.sh SCRATCH [FILTER]: the tests of transport and MapReduce under AddressSanitizer (with
-# LeakSanitizer) and under ThreadSanitizer, each in a build of its own below SCRATCH.
+# run.sh SCRATCH SANITIZER...: the tests of transport and MapReduce under each sanitizer, `address` (with
+# LeakSanitizer) or `thread`, in a build of its own below SCRATCH. FILTER in the environment selects tests.
 set -euo pipefail
 scratch=$(mkdir -p "$1" && realpath "$1")
-filter=${2:-Cyclades(Transport|MapReduce)Tests}
+shift
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
 
 tests() {
-  swift build --build-tests --sanitize="$1" --scratch-path "$scratch/$1" --traits TLS
+  # Whole modules compile a third faster, and these builds are rarely incremental.
+  CYCLADES_TEST_TARGETS="CycladesTransportTests CycladesMapReduceTests" SWIFT_DETERMINISTIC_HASHING=1 \
+    swift build --build-tests --sanitize="$1" --scratch-path "$scratch/$1" --traits TLS \
+    -Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc 2 \
+    -Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules || return
   # Without randomised addresses: ThreadSanitizer finds no room for its shadow on some kernels.
-  timeout 1800 setarch -R swift test --skip-build --no-parallel --sanitize="$1" \
-    --scratch-path "$scratch/$1" --traits TLS --filter "$filter"
+  CYCLADES_IO=${CYCLADES_IO:-auto} setarch -R python3 -B Tests/Runner/run.py \
+    "$scratch/$1/debug/cycladesPackageTests.xctest" --jobs "$(nproc)" --filter "${FILTER:-.}"
 }
 
 # A test has workers trap. The runtime then reads what is around their stacks, to print them, which
@@ -19,8 +23,9 @@ tests() {
 export SWIFT_BACKTRACE=enable=no
 export LSAN_OPTIONS="suppressions=$here/leak.supp:print_suppressions=0"
 export TSAN_OPTIONS="suppressions=$here/thread.supp:halt_on_error=1"
-tests address
-tests thread
+status=0
+for sanitizer in "$@"; do tests "$sanitizer" || status=1; done
+[[ " $* " == *" thread "* ]] || exit "$status"
 
 # Are the suppressions, and JobState in the engine for stateless jobs, still needed?
 for reason in continuation mutex stateless; do
@@ -33,3 +38,4 @@ for reason in continuation mutex stateless; do
     echo "ThreadSanitizer understands $reason.swift now: what was done for it can go."
   fi
 done
+exit "$status"
