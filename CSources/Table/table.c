@@ -377,6 +377,11 @@ uint64_t cyc_table_next_deadline(const cyc_table *table) {
   return first > table->time ? first : table->time + 1;
 }
 
+bool cyc_table_has_expired(const cyc_table *table) {
+  const cyc_heap *heap = &table->space.heap;
+  return heap->count != 0 && heap->timers[0].deadline <= table->time;
+}
+
 /* Has malloc sort what was freed since it last had to look for memory. glibc puts that off: after a
  * million keys had been freed, one innocent allocation sorted ten thousand pieces, which took it
  * 32 ms. The size is above those that threads keep for themselves: they would come at once. */

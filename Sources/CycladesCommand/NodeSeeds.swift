@@ -10,6 +10,7 @@ struct NodeSeeds {
   let first: UInt64
   let count: UInt64
   let jobs: Int
+  let isSteady: Bool
 
   private struct Tally {
     var failures: [NodeSimulationReport] = []
@@ -21,6 +22,7 @@ struct NodeSeeds {
     var tornWrites = 0
     var undecided = 0
     var slowest: UInt64 = 0
+    var detections = DetectionTally()
 
     mutating func add(_ report: NodeSimulationReport) {
       virtualTime += report.virtualTime
@@ -36,6 +38,7 @@ struct NodeSeeds {
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
       slowest = max(slowest, report.statistics.recovery)
+      detections.add(report.statistics.detection)
       if report.failure != nil { failures.append(report) }
     }
   }
@@ -43,6 +46,7 @@ struct NodeSeeds {
   func run() throws {
     try Restart.orderingDictionaries()
     var options = NodeSimulation.Options(folder: Self.folder)
+    options.isSteady = isSteady
     if let seed {
       options.isTracing = true
       let report = try NodeSimulation(seed: seed, options: options).run()
@@ -67,7 +71,8 @@ struct NodeSeeds {
         + "\(tally.moves) copies of shards moved, \(tally.splits) shards were split, "
         + "\(tally.thawed) frozen splits were taken back, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
-        + "recovery \(tally.slowest / 1_000_000) ms; \(Int(Double(count) / elapsed)) seeds/s, "
+        + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
+        + "\(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")
     if !tally.failures.isEmpty { throw ExitCode.failure }
   }

@@ -27,8 +27,15 @@ struct SimulateCommand: ParsableCommand {
     transform: parseScenario)
   var scenario = Scenario.swarm
 
-  @Flag(help: "Run the seeds in every scenario, one after the other.")
+  @Flag(help: "Run the seeds in every scenario, one after the other, without and with --steady.")
   var all = false
+
+  @Flag(
+    help: """
+      Let clients never pause. Background work must finish under load, and a planted divergence \
+      must be found within five heartbeats.
+      """)
+  var steady = false
 
   @Option(help: "Run the schedule of this file, as --shrink writes it, and print its trace.")
   var replay: String?
@@ -47,13 +54,21 @@ struct SimulateCommand: ParsableCommand {
     guard (1...1024).contains(jobs) else { throw ValidationError("--jobs must be 1 to 1024") }
     guard seeds <= UInt64.max - first else { throw ValidationError("--first is too large") }
     guard !nodes || (replay == nil && shrink == nil && !bugs && scenario == .swarm) else {
-      throw ValidationError("--nodes goes with --seed, --seeds, --first and --jobs alone")
+      throw ValidationError(
+        "--nodes goes with --seed, --seeds, --first, --jobs, --steady and --all alone")
     }
   }
 
   func run() throws {
-    if nodes { return try NodeSeeds(seed: seed, first: first, count: seeds, jobs: jobs).run() }
+    let loads = all && !steady && seed == nil ? [false, true] : [steady]
+    if nodes {
+      for isSteady in loads {
+        try NodeSeeds(seed: seed, first: first, count: seeds, jobs: jobs, isSteady: isSteady).run()
+      }
+      return
+    }
     var options = SimulationOptions(scenario: scenario)
+    options.isSteady = steady
     if bugs {
       try findBugs(options)
       return
@@ -75,10 +90,13 @@ struct SimulateCommand: ParsableCommand {
       return
     }
     var hasFailed = false
-    for scenario in all ? Scenario.allCases : [scenario] {
-      if all { print("\(scenario.rawValue): ", terminator: "") }
-      options.scenario = scenario
-      if !runSeeds(options) { hasFailed = true }
+    for isSteady in loads {
+      for scenario in all ? Scenario.allCases : [scenario] {
+        if all { print("\(scenario.rawValue)\(isSteady ? ", steady" : ""): ", terminator: "") }
+        options.scenario = scenario
+        options.isSteady = isSteady
+        if !runSeeds(options) { hasFailed = true }
+      }
     }
     if hasFailed { throw ExitCode.failure }
   }
@@ -95,7 +113,7 @@ struct SimulateCommand: ParsableCommand {
       "\(seeds) seeds, \(tally.failures.count) failed, \(tally.undecided) histories undecided; "
         + "\(tally.decided) slots decided, \(tally.acknowledged) operations acknowledged, "
         + "\(tally.crashes) crashes, \(tally.leaders) leaders, \(tally.installs) snapshots installed; "
-        + "slowest recovery \(tally.slowestRecovery / 1_000_000) ms; "
+        + "slowest recovery \(tally.slowestRecovery / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(seeds) / elapsed)) seeds/s, \(Int(virtual / elapsed)) times real time")
     return tally.failures.isEmpty
   }
@@ -110,6 +128,7 @@ struct SimulateCommand: ParsableCommand {
     var installs = 0
     var undecided = 0
     var slowestRecovery: UInt64 = 0
+    var detections = DetectionTally()
 
     mutating func add(_ report: SimulationReport) {
       virtualTime += report.virtualTime
@@ -120,6 +139,7 @@ struct SimulateCommand: ParsableCommand {
       installs += report.statistics.installs
       undecided += report.statistics.undecided
       slowestRecovery = max(slowestRecovery, report.statistics.recovery)
+      detections.add(report.statistics.detection)
       // Beyond a few, failures only push the first one off the screen.
       if report.failure != nil, failures.count < 5 { failures.append(report) }
     }
@@ -161,6 +181,7 @@ struct SimulateCommand: ParsableCommand {
         var options = options
         options.bug = PlantedBug.all[index]
         options.scenario = PlantedBug.all[index].scenario
+        options.isSteady = steady || PlantedBug.all[index].needsSteadyLoad
         let report = (first..<first + seeds).lazy
           .map { Simulation(seed: $0, options: options).run() }
           .first { $0.failure != nil }
@@ -196,6 +217,23 @@ struct SimulateCommand: ParsableCommand {
       }
     }
     return tally.withLock { $0 }
+  }
+}
+
+/// The planted divergences that steady runs found; prints nothing if there were none.
+struct DetectionTally: CustomStringConvertible {
+  private var count = 0
+  private var slowest: UInt64 = 0
+
+  mutating func add(_ nanoseconds: UInt64?) {
+    guard let nanoseconds else { return }
+    count += 1
+    slowest = max(slowest, nanoseconds)
+  }
+
+  var description: String {
+    count == 0
+      ? "" : "\(count) planted divergences found, the slowest in \(slowest / 1_000_000) ms; "
   }
 }
 

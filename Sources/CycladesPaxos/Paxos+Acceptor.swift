@@ -15,7 +15,7 @@ extension Paxos {
     acknowledged = 0
     leaderCommit = 0
     leaderRound = 0
-    audit.beginBallot()
+    audit.rounds = AuditRounds()
     if mutation.contains(.forgetPromise) { return }
     token += 1
     promiseToken = token
@@ -41,8 +41,10 @@ extension Paxos {
 
   /// Whether a follower can hold one more entry: what its disk or the decisions lag behind by is bounded in
   /// bytes, too. What takes no further slot, or follows on nothing that waits, always goes in.
+  ///
+  /// An outvoted replica takes no new slots: it drops its log once all of it is decided.
   func canHold(_ slot: Slot) -> Bool {
-    hasRoom(for: slot)
+    hasRoom(for: slot) && (slot <= window.last || !audit.isOutvoted)
       && (slot <= max(window.last, min(commit, durable) + 1)
         || window.byteCount < 2 * configuration.windowBytes)
   }

@@ -1,71 +1,66 @@
 // Audit: do the replicas of the group still have the same state?
 //
-//   leader                                   the others
-//     |-- audit: behind slot 70, digest d ---->|   each looks its own digest up, or waits until it
+//   leader                                   followers
+//     |-- audit: after slot 70, digest d ----->|   each looks up its own digest, or waits until it
 //     |<----- audit reply: slot 70, digest e --|   has applied the slot
-//     |   a quorum, itself included, has d     |
-//     |-- verdict: behind slot 70 it is d ---->|   whoever has another one is outvoted
+//     |   a quorum, the leader included, has d |
+//     |-- verdict: after slot 70 it is d ----->|   a replica with another digest is outvoted
 //
-// The core knows no state; the shell tells it a digest of it behind every slot it applies. What a
-// quorum agrees on is right, be it the leader's or not: a leader that finds itself outvoted leaves its
-// office. Where no quorum agrees nobody can say who is right, and that is reported, too. Then the leader's
-// counts, as it is what clients were told: one replica after the other takes it over, until a quorum has it.
+// The core has no state machine; the shell gives it a digest after every applied slot. The leader starts
+// an audit every heartbeat without waiting for earlier ones, and sends a verdict as soon as it has one.
+// The quorum is right even against the leader, which then steps down.
 //
-// The word of a leader in the entries themselves would be nearer at hand, but it is the word of one,
-// and would stand in the log after that one was outvoted.
+// Until the verdict, a follower whose digest differs from the leader's is *disputed*. Clients were
+// answered from the leader's state, so if the leader dies now, the followers that matched it must take
+// over: they refuse their pre-vote to a disputed candidate. If no quorum agrees, that is reported and all
+// replicas keep their states until the missing members are back. Only when all have replied does the
+// leader's state break the tie, for one replica at a time.
+//
+// The digest is not part of the entries: it would stay in the log after its leader was outvoted.
 
-/// What a replica knows of the digests of its own state, and as a leader, of those of the others.
+/// The audit state of a replica.
 struct Audit {
-  /// The digests behind the last slots applied, each at its slot modulo their number.
-  private var digests: [UInt64] = []
-  private(set) var newest: Slot = 0
-  /// The first slot of which a digest is known without a gap to the newest.
-  private var oldest: Slot = 1
-
-  /// A question and a verdict about a slot that is not applied yet.
-  var asked: Slot?
-  var verdict: (slot: Slot, digest: UInt64)?
-
-  /// Of a leader: the slot that it asks about, its own digest behind it, the one that a quorum agrees
-  /// on, and how often it asked.
-  var slot: Slot = 0
-  var digest: UInt64 = 0
-  var agreed: UInt64?
-  var rounds = 0
-  var dueAt: UInt64 = 0
-  /// Another state than this replica's was agreed on: it must not lead any more.
+  var digests = StateDigests()
+  /// Used only while leading.
+  var rounds = AuditRounds()
+  /// The last slot after which a member reported another digest to this replica as its leader.
+  var challenged: Slot = 0
+  /// A quorum agrees on another state.
   var isOutvoted = false
+  /// The replica once dropped its state, perhaps for a fault that recurs when it replays the log.
+  var wasRebuilt = false
 
-  /// Slots whose digest is remembered. A question comes when its slot was just applied, or is about
-  /// to be, so this is only for messages that were overtaken.
-  private static let slotsMax: Slot = 64
-  /// After so many rounds without an agreement the leader asks about a newer slot.
-  static let roundsMax = 20
-
-  /// The digest behind a slot; nil when the slot is not applied, or long past.
-  subscript(_ slot: Slot) -> UInt64? {
-    guard slot >= oldest, slot <= newest, newest - slot < Self.slotsMax else { return nil }
-    return digests[Int(slot % Self.slotsMax)]
-  }
-
-  mutating func note(_ digest: UInt64, behind slot: Slot) {
-    if digests.isEmpty { digests = Array(repeating: 0, count: Int(Self.slotsMax)) }
-    if slot != newest + 1 { oldest = slot }
-    newest = slot
-    digests[Int(slot % Self.slotsMax)] = digest
-  }
-
-  /// Forgets what belongs to a ballot.
-  mutating func beginBallot() {
-    asked = nil
-    verdict = nil
-    slot = 0
-    agreed = nil
-    dueAt = 0
-  }
+  /// Set in the token of a canvass whose sender doubts its state. Earlier versions only echo the token.
+  static let doubtFlag: UInt64 = 1 << 63
 }
 
 extension Paxos {
+  /// Whether a quorum agrees on another state than this replica's.
+  package var isOutvoted: Bool { audit.isOutvoted }
+
+  /// Whether the state is outvoted or differs from a leader's. A follower must not answer clients from it.
+  package var isStateSuspect: Bool { audit.isOutvoted || audit.digests.isDisputed }
+
+  /// Whether this replica knows of a divergence that is not resolved. Its log must be kept then: a member
+  /// that returns can break the tie only by replaying it.
+  package var hasOpenDivergence: Bool { isStateSuspect || audit.challenged > audit.digests.matched }
+
+  /// Whether a snapshot of the state after `slot` may be sent to a peer.
+  package func mayShareSnapshot(after slot: Slot) -> Bool {
+    !audit.isOutvoted && (!isStateSuspect || role == .leader || slot <= audit.digests.matched)
+  }
+
+  /// The slot after which this leader found a member's state diverged, until the member is right again.
+  /// It should get a snapshot of that slot or a later one: replaying the log may repeat the fault.
+  package func divergence(of node: NodeID) -> Slot? {
+    role == .leader ? peers.first { $0.member.id == node }?.divergedAt : nil
+  }
+
+  /// Whether a candidate without doubts about its state should be preferred to this one.
+  var doubtsState: Bool {
+    isStateSuspect || audit.wasRebuilt && audit.digests.newest > 0 && audit.digests.matched == 0
+  }
+
   /// Tells the digest of the state behind a slot that was just applied, or that the replica begins
   /// with. A shell that never does has no audits.
   ///
@@ -73,114 +68,180 @@ extension Paxos {
   public mutating func noteState(_ digest: UInt64, behind slot: Slot, into effects: inout [Effect])
   {
     precondition(slot <= commit, "a state of a slot that is not decided")
-    audit.note(digest, behind: slot)
-    guard audit.asked != nil || audit.verdict != nil else { return }
+    guard let checkpoint = audit.digests.record(digest, after: slot) else { return }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
-    if let asked = audit.asked, asked <= slot {
-      audit.asked = nil
-      answerAudit(of: asked)
-    }
-    if let verdict = audit.verdict, verdict.slot <= slot {
-      audit.verdict = nil
-      accept(verdict: verdict.digest, behind: verdict.slot)
-    }
+    compare(checkpoint)
+    reportRole()
   }
 
-  /// Asks all others about the newest state, and goes on asking those that do not have it.
+  /// Tells a replica that was just started that it was outvoted before the restart.
+  package mutating func restoreOutvoted(into effects: inout [Effect]) {
+    swap(&outbox, &effects)
+    defer { swap(&outbox, &effects) }
+    becomeOutvoted(after: commit)
+  }
+
+  // MARK: Leader
+
+  /// Once per heartbeat: audits the newest state, and repeats what members have not confirmed.
   mutating func continueAudit() {
-    guard now >= audit.dueAt, audit.newest > 0, commit >= proposer.opening else { return }
-    audit.dueAt = now + configuration.timing.heartbeat
-    audit.rounds += 1
-    let isStuck = audit.agreed == nil && audit.rounds > Audit.roundsMax
-    if isStuck, let other = peers.first(where: { $0.digest != nil && $0.digest != audit.digest }) {
-      outbox.append(.stateDiffers(behind: audit.slot, isOutvoted: false))
-      // Not before all have answered, as some may agree; nor while one has yet to catch up, so that there are
-      // always as many copies but one.
-      if peers.allSatisfy({ $0.digest != nil && $0.member.kind.votes }) {
-        send(
-          .audit(promised, slot: audit.slot, digest: audit.digest, isVerdict: true),
-          to: other.member.id)
+    let slot = audit.digests.newest
+    guard let digest = audit.digests[slot], commit >= proposer.opening,
+      audit.rounds.isDue(at: now, interval: configuration.timing.heartbeat)
+    else { return }
+    if audit.rounds.hasTimedOut() { reportTie() }
+    if slot > audit.rounds.newest?.slot ?? 0 {
+      if mutation.contains(.auditBeforeVerdict) {
+        if let open = audit.rounds.newest, open.agreed == nil { return repeatAudit() }
+        audit.rounds.end(before: slot)
       }
-      audit.rounds = 1
+      audit.rounds.begin(after: slot, digest: digest)
+      _ = audit.rounds.record(digest, of: configuration.node, after: slot)
+      judge(digest, after: slot)
     }
-    if audit.newest > audit.slot, audit.agreed != nil || audit.slot == 0 || isStuck {
-      beginAudit()
-      guard role == .leader else { return }
-    }
-    for index in peers.indices where index != own { sendAudit(to: index) }
+    repeatAudit()
   }
 
-  private mutating func beginAudit() {
-    guard let digest = audit[audit.newest] else { return }
-    audit.slot = audit.newest
-    audit.digest = digest
-    audit.agreed = nil
-    audit.rounds = 0
-    for index in peers.indices { peers[index].digest = index == own ? digest : nil }
-    judgeAudit()
+  private mutating func repeatAudit() {
+    guard role == .leader, let newest = audit.rounds.newest else { return }
+    let decided = audit.rounds.newestAgreed
+    for index in peers.indices where index != own {
+      let node = peers[index].member.id
+      if let decided, let agreed = decided.agreed, decided.reply(of: node) != agreed {
+        sendVerdict(agreed, after: decided.slot, to: node)
+      }
+      if newest.agreed == nil, newest.reply(of: node) != newest.digest {
+        send(.audit(promised, slot: newest.slot, digest: newest.digest, isVerdict: false), to: node)
+      }
+    }
   }
 
-  /// Sends the question, or the verdict when there is one, to a peer that is not known to agree.
-  private mutating func sendAudit(to index: Int) {
-    let digest = audit.agreed ?? audit.digest
-    guard audit.slot > 0, peers[index].digest != digest else { return }
-    send(
-      .audit(promised, slot: audit.slot, digest: digest, isVerdict: audit.agreed != nil),
-      to: peers[index].member.id)
+  private mutating func sendVerdict(_ digest: UInt64, after slot: Slot, to node: NodeID) {
+    send(.audit(promised, slot: slot, digest: digest, isVerdict: true), to: node)
   }
 
   mutating func receiveAuditReply(
     _ ballot: Ballot, slot: Slot, digest: UInt64, from index: Int
   ) {
-    guard role == .leader, ballot == promised, slot == audit.slot else { return }
-    peers[index].digest = digest
-    if audit.agreed == nil { judgeAudit() }
+    let node = peers[index].member.id
+    guard role == .leader, ballot == promised, audit.rounds.record(digest, of: node, after: slot),
+      let round = audit.rounds[slot]
+    else { return }
+    if slot >= peers[index].audited.slot { peers[index].audited = (slot, digest != round.digest) }
+    if digest != round.digest {
+      audit.challenged = max(audit.challenged, slot)
+    } else if slot >= peers[index].divergedAt ?? 0 {
+      peers[index].divergedAt = nil
+    }
+    guard let agreed = round.agreed else { return judge(digest, after: slot) }
+    if digest != agreed { outvote(index, in: round) }
+    if peers.allSatisfy({ round.reply(of: $0.member.id) != nil }) { audit.rounds.end(before: slot) }
   }
 
-  /// Looks for a digest that a quorum has.
-  private mutating func judgeAudit() {
-    for index in peers.indices {
-      guard let digest = peers[index].digest, isQuorum(for: .agreement, { $0.digest == digest })
-      else { continue }
-      audit.agreed = digest
-      accept(verdict: digest, behind: audit.slot)
-      return
+  /// Decides a round if a quorum has this digest, and tells the members that do not.
+  private mutating func judge(_ digest: UInt64, after slot: Slot) {
+    guard let round = audit.rounds[slot],
+      isQuorum(for: .agreement, { round.reply(of: $0.member.id) == digest })
+    else { return }
+    audit.rounds.agree(on: digest, after: slot)
+    guard digest == round.digest else { return resign(outvotedBy: digest, in: round) }
+    audit.digests.noteComparison(after: slot, isMatch: true)
+    for index in peers.indices where round.reply(of: peers[index].member.id) ?? digest != digest {
+      outvote(index, in: round)
     }
   }
+
+  /// Tells a member that a quorum has the leader's state and not its own.
+  private mutating func outvote(_ index: Int, in round: AuditRounds.Round) {
+    if mutation.contains(.auditBeforeVerdict) { return }
+    peers[index].divergedAt = peers[index].divergedAt ?? round.slot
+    sendVerdict(round.digest, after: round.slot, to: peers[index].member.id)
+  }
+
+  /// Steps down in favour of a voter with the agreed state.
+  private mutating func resign(outvotedBy digest: UInt64, in round: AuditRounds.Round) {
+    if mutation.contains(.ignoreVerdict) { return }
+    // The verdict clears the followers, which are disputed for differing from this leader.
+    for peer in peers { sendVerdict(digest, after: round.slot, to: peer.member.id) }
+    let heir = peers.filter { $0.member.kind == .voter && round.reply(of: $0.member.id) == digest }
+      .max { $0.through < $1.through }
+    if let heir { send(.stand(promised), to: heir.member.id) }
+    becomeOutvoted(after: round.slot)
+  }
+
+  /// Reports that states differ and no quorum agrees, and breaks the tie if nobody else can.
+  private mutating func reportTie() {
+    func dissenter(in round: AuditRounds.Round) -> NodeID? {
+      peers.first { round.reply(of: $0.member.id) ?? round.digest != round.digest }?.member.id
+    }
+    let decided = audit.rounds.newestAgreed?.slot ?? 0
+    let tied = audit.rounds.rounds.filter { $0.slot > decided && dissenter(in: $0) != nil }
+    guard let last = tied.last else { return }
+    outbox.append(.stateDiffers(behind: last.slot, isOutvoted: false))
+    // A member that has not replied may side with the dissenter. And while one is catching up, a
+    // second one must not drop its copy.
+    let complete = tied.last { round in
+      peers.allSatisfy { $0.member.kind.votes && round.reply(of: $0.member.id) != nil }
+    }
+    guard let complete, let node = dissenter(in: complete) else { return }
+    sendVerdict(complete.digest, after: complete.slot, to: node)
+    audit.digests.noteComparison(after: last.slot, isMatch: true)
+    audit.rounds.forgetReplies(of: node)
+  }
+
+  /// Whether the newest state is audited and agreed on.
+  var isAuditComplete: Bool {
+    guard audit.digests.newest > 0 else { return true }
+    return audit.rounds.newestAgreed?.slot == audit.digests.newest
+  }
+
+  /// Whether a member has confirmed the result of the last audit.
+  func hasConfirmedAudit(_ node: NodeID) -> Bool {
+    guard let round = audit.rounds.newest else { return true }
+    return round.reply(of: node) == round.agreed
+  }
+
+  // MARK: Follower
 
   mutating func receiveAudit(
     _ ballot: Ballot, slot: Slot, digest: UInt64, isVerdict: Bool, from sender: NodeID
   ) {
-    guard ballot == promised, role == .follower, leader == sender else { return }
-    if slot <= audit.newest {
-      answerAudit(of: slot)
-      if isVerdict { accept(verdict: digest, behind: slot) }
-    } else if isVerdict {
-      // The one that is waited for already will be reached first.
-      audit.verdict = audit.verdict ?? (slot, digest)
-      audit.asked = slot
-    } else {
-      audit.asked = slot
+    guard ballot == promised, role == .follower, leader == sender,
+      let checkpoint = audit.digests.expect(digest, after: slot, isVerdict: isVerdict)
+    else { return }
+    compare(checkpoint)
+  }
+
+  /// Replies to the leader, and acts on the comparison with the digest that it sent.
+  private mutating func compare(_ checkpoint: StateDigests.Checkpoint) {
+    // An outvoted replica has no say in whether another one is.
+    guard let digest = checkpoint.own, !audit.isOutvoted else { return }
+    if let leader {
+      send(
+        .auditReply(promised, slot: checkpoint.slot, digest: digest), to: leader,
+        after: promiseToken)
+    }
+    if mutation.contains(.ignoreVerdict) { return }
+    let wasDisputed = audit.digests.isDisputed
+    audit.digests.noteComparison(after: checkpoint.slot, isMatch: digest == checkpoint.expected)
+    if checkpoint.isVerdict, digest != checkpoint.expected {
+      becomeOutvoted(after: checkpoint.slot)
+    } else if audit.digests.isDisputed, !wasDisputed {
+      withdraw()
     }
   }
 
-  private mutating func answerAudit(of slot: Slot) {
-    // One that is to be begun anew has no say in whether another one is, too.
-    guard let leader, leader != configuration.node, !audit.isOutvoted, let digest = audit[slot]
-    else { return }
-    send(.auditReply(promised, slot: slot, digest: digest), to: leader, after: promiseToken)
-  }
-
-  private mutating func accept(verdict: UInt64, behind slot: Slot) {
-    guard let digest = audit[slot], digest != verdict, !audit.isOutvoted,
-      !mutation.contains(.ignoreVerdict)
-    else { return }
+  private mutating func becomeOutvoted(after slot: Slot) {
     audit.isOutvoted = true
     outbox.append(.stateDiffers(behind: slot, isOutvoted: true))
-    if role != .follower {
-      becomeFollower()
-      awaitLeader(patience: configuration.timing.electionTimeout)
-    }
+    withdraw()
+  }
+
+  /// Gives up whatever relies on the state being right: reads, the leadership, an election.
+  private mutating func withdraw() {
+    refuseFollowerReads()
+    if role != .follower { becomeFollower() }
+    awaitLeader(patience: configuration.timing.electionTimeout)
   }
 }

@@ -52,7 +52,13 @@ extension Paxos {
     let margin = leader == nil ? 0 : timing.heartbeat
     election.deadline =
       now + patience + margin + UInt64(rank(after: leader)) * timing.rankDelay + jitter
+      + suspectDelay
     election.canvass = 0
+  }
+
+  /// Lets the others canvass first when the state is suspect: earlier versions grant any pre-vote.
+  private var suspectDelay: UInt64 {
+    isStateSuspect ? configuration.timing.electionTimeout : 0
   }
 
   /// How long a ballot may take to bring something: an election timeout, and twice as long each time that was
@@ -76,6 +82,7 @@ extension Paxos {
     election.canvass = 0
     election.deadline =
       boundUntil + timing.heartbeat / 5 + UInt64(rank(after: node)) * timing.rankDelay
+      + suspectDelay
   }
 
   /// Whether a leader was heard of so lately that it must be supposed to live.
@@ -114,7 +121,7 @@ extension Paxos {
     election.isCatchingUp = false
     election.hasAskedAgain = false
     election.canvassCount += 1
-    election.canvass = election.canvassCount
+    election.canvass = election.canvassCount | (doubtsState ? Audit.doubtFlag : 0)
     for index in peers.indices {
       peers[index].hasVoted = index == own
       guard index != own else { continue }
@@ -138,9 +145,12 @@ extension Paxos {
       if commit >= forgotten { fetch(from: self.commit + 1, through: commit, of: sender) }
       return
     }
+    let isBetterCandidate =
+      token & Audit.doubtFlag != 0 && !doubtsState && isElectable && !hasDecidedDamage
     // A node whose disk is stalled could not make good on its word.
     let granted =
       role != .leader && !hearsLeader && commit >= tellableFrom && !isDiskStalled && !isBound
+      && !isBetterCandidate
     send(
       .canvassReply(
         granted: granted, promised: promised, commit: decidedThrough, token: token), to: sender)

@@ -20,7 +20,7 @@ struct FollowerReads {
 
 extension Paxos {
   mutating func readHere(_ id: UInt64) {
-    guard role == .follower, leader != nil,
+    guard role == .follower, leader != nil, !isStateSuspect,
       followerReads.count < configuration.maximumReads
     else {
       read(id, at: nil)
@@ -76,6 +76,13 @@ extension Paxos {
       outbox.append(.readRefused(id: read.id))
     }
     followerReads.granted.removeAll { now - $0.since >= 2 * patience }
+  }
+
+  /// Refuses all reads, including those that only wait for their slot to be applied.
+  mutating func refuseFollowerReads() {
+    refuseQuestions()
+    for read in followerReads.granted { outbox.append(.readRefused(id: read.id)) }
+    followerReads.granted = []
   }
 
   /// Refuses whoever still waits for a slot: the leader that was asked may lead no more.

@@ -175,7 +175,11 @@ extension Paxos {
         "of the new members \(living.count) vote and keep up, \(membership.quorum) must, "
           + "and one of them must be able to lead")
     }
-    guard canPropose else { throw PaxosError(.busy, "the window is full, or the ballot not open") }
+    guard canProposeMembership else {
+      // The caller may never try again, so the only slot of a window is not reserved.
+      if configuration.window > 1 { reserveSlot(for: 2 * configuration.timing.electionTimeout) }
+      throw PaxosError(.busy, "the window is full, or the ballot not open")
+    }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
     if isQuiet { wake() }
@@ -270,7 +274,8 @@ extension Paxos {
   /// Starts the changes that a leader makes by itself: the disks of members that it has come to know,
   /// and learners that have caught up.
   mutating func improveMembership() {
-    guard canPropose, !isChanging, let membership = improvedMembership else { return }
+    guard !isChanging, let membership = improvedMembership else { return }
+    guard canProposeMembership else { return reserveSlot(for: configuration.timing.heartbeat) }
     propose(membership)
   }
 

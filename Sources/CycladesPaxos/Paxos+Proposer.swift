@@ -13,6 +13,8 @@ struct Proposer {
   var prepareAt: UInt64 = 0
   /// The slot of the last change of the membership that it proposed.
   var change: Slot = 0
+  /// Until then the last slot of the window is reserved for a membership change.
+  var reservedUntil: UInt64 = 0
   var transfer: Transfer?
   /// Set once somebody was told to stand in place of this leader: then leases are over for good.
   var handover: Ballot?
@@ -35,11 +37,24 @@ struct Proposer {
 extension Paxos {
   /// Whether this replica leads and its window has room.
   public var canPropose: Bool {
-    guard role == .leader, through >= proposer.opening, mayPropose(in: through + 1) else {
-      return false
-    }
-    let isLeaving = proposer.transfer != nil && !mutation.contains(.proposeInTransfer)
-    return proposer.bytes < configuration.windowBytes && !isLeaving
+    canProposeMembership && proposer.bytes < configuration.windowBytes
+      && (now >= proposer.reservedUntil || mayPropose(in: through + 2))
+  }
+
+  /// As `canPropose`, but a membership may exceed the byte limit and take the reserved slot.
+  var canProposeMembership: Bool { isOpen && mayPropose(in: through + 1) }
+
+  /// Whether this replica leads and takes proposals whenever its window has room.
+  private var isOpen: Bool {
+    role == .leader && through >= proposer.opening
+      && (proposer.transfer == nil || mutation.contains(.proposeInTransfer))
+  }
+
+  /// Keeps a slot free for the next attempt to change the membership: clients that never pause would
+  /// take each one as soon as it is free.
+  mutating func reserveSlot(for duration: UInt64) {
+    guard isOpen, !mutation.contains(.starveMembership) else { return }
+    proposer.reservedUntil = max(proposer.reservedUntil, now + duration)
   }
 
   /// Whether all is decided that tells who governs the slot, and these have promised the ballot.
@@ -54,7 +69,10 @@ extension Paxos {
     accept(Entry(slot: through + 1, ballot: promised, commit: commit, payload: payload))
     proposer.bytes += payload.byteCount
     proposer.busyAt = now
-    if payload.membership != nil { proposer.change = through }
+    if payload.membership != nil {
+      proposer.change = through
+      proposer.reservedUntil = 0
+    }
   }
 
   /// Proposes what must be proposed, as far as there is room: again, in the new ballot, whatever may

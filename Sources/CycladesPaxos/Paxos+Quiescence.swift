@@ -35,8 +35,7 @@ extension Paxos {
       && commit == window.last && commit >= proposer.opening && token == durableToken
       && reads.isEmpty && proposer.transfer == nil && proposer.unprepared == nil
       && schedule.next == nil && improvedMembership == nil
-      && hearsQuorum
-      && (audit.newest == 0 || audit.slot == audit.newest && audit.agreed != nil)
+      && hearsQuorum && isAuditComplete
   }
 
   /// Whether a node that is there lacks nothing that this leader would have to send it.
@@ -46,7 +45,7 @@ extension Paxos {
       if peer.member.id != node || index == own || mutation.contains(.quietBehind) { return true }
       return isAlive(index) && peer.echo > 0 && peer.through == commit
         && peer.member.kind != .learner
-        && (audit.newest == 0 || peer.digest == audit.agreed || peer.member.kind == .witness)
+        && (hasConfirmedAudit(node) || peer.member.kind == .witness)
     }
   }
 
@@ -65,8 +64,8 @@ extension Paxos {
     }
     guard ballot.node == sender, follow(ballot, commit: commit) else { return }
     let isUnsettled =
-      followerReads.count > 0 || schedule.next != nil || audit.isOutvoted || audit.asked != nil
-      || audit.verdict != nil || configuration.lease != nil && grant.isFresh
+      followerReads.count > 0 || schedule.next != nil || isStateSuspect
+      || audit.digests.hasPending || configuration.lease != nil && grant.isFresh
     let hasAll = self.commit == commit && window.last == commit && token == durableToken
     if hasAll && !isUnsettled {
       isQuiet = true

@@ -10,7 +10,7 @@ extension Paxos {
   /// Ask right before the machine is replaced: a leader has proposed behind the slots that it applied,
   /// and must apply the rest itself; and a state behind the applied one would apply slots twice.
   public func canInstall(through slot: Slot) -> Bool {
-    role != .leader && slot > commit && slot <= Paxos.slotMax
+    role != .leader && !audit.isOutvoted && slot > commit && slot <= Paxos.slotMax
   }
 
   mutating func compacted(through slot: Slot) {
@@ -22,8 +22,8 @@ extension Paxos {
   mutating func installed(through slot: Slot, _ schedule: MembershipSchedule?) {
     guard canInstall(through: slot) else { return }
     commit = slot
-    audit.asked = nil
-    audit.verdict = nil
+    audit.digests.replaceState()
+    audit.challenged = 0
     if let schedule, schedule != self.schedule {
       self.schedule = schedule
       // What was asked of other members is void.
@@ -53,6 +53,7 @@ extension Paxos {
 
   /// Answers a peer that asks for slots of which the log here has nothing left.
   mutating func offerSnapshot(to node: NodeID, _ index: Int?) {
+    if audit.isOutvoted { return }
     // Those who are no members share one allowance.
     guard now >= index.map({ peers[$0].snapshotAt }) ?? strangerSnapshotAt else { return }
     let next = now + configuration.timing.heartbeat

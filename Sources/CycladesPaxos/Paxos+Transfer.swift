@@ -30,6 +30,9 @@ extension Paxos {
     guard isAlive(index) else {
       throw PaxosError(.invalidTarget, "node \(target) was not heard of lately")
     }
+    guard !peers[index].audited.differs else {
+      throw PaxosError(.invalidTarget, "the state of node \(target) differs from the leader's")
+    }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
     if isQuiet { wake() }
@@ -64,7 +67,7 @@ extension Paxos {
 
   mutating func receiveStand(_ ballot: Ballot, from sender: NodeID) {
     guard role == .follower, ballot == promised, leader == sender, ballot.node == sender,
-      isElectable, !isDiskStalled, !hasDecidedDamage
+      isElectable, !isStateSuspect, !isDiskStalled, !hasDecidedDamage
     else { return }
     stand(after: ballot)
   }
@@ -101,7 +104,7 @@ extension Paxos {
     for member in members {
       if member.id == configuration.node, isElectable { return nil }
       guard member.kind == .voter, let peer = peers.first(where: { $0.member == member }),
-        let since = peer.keepsUpSince, now - since >= patience
+        !peer.audited.differs, let since = peer.keepsUpSince, now - since >= patience
       else { continue }
       return member.id
     }
@@ -133,6 +136,7 @@ extension Paxos {
   /// Who could lead instead of this leader: other voters that live, first those that have the most.
   public var heirs: [NodeID] {
     peers.indices.filter { $0 != own && isAlive($0) && peers[$0].member.kind == .voter }
+      .filter { !peers[$0].audited.differs }
       .sorted { peers[$0].through > peers[$1].through }.map { peers[$0].member.id }
   }
 

@@ -168,6 +168,7 @@ public struct Paxos {
     defer { swap(&outbox, &effects) }
     self.now = now
     diskProgressAt = now
+    audit.wasRebuilt = forgotten > 0
     for entry in recovered { apply(entry) }
     recovered = []
     // A replica that took part before must suppose that the leader of then still lives.
@@ -325,6 +326,7 @@ public struct Paxos {
     case .leader:
       // What it echoed before may have been another life.
       peers[index].echo = 0
+      audit.rounds.forgetReplies(of: node)
       sendHeartbeat(to: index)
       resend(from: peers[index].through + 1, to: index)
     }
@@ -446,4 +448,8 @@ package struct Mutation: OptionSet, Hashable, Sendable {
   package static let electByTooFew = Mutation(rawValue: 1 << 23)
   /// Lets candidates be told what they have, and never waits longer for it.
   package static let electInHaste = Mutation(rawValue: 1 << 24)
+  /// Starts the next audit before it has sent the verdict of the last one.
+  package static let auditBeforeVerdict = Mutation(rawValue: 1 << 25)
+  /// Lets clients fill the window although a membership change is waiting.
+  package static let starveMembership = Mutation(rawValue: 1 << 26)
 }

@@ -22,8 +22,10 @@ struct Peer {
   /// The newest round of heartbeats that it echoed.
   var echo: UInt64 = 0
   var heardAt: UInt64 = 0
-  /// What it said of its state behind the slot that the leader asks about.
-  var digest: UInt64?
+  /// The last audit it replied to, and whether its state differed from the leader's.
+  var audited: (slot: Slot, differs: Bool) = (0, false)
+  /// The first slot after which it was outvoted since its state last matched the leader's.
+  var divergedAt: Slot?
   /// Before this time no further snapshot is offered to it.
   var snapshotAt: UInt64 = 0
   /// Since when it has kept up with the leader; nil while it does not.
@@ -46,7 +48,8 @@ struct Peer {
     echo = 0
     keepsUpSince = nil
     lap = nil
-    digest = nil
+    audited = (0, false)
+    divergedAt = nil
   }
 
   /// Whether it told, under oath, what it accepted in a slot.

@@ -59,6 +59,10 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
         let error = ReplicationError(.notDone, "this replica is no member of the group")
         return completion(.failure(error))
       }
+      guard !replica.core.isOutvoted else {
+        let error = ReplicationError(.notDone, "this replica has diverged and is being rebuilt")
+        return completion(.failure(error))
+      }
       completion(.success(replica.look(query.rawSpan)))
     }
   }

@@ -59,9 +59,16 @@ package final class HostedStore {
   }
 
   /// What comparing states with those of other nodes has found.
-  package var audits: AuditCounts {
-    (node.host as? ReplicaHost)?.logStatus.audits ?? AuditCounts()
-  }
+  package var audits: AuditCounts { logStatus?.audits ?? AuditCounts() }
+
+  /// The size and the counters of this node's log.
+  package var logStatus: LogStatus? { (node.host as? ReplicaHost)?.logStatus }
+
+  /// Makes this node's copy of a shard diverge, by a key that no other copy has.
+  package func corrupt(shard: UInt32) { node.host.shard(shard)?.plantKey() }
+
+  /// Whether this node's copy of a shard has that key.
+  package func isCorrupt(shard: UInt32) -> Bool { node.host.shard(shard)?.hasPlantedKey ?? false }
 
   /// Lets go of everything, when the host under it has crashed: nothing is sent or written any more.
   package func abandon() {

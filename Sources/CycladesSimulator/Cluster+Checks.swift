@@ -26,6 +26,7 @@ extension Cluster {
       }
     } else {
       decided.append(command)
+      steady?.decidedAt.append(now)
       _ = model.apply(command)
       hashes.append(Snapshot.hash(model.words))
       noteMembership(command, in: entry.slot)
@@ -64,6 +65,7 @@ extension Cluster {
   func checkOffice(_ ballot: Ballot, of index: Int) {
     let id = nodes[index].id
     statistics.leaders += 1
+    if nodes[index].outvotedAt != nil { fail(.leadership, "node \(id) is outvoted and leads") }
     guard leaders.updateValue(id, forKey: ballot) == nil, ballot.node == id else {
       fail(.leadership, "ballot \(ballot) has a second leader, \(id)")
       return
@@ -136,7 +138,13 @@ extension Cluster {
         fail(.agreement, "nodes \(a.id) and \(b.id) applied the same and differ")
       }
     }
-    if swarm.divergeWeight > 0 { return }
+    checkHistory()
+  }
+
+  /// Checks once that what clients were told is linearizable.
+  func checkHistory() {
+    if swarm.divergeWeight > 0 || isHistoryClosed { return }
+    isHistoryClosed = true
     if let (key, verdict) = history.check(keys: swarm.keys) {
       if verdict == .violation {
         fail(.linearizability, "no order of the operations explains the answers for key \(key)")

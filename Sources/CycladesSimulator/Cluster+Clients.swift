@@ -10,7 +10,9 @@ struct Client {
 }
 
 extension Cluster {
-  private var think: UInt64 { random.uniform(1_000_000...40_000_000) }
+  private var think: UInt64 {
+    random.uniform(options.isSteady ? 1_000_000...4_000_000 : 1_000_000...40_000_000)
+  }
   private var hop: UInt64 { random.uniform(100_000...1_000_000) }
 
   /// A client begins its next operation, or tries again the one that was refused.
@@ -21,9 +23,8 @@ extension Cluster {
       tryAgain(operation, client: index)
       return
     }
-    guard history.operations.count < options.operations * swarm.operations / 100 || isHealed else {
-      return
-    }
+    let hasMore = history.operations.count < options.operations * swarm.operations / 100
+    guard hasMore || isHealed || options.isSteady else { return }
     let key = random.index(below: swarm.keys)
     // Every value is written once, so that a value found names its writer.
     let new = history.operations.count + 1

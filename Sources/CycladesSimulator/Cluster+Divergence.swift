@@ -8,7 +8,9 @@ extension Cluster {
 
   /// Lets a state go wrong, unless the others could not tell any more which one is right.
   func diverge(_ index: Int) {
-    guard nodes[index].isUp, nodes.allSatisfy({ !$0.isMuted && !$0.isWrong }) else { return }
+    guard nodes[index].isUp,
+      nodes.allSatisfy({ !$0.isMuted && !$0.isWrong && $0.outvotedAt == nil })
+    else { return }
     damageState(of: index)
   }
 
@@ -28,8 +30,10 @@ extension Cluster {
     let node = nodes[index]
     guard node.applied > 0 else { return }
     var effects: [Effect] = []
+    // Under load the next write repairs a register. A real digest still differs then: it covers all replies.
+    let flaw = options.isSteady && node.isWrong ? UInt64(index + 1) : 0
     node.core!.noteState(
-      Snapshot.hash(node.machine.words), behind: node.applied, into: &effects)
+      Snapshot.hash(node.machine.words) ^ flaw, behind: node.applied, into: &effects)
     node.effects += effects
   }
 
@@ -41,7 +45,11 @@ extension Cluster {
       fail(.agreement, "node \(node.id) \(how) behind slot \(slot)")
       return
     }
-    if isOutvoted { node.outvotedAt = now }
+    guard isOutvoted else { return }
+    if options.isSteady, !node.isWrong, node.outvotedAt == nil {
+      fail(.agreement, "node \(node.id) is outvoted after slot \(slot), but its state is right")
+    }
+    node.outvotedAt = now
   }
 
   /// What the log of an outvoted replica holds is right, and kept until it is decided.
@@ -60,6 +68,7 @@ extension Cluster {
     let promised = node.core!.ballot
     crash(index)
     node.disk.giveUp(promising: promised)
+    node.outvotedAt = nil
     start(index)
   }
 

@@ -151,21 +151,34 @@ extension Cluster {
     network.loss = 0
     network.duplication = 0
     network.delaySpread = min(network.delaySpread, 10_000_000)
+    // Followers drop entries that were overtaken, so over such links they could never keep up.
+    if options.isSteady { network.makePrompt() }
     // The others stay as they are, half connected perhaps, or are gone.
     let areGone = random.chance(500)
     for index in nodes.indices {
-      let node = nodes[index]
-      node.crashCountdown = nil
+      nodes[index].crashCountdown = nil
       if core.contains(index) {
-        endPause(index)
-        node.disk.stalledUntil = 0
-        if node.disk.isSyncing { scheduleSync(index) }
-        if !node.isUp { start(index) }
+        heal(index)
       } else if areGone {
         crash(index)
       }
     }
     healLinks(core)
     return core.sorted()
+  }
+
+  /// Ends the faults of the remaining nodes too, after `healQuorum`.
+  func healAll() {
+    trace.note(at: now, "faults end for all")
+    for index in nodes.indices { heal(index) }
+    healLinks(Array(nodes.indices))
+  }
+
+  private func heal(_ index: Int) {
+    let node = nodes[index]
+    endPause(index)
+    node.disk.stalledUntil = 0
+    if node.disk.isSyncing { scheduleSync(index) }
+    if !node.isUp { start(index) }
   }
 }

@@ -62,12 +62,17 @@ extension Cluster {
   // MARK: Giving
 
   func provideSnapshot(to peer: Int, from index: Int) {
-    guard let snapshot = nodes[index].disk.snapshot else { return }
+    guard let snapshot = sharedSnapshot(of: index) else { return }
     transfer(
       .offer(
         slot: snapshot.slot, hash: snapshot.hash, words: snapshot.words.count,
         schedule: snapshot.schedule),
       from: index, to: peer)
+  }
+
+  private func sharedSnapshot(of index: Int) -> Snapshot? {
+    let node = nodes[index]
+    return node.disk.snapshot.flatMap { node.core!.mayShareSnapshot(after: $0.slot) ? $0 : nil }
   }
 
   private func transfer(_ transfer: Transfer, from: Int, to: Int) {
@@ -84,7 +89,7 @@ extension Cluster {
     case .offer(let slot, let hash, let words, let schedule):
       considerOffer(slot, hash, words, schedule, from: source, on: index)
     case .pull(let slot, let hash, let part):
-      guard let own = node.disk.snapshot else { return }
+      guard let own = sharedSnapshot(of: index) else { return }
       if own.slot == slot, own.hash == hash {
         self.transfer(
           .part(slot: slot, hash: hash, part: part, words: own.part(part, size: swarm.partSize)),
@@ -199,6 +204,7 @@ extension Cluster {
       return
     }
     node.machine = machine
+    node.isWrong = false
     node.applied = snapshot.slot
   }
 }

@@ -39,6 +39,10 @@ package final class Cluster {
   /// Faults go on until the cluster is healed.
   var isHealed = false
   var acceptsWork = true
+  /// Set when clients never pause.
+  var steady: SteadyLoad?
+  /// Whether the history was checked, or is not to be because a state has diverged.
+  var isHistoryClosed = false
 
   static let tick: UInt64 = 20_000_000
 
@@ -46,6 +50,7 @@ package final class Cluster {
     self.seed = seed
     var random = SplitMix(seed: seed)
     var swarm = Swarm(options.scenario, nodes: options.nodes, random: &random)
+    if options.isSteady { swarm.adaptToSteadyLoad(random: &random) }
     if options.spares > 0 { swarm.spares = options.spares }
     if let window = options.window { swarm.window = window }
     if let quiescence = options.quiescence { swarm.quiescence = quiescence }
@@ -83,6 +88,10 @@ package final class Cluster {
     for index in nodes.indices { start(index) }
     for client in clients.indices {
       schedule(.wake(client: client), after: self.random.uniform(0...200_000_000))
+    }
+    if options.isSteady {
+      steady = SteadyLoad(interval: self.random.uniform(1_000_000...8_000_000))
+      schedule(.load, after: 0)
     }
     if swarm.faultInterval > 0 { schedule(.nemesis, after: swarm.faultInterval) }
     if swarm.operatorInterval > 0 { schedule(.operate, after: swarm.operatorInterval) }
@@ -157,6 +166,7 @@ package final class Cluster {
     case .timeout(let attempt): timeout(attempt)
     case .restart(let node): if !nodes[node].isUp { start(node) }
     case .resume(let node): resume(node)
+    case .load: addLoad()
     case .nemesis: draw(causeFault, again: occurrence, interval: swarm.faultInterval)
     case .operate: draw(operate, again: occurrence, interval: swarm.operatorInterval)
     case .transfer(let transfer, let from, let to):
@@ -240,7 +250,6 @@ package final class Cluster {
     node.applied = 0
     node.promisedAtStart = node.disk.promised
     node.isWrong = false
-    node.outvotedAt = nil
     node.disk.recover()
     if let snapshot = node.disk.snapshot { restore(snapshot, on: index) }
     let base = node.applied
@@ -274,6 +283,7 @@ package final class Cluster {
     trace.note(
       at: now, "\(node.id) starts, commit \(node.disk.commit) of \(node.disk.last)")
     node.core!.start(now: node.clock(now), into: &node.effects)
+    if node.outvotedAt != nil { node.core!.restoreOutvoted(into: &node.effects) }
     perform(index)
     let life = node.life
     if node.isUp, node.applied > 0 { noteState(of: index) }
@@ -324,6 +334,7 @@ package final class Cluster {
     }
     node.core!.step(event, into: &node.effects)
     perform(index)
+    saturate(index)
   }
 
   // MARK: Effects
@@ -388,7 +399,9 @@ package final class Cluster {
       provideSnapshot(to: Int(peer.rawValue) - 1, from: index)
     case .stateDiffers(let slot, let isOutvoted):
       stateDiffers(behind: slot, isOutvoted: isOutvoted, on: index)
-    case .readReady(let id): readReady(id, on: index)
+    case .readReady(let id):
+      // As the real shell does: the verdict may have come after the core confirmed the read.
+      if node.core!.isOutvoted { readRefused(id, on: index) } else { readReady(id, on: index) }
     case .readRefused(let id): readRefused(id, on: index)
     case .roleChanged(let role, let leader, let ballot):
       trace.note(

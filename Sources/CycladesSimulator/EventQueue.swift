@@ -14,6 +14,7 @@ enum Occurrence {
   case timeout(attempt: Attempt)
   case restart(node: Int)
   case resume(node: Int)
+  case load
   case nemesis
   case operate
   case transfer(Transfer, from: Int, to: Int)

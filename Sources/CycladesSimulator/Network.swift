@@ -9,7 +9,7 @@ struct Network {
   private var cloggedUntil: [UInt64]
   /// Until then a link is busy with what was sent before.
   private var busyUntil: [UInt64]
-  private let byteTime: UInt64
+  private var byteTime: UInt64
   /// Counts the connections over each link, where what is sent may wait for long: it goes with its connection.
   private var connections: [Int]
   var isOrdered: Bool
@@ -100,6 +100,21 @@ struct Network {
       busyUntil[link] = 0
       lastArrival[link] = 0
     }
+  }
+
+  /// Makes links ordered and fast, as TCP is within a data centre.
+  mutating func makePrompt() {
+    isOrdered = true
+    byteTime = 0
+    delaySpread = min(delaySpread, SteadyLoad.delaySpreadMax)
+  }
+
+  /// Whether a message that is sent now certainly arrives, in order and within a heartbeat.
+  func isPrompt(from: Int, to: Int, at now: UInt64) -> Bool {
+    let link = from * count + to
+    return isOpen(from: from, to: to) && isOrdered && loss == 0 && byteTime == 0
+      && delaySpread <= SteadyLoad.delaySpreadMax && cloggedUntil[link] <= now
+      && lastArrival[link] <= now + Timing().heartbeat
   }
 
   /// Cuts links after one of the patterns that consensus protocols are known to trip over.

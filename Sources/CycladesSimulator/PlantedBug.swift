@@ -14,6 +14,11 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
   /// Where it shows the soonest.
   package let scenario: Scenario
 
+  /// Whether it shows only when clients never pause.
+  package var needsSteadyLoad: Bool {
+    !core.isDisjoint(with: [.auditBeforeVerdict, .starveMembership])
+  }
+
   /// Whether it takes more than a hundred seeds, as other rules cover up for the broken one: most of
   /// them mistakes that only matter while two leaders are in office at once.
   package var isRare: Bool {
@@ -73,6 +78,9 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
     PlantedBug("no patience with what is large", core: .electInHaste, in: .large),
     PlantedBug("a group quiet though somebody lacks entries", core: .quietBehind, in: .turnover),
     PlantedBug("promise lost in compaction", shell: .forgetPromiseOnCompaction),
+    PlantedBug("next audit begun before the verdict is sent", core: .auditBeforeVerdict),
+    PlantedBug(
+      "no slot kept free for a change of members", core: .starveMembership, in: .membership),
   ]
 }
 

@@ -8,6 +8,8 @@
 /// operations 40
 /// without 1 2 3 7
 /// ```
+///
+/// A run whose clients never pause has one more line, `steady`.
 public struct Schedule: Sendable, Hashable, CustomStringConvertible {
   /// The seed.
   public var seed: UInt64
@@ -17,6 +19,8 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
   public var operations: Int
   /// The faults that are left out, by the order in which they come, from 1.
   public var skipped: Set<Int>
+  /// Whether clients never pause.
+  public var isSteady: Bool
 
   /// Makes the schedule of a whole run.
   public init(seed: UInt64, options: SimulationOptions) {
@@ -24,6 +28,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
     scenario = options.scenario
     operations = options.operations
     skipped = options.skippedFaults
+    isSteady = options.isSteady
   }
 
   /// Reads the text of a schedule; nil when it is none.
@@ -34,6 +39,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
       guard let name = words.first, lines[String(name)] == nil else { return nil }
       lines[String(name)] = Array(words.dropFirst())
     }
+    isSteady = lines.removeValue(forKey: "steady") != nil
     guard lines.count == 4,
       let seed = lines["seed"]?.first.flatMap({ UInt64($0) }),
       let scenario = lines["scenario"]?.first.flatMap({ Scenario(rawValue: String($0)) }),
@@ -51,6 +57,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
     let faults = skipped.sorted().map { " \($0)" }.joined()
     return
       "seed \(seed)\nscenario \(scenario.rawValue)\noperations \(operations)\nwithout\(faults)\n"
+      + (isSteady ? "steady\n" : "")
   }
 
   /// The run that it stands for.
@@ -59,6 +66,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
     options.scenario = scenario
     options.operations = operations
     options.skippedFaults = skipped
+    options.isSteady = isSteady
     return Simulation(seed: seed, options: options)
   }
 }

@@ -21,7 +21,7 @@ package final class SimulatedNode {
   var promisedAtStart = Ballot.zero
   /// Its state went wrong.
   var isWrong = false
-  /// When it heard that a quorum has another state, by the clock of the simulation.
+  /// When it heard that a quorum has another state, by the clock of the simulation. Survives a restart.
   var outvotedAt: UInt64?
   /// Counts the lives of the process, so that what was meant for an earlier one is known.
   var life = 0

@@ -42,7 +42,7 @@ public struct Simulation {
   }
 
   private func demandLiveness(of cluster: Cluster) {
-    let core = cluster.healQuorum()
+    var core = cluster.healQuorum()
     for client in cluster.clients.indices {
       cluster.schedule(.wake(client: client), after: 1_000_000)
     }
@@ -61,6 +61,10 @@ public struct Simulation {
       return
     }
     cluster.statistics.recovery = cluster.now - healed
+    if options.isSteady {
+      SteadyChecks(cluster).run()
+      core = Array(cluster.nodes.indices)
+    }
     cluster.acceptsWork = false
     // Who lacks much may be given it entry by entry: as long as that goes on, patience begins anew.
     var applied: UInt64 = 0

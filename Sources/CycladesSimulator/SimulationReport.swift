@@ -12,6 +12,9 @@ public struct SimulationOptions: Sendable {
   public var operations: Int
   /// Whether the report has a trace even if nothing failed.
   public var isTracing = false
+  /// Whether clients never pause. Background duties must then finish under load, and a divergence is
+  /// planted, which must be found within five heartbeats. Groups have at least three nodes.
+  public var isSteady = false
   /// The faults that are left out; see `Schedule`.
   var skippedFaults: Set<Int> = []
   /// Nodes that are no members at first, where the scenario has none of itself.
@@ -131,6 +134,9 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var undecided = 0
     /// How long a healed quorum took to do ten operations, in nanoseconds of virtual time.
     public var recovery: UInt64 = 0
+    /// How long the divergence that a steady run plants took to be found, in nanoseconds of virtual time;
+    /// nil if none was planted, because no quorum could outvote any member.
+    public var detection: UInt64?
     /// A bit for each kind of message that was delivered: what a run has exercised.
     package var deliveredKinds: UInt64 = 0
   }

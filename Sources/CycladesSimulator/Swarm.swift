@@ -297,6 +297,20 @@ struct Swarm {
   }
 }
 
+extension Swarm {
+  /// Keeps the faults, and sets the sizes so that a replica can catch up while writes go on.
+  mutating func adaptToSteadyLoad(random: inout SplitMix) {
+    nodes = max(3, nodes)
+    // More would make histories too hard to check; the background load sets the rate.
+    clients = min(clients, 5)
+    learnChunk = 64
+    partSize = max(partSize, 8)
+    if compaction > 0 { compaction = Int(random.uniform(100...400)) }
+    // So that the time to find a divergence is checked between the faults, too.
+    if divergeWeight > 0 { delaySpread = min(delaySpread, SteadyLoad.delaySpreadMax) }
+  }
+}
+
 extension SplitMix {
   mutating func uniform(_ range: ClosedRange<UInt64>) -> UInt64 {
     range.lowerBound + next() % (range.upperBound - range.lowerBound + 1)

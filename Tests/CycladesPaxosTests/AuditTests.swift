@@ -24,7 +24,7 @@ import Testing
   func verdict() throws {
     var node = try leader()
     #expect(node.receive(reply(10), from: 2) == [])
-    #expect(node.receive(reply(66), from: 3) == [])
+    #expect(node.receive(reply(66), from: 3) == ["to 3: verdict 1.1 behind 1"])
     for _ in 0..<3 {
       let said = node.wait(Driver.heartbeat)
       #expect(said.contains("to 3: verdict 1.1 behind 1"))
@@ -41,9 +41,14 @@ import Testing
     _ = node.receive(reply(66), from: 2)
     #expect(
       node.receive(reply(66), from: 3)
-        == ["state behind 1 outvoted", "follower in 1.1, leader unknown"])
+        == [
+          "to 2: verdict 1.1 behind 1", "to 3: verdict 1.1 behind 1", "to 2: stand after 1.1",
+          "state behind 1 outvoted", "follower in 1.1, leader unknown",
+        ])
     _ = node.wait(Driver.aeon)
-    _ = node.receive(.canvassReply(granted: true, promised: .zero, commit: 1, token: 2), from: 2)
+    let token: UInt64 = 1 << 63 | 2
+    _ = node.receive(
+      .canvassReply(granted: true, promised: .zero, commit: 1, token: token), from: 2)
     #expect(node.core.role == .follower)
   }
 

@@ -87,6 +87,43 @@ import Testing
     try await run(faulty: faulty, saysDigest: saysDigest)
   }
 
+  @Test(
+    "under steady writes a diverged replica is found, and the survivors of the leader keep what was acknowledged",
+    .timeLimit(.minutes(1)))
+  func steadyWrites() async throws {
+    let cluster = try CounterCluster()
+    var replicas: [Replica] = []
+    // The faulty one is next in line to lead.
+    for position in 0..<3 {
+      replicas.append(
+        try await start(cluster, position, position == 1 ? Switch() : nil, saysDigest: true))
+    }
+    let (leader, faulty, sound) = (replicas[0], replicas[1], replicas[2])
+    // Adding zero leaves the count alone, and lets no heartbeat pass without a write.
+    let writers = (0..<4).map { _ in
+      Task { while !Task.isCancelled { _ = try? await sound.propose(bytes(0)) } }
+    }
+    for value in UInt64(1)...50 { #expect(integer(try await sound.propose(bytes(1))) == value) }
+    let deadline = ContinuousClock.now + .seconds(20)
+    while await faulty.logStatus()?.audits.begunAnew == 0, ContinuousClock.now < deadline {
+      try await Task.sleep(for: .milliseconds(5))
+    }
+    #expect(await faulty.logStatus()?.audits.begunAnew == 1)
+    // The survivors need each other, so the one that is rebuilt must have what it had accepted.
+    let goal = try #require(await leader.status()).commit + 100
+    while await faulty.status()?.applied ?? 0 < goal, ContinuousClock.now < deadline {
+      try await Task.sleep(for: .milliseconds(5))
+    }
+    await leader.stop()
+    #expect(integer(try await faulty.propose(bytes(0))) == 50)
+    for survivor in [faulty, sound] {
+      #expect(integer(try await survivor.read([], from: .here)) == 50)
+    }
+    for writer in writers { writer.cancel() }
+    for writer in writers { await writer.value }
+    for survivor in [faulty, sound] { await survivor.stop() }
+  }
+
   @Test("restarts and snapshots keep the digest", .timeLimit(.minutes(1)))
   func restart() async throws {
     let cluster = try CounterCluster()

@@ -46,6 +46,18 @@ struct NodeSimulationTests {
     #expect(joins > 0 && leaves > 0 && moves > 0)
   }
 
+  @Test(
+    "while clients never pause, shards split and move, logs are compacted and a divergence is found"
+  )
+  func steady() throws {
+    var options = options()
+    options.isSteady = true
+    options.duration = .seconds(3)
+    let report = try NodeSimulation(seed: 1, options: options).run()
+    #expect(report.failure == nil, "\(report)")
+    #expect(report.statistics.detection != nil)
+  }
+
   @Test("disks that lie about what is durable are found out")
   func lyingDisks() throws {
     var options = options()

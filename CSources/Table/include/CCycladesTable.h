@@ -151,6 +151,9 @@ bool cyc_table_sweep(cyc_table *table);
  * to do. O(1). */
 uint64_t cyc_table_next_deadline(const cyc_table *table);
 
+/* Whether expired keys wait to be removed. O(1). */
+bool cyc_table_has_expired(const cyc_table *table);
+
 /* Moves the table's time, which never goes back. Keys with a deadline at or before it are gone for
  * every function below and above but the sums; a bounded number of them, earliest first, is
  * removed by each call. Returns how many were. */

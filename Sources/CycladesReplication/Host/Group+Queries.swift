@@ -21,11 +21,12 @@ struct Queries {
   /// Those whose confirmation is under way.
   private var confirming: [(id: UInt64, queries: [Query])] = []
   private var nextID: UInt64 = 1
-  /// Those that are confirmed, and wait for log time to pass a deadline.
-  var overdue: (until: UInt64, queries: [Query])?
+  /// Those that are confirmed, and wait for log time to pass a deadline, earliest first. Each batch keeps its own
+  /// deadline: a shared one would move on with every read, and never be reached.
+  var overdue: [(until: UInt64, queries: [Query])] = []
 
   var isEmpty: Bool {
-    incoming.isEmpty && incomingHere.isEmpty && confirming.isEmpty && overdue == nil
+    incoming.isEmpty && incomingHere.isEmpty && confirming.isEmpty && overdue.isEmpty
   }
 
   /// Begins to confirm what came in; returns the name of this confirmation.
@@ -65,7 +66,7 @@ extension Group {
   /// is not the group's.
   func readHere(_ body: Bytes, id: UInt64) -> Bool {
     if leads { return read(body, id: id, origin: host.node) }
-    guard outvotedAt == nil else { return false }
+    guard !core.isStateSuspect else { return false }
     queries.incomingHere.append(Queries.Query(origin: host.node, id: id, body: body))
     return true
   }
@@ -88,6 +89,8 @@ extension Group {
     guard var confirmed = queries.take(id) else {
       preconditionFailure("a read was confirmed that nobody asked for")
     }
+    // The state may have become suspect since the core confirmed them.
+    guard leads || !core.isStateSuspect else { return turnAway(confirmed) }
     let (time, deadline) = (time, machine.nextDeadline)
     guard leads, let deadline, deadline <= time, logTime < time else {
       return answer(confirmed, at: latest(time, deadline))
@@ -95,7 +98,7 @@ extension Group {
     // What expires does so at one point of the log: whoever may see it is answered behind that.
     let firstDue = confirmed.partition { isDue($0, by: time) }
     if firstDue < confirmed.count {
-      queries.overdue = (time, (queries.overdue?.queries ?? []) + confirmed[firstDue...])
+      queries.overdue.append((time, Array(confirmed[firstDue...])))
     }
     if firstDue > 0 { answer(Array(confirmed[..<firstDue]), at: time) }
   }
@@ -112,9 +115,11 @@ extension Group {
 
   /// Answers what waited for log time to pass, when it has.
   func answerOverdue() {
-    guard let waiting = queries.overdue, logTime >= waiting.until else { return }
-    queries.overdue = nil
-    answer(waiting.queries, at: logTime)
+    while let waiting = queries.overdue.first, logTime >= waiting.until {
+      queries.overdue.removeFirst()
+      guard leads else { return turnAway(waiting.queries) }
+      answer(waiting.queries, at: logTime)
+    }
   }
 
   /// The latest time, in milliseconds since 1970, at which the state is what it is: an answer may reckon with
@@ -160,9 +165,9 @@ extension Group {
 
   /// Sends back what only a leader confirms.
   func turnAwayQueries() {
-    let waiting = queries.incoming + (queries.overdue?.queries ?? [])
+    let waiting = queries.incoming + queries.overdue.flatMap(\.queries)
     queries.incoming = []
-    queries.overdue = nil
+    queries.overdue = []
     turnAway(waiting)
   }
 

@@ -21,6 +21,8 @@ final class Group {
   private(set) var warming: (any WarmingMachine)?
   /// The same machine, when it says how large its state may become.
   private var bounded: (any BoundedMachine)?
+  /// The same machine, when it removes expired keys a few at a time.
+  private var expiring: (any ExpiringMachine)?
   unowned let host: any GroupHost
   private let provider: EntryProvider
 
@@ -52,7 +54,7 @@ final class Group {
   /// The ballot it had promised when it began.
   private let promisedAtStart: Ballot
   /// A quorum has another state than this replica: since when that is known.
-  private(set) var outvotedAt: UInt64?
+  private var outvotedAt: UInt64?
   /// When this node was last a member, or knew of a leader, who takes it for one.
   private var heardAt: UInt64 = 0
   /// When this node last knew of a leader.
@@ -61,6 +63,7 @@ final class Group {
   /// Requests to propose at the end of the turn.
   private var incoming: [(body: Bytes, frame: Bytes?)] = []
   var queries = Queries()
+  private var expiry = ExpiryPacer()
 
   /// An entry takes no more requests at this size, in bytes.
   private static let entryBytesTarget: Int = 1 << 20
@@ -85,6 +88,7 @@ final class Group {
     machine = recovered.machine
     warming = recovered.machine as? any WarmingMachine
     bounded = recovered.machine as? any BoundedMachine
+    expiring = recovered.machine as? any ExpiringMachine
     promisedAtStart = recovered.paxos.promised
     sessions = recovered.sessions
     chain = recovered.chain
@@ -119,10 +123,12 @@ final class Group {
 
   // MARK: Events
 
-  func start(now: UInt64) {
+  /// `isOutvoted` if the replica was outvoted before a restart.
+  func start(now: UInt64, isOutvoted: Bool) {
     heardAt = now
     ledAt = now
     core.start(now: now, into: &effects)
+    if isOutvoted { core.restoreOutvoted(into: &effects) }
     carryOut()
     if core.applied > 0 { noteState(behind: core.applied) }
   }
@@ -149,7 +155,15 @@ final class Group {
   func tick(now: UInt64, present: [NodeID]) {
     if core.leader != nil { ledAt = now }
     step(.tick(now: now))
-    if leads, !hasWork, !sweep() { step(.idle(present: present)) }
+    if leads, !drainExpired(), !hasWork, !sweep() { step(.idle(present: present)) }
+  }
+
+  /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if none do.
+  private func drainExpired() -> Bool {
+    let hasBacklog = expiring?.hasExpiryBacklog ?? false
+    let count = expiry.entriesDue(hasBacklog: hasBacklog, commit: core.commit, last: core.last)
+    for _ in 0..<count where core.canPropose { proposeEmpty() }
+    return hasBacklog
   }
 
   /// Has the log's time go on when something in the machine ended a while ago; false when there is nothing
@@ -205,6 +219,7 @@ final class Group {
     machine = state.machine
     warming = state.machine as? any WarmingMachine
     bounded = state.machine as? any BoundedMachine
+    expiring = state.machine as? any ExpiringMachine
     sessions = state.head.sessions
     logTime = state.head.logTime
     chain = state.head.chain
@@ -271,6 +286,8 @@ final class Group {
     if isMuted {
       switch message {
       case .prepare, .stand, .quiesce: return
+      // Entries must not overtake the snapshot that replaces a diverged state.
+      case .learn where host.isReceivingSnapshot(index): return
       // It may have forgotten that it is a member, and must not leave while it is given what it lost.
       case .canvass(let commit, _) where commit >= core.forgotten:
         heardAt = host.reactor.now.nanoseconds
@@ -313,7 +330,7 @@ final class Group {
   /// Proposes what came in, unless it had better gather until the log's write has ended, and starts
   /// to confirm the queries.
   func turnEnding(isGathering: Bool) {
-    if !isGathering, !incoming.isEmpty || queries.overdue != nil {
+    if !isGathering, !incoming.isEmpty || !queries.overdue.isEmpty {
       wake()
       propose()
     }
@@ -328,7 +345,7 @@ final class Group {
       }
       carryOut()
     }
-    if let overdue = queries.overdue, logTime < overdue.until, core.canPropose,
+    if let overdue = queries.overdue.last, logTime < overdue.until, core.canPropose,
       core.last == core.commit
     {
       // Nothing on its way would advance log time, so an empty entry has to.
@@ -338,7 +355,7 @@ final class Group {
 
   private func proposeEmpty() {
     let payload = EntryPayload.empty(
-      time: max(time, queries.overdue?.until ?? 0),
+      time: max(time, queries.overdue.last?.until ?? 0),
       cluster: host.cluster, pool: host.pool)
     _ = core.propose(payload, into: &effects)
     carryOut()
@@ -396,8 +413,9 @@ final class Group {
         }
       case .apply(let entry): apply(entry)
       case .provide(let peer, let from, let through):
-        provider.provide(peer, from: from, through: through)
-      case .provideSnapshot(let peer): host.offerSnapshot(index, to: peer)
+        provide(peer, from: from, through: through)
+      case .provideSnapshot(let peer):
+        if !repair(peer, from: core.compacted) { host.offerSnapshot(index, to: peer) }
       case .stateDiffers(let slot, let isOutvoted):
         if isOutvoted { outvotedAt = host.reactor.now.nanoseconds }
         host.stateDiffers(index, behind: slot, isOutvoted: isOutvoted)
@@ -410,6 +428,16 @@ final class Group {
       position += 1
     }
     effects.removeAll(keepingCapacity: true)
+  }
+
+  private func provide(_ peer: NodeID, from: Slot, through: Slot) {
+    if !repair(peer, from: from) { provider.provide(peer, from: from, through: through) }
+  }
+
+  /// Offers a snapshot to a peer that would otherwise replay the slot in which it diverged.
+  private func repair(_ peer: NodeID, from: Slot) -> Bool {
+    guard let slot = core.divergence(of: peer), from <= slot else { return false }
+    return host.offerSnapshot(index, to: peer, covering: slot)
   }
 
   /// With an entry a follower hears that the one before is decided. The leader waits for the new one to be
@@ -454,7 +482,8 @@ extension Group {
     Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) {
       request, verdict in
       let origin = NodeID(rawValue: request.origin)
-      guard leads || origin == host.node else { return }
+      // The leader's reply reaches the origin too, so a suspect follower need not give its own.
+      guard leads || origin == host.node && !core.isStateSuspect else { return }
       switch verdict {
       case .replay(let replies):
         host.answer(
@@ -479,8 +508,8 @@ extension Group {
 
   /// Whether the replica is to be begun anew, because its state is not the group's.
   ///
-  /// What is in its log is right, and others may count on it: it is kept until it is decided, or, where
-  /// ever more comes, for a moment.
+  /// Its log is right, and others may count on it: it is kept until it is decided, or for a moment if
+  /// nobody leads.
   func mustBeginAnew(now: UInt64) -> Bool {
     guard let outvotedAt else { return false }
     return core.commit == core.last || now - outvotedAt > Self.outvotedPatience

@@ -32,6 +32,10 @@ protocol GroupHost: AnyObject {
   func leaderChanged(_ group: Int)
   func membershipChanged(_ group: Int, _ membership: Membership)
   func offerSnapshot(_ group: Int, to peer: NodeID)
+  /// Offers a snapshot of `slot` or later, as soon as one is written; false if none can be now.
+  func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool
+  /// Whether a peer's snapshot of the group is arriving.
+  func isReceivingSnapshot(_ group: Int) -> Bool
   func stateDiffers(_ group: Int, behind slot: Slot, isOutvoted: Bool)
   /// So many bytes of commands were copied.
   func copied(_ byteCount: Int)

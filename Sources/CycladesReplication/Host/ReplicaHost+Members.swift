@@ -137,11 +137,33 @@ extension ReplicaHost {
       audits.begunAnew += 1
       logger.critical(
         "the state of a replica is not what a quorum has, it is begun anew", metadata: metadata)
+      do {
+        try OutvotedMarker(group: group, in: folder).create()
+      } catch {
+        logger.error(
+          "cannot record that a replica is outvoted; it is dropped all the same",
+          metadata: ["group": "\(group)", "error": "\(error)"])
+      }
     } else {
       audits.undecided += 1
       logger.critical(
         "the states of a group's replicas differ, and no quorum has the same", metadata: metadata)
     }
+  }
+
+  /// Whether a group's replica was outvoted before the last stop, and must still be dropped.
+  func wasOutvoted(_ group: Int) -> Bool {
+    let marker = OutvotedMarker(group: group, in: folder)
+    guard marker.exists else { return false }
+    // After `cyclades recover` no other copy is left to replace it.
+    let members = replicas[group]?.core.schedule.newest.members ?? []
+    if members.contains(where: { $0.id != node }) { return true }
+    do {
+      try marker.remove()
+    } catch {
+      logFailed(error)
+    }
+    return false
   }
 
   /// Drops a replica, log and snapshot and all but its promises; the next word of the group's leader

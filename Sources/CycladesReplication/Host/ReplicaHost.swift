@@ -279,9 +279,10 @@ public final class ReplicaHost {
   }
 
   func startReplica(_ index: Int) {
+    let isOutvoted = wasOutvoted(index)
     guard let replica = replicas[index] else { return }
     awake.insert(index)
-    replica.start(now: reactor.now.nanoseconds)
+    replica.start(now: reactor.now.nanoseconds, isOutvoted: isOutvoted)
     let base = storage.index[index].base
     if base > 0 { replica.step(.compacted(through: base)) }
   }
@@ -404,6 +405,7 @@ extension ReplicaHost: LogOwner {
     replicas[group] = nil
     do {
       try snapshots.forget(group)
+      try OutvotedMarker(group: group, in: folder).remove()
     } catch {
       logFailed(error)
     }
@@ -438,6 +440,12 @@ extension ReplicaHost: GroupHost {
   }
 
   func offerSnapshot(_ group: Int, to peer: NodeID) { snapshots.offer(group, to: peer) }
+
+  func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool {
+    snapshots.offer(group, to: peer, covering: slot, now: now)
+  }
+
+  func isReceivingSnapshot(_ group: Int) -> Bool { snapshots.isReceiving(group, now: now) }
 
   func copied(_ byteCount: Int) { copiedBytes += UInt64(byteCount) }
 

@@ -64,6 +64,8 @@ final class SnapshotProvider: FileCompletion {
   func completed(_ token: UInt64, bytes: Bytes) {
     guard let reading = readings.removeValue(forKey: token) else { return }
     Files.close(reading.descriptor)
+    // The verdict may have come while the frame was read.
+    guard host.mayShare(reading.snapshot) else { return }
     if (try? WireHeader(verifying: bytes.span, cluster: host.cluster)) != nil {
       host.send(bytes, to: reading.peer)
     } else if reading.isMended {

@@ -18,6 +18,13 @@ protocol SnapshotsHost: SnapshotReceiverHost {
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
 }
 
+extension SnapshotsHost {
+  /// Whether peers may have a snapshot: not if its state may be a diverged one.
+  func mayShare(_ snapshot: StoredSnapshot) -> Bool {
+    replica(Int(snapshot.id.group))?.core.mayShareSnapshot(after: snapshot.slot) ?? false
+  }
+}
+
 /// The snapshots of a host's groups: when they are written so that the log can be cut, how peers get
 /// them, and how this node gets theirs.
 ///
@@ -44,6 +51,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var pulledAt: [SnapshotID: UInt64] = [:]
   private var writer: SnapshotWriter?
   private var writeAgainAt: UInt64 = 0
+  /// Peers that wait for the snapshot that is being written.
+  private var waiting: Set<NodeID> = []
   private(set) var room: DiskRoom
   private var roomSeenAt: UInt64 = 0
   /// What there is on the disk; a test has another one.
@@ -167,21 +176,32 @@ final class Snapshots: SnapshotWriterOwner {
     host.log.segments.first.map { $0.number <= damagedThrough } ?? false
   }
 
+  private var hasOpenDivergence: Bool {
+    stored.indices.contains { host.replica($0)?.core.hasOpenDivergence == true }
+  }
+
   private func compact(_ now: UInt64) {
     let (log, target) = (host.log, host.configuration.limits.logBytesTarget)
     guard writer == nil else { return }
     let bytesMax = max(target, 2 * (byteCount + undecidedBytes))
     let isDue = log.byteCount > bytesMax || isDamaged
     guard isDue || room.isShort else { return }
+    // An absent member can tell which state is right only by replaying the log.
+    if !isDamaged, !room.isShort, hasOpenDivergence { return }
     guard let group = log.pinning(covered) else { return log.dropOldest(covered) }
     // A backup has to begin anew, with all shards, when the copy of one is ended.
     let mayWait = !isDamaged && !room.isShort && log.byteCount <= 2 * bytesMax
-    if mayWait, (host.replica(group)?.machine as? any LendingMachine)?.isLent == true { return }
+    if mayWait, isLent(group) { return }
     if now >= writeAgainAt, isDue || room.isLogLong { write(group, now) }
   }
 
+  private func isLent(_ group: Int) -> Bool {
+    (host.replica(group)?.machine as? any LendingMachine)?.isLent == true
+  }
+
   private func write(_ group: Int, _ now: UInt64) {
-    guard let replica = host.replica(group), receivers[group] == nil else { return }
+    guard let replica = host.replica(group), !replica.core.isOutvoted, receivers[group] == nil
+    else { return }
     guard replica.core.applied > stored[group]?.slot ?? 0 else {
       // It waits for a quorum, perhaps for days, and must not keep the log of all other groups. What this node
       // says meanwhile waits for the disk, too: never behind more than one copy. And where the log has little
@@ -200,6 +220,7 @@ final class Snapshots: SnapshotWriterOwner {
       let error = "it takes about \(byteCount) bytes, and the disk has room for \(room.free)"
       return notWritten(id, ReplicationError(.ioFailed, error))
     }
+    waiting = []
     do {
       writer = try SnapshotWriter(
         id, replica.snapshotHead, replica.machine.snapshot(), cluster: host.cluster,
@@ -229,6 +250,7 @@ final class Snapshots: SnapshotWriterOwner {
     } else {
       store(snapshot)
     }
+    for peer in waiting.sorted() { offer(group, to: peer) }
   }
 
   func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
@@ -245,11 +267,23 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// Tells a peer that lacks entries which the log no longer has what it can have instead.
   func offer(_ group: Int, to peer: NodeID) {
-    guard let snapshot = stored[group] else { return }
+    guard let snapshot = stored[group], host.mayShare(snapshot) else { return }
     var header = snapshot.id.header(
       .snapshotOffer, place: 0, cluster: host.cluster, node: host.node)
     header.count = UInt32(snapshot.frameCount)
     host.send(&header, RawSpan(), to: peer)
+  }
+
+  /// Offers a snapshot of `slot` or later, which is written first if need be; false if it cannot be now.
+  func offer(_ group: Int, to peer: NodeID, covering slot: Slot, now: UInt64) -> Bool {
+    if stored[group]?.slot ?? 0 >= slot {
+      offer(group, to: peer)
+      return true
+    }
+    if writer == nil, now >= writeAgainAt, !isLent(group) { write(group, now) }
+    guard let writer, writer.id.group == UInt32(group), writer.id.slot >= slot else { return false }
+    waiting.insert(peer)
+    return true
   }
 
   private func serve(_ header: WireHeader, to peer: NodeID) {
@@ -257,12 +291,15 @@ final class Snapshots: SnapshotWriterOwner {
     guard let snapshot = ([stored[Int(id.group)]] + retiring).first(where: { $0?.id == id }),
       let snapshot
     else { return offer(Int(id.group), to: peer) }
-    guard header.token < UInt64(snapshot.frameCount) else { return }
+    guard header.token < UInt64(snapshot.frameCount), host.mayShare(snapshot) else { return }
     pulledAt[id] = host.reactor.now.nanoseconds
     provider.provide(Int(header.token), of: snapshot, to: peer)
   }
 
   // MARK: Receiving
+
+  /// Whether a snapshot of the group is arriving.
+  func isReceiving(_ group: Int, now: UInt64) -> Bool { receivers[group]?.isStalled(now) == false }
 
   /// Takes a frame about a snapshot: an offer, a wish for a part, or a part.
   func received(_ header: WireHeader, _ frame: Bytes, from peer: NodeID) {

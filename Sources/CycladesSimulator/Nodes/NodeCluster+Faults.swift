@@ -28,6 +28,7 @@ extension NodeCluster {
     case 10:
       breakDisk(index, random.chance(500) ? .full : .failing, outage)
     case 11:
+      if options.isSteady { return }
       note("the clients rest for \(outage)")
       lullEnd = world.now + outage
     default:

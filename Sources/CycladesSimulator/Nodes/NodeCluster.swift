@@ -47,6 +47,8 @@ final class NodeCluster {
   var badClock: Int?
   /// Splits that were cancelled when their slots were frozen.
   var ambushed: [SlotTable.Split] = []
+  /// The node on which a divergence was planted.
+  var corrupted: Int?
   private var clients: [RegisterClient] = []
   let admin: AdminClient
   /// Who lets nodes come and go; `nil` in runs where none does.
@@ -62,6 +64,7 @@ final class NodeCluster {
   /// The key whose answers fit no order.
   private var brokenKey: Int?
 
+  static let logBytesTarget = 1 << 20
   private static let turnsMax = 100_000
   private static let clusterPort: UInt16 = 7000
   private static let plainPort: UInt16 = 7100
@@ -157,7 +160,7 @@ final class NodeCluster {
     configuration.spareShards = options.splitsShards ? shardCount : 0
     configuration.maximumValueBytes = 1 << 20
     configuration.hostLimits.segmentBytes = 512 << 10
-    configuration.hostLimits.logBytesTarget = 1 << 20
+    configuration.hostLimits.logBytesTarget = Self.logBytesTarget
     do {
       let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silence)
       try reactor.begin()
@@ -231,7 +234,7 @@ final class NodeCluster {
   }
 
   /// Drives everything until `end`, a broken promise, or when `isDone` says so.
-  private func drive(until end: Instant, _ isDone: () -> Bool = { false }) {
+  func drive(until end: Instant, _ isDone: () -> Bool = { false }) {
     while failure == nil, world.now < end, !isDone() {
       settle()
       var next = end
@@ -258,7 +261,7 @@ final class NodeCluster {
   private func observe() {
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
-      if store.audits != AuditCounts() {
+      if store.audits.undecided > 0 || store.audits.begunAnew > (index == corrupted ? 1 : 0) {
         return fail(.agreement, "node \(index + 1) found that states differ: \(store.audits)")
       }
       guard let error = store.failure else { continue }
@@ -299,13 +302,14 @@ final class NodeCluster {
     }
     demand("a node does not come or go in time") { steward?.isDone ?? true }
     demand("a shard is not split in time", areSplitsOver)
+    if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
     demand("the nodes do not become what the plan says, and equal", isSettled)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
   }
 
   /// Goes on until something holds; the run fails when that takes too long.
-  private func demand(_ complaint: String, _ isSo: () -> Bool) {
+  func demand(_ complaint: String, _ isSo: () -> Bool) {
     let deadline = world.now + options.patience
     while failure == nil, !isSo() {
       if world.now >= deadline { return fail(.liveness, "\(complaint): \(state())") }
@@ -313,9 +317,8 @@ final class NodeCluster {
     }
   }
 
-  /// Whether every group is on the nodes that the plan wants it on and on no others, and all its copies stand at the
-  /// same slot, with the same content.
-  private func isSettled() -> Bool {
+  /// Whether every group is on the nodes that the plan wants it on and on no others.
+  func isPlaced() -> Bool {
     let stores = nodes.compactMap(\.store)
     guard stores.count == nodes.count(where: \.exists) else { return false }
     let reports = stores.map(\.status)
@@ -329,6 +332,13 @@ final class NodeCluster {
         else { return false }
       }
     }
+    return true
+  }
+
+  /// Whether all groups are placed, and the copies of each stand at the same slot, with the same content.
+  private func isSettled() -> Bool {
+    guard isPlaced() else { return false }
+    let stores = nodes.compactMap(\.store)
     return stores[0].groups.indices.allSatisfy { group in
       let copies = stores.filter { $0.groups[group].role != nil }
       let groups = copies.map { $0.groups[group] }

@@ -30,6 +30,9 @@ public struct NodeSimulation {
     public var hasFaults = true
     /// Whether shards are split in the middle of it.
     public var splitsShards = true
+    /// Whether clients never pause. Shards must then move, replicas catch up and logs be compacted under
+    /// load, and a divergence is planted, which must be found within five heartbeats.
+    public var isSteady = false
     /// Whether the report has a trace even when nothing failed, and in it what the nodes log.
     public var isTracing = false
     /// Whether disks call durable what is not: then a run is to fail.
@@ -101,6 +104,8 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var tornWrites = 0, lostSectors = 0
     /// How long the healed cluster took, in nanoseconds of virtual time.
     public var recovery: UInt64 = 0
+    /// How long the divergence that a steady run plants took to be found, in nanoseconds of virtual time.
+    public var detection: UInt64?
     /// True when the history was too hard to check.
     public var isUndecided = false
   }

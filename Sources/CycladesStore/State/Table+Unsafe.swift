@@ -86,6 +86,9 @@ internal import CCycladesTable
 
   var nextDeadline: UInt64? { unsafe Self.deadline(cyc_table_next_deadline(raw)) }
 
+  /// Whether expired keys wait to be removed.
+  var hasExpiredKeys: Bool { unsafe cyc_table_has_expired(raw) }
+
   @_lifetime(borrow self)
   borrowing func find(_ key: RawSpan) -> Entry? {
     let item = unsafe key.withBytes { unsafe cyc_table_get(raw, $0, $1) }

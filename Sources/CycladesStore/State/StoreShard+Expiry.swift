@@ -1,0 +1,5 @@
+internal import CycladesReplication
+
+extension StoreShard: ExpiringMachine {
+  package var hasExpiryBacklog: Bool { shard.table.hasExpiredKeys }
+}
