@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesReplication
 import CycladesServer
 import CycladesStore
 import CycladesTransport
@@ -71,7 +72,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
   func run() async throws {
     do {
-      try FileManager.default.createDirectory(atPath: data, withIntermediateDirectories: true)
+      try Files.makeFolder(data, mode: 0o777)
     } catch {
       throw CommandFailure("cannot make the folder \(data): choose a writable one with --data")
     }

@@ -30,12 +30,14 @@ struct ServeCommand: AsyncParsableCommand {
 
   func run() async throws {
     let source = try SettingsSource(flags: settings, config: config)
-    do { try await Self.serve(source.settings) } catch { throw source.locating(error) }
+    do { try await Self.serve(source) } catch { throw source.locating(error) }
   }
 
-  private static func serve(_ settings: ServeSettings) async throws {
+  private static func serve(_ source: SettingsSource) async throws {
+    let settings = source.settings
     var logger = Logger(label: "cyclades", factory: StreamLogHandler.standardError(label:))
     logger.logLevel = try settings.parsedLogLevel()
+    if let warning = source.warning { logger.warning("\(warning)") }
     let joined = try await settings.joinedCluster(logger)
     let configuration =
       try joined.map(settings.serverConfiguration(joining:)) ?? settings.serverConfiguration()

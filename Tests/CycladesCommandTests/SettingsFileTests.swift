@@ -135,6 +135,17 @@ struct SettingsFileTests {
     #expect(message.hasPrefix("\(path), line 3: "), "\(message)")
   }
 
+  @Test("a file without settings gets a warning")
+  func emptyFile() throws {
+    let scratch = try Scratch()
+    func warning(_ text: String) throws -> String? {
+      try SettingsSource(flags: ServeSettings.parse([]), config: scratch.write("c", text.utf8))
+        .warning
+    }
+    #expect(try warning("# nothing\n") == scratch.path("c") + " has no settings")
+    #expect(try warning("zone east") == nil)
+  }
+
   @Test("a bad flag is not blamed on the line that it overrides")
   func badFlag() async throws {
     let scratch = try Scratch()

@@ -5,6 +5,8 @@ import CycladesServer
 struct SettingsSource {
   /// The flags, completed from the file.
   let settings: ServeSettings
+  /// Set if the file is empty: a truncated one would otherwise start a sole node unnoticed.
+  let warning: String?
   private let path: String?
   /// The lines that no flag overrides.
   private let lines: [ConfigurationFile.Setting]
@@ -14,6 +16,7 @@ struct SettingsSource {
     let file = try config.map {
       try ConfigurationFile(path: $0, names: ServeSettings.names, usesData: flags.data == nil)
     }
+    warning = file.flatMap { $0.settings.isEmpty ? "\($0.path) has no settings" : nil }
     var settings = flags
     var lines: [ConfigurationFile.Setting] = []
     for setting in file?.settings ?? [] {

@@ -105,7 +105,10 @@ final class Rights: Sendable {
         case "&": channels?.append(rest)
         case "+": names.formUnion(try named(rest.lowercased()))
         case "-": names.subtract(try named(rest.lowercased()))
-        default: throw AccessError("'\(rule)' is no rule")
+        default:
+          throw AccessError(
+            "'\(rule)' is no rule; rules look like on, >password, ~keys, &channels or +command, and "
+              + "a comment begins with '#'")
         }
       }
     }
