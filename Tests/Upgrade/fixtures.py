@@ -1,0 +1,69 @@
+"""Opens what earlier releases stored, and compares it with what they answered: fixtures.py BINARY."""
+
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from servers import Node, contents, run, wait_for
+
+
+def expect_same(found, expected, what):
+    different = sorted(key for key in found.keys() | expected.keys() if found.get(key) != expected.get(key))
+    assert expected and not different, f"{what}: these differ: {different}"
+
+
+def check_folder(binary, folder, shards):
+    expected = json.loads((folder / f"shards-{shards}.json").read_text())
+    with Node(folder / f"shards-{shards}", "--shards", str(shards)) as node:
+        assert list(node.data.glob("*snapshot*")), "the fixture has no snapshot"
+        client = node.start(binary).ready()
+        expect_same(contents(node), expected, f"{shards} shards")
+
+        # The old entry was replayed by the old rules, which cut this list short. A new one gets the new rules.
+        assert client.llen("log:restored") == 4
+        wait_for("the cluster version to rise", lambda: node.status()["clusterVersion"] > 1)
+        payload = (folder / "list.dump").read_bytes()
+        wait_for("a whole list", lambda: client.restore("new", 0, payload, replace=True) and client.llen("new") == 100)
+
+        expected = contents(node)
+        node.kill()
+        node.start(binary).ready()
+        expect_same(contents(node), expected, f"{shards} shards, restarted")
+
+
+def check_backup(binary, folder):
+    run(binary, "restore", "--check", "--input", folder / "backup")
+    with Node(folder / "restored") as node:
+        node.start(binary).ready()
+        run(binary, "restore", "--connect", node.address, "--input", folder / "backup")
+        expect_same(contents(node), json.loads((folder / "shards-16.json").read_text()), "the backup")
+
+
+def check_ledger(binary, folder):
+    def jobs():
+        return json.loads(run(binary, "mapreduce", "list", "--ledger", folder / "ledger", "--json"))
+
+    expected = json.loads((folder / "ledger.json").read_text())
+    assert expected and jobs() == expected
+    (folder / "words").write_text("one more job\n")
+    job = ["wordcount", "--input", folder / "words", "--output", folder / "counts"]
+    run(binary, "mapreduce", *job, "--ledger", folder / "ledger")
+    assert len(jobs()) == len(expected) + 1 and expected[0] in jobs()
+
+
+def main(binary):
+    archives = sorted(Path(__file__).parent.parent.glob("Fixtures/*.tar.xz"))
+    assert archives, "there are no fixtures"
+    for archive in archives:
+        with tempfile.TemporaryDirectory() as scratch:
+            run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", scratch)
+            for shards in (1, 16):
+                check_folder(binary, Path(scratch), shards)
+            check_backup(binary, Path(scratch))
+            check_ledger(binary, Path(scratch))
+        print(f"{archive.name}: data folders of 1 and 16 shards, a backup and a job ledger open whole.")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,162 @@
+"""Nodes as real processes on loopback, and what a client can read of their data."""
+
+import contextlib
+import json
+import os
+import random
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+import redis
+
+
+def free_ports(count):
+    """Ports below the ephemeral range, so that no outgoing connection takes one while its node restarts."""
+    ports = set()
+    while len(ports) < count:
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", random.randrange(10000, 30000)))
+            ports.add(probe.getsockname()[1])
+    return list(ports)
+
+
+def wait_for(what, condition, seconds=60):
+    deadline = time.monotonic() + seconds
+    while True:
+        with contextlib.suppress(redis.RedisError):
+            if result := condition():
+                return result
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.05)
+
+
+def run(*command):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, f"{command} failed: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+class Node:
+    """One `cyclades serve`. `peers` maps node numbers to peer ports; by default the node is alone."""
+
+    def __init__(self, data, *flags, number=1, peers=None, ports=None):
+        self.data = Path(data)
+        self.log = Path(f"{data}.log")
+        self.number = number
+        self.port, cluster_port, peer_port = ports or free_ports(3)
+        self.address = f"127.0.0.1:{self.port}"
+        listed = ",".join(f"{node}=127.0.0.1:{port}" for node, port in (peers or {number: peer_port}).items())
+        self.flags = ["--id", str(number), "--peers", listed, "--data", str(data), "--plain", self.address]
+        self.flags += ["--listen", f"127.0.0.1:{cluster_port}", *flags]
+        self.process = None
+
+    def start(self, binary, **environment):
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                [binary, "serve", *self.flags], stdout=log, stderr=log, env=os.environ | environment
+            )
+        return self
+
+    def client(self, database=0):
+        """A client that never repeats a command by itself."""
+        retry = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
+        return redis.Redis(host="127.0.0.1", port=self.port, db=database, protocol=2, socket_timeout=20, retry=retry)
+
+    def ready(self):
+        def answers():
+            assert self.process.poll() is None, f"node {self.number} ended: {self.log.read_text()}"
+            return self.client().dbsize() >= 0
+
+        wait_for(f"node {self.number} to serve", answers)
+        return self.client()
+
+    def status(self):
+        return json.loads(self.client().execute_command("CYCLADES", "STATUS"))
+
+    def refusal(self, binary):
+        """Starts a node that must stop by itself, and returns its log."""
+        assert self.start(binary).process.wait(30) != 0
+        return self.log.read_text()
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(60) == 0, self.log.read_text()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
+
+def plain(reply):
+    """A reply in a form that JSON keeps."""
+    if isinstance(reply, list):
+        return [plain(item) for item in reply]
+    return reply.decode("latin-1") if isinstance(reply, bytes) else reply
+
+
+def contents(node):
+    """Every key of every database with its type, expiry and value, and all functions."""
+    found = {}
+    for database in (0, 3):
+        client = node.client(database)
+        client.response_callbacks.clear()
+        ask = client.execute_command
+        for key in ask("KEYS", "*"):
+            kind = ask("TYPE", key).decode()
+            if kind == "string":
+                value = ask("GET", key)
+            elif kind == "list":
+                value = ask("LRANGE", key, 0, -1)
+            elif kind == "set":
+                value = sorted(ask("SMEMBERS", key))
+            elif kind == "hash":
+                fields = ask("HGETALL", key)
+                value = sorted(list(pair) for pair in zip(fields[::2], fields[1::2], strict=True))
+            elif kind == "zset":
+                value = ask("ZRANGE", key, 0, -1, "WITHSCORES")
+            else:
+                value = [ask("XRANGE", key, "-", "+"), ask("XPENDING", key, "readers")]
+            found[f"{database}/{plain(key)}"] = [kind, ask("PEXPIRETIME", key), plain(value)]
+        found["functions"] = plain(ask("FUNCTION", "LIST", "WITHCODE"))
+    return found
+
+
+def write_all_types(node, prefix):
+    """Writes keys of every type, small and large, with names that begin with `prefix`."""
+    year_2100 = 4102444800000
+    for database in (0, 3):
+        client = node.client(database)
+        client.set(f"{prefix}:binary", bytes(range(256)))
+        client.set(f"{prefix}:expiring", "x", pxat=year_2100)
+    client = node.client()
+    for size in (3, 150):
+        name = f"{prefix}:{size}"
+        client.rpush(f"{name}:list", *range(size))
+        client.sadd(f"{name}:set", *(f"m{i}" for i in range(size)))
+        client.hset(f"{name}:hash", mapping={f"f{i}": i for i in range(size)})
+        client.zadd(f"{name}:zset", {f"m{i}": i / 7 for i in range(size)})
+        client.pfadd(f"{name}:hyperloglog", *range(size))
+        for i in range(size):
+            client.xadd(f"{name}:stream", {"n": i}, id=f"{i + 1}-0")
+        client.xgroup_create(f"{name}:stream", "readers", 0)
+        client.xreadgroup("readers", "first", {f"{name}:stream": ">"}, count=2)
+    client.pexpireat(f"{prefix}:3:list", year_2100)
+    client.geoadd(f"{prefix}:places", (25.15, 37.08, "Paros", 25.43, 36.39, "Thira"))
+    client.setbit(f"{prefix}:bits", 100, 1)
+    client.incrbyfloat(f"{prefix}:float", 0.1)
+    client.function_load(f"#!lua name={prefix}\nredis.register_function('{prefix}', function() return 1 end)")
+    # The order of such keys follows from where Lua allocates them: a replay must find the same.
+    client.eval(
+        "local t = {} for i = 1, 40 do t[{}] = i end for _, i in pairs(t) do redis.call('RPUSH', KEYS[1], i) end",
+        1,
+        f"{prefix}:order",
+    )
