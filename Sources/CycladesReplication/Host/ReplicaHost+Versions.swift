@@ -26,12 +26,8 @@ extension ReplicaHost {
   package func require(version: UInt32) {
     guard !isStopping, version > folder.identity.requiredVersion else { return }
     precondition(version <= configuration.supportedVersion, "a node requires what it supports")
-    folder.superblock.content.identity.requiredVersion = version
-    folder.superblock.store(reactor) { [self] error in
-      // A log that stops waits for this write before it closes the folder.
-      if isStopping { return storage.stop() }
-      if let error { return logFailed(error) }
-      for peer in links.keys.sorted() { repeatHello(to: peer) }
+    storage.remember(requiredVersion: version) { [self] in
+      for peer in links.keys.sorted() where !isStopping { repeatHello(to: peer) }
     }
     for peer in links.keys.sorted()
     where (disks.compatibility(peer)?.supportedVersion ?? version) < version {

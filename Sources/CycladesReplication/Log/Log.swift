@@ -399,6 +399,13 @@ extension Log {
     storeSuperblock {}
   }
 
+  /// Records the cluster version that this folder requires, and calls back when that is durable.
+  func remember(requiredVersion: UInt32, _ done: @escaping () -> Void) {
+    if isStopping || failed { return }
+    folder.superblock.content.identity.requiredVersion = requiredVersion
+    storeSuperblock(done)
+  }
+
   /// Writes what is known now, and calls back when it is durable.
   private func storeSuperblock(_ done: @escaping () -> Void) {
     mark()
