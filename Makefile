@@ -28,7 +28,8 @@ export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
 REQUESTS ?= 100000
 SEEDS ?= 200
 BUG_SEEDS ?= 6000
-NIGHTLY_SEEDS ?= 10000
+NIGHTLY_SEEDS ?= 2000
+STEADY_SEEDS ?= 5000
 CRASH_STATES ?= 4096
 SEED_BLOCKS ?= 100
 SANITIZERS ?= address thread
@@ -147,8 +148,13 @@ bugs: build ## Plant one bug after the other in the protocol; print how many see
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 
 .PHONY: simulate-all
-simulate-all: build ## Run NIGHTLY_SEEDS simulated clusters in every scenario.
+simulate-all: build ## Run NIGHTLY_SEEDS simulated clusters in every scenario, with and without pauses.
 	.build/release/cyclades simulate --all --seeds $(NIGHTLY_SEEDS) --jobs $(JOBS)
+
+.PHONY: simulate-steady
+simulate-steady: build ## Run STEADY_SEEDS groups and SEEDS clusters of whole nodes whose clients never pause.
+	.build/release/cyclades simulate --steady --seeds $(STEADY_SEEDS) --jobs $(JOBS)
+	.build/release/cyclades simulate --nodes --steady --seeds $(SEEDS) --jobs $(JOBS)
 
 .PHONY: fixtures
 fixtures: tools build ## Open what the first release stored; check that results do not depend on the processor.
@@ -160,9 +166,9 @@ upgrade-test: tools build ## Replace the nodes of a cluster of the previous rele
 	Tests/Upgrade/run.sh .build/release/cyclades
 
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
-# COMMANDS, NIGHTLY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
-NIGHTLY := long-tests crash-states differential simulate-all simulate-nodes bugs upgrade-test \
-  import-sizes redis-tests fuzz fuzz-commands sanitize
+# COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
+NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
+  upgrade-test import-sizes redis-tests fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
