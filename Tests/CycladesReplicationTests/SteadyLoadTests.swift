@@ -161,20 +161,25 @@ private final class Tally: StateMachine, ExpiringMachine {
       #expect(try load(trio, for: .seconds(5)) { trio.hosts[0].member(0)!.core.compacted > 200 })
       try trio.run(for: .milliseconds(200))
       let source = try #require(trio.hosts[0].member(0))
+      // The third host is connected, but held until the source is ready.
+      try trio.restart(2)
+      while !trio.hosts[0].connected.contains(3) { try trio.run(for: .microseconds(500)) }
+      trio.hanging = [2]
       let before = source.core.applied
       trio.submit()
       while source.core.applied == before { try trio.run(for: .microseconds(500)) }
       // The audit of that entry stays open, and the next entry undecided: so the source cannot drop
       // its replica at once.
-      trio.hanging = [1]
+      trio.hanging = [1, 2]
       trio.submit()
-      try trio.run(for: .milliseconds(100))
-      try trio.restart(2)
+      try trio.run(for: .milliseconds(60))
+      trio.hanging = [1]
       let folder = trio.hosts[2].configuration.directory
-      for _ in 0..<1000
-      where try !Files.names(in: folder).contains(where: SnapshotFormat.isUnfinished) {
-        try trio.run(for: .microseconds(500))
+      func isReceiving() throws -> Bool {
+        try Files.names(in: folder).contains(where: SnapshotFormat.isUnfinished)
       }
+      for _ in 0..<1000 where try !isReceiving() { try trio.run(for: .microseconds(500)) }
+      try #require(try isReceiving())
       for peer in 1...2 where isOutvoted {
         source.received(
           .auditReply(source.core.ballot, slot: source.core.applied, digest: 1),
