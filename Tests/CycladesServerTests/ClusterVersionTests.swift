@@ -10,25 +10,6 @@ extension ServerTests {
   struct ClusterVersionTests {
     private static let future = ClusterVersion(rawValue: ClusterVersion.latest.rawValue + 1)
 
-    private func withNodes(
-      supporting versions: [ClusterVersion], reactors: [NodeID: Int] = [:],
-      _ body: (TestCluster) async throws -> Void
-    ) async throws {
-      let cluster = try TestCluster(reactors: reactors)
-      cluster.shards = 4
-      for (node, version) in zip(TestCluster.nodes, versions) {
-        cluster.adjust[node] = { $0.supportedVersion = version }
-      }
-      do {
-        try await cluster.start()
-        try await body(cluster)
-      } catch {
-        await cluster.stop()
-        throw error
-      }
-      await cluster.stop()
-    }
-
     private func awaitVersion(_ version: ClusterVersion, in cluster: TestCluster) async throws {
       for node in TestCluster.nodes {
         while try await cluster.status(of: node).clusterVersion != version.rawValue {
@@ -47,7 +28,9 @@ extension ServerTests {
       "the version is the least of all nodes, and rises in every shard when the last is upgraded",
       arguments: [1, 2])
     func rollingUpgrade(reactors: Int) async throws {
-      try await withNodes(supporting: [.v2, .v2, .v1], reactors: [1: reactors, 3: reactors]) {
+      try await withCluster(
+        reactors: [1: reactors, 3: reactors], shards: 4, versions: [.v2, .v2, .v1]
+      ) {
         cluster in
         let client = try cluster.client(of: 1)
         let keys = (0..<20).map { "key-\($0)" }
@@ -72,7 +55,8 @@ extension ServerTests {
 
     @Test("a build that is too old for its folder, or for the cluster, says so and stops")
     func tooOld() async throws {
-      try await withNodes(supporting: [Self.future, Self.future, Self.future]) { cluster in
+      try await withCluster(shards: 4, versions: [Self.future, Self.future, Self.future]) {
+        cluster in
         try await awaitVersion(Self.future, in: cluster)
         await cluster.stop(3)
         cluster.adjust[3] = nil
@@ -90,7 +74,7 @@ extension ServerTests {
 
     @Test("a folder and a node of another architecture are refused, the folder by name")
     func architecture() async throws {
-      try await withNodes(supporting: []) { cluster in
+      try await withCluster(shards: 4) { cluster in
         let foreign = Architecture.native == .arm ? Architecture.x86 : .arm
         await cluster.stop(3)
         cluster.adjust[3] = { $0.architecture = foreign }
@@ -107,7 +91,7 @@ extension ServerTests {
 
     @Test("clients cannot raise the version")
     func notByClients() async throws {
-      try await withNodes(supporting: [.v2, .v2, .v1]) { cluster in
+      try await withCluster(shards: 4, versions: [.v2, .v2, .v1]) { cluster in
         let reply = try cluster.client(of: 1).ask("CYCLADES", "NODES", "VERSION", "2")
         #expect(reply.isError("ERR"))
       }

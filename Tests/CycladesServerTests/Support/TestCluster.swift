@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesReplication
+import CycladesStore
 import CycladesTransport
 import FoundationEssentials
 import Logging
@@ -9,13 +10,16 @@ import Logging
 /// Runs a test against a fresh cluster and stops it whatever happens.
 func withCluster(
   patience: Duration = .seconds(10), reactors: [NodeID: Int] = [:], shards: Int = 16,
-  leadsNearClients: Bool = false, logBytes: Int? = nil,
+  leadsNearClients: Bool = false, logBytes: Int? = nil, versions: [ClusterVersion] = [],
   _ body: (TestCluster) async throws -> Void
 ) async throws {
   let cluster = try TestCluster(
     patience: patience, reactors: reactors, leadsNearClients: leadsNearClients)
   cluster.shards = shards
   cluster.logBytes = logBytes
+  for (node, version) in zip(TestCluster.nodes, versions) {
+    cluster.adjust[node] = { $0.supportedVersion = version }
+  }
   do {
     try await cluster.start()
     try await body(cluster)
