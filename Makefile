@@ -19,7 +19,7 @@ TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 # The tests that `make test` leaves to `make nightly`: many simulator seeds, which are slow in a debug build.
-NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests/(faults|membership|memory)
+NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)

@@ -89,6 +89,21 @@ extension ServerTests {
       }
     }
 
+    @Test("writes that wait for a founder are applied, also for a client that has finished sending")
+    func missingFounder() async throws {
+      let cluster = try TestCluster()
+      cluster.shards = 1
+      let reply = Result {
+        for node in [NodeID(1), 2] { try cluster.start(node) }
+        let client = try cluster.client(of: 2)
+        try client.send(["INCR", "counter"])
+        client.finishSending()
+        return try client.read()
+      }
+      await cluster.stop()
+      #expect(try reply.get() == .integer(1))
+    }
+
     @Test("clients cannot raise the version")
     func notByClients() async throws {
       try await withCluster(shards: 4, versions: [.v2, .v2, .v1]) { cluster in

@@ -307,8 +307,9 @@ final class Client {
   func pauseReading(_ reason: Pause) {
     pause = reason
     isHoldingInput = true
-    // While clients are suspended, which may be for long, the end of the connection must be noticed.
-    if !isSuspended { reactor.pauseReading(connection) }
+    // During CLIENT PAUSE, which may last long, the end of the connection must be noticed. The node's own holds are
+    // short, and must not drop the commands of a client that has only closed its sending side.
+    if !isSuspended || node.suspension == nil { reactor.pauseReading(connection) }
   }
 
   /// Starts nothing behind the command at hand until it is answered.
@@ -504,7 +505,7 @@ final class Client {
     // must not be lost.
     if case .pop = awaited { return .close }
     // As Redis does: who has given up waiting, and may have asked elsewhere, does not want it done late.
-    if isSuspended { isEnding = true }
+    if isSuspended, node.suspension != nil { isEnding = true }
     return isDone ? .close : .keepSending
   }
 
