@@ -18,8 +18,9 @@ SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
 TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
-# The tests that `make test` leaves to `make nightly`: many simulator seeds, which are slow in a debug build.
-NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests
+# The tests that `make test` leaves to `make nightly`: simulator seeds and clusters that grow, which are slow in a
+# debug build. CI runs the last two suites as well.
+NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests|ElasticityTests
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
