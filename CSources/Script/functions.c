@@ -265,11 +265,12 @@ static int read_library(lua_State *L) {
   return 0;
 }
 
-bool cyc_script_read_library(cyc_script_bytes text, void *context, cyc_script_found *found,
-                             char *error) {
+bool cyc_script_read_library(cyc_script_bytes text, bool uses_native_math, void *context,
+                             cyc_script_found *found, char *error) {
   error[0] = 0;
   reading given = {context, found, error};
-  cyc_script_try(read_library, text, &given, LOADING_STEPS, error);
+  const cyc_script script = {.text = text, .uses_native_math = uses_native_math};
+  cyc_script_try(read_library, script, &given, LOADING_STEPS, error);
   return error[0] == 0;
 }
 

@@ -72,7 +72,7 @@ lua_State *cyc_script_begin(run_state run);
 void cyc_script_end(lua_State *L);
 // Calls a function that looks at a script's text, with `given`, in a state of its own; `error` is
 // told when that has no room left.
-void cyc_script_try(lua_CFunction body, cyc_script_bytes text, void *given, uint64_t steps,
+void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t steps,
                     char *error);
 
 // Why a run ended that used up its budget.

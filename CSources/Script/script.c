@@ -315,9 +315,8 @@ static int compile(lua_State *L) {
   return 0;
 }
 
-void cyc_script_try(lua_CFunction body, cyc_script_bytes text, void *given, uint64_t steps,
+void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t steps,
                     char *error) {
-  const cyc_script script = {.text = text};
   lua_State *L = cyc_script_begin((run_state){.script = &script, .steps = steps, .memory = MEMORY});
   if (lua_cpcall(L, body, given) != 0) {
     const char *spent = run_of(L)->spent;
@@ -328,7 +327,7 @@ void cyc_script_try(lua_CFunction body, cyc_script_bytes text, void *given, uint
 
 bool cyc_script_check(cyc_script_bytes text, char *error) {
   error[0] = 0;
-  cyc_script_try(compile, text, error, STEPS, error);
+  cyc_script_try(compile, (cyc_script){.text = text}, error, STEPS, error);
   return error[0] == 0;
 }
 

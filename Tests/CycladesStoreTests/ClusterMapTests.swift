@@ -52,6 +52,29 @@ struct ClusterMapTests {
     #expect(map == makeMap(1, 2))
   }
 
+  @Test("a library loads by the rules of the map's version", .enabled(if: Script.areKnown))
+  func libraryVersion() throws {
+    // The portable `^` of version 2 costs steps, so only version 1 finishes this loop.
+    let code = """
+      #!lua name=a
+      local sum = 0
+      for i = 1, 60000 do sum = sum + i ^ 1.5 end
+      redis.register_function('f', function() return 1 end)
+      """
+    let library = try FunctionLibrary(Array(code.utf8), version: .v1)
+    let load = ClusterMap.command(for: [library], .replace)
+    func loads(into map: inout ClusterMap) -> Bool {
+      var reply = Reply()
+      map.apply(load.rawSpan, ApplyContext(group: 16, slot: 1, time: 0), reply: &reply)
+      return String(decoding: reply.bytes, as: UTF8.self) == "+OK\r\n"
+    }
+    var map = makeMap(1, 2, 3)
+    #expect(loads(into: &map))
+    apply("version 2", to: &map)
+    #expect(!loads(into: &map))
+    #expect(try copy(map).functions.find("f") != nil)
+  }
+
   @Test("functions are part of the map, and of its snapshots", .enabled(if: Script.areKnown))
   func functions() throws {
     var map = makeMap(1, 2, 3)

@@ -112,7 +112,7 @@ typedef void cyc_script_found(void *context, const cyc_script_function *function
 
 /* Loads a library, whose first line was taken off, to see what it registers. When it cannot be
  * loaded, `error` gets why, as above. */
-bool cyc_script_read_library(cyc_script_bytes text, void *context, cyc_script_found *found,
-                             char *error);
+bool cyc_script_read_library(cyc_script_bytes text, bool uses_native_math, void *context,
+                             cyc_script_found *found, char *error);
 
 #endif

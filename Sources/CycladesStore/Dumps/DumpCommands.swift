@@ -135,11 +135,13 @@ extension FunctionLibraries {
   /// Reads and loads what `dump` wrote.
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badLibrary``, in Redis' words.
-  package static func libraries(in dump: [UInt8]) throws(StoreError) -> [FunctionLibrary] {
+  package static func libraries(
+    in dump: [UInt8], version: ClusterVersion = .latest
+  ) throws(StoreError) -> [FunctionLibrary] {
     let codes = try codes(in: dump)
     try check(codes)
     var libraries: [FunctionLibrary] = []
-    for code in codes { libraries.append(try FunctionLibrary(code)) }
+    for code in codes { libraries.append(try FunctionLibrary(code, version: version)) }
     return libraries
   }
 

@@ -199,7 +199,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard words.count == 2, let dump,
       let policy = FunctionLibraries.RestorePolicy(rawValue: String(words[1]))
     else { throw StoreError(.badPlacement, "unknown change of the functions") }
-    try functions.restore(try FunctionLibraries.libraries(in: dump), policy)
+    try functions.restore(try FunctionLibraries.libraries(in: dump, version: version), policy)
   }
 
   private mutating func perform(_ words: [Substring]) throws(StoreError) {
@@ -404,14 +404,23 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
         .badPlacement, "the snapshot of the cluster map has \(members.count) shards or bad ones")
     }
     var functions = FunctionLibraries()
-    if let dump { try functions.restore(try FunctionLibraries.libraries(in: dump), .flush) }
+    let clusterVersion = version.map(ClusterVersion.init) ?? .v1
+    if let dump {
+      // A library that was loaded before an upgrade may exceed the step limit of the later version.
+      let libraries = try? FunctionLibraries.libraries(in: dump, version: clusterVersion)
+      if let libraries {
+        try functions.restore(libraries, .flush)
+      } else {
+        try functions.restore(try FunctionLibraries.libraries(in: dump, version: .v1), .flush)
+      }
+    }
     self.epoch = epoch
     origin = head.count == 3 ? UInt64(head[2]) : nil
     self.functions = functions
     self.nodes = nodes
     self.splits = splits
     self.round = round ?? 0
-    self.version = version.map(ClusterVersion.init) ?? .v1
+    self.version = clusterVersion
     // Maps had no plan once: it followed from the nodes alone.
     if members.isEmpty { return replan() }
     ring = makeRing()

@@ -17,10 +17,10 @@ package struct FunctionLibrary: Sendable, Equatable {
   /// By name.
   package let functions: [Function]
 
-  /// Loads a library, to see what it registers.
+  /// Loads a library by the rules of a cluster version, to see what it registers.
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badLibrary``, in Redis' words.
-  package init(_ code: [UInt8]) throws(StoreError) {
+  package init(_ code: [UInt8], version: ClusterVersion = .latest) throws(StoreError) {
     guard code.starts(with: "#!".utf8) else {
       throw StoreError(.badLibrary, "Missing library metadata")
     }
@@ -28,7 +28,7 @@ package struct FunctionLibrary: Sendable, Equatable {
       throw StoreError(.badLibrary, "Invalid library metadata")
     }
     name = try Self.name(in: String(decoding: code[2..<end], as: UTF8.self))
-    functions = try Script.functions(of: code[end...])
+    functions = try Script.functions(of: code[end...], version: version)
     self.code = code
   }
 

@@ -37,7 +37,7 @@ internal import CycladesReplication
     ///
     /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badLibrary``.
     static func functions(
-      of library: ArraySlice<UInt8>
+      of library: ArraySlice<UInt8>, version: ClusterVersion
     ) throws(StoreError) -> [FunctionLibrary.Function] {
       var functions: [FunctionLibrary.Function] = []
       let flaw: String? = unsafe withUnsafeMutablePointer(to: &functions) { functions in
@@ -45,7 +45,7 @@ internal import CycladesReplication
         { error in
           let isFine = unsafe withBytes(library.span.bytes) { bytes in
             unsafe cyc_script_read_library(
-              bytes, functions,
+              bytes, version < .v2, functions,
               { context, function in
                 unsafe context!.assumingMemoryBound(to: [FunctionLibrary.Function].self).pointee
                   .append(
@@ -399,7 +399,7 @@ internal import CycladesReplication
     package static func flaw(in text: RawSpan) -> String? { nil }
 
     static func functions(
-      of library: ArraySlice<UInt8>
+      of library: ArraySlice<UInt8>, version: ClusterVersion
     ) throws(StoreError) -> [FunctionLibrary.Function] {
       preconditionFailure(
         "the cluster has functions, and this node was built without the trait Scripts")
