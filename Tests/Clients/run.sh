@@ -50,6 +50,14 @@ expect() {
 
 is_up() { [ "$("${cli[@]}" -p "$1" ping 2>/dev/null)" = PONG ]; }
 
+# Cluster clients are checked to find three primaries, but a node that starts late gets its shards later.
+all_lead() {
+  local node
+  for node in 1 2 3; do
+    [ "$("${cli[@]}" -p $((port + node)) cluster nodes 2>/dev/null | awk 'NF > 8' | wc -l)" = 3 ] || return 1
+  done
+}
+
 # Starts three nodes and waits until they answer `cli`; the rest is for `cyclades cluster`.
 start() {
   # Below those of the scripts that may run beside this one.
@@ -60,7 +68,7 @@ start() {
   for ((tries = 0; ; tries++)); do
     kill -0 "$cluster" 2>/dev/null || fail "the cluster did not start"
     if is_up "${plain[0]}" && is_up "${plain[1]}" && is_up "${plain[2]}" \
-      && [ "$("${cli[@]}" -p "${plain[0]}" set ready yes 2>/dev/null)" = OK ]; then
+      && [ "$("${cli[@]}" -p "${plain[0]}" set ready yes 2>/dev/null)" = OK ] && all_lead; then
       break
     fi
     [ "$tries" -lt 100 ] || fail "no answer from the cluster within 20 s"

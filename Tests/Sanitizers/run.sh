@@ -6,6 +6,8 @@ scratch=$(mkdir -p "$1" && realpath "$1")
 shift
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
+# The examples need a trait that these builds leave out.
+unset CYCLADES_EXAMPLES
 
 tests() {
   # Whole modules compile a third faster, and these builds are rarely incremental.
