@@ -40,6 +40,8 @@ func tests(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
 }
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
+let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
+let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
 
@@ -76,6 +78,7 @@ let package = Package(
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
+    .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
@@ -134,7 +137,7 @@ let package = Package(
     library(
       "CycladesTransport",
       [
-        "CCycladesBuffer", "CCycladesReactor", logging,
+        "CCycladesBuffer", "CCycladesReactor", logging, deque,
         .product(
           name: "ServiceLifecycle", package: "swift-service-lifecycle",
           condition: .when(traits: ["ServiceLifecycle"])),
@@ -145,7 +148,7 @@ let package = Package(
     library(
       "CycladesReplication",
       [
-        "CycladesPaxos", "CycladesTransport", "CCycladesWire", logging,
+        "CycladesPaxos", "CycladesTransport", "CCycladesWire", logging, deque,
         .product(
           name: "ServiceLifecycle", package: "swift-service-lifecycle",
           condition: .when(traits: ["ServiceLifecycle"])),
@@ -160,8 +163,7 @@ let package = Package(
       "CycladesServer",
       [
         "CycladesStore", "CycladesReplication", "CycladesTransport", "CycladesRing",
-        "CycladesPaxos",
-        "CCycladesRESP", logging,
+        "CycladesPaxos", logging, deque,
         .product(
           name: "ServiceLifecycle", package: "swift-service-lifecycle",
           condition: .when(traits: ["ServiceLifecycle"])),
@@ -169,7 +171,7 @@ let package = Package(
     library(
       "CycladesClient",
       [
-        "CycladesTransport", "CCycladesRESP", logging,
+        "CycladesTransport", "CCycladesRESP", logging, deque,
         .product(
           name: "ServiceLifecycle", package: "swift-service-lifecycle",
           condition: .when(traits: ["ServiceLifecycle"])),
@@ -177,7 +179,8 @@ let package = Package(
     library(
       "CycladesMapReduce",
       [
-        "CycladesReplication", "CycladesTransport", "CycladesRing", "CCycladesShuffle", logging,
+        "CycladesReplication", "CycladesTransport", "CycladesPaxos", "CCycladesShuffle", logging,
+        deque,
         .target(name: "CZlib", condition: .when(traits: ["Compression"])),
         .target(name: "CZstd", condition: .when(traits: ["Compression"])),
       ]),
@@ -193,7 +196,7 @@ let package = Package(
       "CycladesSimulator",
       [
         "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
-        "CycladesTransport", logging,
+        "CycladesTransport", logging, deque, heap,
       ]),
     library(
       "Cyclades",
