@@ -137,7 +137,7 @@ struct ClusterHostTests {
       let reactor = try Reactor(try .ofJobs(), logger: quiet)
       let worker = ClusterWorkerHost(
         on: reactor, nodes: cluster.nodes, settings, jobs: sinkJobs,
-        build: try ChildProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)
+        build: try WorkerProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)
       try worker.start()
       try reactor.run()
       return worker.failure

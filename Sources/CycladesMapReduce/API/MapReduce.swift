@@ -28,7 +28,7 @@ public enum MapReduce {
     progress: (JobProgress) -> Void = { _ in }
   ) throws -> JobSummary {
     // Each worker would start workers of its own, and these theirs.
-    guard !ChildProcess.hasBond else {
+    guard !WorkerProcess.hasBootstrap else {
       throw MapReduceError(
         .usage,
         "this process was started as a worker of a job, and asks for a job itself: call "
@@ -48,7 +48,7 @@ public enum MapReduce {
     let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
     let ledgerID =
       ledger != nil && configuration.workers > 0
-      ? job.ledgerID(build: try ChildProcess.buildDigest(of: launch.program)) : nil
+      ? job.ledgerID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
     let folder = try OutputFolder(
       claiming: configuration.output, job: configuration.job,
       overwrites: configuration.overwrites, suffix: configuration.compression.suffix,

@@ -94,7 +94,7 @@ extension MapReduce {
     let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
     // An older output stays until there is somebody to make a new one.
     if configuration.overwrites { _ = try cluster.jobs(logger: logger) }
-    let build = try ChildProcess.buildDigest(of: "/proc/self/exe")
+    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
     let folder = try OutputFolder(
       claiming: configuration.output, job: configuration.job,
       overwrites: configuration.overwrites, suffix: configuration.compression.suffix,

@@ -318,7 +318,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     let driver = JobDriver(
       order, counters: counters, trace: JobTrace(order.isTraced), pushes: true, in: self)
     driver.noteDecision = { [diesAtDecision] in
-      if $0 == diesAtDecision { ChildProcess.killSelf() }
+      if $0 == diesAtDecision { WorkerProcess.killSelf() }
     }
     current = Running(home: home, submission: submission, driver: driver)
     driver.open(ledger, as: order.id, session: submission.home.session, on: reactor) {

@@ -57,7 +57,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     self.report = report
     order = job.order
     trace = JobTrace(job.configuration.trace != nil)
-    build = try ChildProcess.buildDigest(of: launch.program)
+    build = try WorkerProcess.buildDigest(of: launch.program)
     disturbances = job.configuration.disturbances
   }
 
@@ -146,16 +146,16 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   // MARK: Workers
 
   private func addWorker() throws {
-    let bond = WorkerBond(
+    let bootstrap = WorkerBootstrap(
       port: port, job: job.id, token: token,
       memoryBytes: job.configuration.memoryBytes, spillFolder: job.configuration.spillPath)
-    let process = try ChildProcess.start(launch, bond: bond)
+    let process = try WorkerProcess.start(launch, bootstrap: bootstrap)
     children[process.identifier] = Child(process: process)
   }
 
   /// Kills and reaps all workers; they hold nothing that outlives the job.
   private func endChildren() {
-    for child in children.values { child.process.end() }
+    for child in children.values { child.process.killAndWait() }
     children = [:]
   }
 
@@ -172,11 +172,16 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     disturb()
     for (identifier, child) in children where !child.hasJoined {
       children[identifier]?.ticks += 1
-      let ending = child.process.ending()
-      guard ending != nil || child.ticks > CoordinatorHost.joinTicks else { continue }
-      if ending == nil { child.process.end() }
+      let termination = child.process.poll()
+      guard termination != nil || child.ticks > CoordinatorHost.joinTicks else { continue }
       children[identifier] = nil
-      countFailedStart(ending ?? "no answer")
+      switch termination {
+      case .exited(let code): countFailedStart("exit code \(code)")
+      case .signalled(let signal): countFailedStart("signal \(signal)")
+      case nil:
+        child.process.killAndWait()
+        countFailedStart("no answer")
+      }
     }
     report(progress)
     _ = reactor.schedule(after: .milliseconds(100)) { [unowned self] in tick() }
@@ -241,7 +246,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     reactor.logger.info(
       "worker lost",
       metadata: ["worker": "\(member.id.rawValue)", "reason": "\(reason)"])
-    member.process.end()
+    member.process.killAndWait()
     children[member.process.identifier] = nil
     driver.lose(member.id)
   }

@@ -10,10 +10,10 @@ public enum MapReduceWorker {
   /// Throws when this process was not started as a worker, or cannot serve: another build of the
   /// program, a job it does not know, no coordinator.
   public static func run(jobs: JobRegistry, logger: Logger) throws {
-    guard let bond = ChildProcess.takeBond() else {
+    guard let bootstrap = WorkerProcess.takeBootstrap() else {
       throw MapReduceError(.usage, "a worker is started by a coordinator, not by hand")
     }
-    try serve(bond, jobs: jobs, logger: logger)
+    try serve(bootstrap, jobs: jobs, logger: logger)
   }
 
   /// Like `run`, and true, when this process was started as a worker; false otherwise.
@@ -21,8 +21,8 @@ public enum MapReduceWorker {
   /// For programs that call it first: then `WorkerLaunch.thisProgram` starts their workers.
   public static func runIfAsked(jobs: JobRegistry, logger: Logger) throws -> Bool {
     asked.store(true, ordering: .relaxed)
-    guard let bond = ChildProcess.takeBond() else { return false }
-    try serve(bond, jobs: jobs, logger: logger)
+    guard let bootstrap = WorkerProcess.takeBootstrap() else { return false }
+    try serve(bootstrap, jobs: jobs, logger: logger)
     return true
   }
 
@@ -50,7 +50,7 @@ public enum MapReduceWorker {
     let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
     let host = ClusterWorkerHost(
       on: reactor, nodes: nodes, configuration, jobs: jobs,
-      build: try ChildProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)
+      build: try WorkerProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)
     try host.start()
     try reactor.run()
     if let failure = host.failure { throw failure }
@@ -62,13 +62,15 @@ public enum MapReduceWorker {
     return try Reactor(configuration, logger: logger)
   }
 
-  private static func serve(_ bond: WorkerBond, jobs: JobRegistry, logger: Logger) throws {
+  private static func serve(_ bootstrap: WorkerBootstrap, jobs: JobRegistry, logger: Logger) throws
+  {
     // A limit on files is an error that names the file, like a full disk, and not the end.
     signal(SIGXFSZ, SIG_IGN)
     LastWords.install()
-    let reactor = try makeReactor(memoryBytes: bond.memoryBytes, logger)
+    let reactor = try makeReactor(memoryBytes: bootstrap.memoryBytes, logger)
     let host = WorkerHost(
-      on: reactor, jobs: jobs, bond: bond, build: try ChildProcess.buildDigest(of: "/proc/self/exe")
+      on: reactor, jobs: jobs, bootstrap: bootstrap,
+      build: try WorkerProcess.buildDigest(of: "/proc/self/exe")
     )
     try host.start()
     try reactor.run()

@@ -5,21 +5,21 @@ internal import Glibc
 final class WorkerHost: Endpoint {
   private let reactor: Reactor
   private let jobs: JobRegistry
-  private let bond: WorkerBond
+  private let bootstrap: WorkerBootstrap
   private let build: UInt64
   private lazy var tasks = WorkerTasks(
-    on: reactor, memoryBytes: bond.memoryBytes, spillFolder: bond.spillFolder,
-    coordinator: { [port = bond.port] in .loopback(port: port) }
+    on: reactor, memoryBytes: bootstrap.memoryBytes, spillFolder: bootstrap.spillFolder,
+    coordinator: { [port = bootstrap.port] in .loopback(port: port) }
   ) { [unowned self] in reactor.send(control, $0) }
   private var port: UInt16 = 0
   private var control = ConnectionID(rawValue: 0)
   /// Why the worker ended, when that was no order.
   private(set) var failure: MapReduceError?
 
-  init(on reactor: Reactor, jobs: JobRegistry, bond: WorkerBond, build: UInt64) {
+  init(on reactor: Reactor, jobs: JobRegistry, bootstrap: WorkerBootstrap, build: UInt64) {
     self.reactor = reactor
     self.jobs = jobs
-    self.bond = bond
+    self.bootstrap = bootstrap
     self.build = build
   }
 
@@ -27,7 +27,7 @@ final class WorkerHost: Endpoint {
   func start() throws {
     port = try tasks.listen(on: .loopback()).port
     control = reactor.connect(
-      to: .loopback(port: bond.port), mode: .frames(maximumSize: Frame.maximumSize),
+      to: .loopback(port: bootstrap.port), mode: .frames(maximumSize: Frame.maximumSize),
       endpoint: self)
   }
 
@@ -38,9 +38,9 @@ final class WorkerHost: Endpoint {
   }
 
   func opened(_ connection: ConnectionID) {
-    var frame = Frame(.hello, job: bond.job)
+    var frame = Frame(.hello, job: bootstrap.job)
     frame.payload =
-      Hello(token: bond.token, build: build, process: Int(getpid()), port: port).payload
+      Hello(token: bootstrap.token, build: build, process: Int(getpid()), port: port).payload
     reactor.send(control, frame)
   }
 
@@ -51,9 +51,9 @@ final class WorkerHost: Endpoint {
 
   /// Begins the job; or ends, and says why: another worker could not do it either.
   private func begin(_ welcome: Welcome) {
-    do { try tasks.begin(welcome, job: bond.job, jobs: jobs) } catch {
+    do { try tasks.begin(welcome, job: bootstrap.job, jobs: jobs) } catch {
       let error = MapReduceError(wrapping: error)
-      var frame = Frame(.refused, job: bond.job)
+      var frame = Frame(.refused, job: bootstrap.job)
       frame.payload = error.payload
       reactor.send(control, frame)
       failure = error
@@ -64,7 +64,7 @@ final class WorkerHost: Endpoint {
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     do {
       let frame = try Frame(verifying: bytes)
-      guard frame.job == bond.job else {
+      guard frame.job == bootstrap.job else {
         throw MapReduceError(.protocolViolation, "the coordinator sent a frame of another job")
       }
       switch (frame.kind, tasks.job) {

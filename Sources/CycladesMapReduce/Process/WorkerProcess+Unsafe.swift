@@ -1,0 +1,50 @@
+import Glibc
+
+/// Starts worker processes, and tells a process whether it is one.
+enum WorkerProcess {
+  private static let variable = "CYCLADES_MAPREDUCE_WORKER"
+
+  /// Starts a worker, which is killed when the calling thread exits.
+  static func start(_ launch: WorkerLaunch, bootstrap: WorkerBootstrap) throws -> ChildProcess {
+    do {
+      return try ChildProcess.spawnBoundToThread(
+        launch.program, arguments: [launch.program] + launch.arguments,
+        variables: [variable: bootstrap.text])
+    } catch {
+      throw MapReduceError(
+        .worker, "cannot start a worker from '\(launch.program)': \(Files.reason(error.code))")
+    }
+  }
+
+  /// Whether this process was started as a worker and has not called `takeBootstrap()` yet.
+  static var hasBootstrap: Bool { unsafe getenv(variable) != nil }
+
+  /// Returns this worker's settings and removes them from the environment, so that a second call
+  /// and any child process get nil.
+  static func takeBootstrap() -> WorkerBootstrap? {
+    guard let text = unsafe getenv(variable).map({ unsafe String(cString: $0) }) else { return nil }
+    unsafe unsetenv(variable)
+    return WorkerBootstrap(text: text)
+  }
+
+  /// Kills this process, to simulate a crash.
+  static func killSelf() { kill(getpid(), SIGKILL) }
+
+  /// A hash of an executable's contents, which identifies the build.
+  static func buildDigest(of program: String) throws -> UInt64 {
+    let file = unsafe open(program, O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { throw Files.failed(.worker, "start a worker from", program) }
+    defer { close(file) }
+    var info = stat()
+    guard unsafe fstat(file, &info) == 0, info.st_size > 0 else {
+      throw Files.failed(.worker, "start a worker from", program)
+    }
+    let count = Int(info.st_size)
+    let bytes = unsafe mmap(nil, count, PROT_READ, MAP_PRIVATE, file, 0)
+    guard let bytes = unsafe bytes, unsafe bytes != MAP_FAILED else {
+      throw Files.failed(.worker, "start a worker from", program)
+    }
+    defer { unsafe munmap(bytes, count) }
+    return unsafe hash(UnsafeRawBufferPointer(start: bytes, count: count))
+  }
+}
