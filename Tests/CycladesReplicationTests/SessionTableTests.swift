@@ -62,7 +62,7 @@ struct SessionTableTests {
     table.encode(into: &output)
     #expect(output.byteCount < 33 << 20)
     #expect(table.admit(request(15, session: 20), slot: 31) != .replay([]), "the newest is kept")
-    var reader = SpanReader(output.bytes.rawSpan)
+    var reader = ByteReader(output.bytes.rawSpan)
     #expect(SessionTable(&reader)?.count == 2)
   }
 

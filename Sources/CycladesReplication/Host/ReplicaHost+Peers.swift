@@ -48,7 +48,7 @@ extension ReplicaHost {
   }
 
   private func readIntroduction(_ body: RawSpan) -> (SocketAddress, [UInt8])? {
-    var input = SpanReader(body)
+    var input = ByteReader(body)
     guard let size = input.read(UInt16.self), let text = input.read(byteCount: Int(size)),
       let announcement = input.read(byteCount: body.byteCount - 2 - Int(size)),
       announcement.count <= 1024,

@@ -222,14 +222,14 @@ final class Superblock: FileCompletion {
   private static func read(
     _ bytes: [UInt8], _ copy: Int
   ) -> (content: Content, checksum: UInt64)? {
-    var input = SpanReader(bytes.rawSpan)
+    var input = ByteReader(bytes.rawSpan)
     guard input.read(UInt64.self) == magic, let low = input.read(UInt64.self),
       let high = input.read(UInt64.self), input.read(UInt32.self) == UInt32(copy),
       let size = input.read(UInt32.self), let rest = input.read(byteCount: Int(size))
     else { return nil }
     let checksum = WireHeader.checksum(ofBody: rest.rawSpan, cluster: magic)
     guard checksum.low == low, checksum.high == high else { return nil }
-    input = SpanReader(rest.rawSpan)
+    input = ByteReader(rest.rawSpan)
     guard let sequence = input.read(UInt64.self), let parent = input.read(UInt64.self),
       let segment = input.read(UInt32.self), let offset = input.read(UInt32.self),
       let generation = input.read(UInt64.self), let count = input.read(UInt32.self),

@@ -36,12 +36,12 @@ struct RequestHeader: Equatable {
   /// Reads a header; `nil` when the bytes do not hold one, or not all of its request.
   init?(_ bytes: RawSpan) {
     guard bytes.byteCount >= RequestHeader.byteCount else { return nil }
-    size = loadLittleEndian(bytes, at: 0, as: UInt32.self)
-    count = loadLittleEndian(bytes, at: 4, as: UInt32.self)
-    session = loadLittleEndian(bytes, at: 8, as: UInt64.self)
-    sequence = loadLittleEndian(bytes, at: 16, as: UInt64.self)
-    floor = loadLittleEndian(bytes, at: 24, as: UInt64.self)
-    origin = loadLittleEndian(bytes, at: 32, as: UInt32.self)
+    size = bytes.littleEndianInteger(at: 0, as: UInt32.self)!
+    count = bytes.littleEndianInteger(at: 4, as: UInt32.self)!
+    session = bytes.littleEndianInteger(at: 8, as: UInt64.self)!
+    sequence = bytes.littleEndianInteger(at: 16, as: UInt64.self)!
+    floor = bytes.littleEndianInteger(at: 24, as: UInt64.self)!
+    origin = bytes.littleEndianInteger(at: 32, as: UInt32.self)!
     guard size >= RequestHeader.byteCount, size <= bytes.byteCount, sequence >= 1 else {
       return nil
     }
@@ -57,13 +57,6 @@ struct RequestHeader: Equatable {
     self.floor = floor
     self.origin = origin
   }
-}
-
-/// Reads an integer at any offset; the caller has checked that it is there.
-func loadLittleEndian<T: FixedWidthInteger & BitwiseCopyable>(
-  _ bytes: RawSpan, at offset: Int, as type: T.Type
-) -> T {
-  T(littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: type))
 }
 
 /// Walks over a sequence of `{ u32 size, bytes }`: the commands of a request, the replies to one.
@@ -98,7 +91,7 @@ package struct SizedItems {
 
   private static func end(of bytes: RawSpan, at offset: Int) -> Int? {
     guard bytes.byteCount - offset >= 4 else { return nil }
-    let size = Int(loadLittleEndian(bytes, at: offset, as: UInt32.self))
+    let size = Int(bytes.littleEndianInteger(at: offset, as: UInt32.self)!)
     guard size <= bytes.byteCount - offset - 4 else { return nil }
     return offset + 4 + size
   }

@@ -131,7 +131,7 @@ struct SessionTable {
   }
 
   /// Reads a table back; `nil` when the bytes are not one.
-  init?(_ input: inout SpanReader, sessionsMax: Int = 1024) {
+  init?(_ input: inout ByteReader, sessionsMax: Int = 1024) {
     self.init(sessionsMax: sessionsMax)
     guard let count = input.read(UInt32.self), count <= UInt32(sessionsMax) else { return nil }
     for _ in 0..<count {

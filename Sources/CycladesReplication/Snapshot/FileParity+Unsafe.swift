@@ -92,7 +92,7 @@ struct FileParity {
     _ descriptor: Int32, _ path: String, _ size: Int
   ) throws(ReplicationError) -> UInt64? {
     let tail = try Files.read(descriptor, path, at: max(0, size - 16), count: 8)
-    var reader = SpanReader(tail.rawSpan)
+    var reader = ByteReader(tail.rawSpan)
     return reader.read(UInt64.self)
   }
 
@@ -119,7 +119,7 @@ struct FileParity {
     guard size - endBytes > parityStart else { return false }
     let end = try Files.read(descriptor, path, at: size - endBytes, count: endBytes)
     var checksums: [UInt64] = []
-    var reader = SpanReader(end.rawSpan)
+    var reader = ByteReader(end.rawSpan)
     while checksums.count < blocks, let checksum = reader.read(UInt64.self) {
       checksums.append(checksum)
     }

@@ -122,7 +122,7 @@ struct SnapshotHead {
 
   /// Reads the body of a head; `nil` when it is none.
   init?(_ body: RawSpan) {
-    var input = SpanReader(body)
+    var input = ByteReader(body)
     guard let logTime = input.read(UInt64.self), let chain = input.read(UInt64.self),
       let size = input.read(UInt32.self),
       let encoded = input.read(byteCount: Int(size)), let sessions = SessionTable(&input),

@@ -18,6 +18,7 @@ extension [UInt8] {
 
 extension RawSpan {
   /// The little-endian integer at `offset`; `nil` when it is not wholly inside.
+  @inlinable
   public func littleEndianInteger<T: FixedWidthInteger & BitwiseCopyable>(
     at offset: Int = 0, as type: T.Type = T.self
   ) -> T? {
