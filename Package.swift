@@ -209,7 +209,7 @@ let package = Package(
       dependencies: [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSimulator", arguments,
+        "CycladesSimulator", arguments, deque,
         logging,
       ],
       swiftSettings: swiftSettings),
