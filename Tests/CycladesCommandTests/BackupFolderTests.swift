@@ -90,11 +90,11 @@ struct BackupFolderTests {
 
 @Suite("Backups of several nodes' folders")
 struct BackupSetTests {
-  private typealias Remains = BackupFolder.Manifest.Remains
+  private typealias ReplicaPosition = BackupFolder.Manifest.ReplicaPosition
 
   /// A backup with an empty copy of each shard.
   private func make(
-    _ remains: [Int: Remains], epoch: UInt64? = 1, cluster: String = "c"
+    _ remains: [Int: ReplicaPosition], epoch: UInt64? = 1, cluster: String = "c"
   ) throws -> String {
     let path = FileManager.default.temporaryDirectory.path + "/cyclades-set-\(UUID())"
     let folder = try BackupFolder.make(path)
@@ -120,15 +120,15 @@ struct BackupSetTests {
       // Long ago it had all slots; and it accepted more than others, but in an earlier ballot.
       make(
         [
-          0: Remains(firstSlot: 0, lastSlot: 16383, round: 2, leader: 1, applied: 90),
-          9: Remains(firstSlot: 12288, lastSlot: 14000, round: 3, leader: 1, applied: 5),
+          0: ReplicaPosition(firstSlot: 0, lastSlot: 16383, round: 2, leader: 1, applied: 90),
+          9: ReplicaPosition(firstSlot: 12288, lastSlot: 14000, round: 3, leader: 1, applied: 5),
         ], epoch: 7),
       make(
         [
-          0: Remains(firstSlot: 0, lastSlot: 8191, round: 3, leader: 1, applied: 80),
-          9: Remains(firstSlot: 12288, lastSlot: 14000, round: 0, leader: 0, applied: 6),
+          0: ReplicaPosition(firstSlot: 0, lastSlot: 8191, round: 3, leader: 1, applied: 80),
+          9: ReplicaPosition(firstSlot: 12288, lastSlot: 14000, round: 0, leader: 0, applied: 6),
         ], epoch: 6),
-      make([8: Remains(firstSlot: 8192, lastSlot: 12287, round: 1, leader: 1, applied: 1)]),
+      make([8: ReplicaPosition(firstSlot: 8192, lastSlot: 12287, round: 1, leader: 1, applied: 1)]),
     ]
     defer { for path in paths { try? FileManager.default.removeItem(atPath: path) } }
     let set = try BackupSet(paths)

@@ -99,7 +99,7 @@ struct WordCountOutputTests {
 }
 
 @Suite("Child processes and their stage")
-struct DemoStageTests {
+struct SandboxTests {
   @Test("free ports are all different")
   func ports() throws {
     let ports = try freePorts(9)

@@ -65,30 +65,30 @@ struct LoadReplyTests {
 @Suite("Verification of acknowledged writes")
 struct LoadVerificationTests {
   /// Reads key 0 of a ledger and answers with the value of a write, or with nothing.
-  private func verify(_ ledger: LoadLedger, finding sequence: UInt32?) -> LoadVerification {
-    var verification = LoadVerification(ledger, lanes: 1, progress: LoadProgress())
+  private func verify(_ history: WriteHistory, finding sequence: UInt32?) -> LoadVerification {
+    var verification = LoadVerification(history, lanes: 1, progress: LoadProgress())
     var output: [UInt8] = []
     let key = verification.next(lane: 0, into: &output)
     #expect(key == 0)
     let value = sequence.map { LoadWrite(key: 0, sequence: $0).value } ?? []
     let reply = LoadReply(kind: sequence == nil ? .null : .bulk, payload: value.span)
-    _ = verification.answered(0, lane: 0, reply, sent: 0, now: 0)
+    _ = verification.complete(0, lane: 0, reply, sent: 0, now: 0)
     return verification
   }
 
   /// One key, written three times: 1 and 3 acknowledged, 2 never answered.
-  private var ledger: LoadLedger {
-    var ledger = LoadLedger(keyCount: 1)
-    let writes = (0..<3).map { _ in LoadWrite(key: 0, sequence: ledger.issue(0)) }
-    ledger.acknowledge(writes[0])
-    ledger.doubt(writes[1])
-    ledger.acknowledge(writes[2])
-    return ledger
+  private var history: WriteHistory {
+    var history = WriteHistory(keyCount: 1)
+    let writes = (0..<3).map { _ in LoadWrite(key: 0, sequence: history.issue(0)) }
+    history.acknowledge(writes[0])
+    history.markUncertain(writes[1])
+    history.acknowledge(writes[2])
+    return history
   }
 
   @Test("the last acknowledged value is right")
   func acknowledged() {
-    let found = verify(ledger, finding: 3)
+    let found = verify(history, finding: 3)
     #expect(found.lostCount == 0)
     #expect(found.happenedCount == 0)
     #expect(found.checkedCount == 1)
@@ -96,24 +96,24 @@ struct LoadVerificationTests {
 
   @Test("a write without an answer may have happened, however late")
   func uncertain() {
-    let found = verify(ledger, finding: 2)
+    let found = verify(history, finding: 2)
     #expect(found.lostCount == 0)
     #expect(found.happenedCount == 1)
   }
 
   @Test("an older value, a value never written and no value are losses", arguments: [1, 4, nil])
   func loss(_ sequence: UInt32?) {
-    let found = verify(ledger, finding: sequence)
+    let found = verify(history, finding: sequence)
     #expect(found.lostCount == 1)
     #expect(found.findings.count == 1)
   }
 
   @Test("a key without an acknowledged write may be absent, but not hold a refused one")
   func unacknowledged() {
-    var ledger = LoadLedger(keyCount: 1)
-    _ = ledger.issue(0)
-    #expect(verify(ledger, finding: nil).lostCount == 0)
-    #expect(verify(ledger, finding: 1).lostCount == 1)
+    var history = WriteHistory(keyCount: 1)
+    _ = history.issue(0)
+    #expect(verify(history, finding: nil).lostCount == 0)
+    #expect(verify(history, finding: 1).lostCount == 1)
   }
 
   @Test("values differ between keys and between writes, and are 64 bytes")
@@ -133,36 +133,36 @@ struct LoadWritesTests {
   ) -> LoadPace {
     let bytes = Array(text.utf8)
     let now = monotonicNanoseconds()
-    return writes.answered(
+    return writes.complete(
       write, lane: 0, LoadReply(kind: kind, payload: bytes.span), sent: now - 1, now: now)
   }
 
   @Test("a refused write is sent again under a new number; only its second answer counts")
   func refusal() throws {
     var writes = LoadWrites(
-      LoadLedger(keyCount: 1), lanes: 1, isEndless: false, progress: LoadProgress())
+      WriteHistory(keyCount: 1), lanes: 1, isEndless: false, progress: LoadProgress())
     var output: [UInt8] = []
     let first = try #require(writes.next(lane: 0, into: &output))
-    #expect(answer(&writes, first, .error, "CLUSTERDOWN no leader") == .holdBack)
+    #expect(answer(&writes, first, .error, "CLUSTERDOWN no leader") == .backOff)
     #expect(writes.refusedCount == 1)
-    #expect(writes.ledger.uncertain.isEmpty)
+    #expect(writes.history.uncertain.isEmpty)
     let second = try #require(writes.next(lane: 0, into: &output))
     #expect(second.key == first.key && second.sequence > first.sequence)
     #expect(answer(&writes, second, .simple, "OK") == .proceed)
-    #expect(writes.ledger.acknowledged == [second.sequence])
+    #expect(writes.history.acknowledged == [second.sequence])
     #expect(writes.next(lane: 0, into: &output) == nil)
   }
 
   @Test("an error that leaves the outcome open is no refusal")
-  func doubt() throws {
+  func markUncertain() throws {
     var writes = LoadWrites(
-      LoadLedger(keyCount: 1), lanes: 1, isEndless: false, progress: LoadProgress())
+      WriteHistory(keyCount: 1), lanes: 1, isEndless: false, progress: LoadProgress())
     var output: [UInt8] = []
     let write = try #require(writes.next(lane: 0, into: &output))
     _ = answer(&writes, write, .error, "UNKNOWNOUTCOME contact was lost")
     #expect(writes.refusedCount == 0)
     #expect(writes.uncertainCount == 1)
-    #expect(writes.ledger.uncertain == [0: [write.sequence]])
+    #expect(writes.history.uncertain == [0: [write.sequence]])
   }
 }
 

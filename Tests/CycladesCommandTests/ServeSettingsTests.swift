@@ -132,7 +132,7 @@ struct ServeSettingsTests {
   @Test("a node that is told of no other needs no settings; one that has a number does")
   func alone() throws {
     var settings = try ServeSettings.parse(["--data", "d", "--plain", "127.0.0.1:16379"])
-    try settings.completeAlone()
+    try settings.applyStandaloneDefaults()
     let configuration = try settings.serverConfiguration()
     #expect(configuration.plainListen == .loopback(port: 16379))
     // 7201, unless somebody listens there.
@@ -140,11 +140,11 @@ struct ServeSettingsTests {
     #expect(configuration.directory == "d")
     #expect(configuration.shards == 1 && configuration.shardGroups == 8)
     var wide = try ServeSettings.parse(["--reactors", "2", "--shards", "4"])
-    try wide.completeAlone()
+    try wide.applyStandaloneDefaults()
     let several = try wide.serverConfiguration()
     #expect(several.shards == 4 && several.shardGroups == 4)
     var numbered = try ServeSettings.parse(["--id", "2", "--data", "d"])
-    try numbered.completeAlone()
+    try numbered.applyStandaloneDefaults()
     #expect(throws: (any Error).self) { try numbered.serverConfiguration() }
   }
 

@@ -81,6 +81,6 @@ struct ServerChangesTests {
     ])
   func postponedDeadlines(said: String, done: String) {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
-    #expect(PostponedDeadlines.postponing(words(said), now: 10) == words(done))
+    #expect(SuspendedTTLs.suspending(words(said), now: 10) == words(done))
   }
 }

@@ -159,7 +159,7 @@ struct SettingsFileTests {
     let scratch = try Scratch()
     func password(_ path: String) throws -> String? {
       var settings = try ServeSettings.parse(["--password-file", path])
-      try settings.completeAlone()
+      try settings.applyStandaloneDefaults()
       return try settings.serverConfiguration().password
     }
     #expect(try password(scratch.write("p", "\u{FEFF}'a # b' \r\n".utf8)) == "'a # b' ")

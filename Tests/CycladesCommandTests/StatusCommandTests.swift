@@ -36,7 +36,9 @@ struct StatusCommandTests {
       for index in report.shards.indices { report.shards[index].planned = nodes }
       return report
     }
-    let (careful, bold) = (try CopyGuard.parse([]), try CopyGuard.parse(["--fewer-copies"]))
+    let (careful, bold) = (
+      try ReplicaCountGuard.parse([]), try ReplicaCountGuard.parse(["--fewer-copies"])
+    )
     try careful.check(plan([1, 2, 3]), plan([2, 3, 4]), emptying: 1)
     try careful.check(plan([2, 3]), plan([2, 3]), emptying: 1)
     let cases: [([UInt32], String)] = [

@@ -7,24 +7,24 @@ struct WaitingTests {
   private struct NoAnswer: Error {}
 
   @Test("a question without an answer is asked again, until the time is over")
-  func patience() async throws {
+  func retry() async throws {
     var questions = 0
-    let answer = try await patiently {
+    let answer = try await retrying {
       questions += 1
       guard questions == 3 else { throw NoAnswer() }
       return 42
     }
     #expect(answer == 42 && questions == 3)
     await #expect(throws: NoAnswer.self) {
-      try await patiently(for: .milliseconds(300)) { throw NoAnswer() }
+      try await retrying(for: .milliseconds(300)) { throw NoAnswer() }
     }
   }
 
   @Test("what a thread makes is taken in order, then its end or its failure")
-  func production() throws {
-    let whole = Production<Int> { pass in for number in 1...3 { pass(number) } }
+  func producer() throws {
+    let whole = BackgroundProducer<Int> { pass in for number in 1...3 { pass(number) } }
     #expect(try [whole.take(), whole.take(), whole.take(), whole.take()] == [1, 2, 3, nil])
-    let broken = Production<Int> { pass in
+    let broken = BackgroundProducer<Int> { pass in
       pass(1)
       throw NoAnswer()
     }

@@ -3,7 +3,7 @@ import CycladesServer
 import Glibc
 
 extension NodesCommand {
-  /// Accompanies a node into the cluster.
+  /// Shows the plan for a new node and waits until the node has its shards.
   struct Add: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Show what a new node gets, and wait until it has that.",
@@ -32,8 +32,8 @@ extension NodesCommand {
             + (zone.map { " --zone \($0)" } ?? "")
             + " --listen HOST:PORT --plain HOST:PORT --peer-listen HOST:PORT --data FOLDER")
       }
-      while let lack = Self.lack(of: id, in: report) {
-        terminal.progress(lack.done, lack.text)
+      while let remainingWork = Self.remainingWork(of: id, in: report) {
+        terminal.progress(remainingWork.done, remainingWork.text)
         try await Task.sleep(for: .milliseconds(300))
         report = try await survey()
       }
@@ -43,11 +43,12 @@ extension NodesCommand {
 
     private func survey() async throws -> StatusReport {
       let address = try target.address()
-      return try await patiently { try await StatusReport.survey(from: address) }
+      return try await retrying { try await StatusReport.survey(from: address) }
     }
 
-    /// How far a node is with its share, from 0 to 1 and in words; `nil` when it has all of it.
-    private static func lack(of id: UInt32, in report: StatusReport) -> (
+    /// A node's progress towards its share, as a fraction and a description; `nil` when it has all
+    /// of it.
+    private static func remainingWork(of id: UInt32, in report: StatusReport) -> (
       done: Double?, text: String
     )? {
       guard let node = report.nodes.first(where: { $0.id == id }) else {
@@ -68,7 +69,7 @@ extension NodesCommand {
 }
 
 extension StatusReport {
-  /// This plan, with the shards where a survey found them.
+  /// Combines this plan with the current members of each shard from `survey`.
   func placed(as survey: StatusReport) -> StatusReport {
     var report = self
     for (index, shard) in zip(shards.indices, survey.shards) {

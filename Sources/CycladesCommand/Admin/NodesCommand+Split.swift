@@ -2,7 +2,7 @@ import ArgumentParser
 import CycladesServer
 
 extension NodesCommand {
-  /// Halves a shard.
+  /// Splits a shard in two.
   struct Split: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Give half of a shard's slots to a new shard, and wait until it has them.",
@@ -21,8 +21,8 @@ extension NodesCommand {
     var cancel = false
     @OptionGroup var target: Target
 
-    /// In seconds: half of a large shard takes a while to copy.
-    private static let patience = 600.0
+    /// Copying half of a large shard takes a while.
+    private static let timeoutSeconds = 600.0
 
     func run() async throws {
       let time = Stopwatch()
@@ -49,7 +49,8 @@ extension NodesCommand {
       }
     }
 
-    /// Asks for the split, or for its end; returns the status when it is over, one way or the other.
+    /// Requests or cancels the split; returns the status once the split has finished or was
+    /// cancelled.
     private func ask(_ before: StatusReport.Shard, _ time: Stopwatch) async throws -> StatusReport {
       var report = try await target.change([cancel ? "CANCEL" : "SPLIT", "\(shard)"]) { report in
         cancel
@@ -60,13 +61,13 @@ extension NodesCommand {
       while report.shards.contains(where: {
         $0.id == shard && $0.splitsAt != nil && $0.lastSlot == before.lastSlot
       }) {
-        guard time.seconds < Self.patience else {
+        guard time.seconds < Self.timeoutSeconds else {
           throw CommandFailure(
             "shard \(shard) is still being split, after \(time.text): that goes on when most of its nodes can "
               + "be reached; look at 'cyclades status'")
         }
         try await Task.sleep(for: .milliseconds(100))
-        report = try await patiently { try await StatusReport.fetch(from: target.address()) }
+        report = try await retrying { try await StatusReport.fetch(from: target.address()) }
       }
       return report
     }

@@ -4,7 +4,7 @@ import CycladesTransport
 import FoundationEssentials
 import Glibc
 
-/// `cyclades nodes`: which nodes a cluster has, and changes of that.
+/// `cyclades nodes`: lists the nodes of a cluster and changes its membership.
 struct NodesCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "nodes",
@@ -21,7 +21,7 @@ struct NodesCommand: AsyncParsableCommand {
     ],
     defaultSubcommand: List.self)
 
-  /// Where to ask.
+  /// The node to connect to.
   struct Target: ParsableArguments {
     @Option(help: "HOST:PORT of any node, its plain or its cluster port.")
     var connect: String
@@ -34,20 +34,20 @@ struct NodesCommand: AsyncParsableCommand {
       }
     }
 
-    /// The state as it is, but with the plan that changes of the map would bring.
+    /// Returns the current status with the placement that these cluster map changes would produce.
     func plan(_ changes: [String]) async throws -> StatusReport {
       let words = ["CYCLADES", "NODES", "PLAN"] + changes
       return try StatusReport(json: await NodeRequest.send(words, to: address()))
     }
 
-    /// Asks for a change, and waits until the node that was asked sees it made.
+    /// Submits a change and waits until the contacted node has applied it.
     func change(
       _ words: [String], until isDone: (StatusReport) -> Bool
     ) async throws -> StatusReport {
       let address = try address()
       _ = try await NodeRequest.send(["CYCLADES", "NODES"] + words, to: address)
       for _ in 0..<100 {
-        let report = try await patiently { try await StatusReport.fetch(from: address) }
+        let report = try await retrying { try await StatusReport.fetch(from: address) }
         if isDone(report) { return report }
         try await Task.sleep(for: .milliseconds(100))
       }
@@ -63,7 +63,7 @@ struct NodesCommand: AsyncParsableCommand {
     @OptionGroup var target: Target
     @Flag(help: "Print the nodes as JSON.") var json = false
 
-    /// What a line of the table says, for programs.
+    /// One row of the table, as `--json` prints it.
     private struct Row: Encodable {
       var id: UInt32
       var zone: String
@@ -111,7 +111,7 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// What is still to be moved, or would be after changes that nobody has made yet.
+  /// Shows pending shard moves, or those that hypothetical changes would cause.
   struct Plan: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Show the shards that are not where they should be.",
@@ -151,7 +151,7 @@ struct NodesCommand: AsyncParsableCommand {
       if let loss = report.loss(since: survey) { print("Mind that \(loss).") }
     }
 
-    /// The shards that are to move as a table, and how much that is.
+    /// A table of the shards that have to move, and the number of replicas involved.
     static func describe(_ report: StatusReport) -> String {
       let moves = report.shards.filter { $0.planned != nil && $0.planned != $0.members }
       if moves.isEmpty { return "Every shard is where it should be." }
@@ -169,7 +169,7 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// Empties a node.
+  /// Moves all replicas off a node.
   struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Move everything off a node, and wait until it holds nothing.",
@@ -178,7 +178,7 @@ struct NodesCommand: AsyncParsableCommand {
         'cyclades nodes --help'.
         """)
     @Argument(help: "The node's number.") var id: UInt32
-    @OptionGroup var copies: CopyGuard
+    @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
     func run() async throws {
@@ -190,8 +190,8 @@ struct NodesCommand: AsyncParsableCommand {
       try await Self.wait(for: id, target)
     }
 
-    /// What is said when a node seems to hold nothing.
-    static func doubt(about id: UInt32) -> String {
+    /// The error for a node that appears empty when not all leaders confirm it.
+    static func unconfirmedDrain(about id: UInt32) -> String {
       "only leaders can tell that node \(id) holds nothing, and not all of them answer: do not stop it, look "
         + "at 'cyclades status', and ask again where all nodes are in reach"
     }
@@ -215,7 +215,7 @@ struct NodesCommand: AsyncParsableCommand {
         last = left
         if left == 0, report.isConfirmed == true { break }
         guard left > 0 || ContinuousClock.now - stillSince < .seconds(30) else {
-          throw CommandFailure(Self.doubt(about: id))
+          throw CommandFailure(Self.unconfirmedDrain(about: id))
         }
         let staysPut = report.shards.allSatisfy {
           !$0.members.contains(id) || $0.planned?.contains(id) ?? true
@@ -231,9 +231,9 @@ struct NodesCommand: AsyncParsableCommand {
               + "one stay with 'cyclades nodes up \(id)'")
         }
         try await Task.sleep(for: .milliseconds(300))
-        report = try await patiently { try await StatusReport.survey(from: target.address()) }
+        report = try await retrying { try await StatusReport.survey(from: target.address()) }
       }
-      // Not the node itself, which may be stopped by then.
+      // Suggest another node's address: this one may be stopped by then.
       writeAll(
         (progress ? "\n" : "") + "Node \(id) can be stopped and removed: cyclades nodes remove "
           + "\(id) --connect \(report.address(otherThan: id) ?? target.connect)\n",
@@ -241,7 +241,7 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// Lets a node hold its share again.
+  /// Undoes a drain.
   struct Up: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Let a drained node hold shards again.")
@@ -262,7 +262,7 @@ struct NodesCommand: AsyncParsableCommand {
       abstract: "Give a node a larger or smaller share: 1 is the usual, 0 nothing.")
     @Argument(help: "The node's number.") var id: UInt32
     @Argument(help: "From 0 to 100, with up to two decimals.") var weight: Double
-    @OptionGroup var copies: CopyGuard
+    @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
     func validate() throws {
@@ -283,13 +283,13 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// Puts one node in the place of another.
+  /// Replaces one node with another.
   struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Give a node the weight of another, empty that one, and wait until it is.")
     @Argument(help: "The number of the node that goes.") var id: UInt32
     @Option(help: "The number of the node that comes, which has joined before.") var by: UInt32
-    @OptionGroup var copies: CopyGuard
+    @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
     func run() async throws {
@@ -302,7 +302,7 @@ struct NodesCommand: AsyncParsableCommand {
     }
   }
 
-  /// Ends a node's membership.
+  /// Removes a drained node from the cluster.
   struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Forget a node that was drained. It may be started again later, as a new one.",
@@ -314,11 +314,11 @@ struct NodesCommand: AsyncParsableCommand {
     @OptionGroup var target: Target
 
     func run() async throws {
-      // The node itself may hear late that it holds nothing, and never that it is gone.
+      // Ask another node: this one may learn late that it is empty, and never that it was removed.
       var target = target
       let asked = try await StatusReport.fetch(from: target.address())
       if asked.node == id, let other = asked.address(otherThan: id) { target.connect = other }
-      // Of what others hold, each node hears a moment later than they do.
+      // A node's view of other nodes' replicas lags slightly, so retry.
       let deadline = ContinuousClock.now + .seconds(3)
       while true {
         let reports = [
@@ -328,7 +328,7 @@ struct NodesCommand: AsyncParsableCommand {
         let seemsEmpty = reports.allSatisfy { $0.held(by: id) == (0, 0, 0) }
         if seemsEmpty, reports[0].isConfirmed == true { break }
         guard ContinuousClock.now < deadline else {
-          if seemsEmpty { throw CommandFailure(Drain.doubt(about: id)) }
+          if seemsEmpty { throw CommandFailure(Drain.unconfirmedDrain(about: id)) }
           throw CommandFailure(
             "node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
         }
@@ -343,7 +343,7 @@ struct NodesCommand: AsyncParsableCommand {
 }
 
 extension StatusReport {
-  /// Where a node can be asked that is not this one.
+  /// The plain address of a connected node other than `id`.
   fileprivate func address(otherThan id: UInt32) -> String? {
     nodes.first { $0.id != id && $0.isConnected && $0.plainAddress != nil }?.plainAddress
   }

@@ -6,7 +6,7 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// `cyclades recover`: goes on with one node's data when no quorum is left.
+/// `cyclades recover`: continues from one node's data after a quorum is permanently lost.
 struct RecoverCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "recover",
@@ -58,7 +58,7 @@ struct RecoverCommand: ParsableCommand {
 
   private func recover(_ settings: ServeSettings) throws {
     var settings = settings
-    // Nothing is listened on.
+    // No socket is opened; the addresses only satisfy validation.
     settings.listen = settings.listen ?? "127.0.0.1:0"
     settings.plain = settings.plain ?? "127.0.0.1:0"
     let configuration =
@@ -80,7 +80,7 @@ struct RecoverCommand: ParsableCommand {
     }
     var logger = Logger(label: "cyclades", factory: StreamLogHandler.standardError(label:))
     logger.logLevel = try settings.parsedLogLevel()
-    // A copy goes where this user may write, and nothing is changed here.
+    // An export changes nothing here, and must be written with the caller's permissions.
     if export == nil { try becomeOwner(of: configuration.directory, logger) }
     var loss: [QuorumLoss]
     do {
@@ -151,7 +151,7 @@ struct RecoverCommand: ParsableCommand {
       case .hasOtherSurvivors(let others):
         "has lost its quorum; nodes \(others.map(\.description).joined(separator: ", ")) survive, too"
       }
-    // Who the members are it does not know.
+    // A node does not know the members of a group that it does not hold.
     if group.fate == .absent { return "\(name): \(fate)" }
     let damage = group.unreadable > 0 ? ", \(group.unreadable) slots unreadable" : ""
     return "\(name): members \(group.membership), slots through \(group.last), known to be decided "

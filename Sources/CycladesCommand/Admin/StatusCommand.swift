@@ -53,7 +53,7 @@ struct StatusCommand: AsyncParsableCommand {
       writeAll((clears ? "\u{1B}[H\u{1B}[J" : "") + text + "\n", to: STDOUT_FILENO)
       guard watch else { return }
       try await Task.sleep(for: .seconds(1))
-      text = try await patiently { try await show(address) }
+      text = try await retrying { try await show(address) }
     }
   }
 
@@ -66,10 +66,10 @@ struct StatusCommand: AsyncParsableCommand {
 }
 
 extension StatusReport {
-  /// What `cyclades status --check` prints. What the cluster can do without for now is named, but no failure
-  /// unless all nodes are asked for.
+  /// The line that `cyclades status --check` prints. Degradations that the cluster tolerates are
+  /// listed, but fail only with `ofAllNodes`.
   ///
-  /// - Throws: `CommandFailure` that names the shards without a leader, or what is missing.
+  /// - Throws: `CommandFailure` that names the shards without a leader, or the degradations.
   func health(ofAllNodes: Bool = false) throws -> String {
     func list(_ numbers: [UInt32]) -> String { numbers.map(String.init).joined(separator: ", ") }
     let leaderless = shards.filter { $0.leader == nil }.map(\.id)
@@ -91,7 +91,8 @@ extension StatusReport {
     return text
   }
 
-  /// What there is to say of clocks. It is no reason to wait with anything, and may last for long.
+  /// Clock warnings. They never fail the check: they are no reason to delay a restart, and may
+  /// persist for long.
   private var clockRemarks: [String] {
     let wrong = nodes.compactMap { node in
       node.clockError.map { "node \(node.id) by \($0) s" }
@@ -105,7 +106,7 @@ extension StatusReport {
 }
 
 extension StatusReport.Shard {
-  /// Who votes, and behind them who will when it has all keys.
+  /// The voters, followed by the learners that are still catching up.
   var memberText: String {
     let learners = learners ?? []
     func list(_ nodes: [UInt32]) -> String { nodes.map(String.init).joined(separator: ",") }
@@ -114,7 +115,7 @@ extension StatusReport.Shard {
   }
 }
 
-/// The reports of several nodes as one picture of their cluster.
+/// Merges the status reports of several nodes into one view of the cluster.
 struct ClusterView {
   let asked: StatusReport
   let others: [StatusReport]
@@ -136,7 +137,7 @@ struct ClusterView {
       .joined(separator: "\n")
   }
 
-  /// The cluster version, and the nodes that keep it from rising.
+  /// The cluster version, and the nodes that hold back its upgrade.
   private var versionRemark: String {
     let reports = [asked] + others
     guard let version = reports.compactMap(\.clusterVersion).max() else { return "" }
@@ -197,7 +198,7 @@ struct ClusterView {
   private func merged(_ seen: StatusReport.Shard) -> StatusReport.Shard {
     let views = ([asked] + others).views(of: seen.id)
     var shard = views.last ?? seen
-    // Who leads a shard that none of them holds is a guess.
+    // A node that does not hold a shard can only guess its leader.
     if views.isEmpty { shard.leader = nil }
     let slowest = views.map(\.applied).min() ?? shard.applied
     shard.lag = shard.commit > slowest ? shard.commit - slowest : 0

@@ -1,3 +1,4 @@
+import CycladesMapReduce
 import ArgumentParser
 import CycladesReplication
 import CycladesServer
@@ -77,33 +78,33 @@ struct ClusterCommand: AsyncParsableCommand {
       throw CommandFailure("cannot make the folder \(data): choose a writable one with --data")
     }
     let tls = try ownTLS()
-    try await refuseOthers(tls)
-    let family = ClusterFamily()
-    onInterruption { _ in family.isEnding.store(true, ordering: .releasing) }
-    defer { family.end() }
+    try await rejectOtherClusters(tls)
+    let processes = NodeProcesses()
+    onInterruption { _ in processes.isStopping.store(true, ordering: .releasing) }
+    defer { processes.end() }
     for node in 1...nodes {
-      try family.start(node, arguments(for: node), output: "\(data)/node-\(node).log")
+      try processes.start(node, arguments(for: node), output: "\(data)/node-\(node).log")
     }
-    let shards = try await waitForLeaders(family, tls)
-    guard !family.isEnding.load(ordering: .acquiring) else { return }
+    let shards = try await waitForLeaders(processes, tls)
+    guard !processes.isStopping.load(ordering: .acquiring) else { return }
     writeAll(welcome(shards), to: STDOUT_FILENO)
-    while !family.isEnding.load(ordering: .acquiring) {
-      for (node, ending) in family.reap() {
+    while !processes.isStopping.load(ordering: .acquiring) {
+      for (node, termination) in processes.reap() {
         let rest = arguments(for: node).joined(separator: " ")
         let log = "\(data)/node-\(node).log"
         writeAll(
-          "node \(node) \(ending); the last line of \(log): \(lastLine(ofFile: log))\n"
+          "node \(node) \(termination.text); the last line of \(log): \(lastLine(ofFile: log))\n"
             + "  to start it again: cyclades \(rest)\n", to: STDOUT_FILENO)
       }
-      if family.isEmpty { throw CommandFailure("all nodes have ended") }
+      if processes.isEmpty { throw CommandFailure("all nodes have ended") }
       try await Task.sleep(for: .milliseconds(100))
     }
     writeAll("\nstopping \(nodes) nodes\n", to: STDOUT_FILENO)
   }
 
-  /// How this command talks to the nodes.
+  /// The TLS settings with which this command connects to the nodes.
   private func ownTLS() throws -> TLS? {
-    if tls.tlsClientRoots == nil { return try tls.ofNodes() }
+    if tls.tlsClientRoots == nil { return try tls.forPeers() }
     guard var own = try environmentFrameTLS() else {
       throw ValidationError(
         "with --tls-client-roots this command has to show a client's certificate, too: name it in "
@@ -128,8 +129,8 @@ struct ClusterCommand: AsyncParsableCommand {
     return arguments + tls.arguments
   }
 
-  /// Throws when nodes of another cluster listen where these are to: they would be taken for them.
-  private func refuseOthers(_ tls: TLS?) async throws {
+  /// Throws if nodes of another cluster listen on these ports: they would be mistaken for ours.
+  private func rejectOtherClusters(_ tls: TLS?) async throws {
     for node in 1...nodes {
       let address = SocketAddress.loopback(port: UInt16(port + 100 + node))
       guard let other = try? await StatusReport.fetch(from: address, tls: tls) else { continue }
@@ -139,10 +140,10 @@ struct ClusterCommand: AsyncParsableCommand {
     }
   }
 
-  /// Waits until every node that was started is connected and knows a leader for every shard; returns how
-  /// many shards there are. Gives up when the number of leaders has not grown for half a minute, unless
-  /// nodes are away that joined later, which somebody else has to start.
-  private func waitForLeaders(_ family: ClusterFamily, _ tls: TLS?) async throws -> Int {
+  /// Waits until every started node is connected and knows a leader for every shard; returns the
+  /// number of shards. Gives up after 30 s without a new leader, unless nodes that joined later are
+  /// down, which the user has to start.
+  private func waitForLeaders(_ processes: NodeProcesses, _ tls: TLS?) async throws -> Int {
     let clock = ContinuousClock()
     let terminal = Terminal(descriptor: STDERR_FILENO)
     let start = clock.now
@@ -152,11 +153,11 @@ struct ClusterCommand: AsyncParsableCommand {
       let address = SocketAddress.loopback(port: UInt16(port + 100 + node))
       var most = -1
       var deadline = start
-      while !family.isEnding.load(ordering: .acquiring) {
-        for (node, ending) in family.reap() {
+      while !processes.isStopping.load(ordering: .acquiring) {
+        for (node, termination) in processes.reap() {
           let log = "\(data)/node-\(node).log"
           throw CommandFailure(
-            "node \(node) \(ending) at its start: \(lastLine(ofFile: log))")
+            "node \(node) \(termination.text) at its start: \(lastLine(ofFile: log))")
         }
         let asked = clock.now
         let report = try? await StatusReport.fetch(from: address, tls: tls, timeout: .seconds(1))
@@ -177,8 +178,8 @@ struct ClusterCommand: AsyncParsableCommand {
             "node \(node) knows \(led) of \(shards) leaders"
               + (joined.isEmpty ? "" : "; start also what joined: node \(joined)"))
         }
-        // A report of many shards costs the node something while it has much to do. But an interruption
-        // is not to wait long.
+        // A report of many shards is expensive for a busy node, so back off, but stay responsive to
+        // Ctrl-C.
         let pause = asked.duration(to: clock.now) * 10
         try await Task.sleep(for: min(.milliseconds(500), max(.milliseconds(50), pause)))
       }
@@ -211,9 +212,9 @@ struct ClusterCommand: AsyncParsableCommand {
 }
 
 /// The processes of a development cluster.
-private final class ClusterFamily: Sendable {
+private final class NodeProcesses: Sendable {
   /// Set by Ctrl-C.
-  let isEnding = Atomic(false)
+  let isStopping = Atomic(false)
   private let children = Mutex<[(node: Int, process: ChildProcess)]>([])
 
   var isEmpty: Bool { children.withLock { $0.isEmpty } }
@@ -223,13 +224,13 @@ private final class ClusterFamily: Sendable {
     children.withLock { $0.append((node, process)) }
   }
 
-  /// The nodes that ended since the last call.
-  func reap() -> [(node: Int, ending: ChildProcess.Ending)] {
+  /// Returns the nodes that exited since the last call.
+  func reap() -> [(node: Int, termination: ChildProcess.Termination)] {
     children.withLock { children in
-      var ended: [(node: Int, ending: ChildProcess.Ending)] = []
+      var ended: [(node: Int, termination: ChildProcess.Termination)] = []
       children.removeAll { child in
-        guard let ending = child.process.poll() else { return false }
-        ended.append((child.node, ending))
+        guard let termination = child.process.poll() else { return false }
+        ended.append((child.node, termination))
         return true
       }
       return ended

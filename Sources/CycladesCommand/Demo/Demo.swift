@@ -1,27 +1,25 @@
+import CycladesMapReduce
 import CycladesServer
 import Synchronization
 
-/// The steps of the demo, in order, and what they found.
+/// Runs the steps of the demo and records their results.
 struct Demo {
   private(set) var report = DemoReport()
   private let terminal: Terminal
-  private let stage: DemoStage
-  private let cluster: DemoCluster
-  private var ledger: LoadLedger
+  private let sandbox: Sandbox
+  private let cluster: LocalCluster
+  private var history: WriteHistory
   private var stepCount = 0
 
-  /// Writes resume this long after the loss of a node, at the latest: what the project promises.
-  static let failoverPromise: Duration = .seconds(3)
-
-  init(_ terminal: Terminal, _ stage: DemoStage, keyCount: Int) throws {
+  init(_ terminal: Terminal, _ sandbox: Sandbox, keyCount: Int) throws {
     self.terminal = terminal
-    self.stage = stage
-    cluster = try DemoCluster(on: stage)
-    ledger = LoadLedger(keyCount: keyCount)
+    self.sandbox = sandbox
+    cluster = try LocalCluster(on: sandbox)
+    history = WriteHistory(keyCount: keyCount)
   }
 
-  /// Runs all steps; a promise that does not hold is in the report, what makes it pointless to go
-  /// on is thrown.
+  /// Runs all steps. A failed check goes into the report; a failure that prevents further steps is
+  /// thrown.
   mutating func run(countingWordsIn inputs: [String], files: [String]) throws {
     let total = Stopwatch()
     terminal.line()
@@ -53,7 +51,7 @@ struct Demo {
     let leads = try cluster.leadCounts()
     for node in cluster.nodes {
       detail(
-        "node \(node.id)   leads \(leads[node.id, default: 0]) of \(DemoCluster.shardCount) shards"
+        "node \(node.id)   leads \(leads[node.id, default: 0]) of \(LocalCluster.shardCount) shards"
           + "   redis-cli -p \(node.plainPort)")
     }
     check("start", true, "every shard had a leader after \(elapsed)")
@@ -62,20 +60,20 @@ struct Demo {
   private mutating func load() throws {
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 48, depth: 16)
     begin(
-      "Write \(ledger.keyCount.grouped) keys: \(shape.lanes) connections, pipeline \(shape.depth)")
+      "Write \(history.keyCount.grouped) keys: \(shape.lanes) connections, pipeline \(shape.depth)")
     let time = Stopwatch()
     let progress = LoadProgress()
-    let goal = ledger.keyCount
-    let writes = LoadWrites(ledger, lanes: shape.lanes, isEndless: false, progress: progress)
+    let goal = history.keyCount
+    let writes = LoadWrites(history, lanes: shape.lanes, isEndless: false, progress: progress)
     let done = try terminal.watch(
       inBackground(writes, shape), "loading keys", within: .seconds(60)
     ) {
       let count = progress.succeeded.load(ordering: .relaxed)
       return (Double(count) / Double(goal), "\(Int(Double(count) / time.seconds).grouped) writes/s")
     }
-    ledger = done.ledger
+    history = done.history
     let load = DemoReport.Load(
-      keys: ledger.acknowledgedKeyCount, seconds: done.seconds,
+      keys: history.acknowledgedKeyCount, seconds: done.seconds,
       operationsPerSecond: Int(Double(done.latency.count) / max(done.seconds, 1e-6)),
       p50Microseconds: Int(done.latency.value(atQuantile: 0.5) / 1000),
       p99Microseconds: Int(done.latency.value(atQuantile: 0.99) / 1000))
@@ -95,25 +93,25 @@ struct Demo {
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 6, depth: 8)
     let progress = LoadProgress()
     let writing = inBackground(
-      LoadWrites(ledger, lanes: shape.lanes, isEndless: true, progress: progress), shape)
+      LoadWrites(history, lanes: shape.lanes, isEndless: true, progress: progress), shape)
     defer { progress.isStopping.store(true, ordering: .relaxed) }
     terminal.follow(progress, "writing", for: .seconds(1))
     cluster.kill(victim)
-    try terminal.followUntilFlowing(progress, "one node is gone", within: .seconds(20))
+    try terminal.followUntilResumed(progress, "one node is gone", within: .seconds(20))
     progress.isStopping.store(true, ordering: .relaxed)
     let done = try terminal.watch(writing, "the last replies", within: .seconds(15)) {
       (nil, "waiting for the last replies")
     }
-    ledger = done.ledger
+    history = done.history
     let longestGap = progress.longestGap.load(ordering: .relaxed)
     report.failover = .init(
-      killedNode: victim, shardsLed: ledCount, shards: DemoCluster.shardCount,
+      killedNode: victim, shardsLed: ledCount, shards: LocalCluster.shardCount,
       refusedMilliseconds: Int(longestGap / 1_000_000),
       slowestWriteMilliseconds: Int(done.latency.maximum / 1_000_000),
       acknowledgedWrites: Int(done.latency.count), refusedWrites: done.refusedCount,
       uncertainWrites: done.uncertainCount)
     check(
-      "failover", .nanoseconds(longestGap) <= Self.failoverPromise,
+      "failover", .nanoseconds(longestGap) <= LocalCluster.failoverLimit,
       "writes stood still for \(readable(nanoseconds: longestGap))")
     detail("that is the longest time without an acknowledged write")
     detail(
@@ -129,8 +127,8 @@ struct Demo {
   ) throws -> DemoReport.Verification {
     let shape = LoadShape(ports: ports, lanes: 4 * ports.count, depth: 64)
     let progress = LoadProgress()
-    let goal = ledger.keyCount
-    let reads = LoadVerification(ledger, lanes: shape.lanes, progress: progress)
+    let goal = history.keyCount
+    let reads = LoadVerification(history, lanes: shape.lanes, progress: progress)
     let time = Stopwatch()
     let done = try terminal.watch(
       inBackground(reads, shape), "reading every key", within: .seconds(30)
@@ -172,24 +170,24 @@ struct Demo {
 
   private mutating func countWords(_ inputs: [String], _ files: [String]) throws {
     begin("Count the words in \(inputs.joined(separator: " ")) on three worker processes")
-    let output = "\(stage.folder)/wordcount"
-    let log = "\(stage.folder)/wordcount.log"
+    let output = "\(sandbox.folder)/wordcount"
+    let log = "\(sandbox.folder)/wordcount.log"
     let sequential = Background { () throws(CommandFailure) in
       try SequentialWordCount(files: files)
     }
     let time = Stopwatch()
-    let job = try stage.start(
+    let job = try sandbox.start(
       ["mapreduce", "wordcount", "--input"] + inputs + ["--output", output, "--workers", "3"],
       output: log)
-    var ending: ChildProcess.Ending?
+    var termination: ChildProcess.Termination?
     try terminal.watch("the word count", within: .seconds(600)) {
-      ending = stage.poll(job)
-      return ending != nil
+      termination = sandbox.poll(job)
+      return termination != nil
     } describe: {
       "mapping, shuffling, reducing: \(time.text)"
     }
     let elapsed = time
-    guard ending == .exited(0) else {
+    guard termination == .exited(0) else {
       throw CommandFailure("the word count failed, it said: \(lastLine(ofFile: log))")
     }
     let expected = try terminal.watch(sequential, "counting again", within: .seconds(600)) {
@@ -210,7 +208,7 @@ struct Demo {
         + "\(isEqual ? "the same as" : "NOT the same as") a sequential count")
   }
 
-  // MARK: Words for the user
+  // MARK: Output
 
   private mutating func begin(_ title: String) {
     stepCount += 1

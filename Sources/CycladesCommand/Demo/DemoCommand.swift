@@ -2,7 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 
-/// `cyclades demo`: the whole idea, on this machine, in less than a minute.
+/// `cyclades demo`: a tour of the package on this machine, in under a minute.
 struct DemoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo",
@@ -25,7 +25,7 @@ struct DemoCommand: ParsableCommand {
   @Flag(name: .long, help: "Print the findings as JSON; progress goes to standard error.")
   var json = false
 
-  @OptionGroup var place: StageOptions
+  @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard (1...10_000_000).contains(keys) else {
@@ -36,9 +36,9 @@ struct DemoCommand: ParsableCommand {
   func run() throws {
     let files = try inputFiles(at: input)
     let terminal = Terminal(descriptor: json ? STDERR_FILENO : STDOUT_FILENO)
-    let stage = try place.open { terminal.line($0) }
-    defer { stage.clear() }
-    var demo = try Demo(terminal, stage, keyCount: keys)
+    let sandbox = try sandboxOptions.open { terminal.line($0) }
+    defer { sandbox.clear() }
+    var demo = try Demo(terminal, sandbox, keyCount: keys)
     try demo.run(countingWordsIn: input, files: files)
     if json {
       let encoder = JSONEncoder()

@@ -1,4 +1,4 @@
-/// Everything a demo run found out, as `--json` prints it.
+/// The results of a demo run, as `--json` prints them.
 struct DemoReport: Codable, Sendable {
   struct Load: Codable, Sendable {
     var keys: Int
@@ -14,10 +14,10 @@ struct DemoReport: Codable, Sendable {
     var shards: Int
     /// The longest time without any acknowledged write.
     var refusedMilliseconds: Int
-    /// The longest time that a write took which was acknowledged.
+    /// The highest latency of an acknowledged write.
     var slowestWriteMilliseconds: Int
     var acknowledgedWrites: Int
-    /// Writes that were answered with an error that says: not done.
+    /// Writes that failed with an error that guarantees no effect.
     var refusedWrites: Int
     /// Writes that were never answered, or with an error that leaves the outcome open.
     var uncertainWrites: Int
@@ -46,7 +46,7 @@ struct DemoReport: Codable, Sendable {
     }
   }
 
-  /// One promise of the demo, and whether it held.
+  /// One check of the demo, and whether it passed.
   struct Check: Codable, Sendable {
     var name: String
     var held: Bool
@@ -60,7 +60,7 @@ struct DemoReport: Codable, Sendable {
   var catchUpSeconds: Double?
   var wordCount: WordCount?
   var checks: [Check] = []
-  /// Whether every check held, and the run came to its end.
+  /// Whether the run finished and every check passed.
   var held = false
   var seconds = 0.0
 }

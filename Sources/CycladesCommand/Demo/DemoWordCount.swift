@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// Counts words one after the other: the plain program that a cluster's answer is compared with.
+/// A sequential word count, the reference for the MapReduce result.
 ///
 /// Words are separated by ASCII white space, and are counted byte by byte, whatever they encode.
 struct SequentialWordCount {
@@ -58,8 +58,8 @@ struct WordCountOutput {
   }
 }
 
-/// The files at the given paths, folders searched to the bottom, as a job does: links to folders inside a
-/// folder are not followed, and names that begin with a dot or an underscore passed over.
+/// Lists the files at the given paths recursively, as a job does: symbolic links to folders inside
+/// a folder are not followed, and names that begin with a dot or an underscore are skipped.
 func inputFiles(at paths: [String]) throws -> [String] {
   let manager = FileManager.default
   return try paths.flatMap { path throws -> [String] in

@@ -44,7 +44,7 @@ struct NodeSeeds {
   }
 
   func run() throws {
-    try Restart.orderingDictionaries()
+    try Restart.withDeterministicHashing()
     var options = NodeSimulation.Options(folder: Self.folder)
     options.isSteady = isSteady
     if let seed {
@@ -97,7 +97,7 @@ struct NodeSeeds {
     return tally.withLock { $0 }
   }
 
-  /// In memory where there is such a folder: simulated disks need no real one.
+  /// A folder in memory if there is one: simulated disks need no real disk.
   private static var folder: String {
     let inMemory = "/dev/shm"
     return FileManager.default.isWritableFile(atPath: inMemory)

@@ -101,7 +101,7 @@ struct SimulateCommand: ParsableCommand {
     if hasFailed { throw ExitCode.failure }
   }
 
-  /// Runs the seeds and prints what came of them; false when any failed.
+  /// Runs the seeds and prints the results; returns false if any failed.
   private func runSeeds(_ options: SimulationOptions) -> Bool {
     let clock = ContinuousClock()
     let start = clock.now

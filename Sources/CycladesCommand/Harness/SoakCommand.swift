@@ -1,3 +1,4 @@
+import CycladesPaxos
 import ArgumentParser
 import Synchronization
 
@@ -26,7 +27,7 @@ struct SoakCommand: ParsableCommand {
   @Option(name: .long, help: "Repeats the choice of nodes of an earlier run.")
   var seed = UInt64.random(in: 0..<1_000_000)
 
-  @OptionGroup var place: StageOptions
+  @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard (0...100_000).contains(kills) else {
@@ -39,18 +40,18 @@ struct SoakCommand: ParsableCommand {
 
   func run() throws {
     let terminal = Terminal()
-    let stage = try place.open { terminal.line($0) }
-    defer { stage.clear() }
-    try Soak(terminal, try DemoCluster(on: stage)).run(kills: kills, keyCount: keys, seed: seed)
+    let sandbox = try sandboxOptions.open { terminal.line($0) }
+    defer { sandbox.clear() }
+    try Soak(terminal, try LocalCluster(on: sandbox)).run(kills: kills, keyCount: keys, seed: seed)
   }
 }
 
 /// The steps of a soak run.
 struct Soak {
   private let terminal: Terminal
-  private let cluster: DemoCluster
+  private let cluster: LocalCluster
 
-  init(_ terminal: Terminal, _ cluster: DemoCluster) {
+  init(_ terminal: Terminal, _ cluster: LocalCluster) {
     self.terminal = terminal
     self.cluster = cluster
   }
@@ -59,13 +60,14 @@ struct Soak {
     terminal.line("\(kills) kills, \(keyCount.grouped) keys, --seed \(seed)")
     try startAll()
     var shape = LoadShape(ports: cluster.plainPorts, lanes: 6, depth: 8)
-    // Longer than a node waits for a leader, so that it is the node that gives up, and says so.
-    shape.patience = .seconds(20)
+    // Longer than the node's request timeout, so that the node gives up first and replies with an
+    // error.
+    shape.timeout = .seconds(20)
     let progress = LoadProgress()
     defer { progress.isStopping.store(true, ordering: .relaxed) }
     let writing = inBackground(
       LoadWrites(
-        LoadLedger(keyCount: keyCount), lanes: shape.lanes, isEndless: true, progress: progress),
+        WriteHistory(keyCount: keyCount), lanes: shape.lanes, isEndless: true, progress: progress),
       shape)
     terminal.line(row("kill", "node", "led", "no write for", "level after", "acknowledged"))
     var random = SplitMix(seed: seed)
@@ -88,8 +90,8 @@ struct Soak {
 
     for node in cluster.nodes { cluster.kill(node.id) }
     try startAll()
-    for node in cluster.nodes { try verify(done.ledger, through: node) }
-    guard .nanoseconds(slowest) <= Demo.failoverPromise else {
+    for node in cluster.nodes { try verify(done.history, through: node) }
+    guard .nanoseconds(slowest) <= LocalCluster.failoverLimit else {
       throw CommandFailure("writes paused for \(readable(nanoseconds: slowest)) after a kill")
     }
     let unclean = cluster.stop()
@@ -103,7 +105,7 @@ struct Soak {
       describe: { "electing leaders" })
   }
 
-  /// Kills a node, waits until writes flow, restarts it and waits until it is level.
+  /// Kills a node, waits until writes resume, restarts it and waits until it has caught up.
   ///
   /// Returns the longest time without an acknowledged write, in nanoseconds.
   private func killAndRestart(
@@ -113,7 +115,7 @@ struct Soak {
     let led = try cluster.leadCounts()[victim, default: 0]
     _ = progress.longestGap.exchange(0, ordering: .relaxed)
     cluster.kill(victim)
-    try terminal.followUntilFlowing(
+    try terminal.followUntilResumed(
       progress, "kill \(round): node \(victim) is gone", within: .seconds(20))
     let time = Stopwatch()
     try cluster.start(victim)
@@ -147,21 +149,21 @@ struct Soak {
     } describe: {
       "two nodes are gone: waiting for writes to be refused"
     }
-    let patience = time.text
+    let elapsed = time.text
     for node in cluster.nodes.dropFirst() { try cluster.start(node.id) }
-    try terminal.followUntilFlowing(progress, "all nodes are back", within: .seconds(30))
-    terminal.line("without a majority, writes were refused after \(patience)")
+    try terminal.followUntilResumed(progress, "all nodes are back", within: .seconds(30))
+    terminal.line("without a majority, writes were refused after \(elapsed)")
   }
 
-  private func verify(_ ledger: LoadLedger, through node: DemoCluster.Node) throws {
+  private func verify(_ history: WriteHistory, through node: LocalCluster.Node) throws {
     let shape = LoadShape(ports: [node.plainPort], lanes: 4, depth: 64)
     let progress = LoadProgress()
-    let reads = LoadVerification(ledger, lanes: shape.lanes, progress: progress)
+    let reads = LoadVerification(history, lanes: shape.lanes, progress: progress)
     let found = try terminal.watch(
       inBackground(reads, shape), "reading every key through node \(node.id)", within: .seconds(60)
     ) { (nil, "reading every key through node \(node.id)") }
     for finding in found.findings { terminal.line(finding) }
-    guard found.lostCount == 0 && found.checkedCount == ledger.keyCount else {
+    guard found.lostCount == 0 && found.checkedCount == history.keyCount else {
       throw CommandFailure(
         "\(found.lostCount) of \(found.checkedCount) keys do not hold what was acknowledged, read "
           + "through node \(node.id)")

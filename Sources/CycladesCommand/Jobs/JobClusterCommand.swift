@@ -6,7 +6,7 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// Which cluster of nodes a command is about.
+/// The option that selects a job cluster.
 struct ClusterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -20,7 +20,7 @@ struct ClusterOptions: ParsableArguments {
   }
 }
 
-/// Reads an address that somebody typed.
+/// Parses an address from the command line.
 func address(_ text: String) throws -> SocketAddress {
   do { return try SocketAddress(parsing: text) } catch {
     throw ValidationError("\(error)")
@@ -60,8 +60,8 @@ extension MapReduceCommand {
     }
   }
 
-  /// Serves a cluster; or the coordinator that started this process, which tells it the rest through
-  /// the environment.
+  /// Runs a worker for a cluster, or for the coordinator that started this process and configures
+  /// it through the environment.
   struct Worker: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Work for a cluster, until interrupted.")
@@ -108,7 +108,8 @@ extension MapReduceCommand {
     }
   }
 
-  /// Measures the shuffle between two processes: one serves, prints its port and ends with the puller.
+  /// Measures the shuffle between two processes: the server prints its port and exits when the
+  /// puller does.
   struct MeasureShuffle: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "measure-shuffle", abstract: "Measure the shuffle.", shouldDisplay: false)

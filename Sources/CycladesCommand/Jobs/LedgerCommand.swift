@@ -6,7 +6,7 @@ import CycladesTransport
 import FoundationEssentials
 import Logging
 
-/// Which replica of a ledger this process is.
+/// Options that make this process a replica of the job ledger, the replicated log of jobs.
 struct LedgerOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Data folder of this replica of the ledger.", valueName: "dir"))
   var ledger: String?
@@ -19,7 +19,7 @@ struct LedgerOptions: ParsableArguments {
       "All replicas: 1=HOST:PORT,2=HOST:PORT,… (default: this one alone)", valueName: "peers"))
   var peers: String?
 
-  /// Starts the replica, if there is to be one.
+  /// Starts the replica; `nil` without `--ledger`.
   func start() async throws -> Replica? {
     guard ledger != nil else {
       guard peers == nil else { throw ValidationError("--peers needs --ledger") }
@@ -40,7 +40,7 @@ struct LedgerOptions: ParsableArguments {
       cluster: "mapreduce", node: NodeID(rawValue: node), peers: peers, directory: ledger)
   }
 
-  /// The replica of a command that is about nothing else, and so about a ledger that there is.
+  /// Starts the replica for a command that needs an existing ledger.
   func required() async throws -> Replica {
     if let ledger, !FileManager.default.fileExists(atPath: ledger) {
       throw ValidationError("there is no ledger in '\(ledger)'; name the folder of one")
@@ -136,7 +136,7 @@ extension MapReduceCommand {
   }
 }
 
-/// A job's number.
+/// Parses a job ID.
 private func number(_ text: String) throws -> UInt64 {
   guard let number = UInt64(text, radix: 16) else {
     throw ValidationError("'\(text)' is not the number of a job")

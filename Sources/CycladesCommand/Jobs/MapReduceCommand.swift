@@ -176,13 +176,14 @@ extension MapReduceCommand {
       let view = json ? nil : MapReduceView(job: job, output: output, cluster: cluster.cluster)
       do {
         let logger = Logger(label: "cyclades.mapreduce")
-        // The output's place as well: whether it is free.
+        // Includes the output, which is checked for existing keys.
         let stores = (input + [output]).filter { StorePlace($0) != nil }
         if !stores.isEmpty { view?.showReading(stores.joined(separator: ", ")) }
         let summary = try await MapReduce.withStore(
           configuration, jobs: .offered, logger: logger, cancellation: cancellation
         ) { configuration in
-          // The ledger answers on threads of tasks, of which there may be one.
+          // Run on a thread of its own: the ledger replies on the cooperative pool, which may have
+          // only one.
           try await MapReduce.onThread { _ in
             try MapReduce.run(
               rounds: rounds, of: configuration, jobs: .offered, cancellation: cancellation
@@ -240,17 +241,17 @@ extension MapReduceCommand {
 }
 
 extension JobRegistry {
-  /// The jobs of this program, in all its roles.
+  /// The jobs that this binary offers, in every role.
   static let offered = builtin.withStores
 }
 
-/// So many MiB in bytes; more than can be counted stay out of every bound.
+/// Converts MiB to bytes, saturating on overflow so that range checks still fail.
 func mebibytes(_ count: Int) -> Int {
   let (bytes, isTooLarge) = count.multipliedReportingOverflow(by: 1 << 20)
   return isTooLarge ? count.signum() * Int.max : bytes
 }
 
-/// The case of a name; throws with the names that there are.
+/// Parses an enum case by name; the error lists the valid names.
 private func named<Choice: RawRepresentable & CaseIterable>(
   _ name: String
 ) throws -> Choice where Choice.RawValue == String {
@@ -261,14 +262,14 @@ private func named<Choice: RawRepresentable & CaseIterable>(
   return choice
 }
 
-/// What a person sees of a job. Unchecked: one thread at a time shows something, that of the job or the one
-/// that waits for it.
+/// Shows a job's progress and summary. Unchecked: used by one thread at a time, the job's or the
+/// one that waits for it.
 private final class MapReduceView: @unchecked Sendable {
   private let terminal = Terminal(descriptor: STDERR_FILENO)
   private let job: String
   private let output: String
   private let cluster: String?
-  /// Since when a cluster's job has no worker; `nil` while it has, and once the user was told.
+  /// When a cluster job last lost all workers; `nil` while it has any, and once the user was told.
   private var idleSince: ContinuousClock.Instant?
   private var isAdvised = false
 
@@ -278,7 +279,7 @@ private final class MapReduceView: @unchecked Sendable {
     self.cluster = cluster
   }
 
-  /// Before the job begins: stores are looked at, and input is copied from them.
+  /// Shown before the job starts, while stores are checked and input is copied from them.
   func showReading(_ places: String) { terminal.progress(0, "reading \(places)") }
 
   func show(_ progress: JobProgress) {

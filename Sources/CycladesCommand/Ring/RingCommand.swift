@@ -85,7 +85,7 @@ struct RingCommand: ParsableCommand {
 }
 
 extension Substring {
-  /// What stands before and after the first `separator`; all and nothing when it is not there.
+  /// The parts before and after the first `separator`; the whole string and "" if there is none.
   fileprivate func divided(at separator: Character) -> (Substring, Substring) {
     guard let index = firstIndex(of: separator) else { return (self, "") }
     return (self[..<index], self[self.index(after: index)...])

@@ -33,7 +33,7 @@ struct RingPicture {
     index < symbols.count ? String(symbols[index]) : "?"
   }
 
-  /// Who owns most of 64 positions spread over a slice.
+  /// The member that owns most of 64 positions sampled from a slice.
   private static func owner(ofSlice slice: Int, in ring: Ring) -> Int {
     let samples = 64
     let step = UInt64.max / UInt64(slices * samples)

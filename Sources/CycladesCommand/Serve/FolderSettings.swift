@@ -3,8 +3,8 @@ import CycladesServer
 import CycladesTransport
 import FoundationEssentials
 
-/// The settings that a data folder was made with and goes with for good, as somebody would type them: for whoever
-/// starts its node with others.
+/// The settings that are fixed when a data folder is created, as command line flags. They are shown
+/// to an operator who starts the node with different ones.
 struct FolderSettings {
   private static let fileName = "settings"
 
@@ -20,13 +20,14 @@ struct FolderSettings {
       + "--spare-shards \(configuration.shardGroups - configuration.shards)"
   }
 
-  /// Notes them beside the data. Not before the node has started: it takes no folder that is not empty and not its
-  /// own. Without the note only an explanation is missing.
+  /// Saves the settings in the data folder. Call it only after the node has started, because a node
+  /// refuses a non-empty folder that is not its own. A failure only costs the advice.
   func save(in folder: String) {
     try? Files.replace("\(folder)/\(Self.fileName)", in: folder, with: Array(text.utf8))
   }
 
-  /// What to start a node with whose folder was made for other settings; `nil` when that was not noted.
+  /// Explains how to start a node whose folder was created with other settings; `nil` if they were
+  /// not saved.
   static func advice(for configuration: StoreServerConfiguration) -> String? {
     let folder = configuration.directory
     if !configuration.isJoining, (try? JoinedCluster(savedIn: folder)) != nil {

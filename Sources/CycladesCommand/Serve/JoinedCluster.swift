@@ -2,10 +2,10 @@ import CycladesReplication
 import CycladesServer
 import FoundationEssentials
 
-/// What a node has to know of the cluster that it joined.
+/// What a node needs to know about the cluster that it joined.
 ///
-/// Kept in its data folder: when all nodes were stopped, there is nobody to be asked, and those that founded
-/// the cluster may be gone for good.
+/// It is saved in the data folder: after a full shutdown there is no node to ask, and the founding
+/// nodes may have left.
 struct JoinedCluster: Codable, Equatable {
   var name: String
   var founders: [UInt32]
@@ -39,7 +39,8 @@ struct JoinedCluster: Codable, Equatable {
     self = saved
   }
 
-  /// Writes it durably. Not before the node has started: it takes no folder that is not empty and not its own.
+  /// Saves it durably. Call it only after the node has started, because a node refuses a non-empty
+  /// folder that is not its own.
   func save(in folder: String) throws {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -1,7 +1,7 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// Nodes and where they listen for each other, as in `1=HOST:PORT,2=HOST:PORT`.
+/// Nodes and their peer addresses, as in `1=HOST:PORT,2=HOST:PORT`.
 struct PeerList {
   private(set) var texts: [NodeID: String] = [:]
 
@@ -29,7 +29,7 @@ struct PeerList {
     try addresses(needed: Set(texts.keys))
   }
 
-  /// The addresses of all nodes whose names have one already; `needed` must.
+  /// The addresses of all nodes whose names resolve; those in `needed` must resolve.
   func addresses(needed: Set<NodeID>) throws(CommandFailure) -> [NodeID: SocketAddress] {
     var addresses: [NodeID: SocketAddress] = [:]
     for (node, text) in texts {

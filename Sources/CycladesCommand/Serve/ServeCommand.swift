@@ -61,7 +61,8 @@ struct ServeCommand: AsyncParsableCommand {
     try await server.run()
   }
 
-  /// Every node connects to every other, so its certificate must also be valid for a client. A sole node only warns.
+  /// Every node connects to every other, so its certificate must also be valid for a client. A sole
+  /// node only warns.
   static func checkCertificate(of configuration: StoreServerConfiguration, _ logger: Logger) throws
   {
     guard let problem = configuration.reactor.frameTLS?.requireMutualAuthentication() else {
@@ -73,7 +74,7 @@ struct ServeCommand: AsyncParsableCommand {
     logger.warning("this node cannot have peers: \(problem)")
   }
 
-  /// Why a node does not start, with the flag that would help.
+  /// Adds to a start-up error the flag that would fix it.
   private static func explained(
     _ error: ServerError, _ configuration: StoreServerConfiguration
   ) -> any Error {

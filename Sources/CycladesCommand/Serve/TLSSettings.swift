@@ -31,8 +31,8 @@ struct TLSSettings: ParsableArguments {
     }
   }
 
-  /// What nodes show each other; nil without TLS.
-  func ofNodes() throws -> TLS? {
+  /// The TLS settings between nodes; `nil` without TLS.
+  func forPeers() throws -> TLS? {
     try checkClientRoots()
     let settings = [tlsCertificate, tlsKey, tlsRoots]
     guard settings.contains(where: { $0 != nil }) else { return nil }
@@ -42,15 +42,15 @@ struct TLSSettings: ParsableArguments {
     return try TLS(certificate: tlsCertificate, key: tlsKey, roots: tlsRoots, server: .any)
   }
 
-  /// What this process shows where clients are listened to: the node's certificate, unless clients' certificates lead
-  /// to other roots and the environment has one.
+  /// The TLS settings for connecting to a client port: the node's certificate, unless clients have
+  /// their own CA and the environment names a certificate.
   func asClient() throws -> TLS? {
-    var nodes = try ofNodes()
+    var nodes = try forPeers()
     nodes?.verifiesHostNames = true
     return tlsClientRoots == nil ? nodes : try environmentFrameTLS() ?? nodes
   }
 
-  /// What clients are shown.
+  /// The TLS settings of the client ports.
   func forClients() throws -> TLS? {
     guard tlsCertificate != nil else { return nil }
     return try TLS(certificate: tlsCertificate, key: tlsKey, roots: tlsClientRoots)

@@ -1,15 +1,15 @@
 import Glibc
 import Logging
 
-/// Has root become the user and the group that a data folder belongs to: what root writes there, the service that runs
-/// as them could not open.
+/// Drops root privileges to the user and group that own a data folder, because the service could
+/// not open files that root wrote there.
 ///
-/// Does nothing for other users, nor where there is no such folder yet. Files that were opened before stay open.
+/// Does nothing for other users, or if the folder does not exist. Open files stay open.
 func becomeOwner(of folder: String, _ logger: Logger) throws(CommandFailure) {
   var status = stat()
   guard geteuid() == 0, unsafe stat(folder, &status) == 0, status.st_uid != 0 else { return }
   let entry = unsafe getpwuid(status.st_uid)
-  // With the groups of that user, which may have to read the key of a certificate.
+  // Include the user's supplementary groups, which may be needed to read a TLS key.
   let hasGroups =
     if let name = unsafe entry?.pointee.pw_name {
       unsafe initgroups(name, status.st_gid) == 0

@@ -1,10 +1,11 @@
 import ArgumentParser
 import Foundation
 
-/// Starts this command anew, in the same process.
+/// Re-executes this command in the same process.
 enum Restart {
-  /// Does so when the order of Swift's dictionaries would make equal seeds differ.
-  static func orderingDictionaries() throws {
+  /// Re-executes with deterministic hashing unless it is on already: dictionary order would make
+  /// runs of one seed differ.
+  static func withDeterministicHashing() throws {
     let name = "SWIFT_DETERMINISTIC_HASHING"
     guard ProcessInfo.processInfo.environment[name] == nil else { return }
     unsafe setenv(name, "1", 1)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Writes a text to a descriptor; what the descriptor refuses is lost, as with any terminal output.
+/// Writes a string to a descriptor, ignoring write errors as terminal output does.
 func writeAll(_ text: String, to descriptor: Int32) {
   var text = text
   text.withUTF8 { bytes in
@@ -14,7 +14,7 @@ func writeAll(_ text: String, to descriptor: Int32) {
   }
 }
 
-/// The number of columns of the terminal behind a descriptor, `nil` when it is no terminal.
+/// The width of the terminal at a descriptor; `nil` if it is not a terminal.
 func terminalColumns(_ descriptor: Int32) -> Int? {
   guard isatty(descriptor) == 1 else { return nil }
   var size = winsize()
@@ -27,7 +27,7 @@ func environmentValue(_ name: String) -> String? {
   unsafe getenv(name).map { unsafe String(cString: $0) }
 }
 
-/// Nanoseconds on a clock that never jumps.
+/// Nanoseconds on the monotonic clock.
 func monotonicNanoseconds() -> UInt64 {
   var time = timespec()
   unsafe clock_gettime(CLOCK_MONOTONIC, &time)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What a person watches: colour and a moving bar in a terminal, plain lines anywhere else.
+/// Output for people: colour and a progress bar in a terminal, plain lines anywhere else.
 ///
 /// A plain log gets a progress line now and then instead of a bar, so that a long step is never
 /// silent. Colour follows `NO_COLOR` and `TERM=dumb`.
@@ -43,7 +43,7 @@ final class Terminal {
     hasBar = false
   }
 
-  /// Shows how far a step is: `fraction` from 0 to 1 where it is known, and a few words.
+  /// Shows a step's progress: `fraction` from 0 to 1 if known, and a short description.
   func progress(_ fraction: Double?, _ text: String) {
     guard let columns else { return plainProgress(fraction, text) }
     let width = fraction == nil ? 0 : min(30, max(10, columns - 45))
@@ -79,13 +79,13 @@ extension Int {
 }
 
 extension String {
-  /// The text with blanks behind it, up to a width.
+  /// The string padded with trailing spaces to `width`.
   func padding(to width: Int) -> String {
     self + String(repeating: " ", count: Swift.max(0, width - count))
   }
 }
 
-/// A duration as a person reads it: three digits and a unit.
+/// Formats a duration with three significant digits and a unit.
 func readable(nanoseconds: UInt64) -> String {
   let (value, unit): (Double, String) =
     switch nanoseconds {

@@ -2,8 +2,8 @@ import CycladesTransport
 import Glibc
 import Synchronization
 
-/// Calls `body` on a thread of its own at the first SIGINT, SIGTERM or SIGHUP, in place of dying. A SIGHUP that the
-/// process ignores, as `nohup` has it, stays ignored.
+/// Calls `body` on a thread of its own at the first SIGINT, SIGTERM or SIGHUP, instead of
+/// terminating. An ignored SIGHUP, as under `nohup`, stays ignored.
 ///
 /// The signal handler writes a byte to a pipe and a thread reads it, so `body` may do anything,
 /// whichever threads there are and whatever they block.
@@ -35,7 +35,7 @@ private var isHangupIgnored: Bool {
     == unsafeBitCast(SIG_IGN, to: Int.self)
 }
 
-/// Lets the process go on when its terminal is closed.
+/// Keeps the process running when its terminal is closed.
 func ignoreHangup() { signal(SIGHUP, SIG_IGN) }
 
 /// A value that is computed on a thread of its own.
@@ -53,7 +53,7 @@ final class Background<Value: Sendable>: Sendable {
     }
   }
 
-  /// The value once it is there, or the failure once there is one.
+  /// The value, or `nil` while it is being computed; throws if the computation failed.
   func poll() throws(CommandFailure) -> Value? {
     try result.withLock { $0 }?.get()
   }

@@ -6,7 +6,7 @@ import Foundation
 import Glibc
 import Logging
 
-/// `cyclades backup`: a copy of a running cluster.
+/// `cyclades backup`: backs up a running cluster into a folder.
 struct BackupCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "backup",
@@ -57,7 +57,7 @@ struct BackupCommand: AsyncParsableCommand {
         + "\(output) after \(time.text)")
   }
 
-  /// Copies all shards, and shows how far it is.
+  /// Copies all shards and shows progress.
   private func copy(
     _ cluster: ShardExport, to folder: BackupFolder
   ) async throws -> BackupFolder.Manifest {
@@ -115,7 +115,8 @@ struct BackupCommand: AsyncParsableCommand {
   }
 }
 
-/// What a person is told when a file cannot be written; other errors stay as they are.
+/// Turns a Foundation write error into a message that names the path; returns other errors
+/// unchanged.
 func writeFailure(_ error: any Error, _ path: String) -> any Error {
   guard let failure = error as? CocoaError else { return error }
   let isFull = failure.code == .fileWriteOutOfSpace
@@ -123,7 +124,7 @@ func writeFailure(_ error: any Error, _ path: String) -> any Error {
     "cannot write to \(path): \(isFull ? "the disk is full" : failure.localizedDescription)")
 }
 
-/// Reads an address from the command line.
+/// Parses the address given for `--option`.
 func parsed(_ text: String, _ option: String) throws -> SocketAddress {
   do {
     return try SocketAddress(parsing: text)

@@ -9,9 +9,10 @@ import Foundation
 /// shard-00000       | u32 size | u64 XXH3 | part |  ...  for every part of the shard's snapshot
 /// ```
 ///
-/// Little-endian. The manifest holds of every file the bytes, the parts, the keys, and the XXH3 of all
-/// the parts' sums; and a sum of itself. So a byte that was changed, and a part or a file that is
-/// missing, is found before anything is restored. Nobody but the user who made it can read it.
+/// Integers are little-endian. For each file the manifest records its size, its numbers of parts
+/// and keys, and the XXH3 of its parts' checksums; it also has a checksum of its own. A changed
+/// byte, or a missing part or file, is therefore detected before anything is restored. Only the
+/// user who made the backup can read it.
 struct BackupFolder {
   struct Manifest: Codable, Equatable {
     struct Shard: Codable, Equatable {
@@ -21,16 +22,17 @@ struct BackupFolder {
       var parts: Int
       var keys: Int
       var digest: String
-      /// Of a copy that was made of a node's folder.
-      var remains: Remains?
+      /// Set only in an export of a node's data folder.
+      var remains: ReplicaPosition?
     }
 
-    /// How much one node's folder has of a shard. Others may have more.
-    struct Remains: Codable, Equatable {
-      /// Those that the shard has, as far as this node knows.
+    /// How much of a shard one node's replica has. Other replicas may have more.
+    struct ReplicaPosition: Codable, Equatable {
+      /// The shard's hash slots, as far as this node knows.
       var firstSlot: Int
       var lastSlot: Int
-      /// The ballot in which the last entry was accepted, zero when all is in a snapshot; and that entry's place.
+      /// The ballot in which the last entry was accepted (zero if everything is in a snapshot), and
+      /// that entry's log position.
       var round: UInt64
       var leader: UInt32
       var applied: UInt64
@@ -39,25 +41,25 @@ struct BackupFolder {
     var format = 1
     var cluster: String
     var version: String
-    /// Seconds since 1970, by the clock of whoever made the backup.
+    /// Seconds since 1970, by the clock of the machine that made the backup.
     var finishedAt: Int
     var shards: [Shard]
-    /// What FUNCTION DUMP answered, if the cluster has functions.
+    /// The reply to FUNCTION DUMP, if the cluster has functions.
     var functions: Data?
-    /// How many changes the cluster's map had seen, in a copy of a node's folder.
+    /// The epoch of the cluster map; set only in an export of a node's data folder.
     var epoch: UInt64?
-    /// Of the manifest as it is with an empty sum.
+    /// The checksum of the manifest, computed while this field is empty.
     var digest = ""
   }
 
   static let partBytesMax = 1 << 30
   let path: String
-  /// Whether the folder was made for the backup.
+  /// Whether the backup created the folder.
   var isNew = false
 
   private var manifestPath: String { "\(path)/manifest.json" }
 
-  /// Makes the folder, which must be new or empty.
+  /// Creates the folder, which must be new or empty.
   static func make(_ path: String) throws -> BackupFolder {
     let isNew = !FileManager.default.fileExists(atPath: path)
     let names: [String]
@@ -73,7 +75,7 @@ struct BackupFolder {
     return BackupFolder(path: path, isNew: isNew)
   }
 
-  /// Removes what was written of a backup that is not finished.
+  /// Removes the files of an unfinished backup.
   func discard() {
     if FileManager.default.fileExists(atPath: manifestPath) { return }
     let names = (try? Files.names(in: path)) ?? []
@@ -119,7 +121,7 @@ struct BackupFolder {
       parts += 1
     }
 
-    /// Makes the file durable; returns what the manifest is to say of it.
+    /// Syncs the file and returns its manifest entry.
     func finish(keys: Int) throws -> Manifest.Shard {
       try file.synchronize()
       try file.close()
@@ -142,8 +144,8 @@ struct BackupFolder {
     "shard-" + String(repeating: "0", count: 5 - String(shard).count) + String(shard)
   }
 
-  /// Writes the manifest under another name first, so that it is there as a whole or not at all.
-  /// When this returns, the backup outlives a power cut.
+  /// Writes the manifest atomically, by renaming a temporary file. When this returns, the backup
+  /// survives a power cut.
   func finish(_ manifest: Manifest) throws {
     var manifest = manifest
     manifest.digest = try Self.sum(manifest)
@@ -156,13 +158,13 @@ struct BackupFolder {
     try syncNames()
   }
 
-  /// Syncs the names of the files, and that of the folder, and of those above, which may be new, too.
+  /// Syncs the folder and its ancestors, which may also be new.
   private func syncNames() throws {
     var folder = URL(filePath: path).standardizedFileURL
     try FileHandle(forReadingFrom: folder).synchronize()
     while folder.path != "/" {
       folder.deleteLastPathComponent()
-      // One that cannot be read or synced was not made for the backup.
+      // An ancestor that cannot be read or synced was not created for the backup.
       try? FileHandle(forReadingFrom: folder).synchronize()
     }
   }
@@ -201,7 +203,7 @@ struct BackupFolder {
     return manifest
   }
 
-  /// Reads the parts of a shard's file, each checked, and at the end the whole.
+  /// Reads the parts of a shard's file, verifying each part and finally the whole file.
   func read(_ shard: Manifest.Shard, _ take: ([UInt8]) throws -> Void) throws {
     let name = "\(path)/\(shard.file)"
     guard let file = FileHandle(forReadingAtPath: name) else {

@@ -2,24 +2,25 @@ import CycladesRing
 import CycladesStore
 import Foundation
 
-/// What is to be restored: one backup, or what several nodes' folders had, of which each slot comes from the copy
-/// that has the most.
+/// The input of a restore: one backup, or exports of several nodes' data folders, where each hash
+/// slot is taken from the most advanced replica.
 struct BackupSet {
   /// A shard's copy, and the slots that are taken from it.
   struct Copy {
     let folder: BackupFolder
     let shard: BackupFolder.Manifest.Shard
-    /// By slot; `nil` for all that are there.
+    /// Indexed by hash slot; `nil` takes every key of the copy.
     fileprivate(set) var takes: [Bool]?
   }
 
   let cluster: String
   let copies: [Copy]
   let functions: Data?
-  /// Slots of which no folder had anything.
+  /// Hash slots that no export covers.
   let missing: [ClosedRange<Int>]
 
-  /// - Parameter paths: One backup, or several that `cyclades recover --export` made of folders of one cluster.
+  /// - Parameter paths: One backup, or several that `cyclades recover --export` made of folders of
+  ///   one cluster.
   init(_ paths: [String]) throws {
     let inputs = try paths.map { path in
       let folder = BackupFolder(path: path)
@@ -49,14 +50,14 @@ struct BackupSet {
         + "cluster can be restored together")
   }
 
-  /// A shard that slots were handed to has a higher number than the one that had them. So with the highest first,
-  /// each slot comes from whoever had it last.
+  /// A split always moves slots to a shard with a higher number. Visiting shards in descending
+  /// order therefore takes each slot from its latest owner.
   private static func best(of all: [Copy]) -> ([Copy], [ClosedRange<Int>]) {
     var isFree = [Bool](repeating: true, count: KeySlot.count)
     var chosen: [Copy] = []
     let byShard = Dictionary(grouping: all, by: \.shard.shard)
     for (_, copies) in byShard.sorted(by: { $0.key > $1.key }) {
-      guard var copy = copies.max(by: { $0.shard.remains!.hasLess(than: $1.shard.remains!) }),
+      guard var copy = copies.max(by: { $0.shard.remains!.isBehind($1.shard.remains!) }),
         let remains = copy.shard.remains
       else { continue }
       var takes = [Bool](repeating: false, count: KeySlot.count)
@@ -78,10 +79,10 @@ struct BackupSet {
   }
 }
 
-extension BackupFolder.Manifest.Remains {
-  /// As in an election: who accepted something in a later ballot knows more, or who accepted more in the same one.
-  /// A snapshot has only what was decided, and any ballot had to keep that.
-  fileprivate func hasLess(than other: Self) -> Bool {
+extension BackupFolder.Manifest.ReplicaPosition {
+  /// Compares logs as an election does: the higher ballot wins, then the longer log. A snapshot
+  /// holds only decided entries, which every ballot preserves.
+  fileprivate func isBehind(_ other: Self) -> Bool {
     let isComparable = round > 0 && other.round > 0
     return isComparable && (round, leader) != (other.round, other.leader)
       ? (round, leader) < (other.round, other.leader) : applied < other.applied
@@ -89,7 +90,7 @@ extension BackupFolder.Manifest.Remains {
 }
 
 extension BackupSet.Copy {
-  /// Reads the shard into memory, checked part by part and as a whole.
+  /// Loads the shard into memory and verifies its checksums.
   func load(_ cluster: String) throws -> StoreShard {
     let loaded = StoreShard(seed: Ring.position(of: Array(cluster.utf8).span))
     do {
@@ -105,7 +106,7 @@ extension BackupSet.Copy {
     return loaded
   }
 
-  /// The commands that make each key anew; see `StoreShard.forEachKey`.
+  /// Visits the commands that recreate each key; see `StoreShard.forEachKey`.
   func forEachKey(_ cluster: String, _ visit: ([[[UInt8]]]) throws -> Void) throws {
     try load(cluster).forEachKey { commands in
       let key = commands[0][1]

@@ -4,10 +4,11 @@ import CycladesServer
 import CycladesStore
 import Foundation
 
-/// Makes a backup of what a node that does not run has in its data folder.
+/// Exports the data folder of a stopped node as a backup.
 ///
-/// It has whatever the node ever accepted: writes that were never acknowledged may be among it, and some that
-/// were may be missing. Where other folders are left, too, `BackupSet` takes the best of each.
+/// The export holds everything the node accepted: it may include unacknowledged writes and lack
+/// acknowledged ones. Given exports of several nodes, `BackupSet` takes the most advanced replica
+/// of each shard.
 struct FolderExport {
   /// One for each reactor of the node.
   let folders: [QuorumLoss]
@@ -49,7 +50,7 @@ struct FolderExport {
       }
       terminal.progress(Double(index) / Double(copies.count), "shard \(id)")
       var entry = try write(shard, Int(id), to: folder)
-      entry.remains = BackupFolder.Manifest.Remains(
+      entry.remains = BackupFolder.Manifest.ReplicaPosition(
         firstSlot: range.lowerBound, lastSlot: range.upperBound - 1, round: copy.ballot.round,
         leader: copy.ballot.node.rawValue, applied: copy.applied)
       manifest.shards.append(entry)

@@ -4,7 +4,7 @@ import CycladesStore
 import Foundation
 import Glibc
 
-/// `cyclades restore`: a backup into a new cluster, or into whatever knows Redis' commands.
+/// `cyclades restore`: writes a backup into an empty cluster, or prints it as Redis commands.
 struct RestoreCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restore",
@@ -63,15 +63,15 @@ struct RestoreCommand: AsyncParsableCommand {
         "\(input.joined(separator: ", ")): whole, with \(keys.grouped) keys of \(backup.copies.count) shards"
       )
     }
-    let count = try await NewCluster.with(connect) { cluster in
+    let count = try await TargetCluster.with(connect) { cluster in
       var (count, begun) = (0, 0)
       if let functions = backup.functions {
         var dialogue = try await cluster.dialogue()
         _ = try await dialogue.ask(Self.restoring(functions), within: .seconds(30))
       }
       for copy in backup.copies {
-        // The commands for all keys at once would take several times what the keys do.
-        let batches = Production<KeyBatch> { pass in
+        // Streamed, because the commands for all keys take several times the memory of the keys.
+        let batches = BackgroundProducer<KeyBatch> { pass in
           var batch = KeyBatch()
           try copy.forEachKey(backup.cluster) { commands in
             batch.add(commands)
@@ -116,7 +116,7 @@ struct RestoreCommand: AsyncParsableCommand {
             bytes.append(contentsOf: RequestEncoding.request(words))
           }
           for command in commands {
-            // The key is the first argument, or behind a subcommand.
+            // The key is the first argument, or follows a subcommand.
             let words = command.enumerated().map { $0 < 3 && $1 == kept ? name : $1 }
             bytes.append(contentsOf: RequestEncoding.request(words))
           }

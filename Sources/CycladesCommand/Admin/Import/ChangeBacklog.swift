@@ -3,8 +3,8 @@ import Synchronization
 
 /// The changes that a server has sent and that are not yet applied.
 ///
-/// A task of its own receives them into a file: a server disconnects a replica that falls behind, and checking and
-/// writing the dump take a long time.
+/// A task of its own receives them into a file: a server disconnects a replica that falls behind,
+/// and checking and writing the dump take a long time.
 final class ChangeBacklog: Sendable {
   private struct State {
     let file: TemporaryFile

@@ -4,12 +4,12 @@ import Synchronization
 
 /// Applies the changes of one server to the cluster, in their order.
 final class Follower {
-  /// The cluster has all changes that the server had at this time.
-  private(set) var levelAt: ContinuousClock.Instant?
+  /// The cluster has every change that the server had at this time.
+  private(set) var caughtUpAt: ContinuousClock.Instant?
   private(set) var changeCount = 0
 
   private let backlog: ChangeBacklog
-  /// A second connection, to ask how far the server is.
+  /// A second connection, for polling the server's replication offset.
   private let server: RedisServer
   private let valueBytesMax: Int
   private var dialogue: ServerDialogue
@@ -32,7 +32,7 @@ final class Follower {
     self.valueBytesMax = valueBytesMax
   }
 
-  /// The offset after all changes that a server has at this moment.
+  /// The server's current replication offset.
   static func replicationOffset(of server: RedisServer) async throws -> Int {
     guard let text = try await server.info("replication")?["master_repl_offset"],
       let offset = Int(text)
@@ -50,13 +50,13 @@ final class Follower {
       guard case .reply(let reply) = item else { return nil }
       return reply.array?.compactMap(\.bytes)
     }
-    try await apply(try changes.requests(commands).map { PostponedDeadlines.postponing($0) })
+    try await apply(try changes.requests(commands).map { SuspendedTTLs.suspending($0) })
     offset += bytes.count
-    if goal == nil, levelAt.map({ $0.duration(to: .now) > .milliseconds(100) }) ?? true {
+    if goal == nil, caughtUpAt.map({ $0.duration(to: .now) > .milliseconds(100) }) ?? true {
       let time = ContinuousClock.now
       goal = (try await Self.replicationOffset(of: server), time)
     }
-    if let reached = goal, offset >= reached.offset { (levelAt, goal) = (reached.time, nil) }
+    if let reached = goal, offset >= reached.offset { (caughtUpAt, goal) = (reached.time, nil) }
     return !bytes.isEmpty
   }
 
@@ -74,7 +74,7 @@ final class Follower {
     changeCount += requests.count
   }
 
-  /// Follows until the user interrupts and the cluster has all that the servers had by then.
+  /// Follows until the user interrupts and the cluster has every change made up to that moment.
   ///
   /// - Returns: the number of changes.
   static func run(_ followers: [Follower], _ terminal: Terminal) async throws -> Int {
@@ -82,18 +82,19 @@ final class Follower {
     while true {
       var isIdle = true
       for follower in followers where try await follower.step() { isIdle = false }
-      let times = followers.compactMap(\.levelAt)
-      let levelAt = times.count == followers.count ? times.min() : nil
+      let times = followers.compactMap(\.caughtUpAt)
+      let caughtUpAt = times.count == followers.count ? times.min() : nil
       let count = followers.reduce(0) { $0 + $1.changeCount }
-      let isLevel = levelAt.map { $0.duration(to: .now) < .seconds(1) } ?? false
-      terminal.progress(nil, "\(isLevel ? "level" : "following"), \(count.grouped) changes so far")
-      if let levelAt, let stop = interruption.time, stop <= levelAt { return count }
+      let isCaughtUp = caughtUpAt.map { $0.duration(to: .now) < .seconds(1) } ?? false
+      terminal.progress(
+        nil, "\(isCaughtUp ? "level" : "following"), \(count.grouped) changes so far")
+      if let caughtUpAt, let stop = interruption.time, stop <= caughtUpAt { return count }
       if isIdle { try await Task.sleep(for: .milliseconds(10)) }
     }
   }
 }
 
-/// When the user asked the command to end.
+/// Records when the user interrupted the command.
 private final class Interruption: Sendable {
   private let since = Mutex<ContinuousClock.Instant?>(nil)
 

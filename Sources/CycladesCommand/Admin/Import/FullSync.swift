@@ -1,7 +1,8 @@
 import CycladesTransport
 import Foundation
 
-/// A full synchronization, as a new replica requests it: first a dump of all keys, then every change since.
+/// A full synchronization, as a new replica requests it: first a dump of all keys, then every
+/// change since.
 ///
 /// ```
 /// -> SYNC, or PSYNC ? -1    <- +FULLRESYNC ...           for PSYNC only

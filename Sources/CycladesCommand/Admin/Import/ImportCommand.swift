@@ -5,7 +5,7 @@ import CycladesTransport
 import Foundation
 import Glibc
 
-/// `cyclades import`: the keys of a Redis into a new cluster.
+/// `cyclades import`: copies the keys of a Redis server, cluster or dump into a cluster.
 struct ImportCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "import",
@@ -81,7 +81,7 @@ struct ImportCommand: AsyncParsableCommand {
     defer { terminal.clear() }
     let source = ServerSource(
       .init(follows: follow, scans: scan, isSingleNode: singleNode, addsToKeys: add), terminal)
-    try await NewCluster.with(connect, demandingNoKeys: !add) { cluster in
+    try await TargetCluster.with(connect, requiringEmpty: !add) { cluster in
       do {
         try await run(source, into: cluster, terminal)
       } catch {
@@ -92,7 +92,7 @@ struct ImportCommand: AsyncParsableCommand {
     }
   }
 
-  private func run(_ source: ServerSource, into cluster: NewCluster, _ terminal: Terminal)
+  private func run(_ source: ServerSource, into cluster: TargetCluster, _ terminal: Terminal)
     async throws
   {
     let time = Stopwatch()
@@ -116,13 +116,13 @@ struct ImportCommand: AsyncParsableCommand {
       let followers = try await followers(of: source, importer, into: cluster, limits)
       let count = try await Follower.run(followers, terminal)
       try await source.cluster?.verifyUnchanged()
-      try await Self.settle(cluster, terminal)
+      try await Self.restoreTTLs(cluster, terminal)
       print("\(count.grouped) changes followed; the cluster is level with the server")
     } catch {
       let advice = add && !follow ? "repeat the command" : "start again with an empty cluster"
       var message = "\(error). The import is incomplete: \(advice)"
-      // What was written may be all that is left of the server.
-      if follow, (try? await Self.settle(cluster, terminal)) == nil {
+      // The imported keys may be the only copy left, so restore their TTLs.
+      if follow, (try? await Self.restoreTTLs(cluster, terminal)) == nil {
         message += ". Not all keys have their TTLs"
       }
       throw CommandFailure(message)
@@ -144,7 +144,7 @@ struct ImportCommand: AsyncParsableCommand {
     return source.copies.map(\.snapshot)
   }
 
-  /// Says where the import has more or less than the user may expect.
+  /// Warns where the import covers more or less than the user may expect.
   private func describeScope(_ source: ServerSource, _ importer: Importer, _ terminal: Terminal)
     throws
   {
@@ -183,7 +183,8 @@ struct ImportCommand: AsyncParsableCommand {
   }
 
   private func followers(
-    of source: ServerSource, _ importer: Importer, into cluster: NewCluster, _ limits: TargetLimits
+    of source: ServerSource, _ importer: Importer, into cluster: TargetCluster,
+    _ limits: TargetLimits
   ) async throws -> [Follower] {
     var followers: [Follower] = []
     for (copy, metadata) in zip(source.copies, importer.metadata) {
@@ -202,10 +203,10 @@ struct ImportCommand: AsyncParsableCommand {
     return followers
   }
 
-  private static func settle(_ cluster: NewCluster, _ terminal: Terminal) async throws {
+  private static func restoreTTLs(_ cluster: TargetCluster, _ terminal: Terminal) async throws {
     do {
-      try await patiently(for: .seconds(60)) {
-        try await PostponedDeadlines.settle(cluster) {
+      try await retrying(for: .seconds(60)) {
+        try await SuspendedTTLs.restoreTTLs(cluster) {
           terminal.progress(nil, "setting TTLs, \($0.grouped) keys")
         }
       }

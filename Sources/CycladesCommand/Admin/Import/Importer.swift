@@ -2,7 +2,8 @@ import CycladesClient
 import CycladesStore
 import Foundation
 
-/// Writes snapshots into a cluster in two passes: `check` reads everything and writes nothing, then `write` does.
+/// Writes snapshots into a cluster in two passes: `check` reads everything and writes nothing, then
+/// `write` does.
 struct Importer {
   struct Options {
     var follows: Bool
@@ -10,7 +11,7 @@ struct Importer {
     var allowsPartial: Bool
   }
 
-  /// Of each snapshot, after `check`.
+  /// The metadata of each snapshot; set by `check`.
   private(set) var metadata: [RedisDump.Metadata] = []
   private(set) var keysWritten = 0
   /// Whether keys were left out in the databases that the cluster has.
@@ -21,7 +22,8 @@ struct Importer {
   private let snapshots: [SourceSnapshot]
   private let options: Options
   private let terminal: Terminal
-  /// Both passes expire by the same time. The keys of a followed server expire only when it says so.
+  /// Both passes expire keys by this time. Keys of a followed server expire only when it deletes
+  /// them.
   private let now: UInt64
   /// The positions, among the keys of all snapshots, of those that cannot be imported.
   private var skipped: Set<Int> = []
@@ -45,7 +47,7 @@ struct Importer {
     // SET replaces a key of any type.
     let mustDelete = options.addsToKeys && key.commands[0][0] != Array("SET".utf8)
     return (mustDelete ? [[Array("DEL".utf8), key.name]] : [])
-      + (options.follows ? key.commands.map { PostponedDeadlines.postponing($0) } : key.commands)
+      + (options.follows ? key.commands.map { SuspendedTTLs.suspending($0) } : key.commands)
   }
 
   // MARK: Checking
@@ -120,9 +122,9 @@ struct Importer {
 
   // MARK: Writing
 
-  /// Loads the function libraries, all or none. It comes before the keys, because only the cluster can tell whether
-  /// it accepts them.
-  func loadFunctions(into cluster: NewCluster) async throws {
+  /// Loads the function libraries, all or none. It comes before the keys, because only the cluster
+  /// can tell whether it accepts them.
+  func loadFunctions(into cluster: TargetCluster) async throws {
     // Each master of a cluster has the same ones.
     var seen: Set<[UInt8]> = []
     let codes = metadata.flatMap(\.functions).filter { seen.insert($0).inserted }
@@ -147,7 +149,7 @@ struct Importer {
   }
 
   /// Writes the keys that `check` accepted, and confirms that the cluster has them.
-  mutating func write(into cluster: NewCluster) async throws {
+  mutating func write(into cluster: TargetCluster) async throws {
     var position = 0
     for snapshot in snapshots {
       _ = try await snapshot.read(now: now) { reader, size in
@@ -173,7 +175,7 @@ struct Importer {
   }
 
   /// An eviction policy removes keys without an error.
-  private func confirmCount(in cluster: NewCluster) async throws {
+  private func confirmCount(in cluster: TargetCluster) async throws {
     var dialogue = try await cluster.dialogue()
     var count = 0
     for database in databases {

@@ -4,7 +4,8 @@ import Foundation
 
 /// Copies the keys of a server by SCAN and DUMP, for servers that refuse replication.
 ///
-/// The copy is a file of RESP arrays: `database | name | expiry, or empty | payload | error of DUMP, or empty`.
+/// The copy is a file of RESP arrays: `database | name | expiry, or empty | payload | error of
+/// DUMP, or empty`.
 struct KeyScan {
   private let server: RedisServer
   private let file: TemporaryFile
@@ -20,7 +21,7 @@ struct KeyScan {
   {
     var scan = KeyScan(server: try await RedisServer(endpoint), file: try TemporaryFile())
     let functions = try await scan.functions(terminal)
-    // Redis 7 tells the exact expiry; a TTL is off by the time that its reply takes.
+    // Redis 7 reports the exact expiry time; a TTL is off by the latency of its reply.
     scan.hasExpireTime = (try? await scan.server.ask(["PEXPIRETIME", ""]).get()) != nil
     for database in try await scan.databases() {
       if database > 0 { _ = try await scan.server.require(["SELECT", String(database)]) }

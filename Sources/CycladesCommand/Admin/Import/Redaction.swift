@@ -1,6 +1,7 @@
 /// Keeps the passwords of URLs out of messages.
 enum Redaction {
-  /// The message without the credentials in `arguments`, which errors of the argument parser quote as typed.
+  /// The message without the credentials in `arguments`, which errors of the argument parser quote
+  /// as typed.
   static func hidingPasswords(
     in message: String, arguments: [String] = CommandLine.arguments
   ) -> String {
@@ -9,7 +10,8 @@ enum Redaction {
       .reduce(message) { $0.replacing($1.text, with: $1.replacement) }
   }
 
-  /// Mistyped URLs count too: `redis:/user:password@host`, `user:password@host`, `redis://host?password=…`.
+  /// Mistyped URLs count too: `redis:/user:password@host`, `user:password@host`,
+  /// `redis://host?password=…`.
   private static func secrets(in argument: String) -> [(text: String, replacement: String)] {
     var argument = argument[...]
     if argument.hasPrefix("-"), let equals = argument.firstIndex(of: "=") {

@@ -9,7 +9,8 @@ struct RedisCluster {
     let slots: Set<Int>
   }
 
-  /// A line of CLUSTER NODES: `id host:port@bus[,hostname] flags master ping pong epoch link slots...`.
+  /// A line of CLUSTER NODES: `id host:port@bus[,hostname] flags master ping pong epoch link
+  /// slots...`.
   private struct Node {
     let id: String
     let address: Substring
@@ -35,7 +36,7 @@ struct RedisCluster {
   let masters: [Master]
   private let seed: RedisEndpoint
 
-  /// Whether a server is a node of a cluster; `nil` if it does not say.
+  /// Whether a server is a cluster node; `nil` if it refuses to tell.
   static func isEnabled(on server: RedisServer) async throws -> Bool? {
     if let fields = try await server.info("cluster") { return fields["cluster_enabled"] == "1" }
     // No ACL rule forbids HELLO.
@@ -68,7 +69,8 @@ struct RedisCluster {
     }
   }
 
-  /// Throws if slots have moved: a key that moves between the copies of two masters may be in neither.
+  /// Throws if slots have moved: a key that moves between the copies of two masters may be in
+  /// neither.
   func verifyUnchanged() async throws {
     let now = try await RedisCluster(seed: seed)
     guard masters.elementsEqual(now.masters, by: { $0.id == $1.id && $0.slots == $1.slots }) else {

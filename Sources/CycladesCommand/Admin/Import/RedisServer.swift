@@ -20,8 +20,8 @@ struct RedisEndpoint: Sendable {
 final class RedisServer: @unchecked Sendable {
   typealias Reply = Result<StoreReply, StoreServerError>
 
-  /// The longest silence. A server sends a newline every second while it saves a dump, and a PING to its replicas
-  /// every ten.
+  /// The read timeout. A server sends a newline every second while it saves a dump, and a PING to
+  /// its replicas every ten.
   static let timeout = Duration.seconds(60)
 
   let name: String
@@ -73,7 +73,7 @@ final class RedisServer: @unchecked Sendable {
     return try await reply()
   }
 
-  /// The same for a command that must succeed.
+  /// Sends a command that must succeed.
   func require(_ words: [String]) async throws -> StoreReply {
     switch try await ask(words) {
     case .success(let reply): return reply

@@ -12,7 +12,8 @@ struct RedisURL: Equatable {
 
   private static let schemes = ["redis": false, "rediss": true, "valkey": false, "valkeys": true]
 
-  /// Returns `nil` for a path. Errors never quote the text: in a malformed URL, any part may be the password.
+  /// Returns `nil` for a path. Errors never quote the text: in a malformed URL, any part may be the
+  /// password.
   init?(_ text: String) throws {
     let text = text.trimmingCharacters(in: .whitespacesAndNewlines)
     guard let separator = text.firstRange(of: "://") else { return nil }

@@ -1,6 +1,7 @@
 import CycladesStore
 
-/// Translates a server's replication stream into the commands that the cluster runs, which are those of Redis 7.0.
+/// Translates a server's replication stream into the commands that the cluster runs, which are
+/// those of Redis 7.0.
 struct ServerChanges {
   typealias Words = [[UInt8]]
 
@@ -10,15 +11,16 @@ struct ServerChanges {
   private let ownsAllKeys: Bool
   private let allowsPartial: Bool
 
-  /// Commands that change no key here: those of the connection, transaction brackets, messages, and what concerns
-  /// field TTLs and idempotency IDs, which the cluster does not have.
+  /// Commands that change no key here: those of the connection, transaction brackets, messages, and
+  /// what concerns field TTLs and idempotency IDs, which the cluster does not have.
   private static let ignored: Set<String> = [
     "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "HPERSIST", "XCFGSET",
     "XIDMPRECORD",
   ]
 
   /// - Parameters:
-  ///   - ownsAllKeys: whether all keys of the cluster come from this server, so that it may flush them.
+  ///   - ownsAllKeys: whether all keys of the cluster come from this server, so that it may flush
+  ///     them.
   ///   - allowsPartial: whether to drop changes in databases that the cluster does not have.
   init(database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false) {
     (self.database, self.ownsAllKeys, self.allowsPartial) = (database, ownsAllKeys, allowsPartial)
@@ -60,7 +62,8 @@ struct ServerChanges {
     return CommandFailure("cannot follow '\(command.joined(separator: " "))': \(cause)")
   }
 
-  /// Decodes `RESTORE key ttl payload [ABSTTL]` here, because a cluster of version 1 misreads some payloads.
+  /// Decodes `RESTORE key ttl payload [ABSTTL]` here, because a cluster of version 1 misreads some
+  /// payloads.
   private static func restoring(_ words: Words) throws -> [Words] {
     // The connection has selected the database.
     var key = RedisDump.Key(words[1], database: 0, deadline: nil)
@@ -80,9 +83,9 @@ struct ServerChanges {
   private static let conditions: Set<String> = ["IFEQ", "IFNE", "IFDEQ", "IFDNE"]
   private static let ends: Set<String> = ["EX", "PX", "EXAT", "PXAT"]
 
-  /// The same change in older commands; `nil` where it is one already, or there is none for it.
+  /// Rewrites a change in Redis 7.0 commands; `nil` if it needs no rewriting or has no equivalent.
   ///
-  /// What a replica hears of has taken effect, so conditions have held.
+  /// A replicated command has already taken effect, so its conditions are known to hold.
   private static func older(_ name: String, _ words: Words) -> [Words]? {
     func command(_ name: String, _ rest: some Sequence<[UInt8]>) -> Words {
       [Array(name.utf8)] + rest
@@ -126,7 +129,8 @@ struct ServerChanges {
     }
   }
 
-  /// `XADD key [options] id ...` and `XTRIM key options` without KEEPREF, which is what Redis 7 does, and IDMP.
+  /// `XADD key [options] id ...` and `XTRIM key options` without KEEPREF, which is what Redis 7
+  /// does, and IDMP.
   private static func withoutNewStreamOptions(_ words: Words) -> [Words]? {
     var (kept, rest) = (Array(words.prefix(2)), words.dropFirst(2))
     var (isIdempotent, trims, changesGroups) = (false, false, false)

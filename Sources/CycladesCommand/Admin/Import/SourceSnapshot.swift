@@ -1,7 +1,7 @@
 import CycladesStore
 import Foundation
 
-/// Gives out the keys of a snapshot in order.
+/// Reads the keys of a snapshot in order.
 protocol KeyReader {
   /// How many bytes were read.
   var offset: Int { get }
@@ -23,12 +23,14 @@ struct SourceSnapshot {
   let name: String
   let file: FileHandle
   let format: Format
-  /// The hash slots that the server owns, if it is one of the masters of a cluster that is imported as a whole.
+  /// The hash slots that the server owns, if it is one of the masters of a cluster that is imported
+  /// as a whole.
   var slots: Set<Int>?
 
   /// Calls `body` with a reader at the first key and the size of the file.
   ///
-  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are dropped.
+  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are
+  ///   dropped.
   func read<Value>(
     now: UInt64, _ body: (inout any KeyReader, _ size: Int) async throws -> Value
   ) async throws -> Value {
@@ -59,7 +61,7 @@ struct SourceSnapshot {
 // MARK: Files
 
 extension SourceSnapshot {
-  /// Opens an RDB file, and names what else it is if it is none.
+  /// Opens an RDB file; for any other kind of file, the error says what it is.
   init(path: String) throws {
     if let entries = try? FileManager.default.contentsOfDirectory(atPath: path) {
       throw Self.folder(path, entries)

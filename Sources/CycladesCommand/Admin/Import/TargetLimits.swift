@@ -3,7 +3,8 @@ import CycladesServer
 import CycladesStore
 import CycladesTransport
 
-/// Tells before any write whether the target cluster would accept a key, and whether all keys fit into its memory.
+/// Checks before any write whether the target cluster would accept each key, and whether all keys
+/// fit into its memory.
 struct TargetLimits {
   /// The cluster's `--max-value`.
   let valueBytesMax: Int
@@ -13,7 +14,7 @@ struct TargetLimits {
 
   private static let argumentsMax = 1 << 20
 
-  init(of cluster: NewCluster, at connect: String, _ terminal: Terminal) async throws {
+  init(of cluster: TargetCluster, at connect: String, _ terminal: Terminal) async throws {
     var dialogue = try await cluster.dialogue()
     do {
       let reply = try await dialogue.ask(
@@ -52,8 +53,9 @@ struct TargetLimits {
     }
   }
 
-  /// The least `--max-value` under which ``KeyBatch`` can send these commands: that of the longest argument of a
-  /// single command, or of a transaction, which holds one large command or up to 1 MiB in up to 256 small ones.
+  /// The least `--max-value` under which ``KeyBatch`` can send these commands: that of the longest
+  /// argument of a single command, or of a transaction, which holds one large command or up to 1
+  /// MiB in up to 256 small ones.
   private static func requestBytes(_ commands: [[[UInt8]]]) -> Int {
     if commands.count == 1 { return commands[0].reduce(0) { max($0, $1.count) } }
     let payloads = commands.map { $0.reduce(0) { $0 + $1.count } }

@@ -3,7 +3,7 @@ import CycladesServer
 import Foundation
 import Synchronization
 
-/// `cyclades elasticity`: what a join costs those who write meanwhile.
+/// `cyclades elasticity`: measures how a join or a split affects concurrent writes.
 ///
 /// Not listed in the help: a measurement of the project (`make elasticity`).
 struct ElasticityCommand: ParsableCommand {
@@ -39,7 +39,7 @@ struct ElasticityCommand: ParsableCommand {
   @Option(name: .long, help: "How many clusters are measured: a 99th percentile takes 100 moves.")
   var runs = 1
 
-  @OptionGroup var place: StageOptions
+  @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard (10_000...10_000_000).contains(keys), (1...256).contains(depth), limit > 0,
@@ -53,12 +53,12 @@ struct ElasticityCommand: ParsableCommand {
 
   func run() throws {
     let terminal = Terminal()
-    var all = Silences()
+    var all = WriteStalls()
     for run in 1...runs {
       if runs > 1 { terminal.line("run \(run) of \(runs)") }
-      let silences = try measure(terminal)
-      for line in silences.lines { terminal.line(line) }
-      all.append(silences)
+      let stalls = try measure(terminal)
+      for line in stalls.lines { terminal.line(line) }
+      all.append(stalls)
     }
     if runs > 1 { for line in ["all runs"] + all.lines { terminal.line(line) } }
     guard let p99 = all.p99 else { throw CommandFailure("nothing moved") }
@@ -68,12 +68,12 @@ struct ElasticityCommand: ParsableCommand {
     terminal.line("\(terminal.mark(true)) \(verdict)")
   }
 
-  /// One cluster, from its start to its end.
-  private func measure(_ terminal: Terminal) throws -> Silences {
-    let stage = try place.open { terminal.line($0) }
-    defer { stage.clear() }
+  /// Measures one cluster.
+  private func measure(_ terminal: Terminal) throws -> WriteStalls {
+    let sandbox = try sandboxOptions.open { terminal.line($0) }
+    defer { sandbox.clear() }
     let elasticity = Elasticity(
-      terminal: terminal, cluster: try DemoCluster(on: stage), depth: depth,
+      terminal: terminal, cluster: try LocalCluster(on: sandbox), depth: depth,
       interval: interval)
     return try split ? elasticity.split(keyCount: keys) : elasticity.join(keyCount: keys)
   }
@@ -82,38 +82,38 @@ struct ElasticityCommand: ParsableCommand {
 /// The steps of the measurement.
 struct Elasticity {
   let terminal: Terminal
-  let cluster: DemoCluster
-  /// Of the writes to every shard: how many are under way, and the milliseconds between them.
+  let cluster: LocalCluster
+  /// Writes in flight per shard, and the milliseconds between them.
   let depth: Int
   let interval: Int
 
-  /// Who holds a shard, and who leads it.
-  private struct Holding {
+  /// A shard's members and leader.
+  private struct ShardPlacement {
     var members: Set<UInt32>
     var leader: UInt32?
   }
 
   /// Lets a fourth node join under load.
-  func join(keyCount: Int) throws -> Silences {
-    let ledger = try begin(keyCount)
-    let newcomer = try cluster.prepareNode()
+  func join(keyCount: Int) throws -> WriteStalls {
+    let history = try begin(keyCount)
+    let newNode = try cluster.prepareNode()
     let control = ShardWrites.Control()
     defer { control.isStopping.store(true, ordering: .relaxed) }
     let writes = ShardWrites(
-      ledger, shards: DemoCluster.shardCount, ports: cluster.nodes.map(\.clusterPort),
+      history, shards: LocalCluster.shardCount, ports: cluster.nodes.map(\.clusterPort),
       depth: depth, interval: interval, control: control)
     let writing = inBackground(writes, writes.shape)
 
-    // The first writes find the leaders; then comes as a comparison what there is without a move.
+    // The first writes find the leaders; phase 1 is the baseline without moves.
     pause(milliseconds: 500)
     control.phase.store(1, ordering: .relaxed)
     pause(milliseconds: 3000)
-    let before = try holdings()
+    let before = try placements()
     control.phase.store(2, ordering: .relaxed)
     let (time, first) = (Stopwatch(), control.acknowledged.load(ordering: .relaxed))
-    let stolenBefore = Silences.stolenMilliseconds
-    try cluster.start(newcomer)
-    try awaitPlacement(of: newcomer)
+    let stolenBefore = WriteStalls.stolenMilliseconds
+    try cluster.start(newNode)
+    try awaitPlacement(of: newNode)
     let (seconds, last) = (time.seconds, control.acknowledged.load(ordering: .relaxed))
     control.isStopping.store(true, ordering: .relaxed)
     var done = try terminal.watch(writing, "the last replies", within: .seconds(20)) {
@@ -121,26 +121,27 @@ struct Elasticity {
     }
     done.finish()
     terminal.line(
-      "node \(newcomer) got its share in \(decimal(seconds, places: 1)) s, under "
+      "node \(newNode) got its share in \(decimal(seconds, places: 1)) s, under "
         + "\(Int(Double(last - first) / seconds).grouped) writes/s")
-    var silences = Silences(stolenMilliseconds: Silences.stolenMilliseconds - stolenBefore)
-    let faults = report(before, try holdings(), done, newcomer, &silences)
+    var stalls = WriteStalls(stolenMilliseconds: WriteStalls.stolenMilliseconds - stolenBefore)
+    let faults = report(before, try placements(), done, newNode, &stalls)
     try end(done, faults)
-    return silences
+    return stalls
   }
 
-  /// Looks at what clients were told and at every key, and stops the cluster; throws when anything is wrong.
+  /// Checks client errors and every key, and stops the cluster; throws if anything is wrong.
   func end(_ done: ShardWrites, _ faults: [String] = []) throws {
     var faults = faults + reportErrors(done)
-    if let fault = try verify(done.ledger) { faults.append(fault) }
+    if let fault = try verify(done.history) { faults.append(fault) }
     let unclean = cluster.stop()
     if !unclean.isEmpty { faults.append("nodes \(unclean) did not stop cleanly") }
     guard faults.isEmpty else { throw CommandFailure(faults.joined(separator: "; ")) }
   }
 
   /// Starts the cluster and fills it.
-  func begin(_ keyCount: Int) throws -> LoadLedger {
-    // What others wrote before, such as a build, would go to the disk in the middle of the measurement.
+  func begin(_ keyCount: Int) throws -> WriteHistory {
+    // Flush earlier dirty pages, such as those of a build, so that writeback does not disturb the
+    // measurement.
     sync()
     for node in cluster.nodes { try cluster.start(node.id) }
     try terminal.watch(
@@ -149,21 +150,21 @@ struct Elasticity {
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 48, depth: 16)
     let progress = LoadProgress()
     let writes = LoadWrites(
-      LoadLedger(keyCount: keyCount), lanes: shape.lanes, isEndless: false, progress: progress)
+      WriteHistory(keyCount: keyCount), lanes: shape.lanes, isEndless: false, progress: progress)
     return try terminal.watch(inBackground(writes, shape), "loading keys", within: .seconds(120)) {
       (nil, "\(progress.succeeded.load(ordering: .relaxed).grouped) keys loaded")
-    }.ledger
+    }.history
   }
 
-  private func awaitPlacement(of newcomer: UInt32) throws {
+  private func awaitPlacement(of newNode: UInt32) throws {
     let deadline = ContinuousClock.now + .seconds(90)
-    while try !cluster.isInPlace({ $0.planned?.contains(newcomer) == true })
+    while try !cluster.isInPlace({ $0.planned?.contains(newNode) == true })
       || !isLedAsPlanned()
     {
       guard ContinuousClock.now < deadline else {
-        throw CommandFailure("node \(newcomer) did not get its share within 90 s")
+        throw CommandFailure("node \(newNode) did not get its share within 90 s")
       }
-      // Seldom: to answer is work for the nodes that are measured.
+      // Poll rarely: a status report is work for the nodes being measured.
       pause(milliseconds: 200)
     }
   }
@@ -175,25 +176,25 @@ struct Elasticity {
     } ?? false
   }
 
-  /// The shards as their leaders have them.
-  private func holdings() throws -> [Holding] {
+  /// The shards as their leaders report them.
+  private func placements() throws -> [ShardPlacement] {
     guard let reports = try cluster.reports() else {
       throw CommandFailure("a node does not answer CYCLADES STATUS")
     }
-    return (0..<DemoCluster.shardCount).map { id in
+    return (0..<LocalCluster.shardCount).map { id in
       let shard = reports.first { $0.shards[id].role == "leader" }?.shards[id]
-      return Holding(members: Set(shard?.members ?? []), leader: shard?.leader)
+      return ShardPlacement(members: Set(shard?.members ?? []), leader: shard?.leader)
     }
   }
 }
 
-// MARK: What came of it
+// MARK: Results
 
 extension Elasticity {
-  /// Prints what became of each shard, and notes its silences; returns what moved that should not have.
+  /// Prints each shard's moves and records its stalls; returns the placement faults.
   private func report(
-    _ before: [Holding], _ after: [Holding], _ done: ShardWrites, _ newcomer: UInt32,
-    _ silences: inout Silences
+    _ before: [ShardPlacement], _ after: [ShardPlacement], _ done: ShardWrites, _ newNode: UInt32,
+    _ stalls: inout WriteStalls
   ) -> [String] {
     var faults: [String] = []
     let gained = zip(before, after).map { $1.members.subtracting($0.members) }
@@ -204,7 +205,7 @@ extension Elasticity {
     terminal.line(
       "\(terminal.mark(isFair)) \(moved) replicas of shards moved, ideal are "
         + decimal(ideal, places: 1))
-    if !isFair || gained.contains(where: { !$0.isSubset(of: [newcomer]) }) {
+    if !isFair || gained.contains(where: { !$0.isSubset(of: [newNode]) }) {
       faults.append("other shards moved than the newcomer's share")
     }
 
@@ -216,12 +217,12 @@ extension Elasticity {
       let (old, new) = (before[shard], after[shard])
       let isMoved = old.members != new.members || old.leader != new.leader
       let longest = moving[shard].maximum
-      isMoved ? silences.moved.append(longest) : silences.stayed.append(longest)
-      silences.before.append(calm[shard].maximum)
+      isMoved ? stalls.moved.append(longest) : stalls.stayed.append(longest)
+      stalls.before.append(calm[shard].maximum)
       let leaders = [old.leader, new.leader].map { $0.map(String.init) ?? "?" }
       table.append([
         "\(shard)", leaders[0] == leaders[1] ? leaders[0] : leaders.joined(separator: " to "),
-        old.members == new.members ? "" : "to \(newcomer)", Int(moving[shard].count).grouped,
+        old.members == new.members ? "" : "to \(newNode)", Int(moving[shard].count).grouped,
         readable(nanoseconds: moving[shard].value(atQuantile: 0.99)),
         readable(nanoseconds: moving[shard].maximum), readable(nanoseconds: calm[shard].maximum),
       ])
@@ -239,17 +240,17 @@ extension Elasticity {
     return others.isEmpty ? [] : ["clients saw errors other than MOVED"]
   }
 
-  /// Reads every key through the plain ports; returns what is wrong.
-  private func verify(_ ledger: LoadLedger) throws -> String? {
+  /// Reads every key through the plain ports; returns a fault if any is wrong.
+  private func verify(_ history: WriteHistory) throws -> String? {
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 8, depth: 64)
-    let reads = LoadVerification(ledger, lanes: shape.lanes, progress: LoadProgress())
+    let reads = LoadVerification(history, lanes: shape.lanes, progress: LoadProgress())
     let found = try terminal.watch(
       inBackground(reads, shape), "reading every key", within: .seconds(60)
     ) { (nil, "reading every key") }
-    let isWhole = found.lostCount == 0 && found.checkedCount == ledger.keyCount
+    let isWhole = found.lostCount == 0 && found.checkedCount == history.keyCount
     terminal.line(
       "\(terminal.mark(isWhole)) \((found.checkedCount - found.lostCount).grouped) of "
-        + "\(ledger.keyCount.grouped) keys hold what was acknowledged")
+        + "\(history.keyCount.grouped) keys hold what was acknowledged")
     return isWhole ? nil : "acknowledged writes are lost"
   }
 }

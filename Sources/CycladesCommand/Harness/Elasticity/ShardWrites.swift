@@ -1,8 +1,8 @@
 import CycladesStore
 import Synchronization
 
-/// Keeps a few writes under way to every shard, follows MOVED, and notes for how long a shard
-/// acknowledges none.
+/// Keeps a few writes in flight to every shard, follows MOVED, and records the gaps between
+/// acknowledgements.
 ///
 /// A shard has a lane to every node, so that replies of one never wait for those of another.
 struct ShardWrites: LoadWorkload, Sendable {
@@ -11,11 +11,11 @@ struct ShardWrites: LoadWorkload, Sendable {
     var shard: Int
   }
 
-  /// What is known of one shard.
+  /// The state of one shard.
   struct Track: Sendable {
     fileprivate var keys: [Int] = []
     fileprivate var nextKey = 0
-    /// The node that is taken for the leader.
+    /// The presumed leader.
     fileprivate var node = 0
     fileprivate var waitingCount = 0
     fileprivate var lastAcknowledgement: UInt64 = 0
@@ -23,16 +23,16 @@ struct ShardWrites: LoadWorkload, Sendable {
     fileprivate(set) var gaps = LoadHistogram()
   }
 
-  /// What the thread that watches a run tells it, and may see.
+  /// State shared with the thread that controls the run.
   final class Control: Sendable {
     /// When set, no new write is sent.
     let isStopping = Atomic<Bool>(false)
-    /// Raised to begin a phase, in which gaps are counted anew.
+    /// Incremented to begin a new phase, which has its own histograms.
     let phase = Atomic<Int>(0)
     let acknowledged = Atomic<Int>(0)
   }
 
-  private(set) var ledger: LoadLedger
+  private(set) var history: WriteHistory
   /// The gaps of the phases, by phase and shard.
   private(set) var phases: [[LoadHistogram]] = []
   /// Error replies by their first word, and connections that were lost.
@@ -44,18 +44,19 @@ struct ShardWrites: LoadWorkload, Sendable {
   private let control: Control
 
   /// - Parameters:
-  ///   - ports: the cluster ports of all nodes there are or will be.
-  ///   - interval: milliseconds from an acknowledged write to the next in its place.
+  ///   - ports: the cluster ports of all current and future nodes.
+  ///   - interval: milliseconds between an acknowledgement and the write that replaces it.
   init(
-    _ ledger: LoadLedger, shards: Int, ports: [UInt16], depth: Int, interval: Int, control: Control
+    _ history: WriteHistory, shards: Int, ports: [UInt16], depth: Int, interval: Int,
+    control: Control
   ) {
-    self.ledger = ledger
+    self.history = history
     self.ports = ports
     self.depth = depth
     self.interval = interval
     self.control = control
     tracks = .init(repeating: Track(), count: shards)
-    for key in 0..<ledger.keyCount {
+    for key in 0..<history.keyCount {
       var name: [UInt8] = []
       LoadWrite.appendKey(key, to: &name)
       let slot = Int(KeySlot(name.rawSpan).rawValue)
@@ -73,18 +74,18 @@ struct ShardWrites: LoadWorkload, Sendable {
     tracks[shard].waitingCount += 1
     let key = tracks[shard].keys[tracks[shard].nextKey]
     tracks[shard].nextKey = (tracks[shard].nextKey + 1) % tracks[shard].keys.count
-    let write = LoadWrite(key: key, sequence: ledger.issue(key))
+    let write = LoadWrite(key: key, sequence: history.issue(key))
     write.appendSet(to: &output)
     return Operation(write: write, shard: shard)
   }
 
-  mutating func answered(
+  mutating func complete(
     _ operation: Operation, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     let shard = operation.shard
     tracks[shard].waitingCount -= 1
     if reply.kind == .simple && reply.payloadStarts(with: "OK") {
-      ledger.acknowledge(operation.write)
+      history.acknowledge(operation.write)
       noteGap(shard, now)
       control.acknowledged.add(1, ordering: .relaxed)
       return interval == 0 ? .proceed : .pause(milliseconds: interval)
@@ -96,21 +97,21 @@ struct ShardWrites: LoadWorkload, Sendable {
       let port = words[2].split(separator: ":").last.flatMap({ UInt16($0) }),
       let node = ports.firstIndex(of: port)
     else {
-      ledger.doubt(operation.write)
-      return .holdBack
+      history.markUncertain(operation.write)
+      return .backOff
     }
-    // A late answer of a node that was left does not lead back to it.
+    // A late MOVED from a previous node must not change the current target.
     if tracks[shard].node == lane % ports.count { tracks[shard].node = node }
     return .proceed
   }
 
   mutating func lost(_ operation: Operation, lane: Int) {
     tracks[operation.shard].waitingCount -= 1
-    ledger.doubt(operation.write)
+    history.markUncertain(operation.write)
     errors["connection lost", default: 0] += 1
   }
 
-  /// Ends the last phase, for those who look at the results.
+  /// Closes the last phase; call it before reading `phases`.
   mutating func finish() { phases.append(tracks.map(\.gaps)) }
 
   private mutating func noteGap(_ shard: Int, _ now: UInt64) {

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import ArgumentParser
 import CycladesClient
 import CycladesServer
@@ -6,7 +7,7 @@ import CycladesTransport
 import Logging
 import Synchronization
 
-/// `cyclades histories`: what clients see of a cluster in trouble is checked to be linearizable.
+/// `cyclades histories`: checks that client histories stay linearizable under faults.
 ///
 /// Not listed in the help: a long test of the project (`make histories`).
 struct HistoriesCommand: AsyncParsableCommand {
@@ -38,7 +39,7 @@ struct HistoriesCommand: AsyncParsableCommand {
   @Option(name: .long, parsing: .upToNextOption, help: "Only these faults.")
   var faults = HistoryFault.allCases
 
-  @OptionGroup var place: StageOptions
+  @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard operations > 0, (1...1_000_000).contains(keys), (4...10_000).contains(tasks) else {
@@ -48,14 +49,14 @@ struct HistoriesCommand: AsyncParsableCommand {
 
   func run() async throws {
     let terminal = Terminal()
-    let stage = try place.open { terminal.line($0) }
-    defer { stage.clear() }
+    let sandbox = try sandboxOptions.open { terminal.line($0) }
+    defer { sandbox.clear() }
     let logger = Logger(label: "histories") { _ in SwiftLogNoOpLogHandler() }
-    let cluster = try DemoCluster(on: stage)
+    let cluster = try LocalCluster(on: sandbox)
     let proxies = try PeerProxies(
       Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.peerPort) }), logger: logger)
     cluster.proxies = proxies
-    cluster.spareShards = 3 * DemoCluster.shardCount
+    cluster.spareShards = 3 * LocalCluster.shardCount
     for node in cluster.nodes { try cluster.start(node.id) }
     try await eventually(.seconds(30), "leaders") { try cluster.isServing() }
     let reactors = try ReactorGroup(count: 1, name: "clients", logger: logger)
@@ -67,9 +68,9 @@ struct HistoriesCommand: AsyncParsableCommand {
     try check(found)
   }
 
-  /// Lets clients work while faults happen; returns what each task saw.
+  /// Runs clients while injecting faults; returns each task's history.
   private func history(
-    _ cluster: DemoCluster, _ proxies: PeerProxies, _ reactors: ReactorGroup, _ logger: Logger
+    _ cluster: LocalCluster, _ proxies: PeerProxies, _ reactors: ReactorGroup, _ logger: Logger
   ) async throws -> [HistoryRecord] {
     let terminal = Terminal()
     terminal.line("\(operations.grouped) operations on \(keys.grouped) keys, --seed \(seed)")
@@ -87,14 +88,14 @@ struct HistoriesCommand: AsyncParsableCommand {
     var random = SplitMix(seed: seed)
     var counts: [String: Int] = [:]
     do {
-      // Each kind once before any comes again.
+      // Inject every kind once before repeating any.
       var left: [HistoryFault] = []
       while !workload.isOver {
         if left.isEmpty { left = faults.shuffled(using: &random) }
         let fault = left.removeLast()
         let before = workload.answered.load(ordering: .relaxed)
         let time = Stopwatch()
-        try await fault.happen(to: cluster, proxies, &random)
+        try await fault.inject(into: cluster, proxies, &random)
         counts[fault.rawValue, default: 0] += 1
         let answered = workload.answered.load(ordering: .relaxed)
         terminal.line("\(fault.rawValue): \((answered - before).grouped) answers in \(time.text)")
@@ -106,7 +107,7 @@ struct HistoriesCommand: AsyncParsableCommand {
     }
     var records: [HistoryRecord] = []
     for task in work { records.append(await task.value) }
-    // What is there at the end is part of it.
+    // The final values are part of the history.
     var last = HistoryRecord()
     for key in 0..<keys { await workload.perform(.read, key, clients[0], &last) }
     records.append(last)

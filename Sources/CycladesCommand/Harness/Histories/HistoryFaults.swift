@@ -1,14 +1,15 @@
+import CycladesPaxos
 import ArgumentParser
 import CycladesServer
 import Glibc
 
-/// What is done to the cluster while clients work.
+/// A fault injected while clients run.
 enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
   case kill, pause, isolate, cutOneWay, joinAndLeave, killInSplit
 
-  /// Does it to a cluster, and undoes it; returns when all nodes serve again.
-  func happen(
-    to cluster: DemoCluster, _ proxies: PeerProxies, _ random: inout SplitMix
+  /// Injects the fault and heals it; returns when all nodes serve again.
+  func inject(
+    into cluster: LocalCluster, _ proxies: PeerProxies, _ random: inout SplitMix
   ) async throws {
     let founders: [UInt32] = [1, 2, 3]
     let victim = founders.randomElement(using: &random)!
@@ -23,12 +24,12 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
       try await Task.sleep(for: length)
       cluster.signal(victim, SIGCONT)
     case .isolate:
-      var ways: Set<PeerProxies.Way> = []
+      var links: Set<PeerProxies.Link> = []
       for other in founders where other != victim {
-        ways.insert(.init(from: victim, to: other))
-        ways.insert(.init(from: other, to: victim))
+        links.insert(.init(from: victim, to: other))
+        links.insert(.init(from: other, to: victim))
       }
-      proxies.cut(ways)
+      proxies.cut(links)
       try await Task.sleep(for: length)
       proxies.cut([])
     case .cutOneWay:
@@ -40,7 +41,7 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
       try await Self.joinAndLeave(cluster)
     case .killInSplit:
       let count = try Self.split(cluster, by: founders.first { $0 != victim }!, &random)
-      // A split takes some tens of milliseconds: the process ends before, in or behind it.
+      // A split takes tens of milliseconds, so the kill lands before, during or after it.
       try await Task.sleep(for: .milliseconds(Int.random(in: 0...100, using: &random)))
       cluster.kill(victim)
       try await Task.sleep(for: length)
@@ -54,38 +55,38 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
     }
   }
 
-  /// Has some shard split, if more of them are allowed; returns how many there are to be.
+  /// Splits a random shard if a spare is left; returns the expected number of shards.
   private static func split(
-    _ cluster: DemoCluster, by node: UInt32, _ random: inout SplitMix
+    _ cluster: LocalCluster, by node: UInt32, _ random: inout SplitMix
   ) throws -> Int {
     guard let count = try cluster.reports()?.first?.shards.count else {
       throw CommandFailure("a node does not answer CYCLADES STATUS")
     }
-    guard count < DemoCluster.shardCount + cluster.spareShards else { return count }
+    guard count < LocalCluster.shardCount + cluster.spareShards else { return count }
     try cluster.change(["SPLIT", "\(Int.random(in: 0..<count, using: &random))"], by: node)
     return count + 1
   }
 
-  /// A fourth node gets its share, then gives everything back, and goes.
-  private static func joinAndLeave(_ cluster: DemoCluster) async throws {
-    let newcomer = try cluster.prepareNode()
-    try cluster.start(newcomer)
-    try await eventually(.seconds(90), "node \(newcomer) holding its share") {
-      try cluster.isInPlace { $0.planned?.contains(newcomer) == true }
+  /// A fourth node joins, gets its share, is drained and is removed.
+  private static func joinAndLeave(_ cluster: LocalCluster) async throws {
+    let newNode = try cluster.prepareNode()
+    try cluster.start(newNode)
+    try await eventually(.seconds(90), "node \(newNode) holding its share") {
+      try cluster.isInPlace { $0.planned?.contains(newNode) == true }
     }
-    try cluster.change(["DRAIN", "\(newcomer)"])
-    try await eventually(.seconds(90), "node \(newcomer) holding nothing") {
-      let isDrained = try cluster.isInPlace { $0.planned?.contains(newcomer) == false }
+    try cluster.change(["DRAIN", "\(newNode)"])
+    try await eventually(.seconds(90), "node \(newNode) holding nothing") {
+      let isDrained = try cluster.isInPlace { $0.planned?.contains(newNode) == false }
       return isDrained
-        && cluster.status(of: newcomer)?.shards.allSatisfy { $0.role == "none" } == true
-        && cluster.status(of: 1)?.mapVoters?.contains(newcomer) == false
+        && cluster.status(of: newNode)?.shards.allSatisfy { $0.role == "none" } == true
+        && cluster.status(of: 1)?.mapVoters?.contains(newNode) == false
     }
-    try cluster.change(["REMOVE", "\(newcomer)"])
-    cluster.leave(newcomer)
+    try cluster.change(["REMOVE", "\(newNode)"])
+    cluster.leave(newNode)
   }
 }
 
-/// Waits until something holds.
+/// Waits until a condition holds.
 func eventually(
   _ limit: Duration, _ what: String, _ isSo: () throws -> Bool
 ) async throws {

@@ -21,15 +21,15 @@ struct NumberSpecification: Specification {
   }
 }
 
-/// What clients saw of one key.
+/// The observed operations on one key.
 typealias KeyHistory = [Observation<NumberSpecification.Action, Int>]
 
-/// What one task did, in order: one operation after the other.
+/// The operations of one task, in order.
 struct HistoryRecord {
   struct Operation {
     var key: Int32
     var action: NumberSpecification.Action
-    /// `nil` for a write, and for what has no answer.
+    /// `nil` for a write, and for an operation without a reply.
     var output: Int?
     var call: UInt64
     /// `UInt64.max` where the outcome is unknown.

@@ -1,9 +1,10 @@
+import CycladesPaxos
 import CycladesClient
 import CycladesStore
 import Synchronization
 
-/// Tasks that read, write and add to a few keys as fast as they are answered, and write down what
-/// they asked and what they were told, and when.
+/// Closed-loop tasks that read, write and increment a few keys, and record each call and reply with
+/// their times.
 final class HistoryWorkload: Sendable {
   let keyCount: Int
   private let target: Int
@@ -25,7 +26,7 @@ final class HistoryWorkload: Sendable {
 
   func stop() { isStopping.store(true, ordering: .relaxed) }
 
-  /// Adds in two steps, which must be one to everybody else.
+  /// Increments in two steps, which must appear atomic to other clients.
   private static let script = """
     local sum = (redis.call('GET', KEYS[1]) or 0) + ARGV[1]
     redis.call('SET', KEYS[1], sum)
@@ -34,7 +35,7 @@ final class HistoryWorkload: Sendable {
 
   static func key(_ number: Int) -> String { "history-\(number)" }
 
-  /// One task's work, until there is enough of it.
+  /// Runs one task until the target number of operations is reached.
   func run(_ task: Int, _ client: StoreClient) async -> HistoryRecord {
     var record = HistoryRecord()
     var random = SplitMix(seed: seed &+ UInt64(task) &* 0x9e37_79b9)
@@ -52,7 +53,7 @@ final class HistoryWorkload: Sendable {
     return record
   }
 
-  /// Carries out one operation and writes it down, unless it is known to have had no effect.
+  /// Performs one operation and records it, unless it is known to have had no effect.
   func perform(
     _ action: NumberSpecification.Action, _ key: Int, _ client: StoreClient,
     _ record: inout HistoryRecord
@@ -64,7 +65,7 @@ final class HistoryWorkload: Sendable {
     do throws(StoreClientError) {
       switch action {
       case .read:
-        // A value that is no number is never right.
+        // A non-numeric value maps to a number that no history explains.
         output = try await client.getString(name).map { Int($0) ?? .min } ?? 0
       case .write(let number): try await client.set(name, number)
       case .add(let number) where Script.areKnown && number.isMultiple(of: 2):

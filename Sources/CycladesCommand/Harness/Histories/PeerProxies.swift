@@ -1,55 +1,56 @@
 import CycladesTransport
 import Logging
 
-/// Stands between nodes, so that the way from any one to any other can be cut.
+/// TCP proxies between nodes, so that the link from any node to any other can be cut.
 ///
-/// Each ordered pair has a port of its own, where the one reaches the other. While a way is cut its
-/// connections stay open and nothing passes in either direction, as when a network loses all packets;
-/// what was sent meanwhile passes when the way is open again, as TCP would have sent it again.
+/// Each ordered pair of nodes has its own port. While a link is cut, its connections stay open and
+/// nothing passes in either direction, as when a network drops all packets; data sent meanwhile
+/// passes once the link is restored, as TCP would retransmit it.
 ///
-/// Nodes look for each other also where each says that it is. That is one more port, for all others: it is cut with
-/// any way to the node, or it would lead around the cut.
+/// Nodes also dial the address that a peer announces. That is one more port, shared by all other
+/// nodes: it is cut with any link to the node, or it would bypass the cut.
 final class PeerProxies: Sendable {
-  struct Way: Hashable {
+  struct Link: Hashable {
     var from: UInt32
     var to: UInt32
   }
 
-  /// Stands for all nodes, in the ways that lead to where a node says that it is.
+  /// The `from` of the shared link to a node's announced address.
   private static let anyone: UInt32 = 0
 
   private let thread: ReactorThread
-  private let ways: [Way: ProxyWay]
-  private let ports: [Way: UInt16]
+  private let links: [Link: LinkProxy]
+  private let ports: [Link: UInt16]
 
   /// - Parameter targets: where the nodes listen for their peers.
   init(_ targets: [UInt32: UInt16], logger: Logger) throws {
-    var ways: [Way: ProxyWay] = [:]
+    var links: [Link: LinkProxy] = [:]
     for from in [Self.anyone] + targets.keys {
       for (to, port) in targets where to != from {
-        ways[Way(from: from, to: to)] = ProxyWay(to: .loopback(port: port))
+        links[Link(from: from, to: to)] = LinkProxy(to: .loopback(port: port))
       }
     }
-    self.ways = ways
-    let all = ways
+    self.links = links
+    let all = links
     thread = try ReactorThread.start(name: "proxies", logger: logger) { reactor in
-      for way in all.values { try way.listen(reactor) }
+      for link in all.values { try link.listen(reactor) }
     }
-    ports = ways.mapValues(\.port)
+    ports = links.mapValues(\.port)
   }
 
-  /// Where a node reaches another, or says that it is itself; `nil` when it does so without a proxy.
+  /// The port at which `from` reaches `to`, or which a node announces if both are equal; `nil`
+  /// without a proxy.
   func port(from: UInt32, to: UInt32) -> UInt16? {
-    ports[Way(from: from == to ? Self.anyone : from, to: to)]
+    ports[Link(from: from == to ? Self.anyone : from, to: to)]
   }
 
-  /// Cuts these ways, and opens all others.
-  func cut(_ cut: Set<Way>) {
-    let ways = ways
+  /// Cuts these links and restores all others.
+  func cut(_ cut: Set<Link>) {
+    let links = links
     thread.mailbox.post { _ in
-      for (way, proxy) in ways {
-        let isShared = way.from == Self.anyone
-        proxy.isCut = isShared ? cut.contains { $0.to == way.to } : cut.contains(way)
+      for (link, proxy) in links {
+        let isShared = link.from == Self.anyone
+        proxy.isCut = isShared ? cut.contains { $0.to == link.to } : cut.contains(link)
       }
     }
   }
@@ -60,14 +61,14 @@ final class PeerProxies: Sendable {
   }
 }
 
-/// The connections of one way. Unchecked: touched on the reactor's thread only, but for `port`, which
-/// is set before anybody asks.
-private final class ProxyWay: Endpoint, @unchecked Sendable {
+/// The connections of one link. Unchecked: used only on the reactor's thread, except `port`, which
+/// is set before it is read.
+private final class LinkProxy: Endpoint, @unchecked Sendable {
   private let target: SocketAddress
   private var reactor: Reactor!
   private var listener: Listener!
   private(set) var port: UInt16 = 0
-  /// Each end of a connection, by the other.
+  /// Maps each end of a proxied connection to the other.
   private var partners: [ConnectionID: ConnectionID] = [:]
   private var outgoing: Set<ConnectionID> = []
 

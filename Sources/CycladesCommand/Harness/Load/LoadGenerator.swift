@@ -1,4 +1,6 @@
-/// What a load run sends, and what it makes of the answers.
+import DequeModule
+
+/// Generates the commands of a load run and handles their replies.
 ///
 /// Commands go out on *lanes*, one connection each. On a lane, commands are sent in order and up to
 /// a fixed number of them wait for their reply at a time.
@@ -10,12 +12,12 @@ protocol LoadWorkload {
   /// no lane has, and nothing waits for a reply.
   mutating func next(lane: Int, into output: inout [UInt8]) -> Operation?
 
-  /// Takes a reply. Returns whether the lane may go on at once, or should pause.
-  mutating func answered(
+  /// Handles a reply. Returns whether the lane continues at once or pauses.
+  mutating func complete(
     _ operation: Operation, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace
 
-  /// Takes the news that no reply will come: the command may or may not have been executed.
+  /// Handles a command whose connection was lost: it may or may not have been executed.
   mutating func lost(_ operation: Operation, lane: Int)
 }
 
@@ -24,7 +26,7 @@ enum LoadPace: Equatable {
   case pause(milliseconds: Int)
 
   /// After an error.
-  static let holdBack = pause(milliseconds: 5)
+  static let backOff = pause(milliseconds: 5)
 }
 
 /// The shape of a load run.
@@ -33,10 +35,10 @@ struct LoadShape: Sendable {
   var ports: [UInt16]
   /// The number of connections.
   var lanes = 8
-  /// Commands on one connection that wait for their reply at a time.
+  /// The pipeline depth of each connection.
   var depth = 32
-  /// How long a command may wait for its reply before the connection is given up.
-  var patience: Duration = .seconds(10)
+  /// How long a command may wait for its reply before the connection is closed.
+  var timeout: Duration = .seconds(10)
 }
 
 /// A closed-loop load generator for Redis-protocol servers: one thread, nonblocking sockets, poll.
@@ -62,13 +64,12 @@ struct LoadGenerator<Workload: LoadWorkload> {
     var output: [UInt8] = []
     var sentCount = 0
     var input: [UInt8] = []
-    /// Commands without a reply, oldest first, from `head` on.
-    var pending: [Pending] = []
-    var head = 0
+    /// Commands awaiting a reply, oldest first.
+    var pending: Deque<Pending> = []
     var resumeAt: UInt64 = 0
     var isDone = false
 
-    var waitingCount: Int { pending.count - head }
+    var waitingCount: Int { pending.count }
   }
 
   init(_ workload: Workload, _ shape: LoadShape) {
@@ -97,13 +98,13 @@ struct LoadGenerator<Workload: LoadWorkload> {
       let soonest = lanes.lazy.map(\.resumeAt).filter { $0 > now }.min() ?? .max
       poll.wait(milliseconds: Int32(min(5, (soonest - now) / 1_000_000 + 1)))
       for index in lanes.indices {
-        if let position = lanes[index].position, poll.hasNews(position) { try receive(index) }
+        if let position = lanes[index].position, poll.isReady(position) { try receive(index) }
         giveUpIfStuck(index)
       }
     }
   }
 
-  /// Connects a lane if need be, and sends as many commands as may wait at a time.
+  /// Connects a lane if necessary, and fills its pipeline.
   private mutating func fill(_ index: Int, _ now: UInt64) {
     guard now >= lanes[index].resumeAt else { return }
     lanes[index].isDone = false
@@ -126,7 +127,7 @@ struct LoadGenerator<Workload: LoadWorkload> {
     while let socket = lanes[index].socket, lanes[index].sentCount < lanes[index].output.count {
       switch socket.send(lanes[index].output, from: lanes[index].sentCount) {
       case .moved(let count): lanes[index].sentCount += count
-      case .notNow: return
+      case .wouldBlock: return
       case .ended: return disconnect(index)
       }
     }
@@ -138,7 +139,7 @@ struct LoadGenerator<Workload: LoadWorkload> {
     guard let socket = lanes[index].socket else { return }
     switch socket.receive(into: &scratch) {
     case .moved(let count): lanes[index].input += scratch[..<count]
-    case .notNow: return
+    case .wouldBlock: return
     case .ended: return disconnect(index)
     }
     let now = monotonicNanoseconds()
@@ -149,10 +150,9 @@ struct LoadGenerator<Workload: LoadWorkload> {
       guard lanes[index].waitingCount > 0 else {
         throw CommandFailure("the server sent a reply that nobody asked for")
       }
-      let pending = lanes[index].pending[lanes[index].head]
-      lanes[index].head += 1
+      let pending = lanes[index].pending.removeFirst()
       let payload = input.span.extracting(frame.payload)
-      let pace = workload.answered(
+      let pace = workload.complete(
         pending.operation, lane: index, LoadReply(kind: frame.kind, payload: payload),
         sent: pending.sent, now: now)
       if case .pause(let milliseconds) = pace {
@@ -163,20 +163,16 @@ struct LoadGenerator<Workload: LoadWorkload> {
     }
     input.removeFirst(offset)
     swap(&input, &lanes[index].input)
-    if lanes[index].head > 1024 {
-      lanes[index].pending.removeFirst(lanes[index].head)
-      lanes[index].head = 0
-    }
   }
 
   private mutating func giveUpIfStuck(_ index: Int) {
     guard lanes[index].waitingCount > 0 else { return }
-    let waited = monotonicNanoseconds() - lanes[index].pending[lanes[index].head].sent
-    if .nanoseconds(waited) > shape.patience { disconnect(index) }
+    let waited = monotonicNanoseconds() - lanes[index].pending[0].sent
+    if .nanoseconds(waited) > shape.timeout { disconnect(index) }
   }
 
   private mutating func disconnect(_ index: Int) {
-    for pending in lanes[index].pending[lanes[index].head...] {
+    for pending in lanes[index].pending {
       workload.lost(pending.operation, lane: index)
     }
     lanes[index] = Lane(

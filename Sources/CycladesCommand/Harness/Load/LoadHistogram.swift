@@ -1,7 +1,6 @@
 import CycladesTransport
 
-/// Counts of latencies, in which every quantile is known to within 1.6 % from one nanosecond to centuries,
-/// in 30 KiB.
+/// A latency histogram of 30 KiB, accurate to 1.6 % from one nanosecond to centuries.
 struct LoadHistogram: Sendable {
   private static let scale = HistogramScale(precisionBits: 6)
 

@@ -46,7 +46,7 @@ extension Terminal {
 }
 
 extension Terminal {
-  /// Shows how many commands succeeded, for a while.
+  /// Shows the number of successful commands for `time`.
   func follow(_ load: LoadProgress, _ state: String, for time: Duration) {
     let end = ContinuousClock.now + time
     while ContinuousClock.now < end {
@@ -56,8 +56,9 @@ extension Terminal {
     }
   }
 
-  /// Lets a load go on until commands succeed for a second without a pause, and for 2.5 s at least.
-  func followUntilFlowing(_ load: LoadProgress, _ state: String, within limit: Duration) throws {
+  /// Waits until commands have succeeded for a second without a pause, and for at least 2.5 s in
+  /// all.
+  func followUntilResumed(_ load: LoadProgress, _ state: String, within limit: Duration) throws {
     let time = Stopwatch()
     var flowing = 0
     while flowing < 10 || time.seconds < 2.5 {
@@ -70,15 +71,6 @@ extension Terminal {
     }
   }
 
-  /// The sign of a promise that held, or did not.
+  /// A check mark or a cross.
   func mark(_ held: Bool) -> String { held ? styled("✓", .green) : styled("✗", .red) }
-}
-
-/// Measures time from its making.
-struct Stopwatch {
-  private let start = monotonicNanoseconds()
-
-  var nanoseconds: UInt64 { monotonicNanoseconds() - start }
-  var seconds: Double { Double(nanoseconds) / 1e9 }
-  var text: String { readable(nanoseconds: nanoseconds) }
 }

@@ -6,7 +6,7 @@ import Glibc
 final class LoadSocket {
   enum Transfer {
     case moved(Int)
-    case notNow
+    case wouldBlock
     case ended
   }
 
@@ -44,7 +44,7 @@ final class LoadSocket {
 
   private func outcome(_ count: Int) -> Transfer {
     if count >= 0 { return .moved(count) }
-    return errno == EAGAIN || errno == EINTR || errno == ENOTCONN ? .notNow : .ended
+    return errno == EAGAIN || errno == EINTR || errno == ENOTCONN ? .wouldBlock : .ended
   }
 }
 
@@ -61,14 +61,14 @@ struct LoadPoll {
     return entries.count - 1
   }
 
-  /// Sleeps until a connection has news, or the time is over.
+  /// Sleeps until a connection is ready or the timeout expires.
   mutating func wait(milliseconds: Int32) {
     unsafe entries.withUnsafeMutableBufferPointer {
       _ = unsafe poll($0.baseAddress, nfds_t($0.count), milliseconds)
     }
   }
 
-  func hasNews(_ position: Int) -> Bool { entries[position].revents != 0 }
+  func isReady(_ position: Int) -> Bool { entries[position].revents != 0 }
 }
 
 @unsafe private func withLoopback<Result>(

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Reads every key once and compares it with what the ledger allows.
+/// Reads every key once and compares it with the values that the write history allows.
 struct LoadVerification: LoadWorkload, Sendable {
-  private let ledger: LoadLedger
+  private let history: WriteHistory
   private let laneCount: Int
   private var nextKey: [Int]
   private var retries: [[Int]]
@@ -14,11 +14,11 @@ struct LoadVerification: LoadWorkload, Sendable {
   private(set) var happenedCount = 0
   /// Keys whose acknowledged write is gone.
   private(set) var lostCount = 0
-  /// The first few keys that hold what they must not hold.
+  /// Descriptions of the first few keys with wrong values.
   private(set) var findings: [String] = []
 
-  init(_ ledger: LoadLedger, lanes: Int, progress: LoadProgress) {
-    self.ledger = ledger
+  init(_ history: WriteHistory, lanes: Int, progress: LoadProgress) {
+    self.history = history
     self.progress = progress
     laneCount = lanes
     nextKey = Array(0..<lanes)
@@ -31,18 +31,18 @@ struct LoadVerification: LoadWorkload, Sendable {
       LoadWrite.appendGet(key, to: &output)
       return key
     }
-    guard nextKey[lane] < ledger.keyCount else { return nil }
+    guard nextKey[lane] < history.keyCount else { return nil }
     defer { nextKey[lane] += laneCount }
     LoadWrite.appendGet(nextKey[lane], to: &output)
     return nextKey[lane]
   }
 
-  mutating func answered(
+  mutating func complete(
     _ key: Int, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     if reply.kind == .error {
       retries[lane].append(key)
-      return .holdBack
+      return .backOff
     }
     progress.succeeded.add(1, ordering: .relaxed)
     checkedCount += 1
@@ -53,9 +53,9 @@ struct LoadVerification: LoadWorkload, Sendable {
   mutating func lost(_ key: Int, lane: Int) { retries[lane].append(key) }
 
   private mutating func judge(_ key: Int, _ reply: borrowing LoadReply) {
-    let acknowledged = ledger.acknowledged[key]
+    let acknowledged = history.acknowledged[key]
     if reply.kind == .null ? acknowledged == 0 : holds(reply, key, acknowledged) { return }
-    if ledger.uncertain[key, default: []].contains(where: { holds(reply, key, $0) }) {
+    if history.uncertain[key, default: []].contains(where: { holds(reply, key, $0) }) {
       happenedCount += 1
       return
     }

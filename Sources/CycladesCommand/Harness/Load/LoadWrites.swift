@@ -1,29 +1,29 @@
 import Synchronization
 
-/// What a thread that watches a load run may see of it, and tell it.
+/// State shared between a load run and the thread that watches it.
 final class LoadProgress: Sendable {
-  /// Commands answered well so far.
+  /// Successful commands so far.
   let succeeded = Atomic<Int>(0)
   /// Writes refused so far.
   let refused = Atomic<Int>(0)
-  /// The longest time between two successes, in nanoseconds; whoever watches may set it back.
+  /// The longest time between two successes, in nanoseconds; the watcher may reset it.
   let longestGap = Atomic<UInt64>(0)
   /// When set, no new command is sent; those that wait for a reply are still awaited.
   let isStopping = Atomic<Bool>(false)
 }
 
-/// Writes keys with `SET`: each once, or round and round until told to stop.
+/// Writes keys with `SET`: each once, or in a loop until stopped.
 ///
-/// A key belongs to one lane, so two writes of it are never on the way on two good connections.
-/// What is refused or lost is written again, with a new sequence number.
+/// A key belongs to one lane, so two writes of it are never in flight on two live connections. A
+/// refused or lost write is retried with a new sequence number.
 struct LoadWrites: LoadWorkload, Sendable {
-  private(set) var ledger: LoadLedger
+  private(set) var history: WriteHistory
   private(set) var latency = LoadHistogram()
   /// Error replies that say the write was not done.
   private(set) var refusedCount = 0
   /// Writes without a reply, or with one that leaves the outcome open.
   private(set) var uncertainCount = 0
-  /// The first error reply, word by word.
+  /// The first error reply, verbatim.
   private(set) var firstError: String?
   private let start: UInt64
   private var lastAcknowledgement: UInt64
@@ -34,8 +34,8 @@ struct LoadWrites: LoadWorkload, Sendable {
   private var retries: [[Int]]
   private let progress: LoadProgress
 
-  init(_ ledger: LoadLedger, lanes: Int, isEndless: Bool, progress: LoadProgress) {
-    self.ledger = ledger
+  init(_ history: WriteHistory, lanes: Int, isEndless: Bool, progress: LoadProgress) {
+    self.history = history
     self.isEndless = isEndless
     self.progress = progress
     laneCount = lanes
@@ -45,29 +45,29 @@ struct LoadWrites: LoadWorkload, Sendable {
     retries = .init(repeating: [], count: lanes)
   }
 
-  /// From the making of the load to the last acknowledged write, in seconds.
+  /// Seconds from the creation of the workload to the last acknowledged write.
   var seconds: Double { Double(lastAcknowledgement - start) / 1e9 }
 
   mutating func next(lane: Int, into output: inout [UInt8]) -> LoadWrite? {
     if progress.isStopping.load(ordering: .relaxed) { return nil }
     guard let key = retries[lane].popLast() ?? advance(lane) else { return nil }
-    let write = LoadWrite(key: key, sequence: ledger.issue(key))
+    let write = LoadWrite(key: key, sequence: history.issue(key))
     write.appendSet(to: &output)
     return write
   }
 
   private mutating func advance(_ lane: Int) -> Int? {
-    if nextKey[lane] >= ledger.keyCount && isEndless { nextKey[lane] = lane }
-    guard nextKey[lane] < ledger.keyCount else { return nil }
+    if nextKey[lane] >= history.keyCount && isEndless { nextKey[lane] = lane }
+    guard nextKey[lane] < history.keyCount else { return nil }
     defer { nextKey[lane] += laneCount }
     return nextKey[lane]
   }
 
-  mutating func answered(
+  mutating func complete(
     _ write: LoadWrite, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     if reply.kind == .simple && reply.payloadStarts(with: "OK") {
-      ledger.acknowledge(write)
+      history.acknowledge(write)
       latency.record(now - sent)
       progress.longestGap.max(now - lastAcknowledgement, ordering: .relaxed)
       lastAcknowledgement = now
@@ -75,24 +75,24 @@ struct LoadWrites: LoadWorkload, Sendable {
       return .proceed
     }
     if firstError == nil { firstError = reply.text }
-    if Self.saysNotDone(reply) {
+    if Self.isDefiniteFailure(reply) {
       refusedCount += 1
       progress.refused.add(1, ordering: .relaxed)
       retries[lane].append(write.key)
     } else {
       lost(write, lane: lane)
     }
-    return .holdBack
+    return .backOff
   }
 
   mutating func lost(_ write: LoadWrite, lane: Int) {
     uncertainCount += 1
-    ledger.doubt(write)
+    history.markUncertain(write)
     retries[lane].append(write.key)
   }
 
   /// Whether an error reply promises that the write did not and will not happen.
-  private static func saysNotDone(_ reply: borrowing LoadReply) -> Bool {
+  private static func isDefiniteFailure(_ reply: borrowing LoadReply) -> Bool {
     guard reply.kind == .error else { return false }
     for prefix in ["CLUSTERDOWN", "TRYAGAIN", "MOVED", "CROSSSLOT", "OOM", "LOADING"]
     where reply.payloadStarts(with: prefix) {

@@ -1,6 +1,8 @@
-/// Reads a size such as `64MB`, `1.5 GB` or `2GiB`, in any letter case, rounded down to whole bytes.
+/// Reads a size such as `64MB`, `1.5 GB` or `2GiB`, in any letter case, rounded down to whole
+/// bytes.
 ///
-/// As in redis.conf, `k`, `m`, `g` and `t` are powers of 1000, and `kb`, `mb`, `gb` and `tb` powers of 1024.
+/// As in redis.conf, `k`, `m`, `g` and `t` are powers of 1000, and `kb`, `mb`, `gb` and `tb` powers
+/// of 1024.
 func parseByteSize(_ text: String) -> Int? {
   let number = text.prefix { $0.isASCII && $0.isNumber || $0 == "." }
   let suffix = text[number.endIndex...].drop(while: \.isWhitespace).lowercased()

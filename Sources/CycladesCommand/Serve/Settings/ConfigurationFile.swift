@@ -1,6 +1,7 @@
 import CycladesServer
 
-/// A configuration file: one setting per line, as `name value` or `name = value`, named like the flags of `serve`.
+/// A configuration file: one setting per line, as `name value` or `name = value`, named like the
+/// flags of `serve`.
 ///
 /// ```
 /// # node 1 of three

@@ -183,7 +183,7 @@ struct ServeSettings: ParsableArguments {
     "leaders", "io", "log-level",
   ])
 
-  /// Takes from a file what the command line left open; returns whether there was any.
+  /// Fills in the settings that no flag has set; returns whether it changed any.
   @discardableResult
   mutating func fill(from file: ServeSettings) -> Bool {
     var isChanged = false
@@ -227,12 +227,12 @@ struct ServeSettings: ParsableArguments {
     return isChanged
   }
 
-  /// What is left open of a node that is told of no other, as somebody's who only wants to try it: clients of
-  /// Redis look for it at this port.
+  /// Applies the defaults of a standalone node, one without `--id`, `--peers` and `--join`. It
+  /// listens on Redis' default port.
   ///
-  /// The ports for a cluster's clients and nodes are any that are free, where the usual ones are taken: who has
-  /// not named them has no use for them, and whoever joins is told.
-  mutating func completeAlone() throws {
+  /// If the usual cluster and peer ports are taken, any free ones are used: a user who did not set
+  /// them does not need them, and a joining node is told.
+  mutating func applyStandaloneDefaults() throws {
     guard id == nil, peers == nil, join == nil else { return }
     id = 1
     peers = "1=\(try peerListen ?? "127.0.0.1:\(freePort(preferring: 7201))")"
@@ -241,7 +241,8 @@ struct ServeSettings: ParsableArguments {
     data = data ?? "cyclades-data"
   }
 
-  /// The cluster that is to be joined, if any: asked, or as this node last knew it when nobody answers.
+  /// The cluster to join, if any: as `--join` reports it, or as last saved if that node does not
+  /// answer.
   func joinedCluster(_ logger: Logger) async throws -> JoinedCluster? {
     guard let join else { return nil }
     guard cluster == nil, shards == nil, spareShards == nil else {
@@ -256,7 +257,7 @@ struct ServeSettings: ParsableArguments {
     do {
       let report = try await StatusReport.fetch(
         from: try SocketAddress(parsing: join), password: password, tls: try tls.asClient())
-      try await refuseNamesake(id, in: report, password)
+      try await rejectDuplicateID(id, in: report, password)
       return JoinedCluster(report, without: id)
     } catch let failure as CommandFailure {
       throw failure
@@ -271,11 +272,11 @@ struct ServeSettings: ParsableArguments {
     }
   }
 
-  /// Throws when a node with this one's number runs already: the others would take this one for it.
-  private func refuseNamesake(
+  /// Throws if a node with this ID is already running: the others would mistake this one for it.
+  private func rejectDuplicateID(
     _ id: UInt32, in report: StatusReport, _ password: String?
   ) async throws {
-    // One whose machine is gone may seem connected for a while, but does not answer.
+    // A node whose machine is gone may appear connected for a while, but does not answer.
     guard let address = report.nodes.first(where: { $0.id == id })?.plainAddress,
       let other = try? await StatusReport.fetch(
         from: try SocketAddress(parsing: address), password: password, tls: try tls.asClient()),
@@ -337,7 +338,7 @@ struct ServeSettings: ParsableArguments {
     configuration.usersFile = usersFile
     if let notifyKeyspaceEvents { configuration.keyspaceEvents = notifyKeyspaceEvents }
     if let passwordFile { configuration.password = try Self.password(in: passwordFile) }
-    configuration.reactor.frameTLS = try tls.ofNodes()
+    configuration.reactor.frameTLS = try tls.forPeers()
     configuration.tls = try tls.forClients()
     if let maxClients { configuration.maximumClients = maxClients }
     if let maxValue {

@@ -3,8 +3,8 @@ import FoundationEssentials
 
 /// Reads the part of a line of a configuration file that follows the setting's name.
 ///
-/// Names and paths can hold nearly any character, so syntax from other formats would silently become part of the
-/// value. It is refused instead, and quotes make it literal.
+/// Names and paths can hold nearly any character, so syntax from other formats would silently
+/// become part of the value. It is refused instead, and quotes make it literal.
 enum SettingValue {
   /// Returns the value without `=`, quotes and comment; a path also with `~` expanded.
   ///

@@ -27,11 +27,12 @@ struct SettingsSource {
         throw CommandFailure("\(setting.location): \(cause)")
       }
     }
-    try settings.completeAlone()
+    try settings.applyStandaloneDefaults()
     (self.settings, self.lines) = (settings, lines)
   }
 
-  /// Adds file and line to an error that a setting of the file caused; returns other errors unchanged.
+  /// Adds file and line to an error that a setting of the file caused; returns other errors
+  /// unchanged.
   func locating(_ error: any Error) -> any Error {
     guard let path else { return error }
     let message = "\(error)"

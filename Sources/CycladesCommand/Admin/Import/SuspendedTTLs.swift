@@ -2,23 +2,23 @@ import CycladesClient
 import CycladesStore
 import Foundation
 
-/// Deadlines that lie too late by ages for as long as a server is followed.
+/// Suspends TTLs while a server is followed, by moving expiry times far into the future.
 ///
-/// A replica of Redis does not let keys end by its own clock, but waits until it is told: a change that lets the
-/// key stay may still be on its way. Here every key ends by itself; so it gets a deadline that is not reached
-/// meanwhile, and the true one at the end.
-enum PostponedDeadlines {
-  /// In milliseconds, over 100,000 years. A deadline behind it was postponed.
+/// A Redis replica does not expire keys by its own clock but waits for the primary's DEL, because a
+/// change that extends the TTL may still be in flight. Cyclades always expires keys itself, so
+/// imported keys get an unreachable expiry time, and the real one when the import ends.
+enum SuspendedTTLs {
+  /// In milliseconds, over 100,000 years. Any later expiry time is a suspended one.
   private static let delay: Int64 = 1 << 52
 
-  /// The same command with a deadline that is postponed, if it sets one.
+  /// Returns the command with its expiry time suspended, if it sets one.
   ///
-  /// - Parameter now: milliseconds since 1970, for the times that Redis before 7 tells from now on.
-  static func postponing(
+  /// - Parameter now: milliseconds since 1970; Redis before 7 replicates relative TTLs.
+  static func suspending(
     _ words: [[UInt8]], now: Int64 = Int64(Date().timeIntervalSince1970 * 1000)
   ) -> [[UInt8]] {
     func word(_ text: String) -> [UInt8] { Array(text.utf8) }
-    /// A time in the unit that its command or option is named for, `EX` or `PX`, and `AT` when it is none from now on.
+    /// `name` gives the unit (`EX` or `PX`), and ends in `AT` if the time is absolute.
     func postponed(_ time: [UInt8], _ name: String) -> [UInt8] {
       guard let number = Int64(String(decoding: time, as: UTF8.self)) else { return time }
       let deadline = min(max(number, 0), delay) * (name.hasPrefix("P") ? 1 : 1000)
@@ -46,8 +46,8 @@ enum PostponedDeadlines {
     }
   }
 
-  /// Gives all keys the deadlines that were meant; those that are over by now go.
-  static func settle(_ cluster: NewCluster, progress: (Int) -> Void) async throws {
+  /// Restores the real expiry times of all keys; keys whose time has passed are deleted.
+  static func restoreTTLs(_ cluster: TargetCluster, progress: (Int) -> Void) async throws {
     var dialogue = try await cluster.dialogue()
     func words(_ name: String, _ rest: [UInt8]...) -> [[UInt8]] { [Array(name.utf8)] + rest }
     var count = 0

@@ -1,9 +1,11 @@
-/// What a client knows about every key it wrote: what must be there, and what may be.
+import CycladesPaxos
+
+/// The write history of a load run: which value each key must have, and which it may have.
 ///
 /// A key is a number; each write of it has a sequence number, and the value says both. A write is
 /// *acknowledged*, *refused* (it did not happen and never will), or *uncertain*: its reply never
 /// came, so it may have happened, or may yet happen.
-struct LoadLedger: Sendable {
+struct WriteHistory: Sendable {
   /// The last sequence number issued, by key; 0 for none.
   private var issued: [UInt32]
   /// The last sequence number acknowledged, by key; 0 for none.
@@ -30,7 +32,7 @@ struct LoadLedger: Sendable {
     acknowledged[write.key] = max(acknowledged[write.key], write.sequence)
   }
 
-  mutating func doubt(_ write: LoadWrite) {
+  mutating func markUncertain(_ write: LoadWrite) {
     uncertain[write.key, default: []].append(write.sequence)
   }
 }

@@ -1,10 +1,11 @@
+import CycladesMapReduce
 import CycladesServer
 import CycladesTransport
 import FoundationEssentials
 import Glibc
 
 /// Three nodes on this machine, each a process of its own with its own data folder.
-final class DemoCluster {
+final class LocalCluster {
   struct Node {
     var id: UInt32
     var clusterPort: UInt16
@@ -15,52 +16,53 @@ final class DemoCluster {
   }
 
   static let shardCount = 16
-  /// How many more there may be; to be set before nodes are started.
+  /// The longest that writes may stall after a node is killed.
+  static let failoverLimit: Duration = .seconds(3)
+  /// The number of spare shards; set it before starting nodes.
   var spareShards = 0
 
   private(set) var nodes: [Node]
-  /// Between the nodes, where there are any.
+  /// Proxies between the nodes, for injecting network faults.
   var proxies: PeerProxies?
-  /// How many nodes found the cluster; others joined it.
+  /// The number of founding nodes; the others joined later.
   private let founderCount: Int
-  private let stage: DemoStage
+  private let sandbox: Sandbox
 
-  init(on stage: DemoStage, nodeCount: Int = 3) throws {
-    self.stage = stage
+  init(on sandbox: Sandbox, nodeCount: Int = 3) throws {
+    self.sandbox = sandbox
     founderCount = nodeCount
     let ports = try freePorts(nodeCount * 3)
     nodes = (0..<nodeCount).map { index -> Node in
-      Self.node(UInt32(index + 1), Array(ports[(index * 3)...].prefix(3)), stage)
+      Self.node(UInt32(index + 1), Array(ports[(index * 3)...].prefix(3)), sandbox)
     }
   }
 
-  private static func node(_ id: UInt32, _ ports: [UInt16], _ stage: DemoStage) -> Node {
+  private static func node(_ id: UInt32, _ ports: [UInt16], _ sandbox: Sandbox) -> Node {
     Node(
       id: id, clusterPort: ports[0], plainPort: ports[1], peerPort: ports[2],
-      folder: "\(stage.folder)/node-\(id)")
+      folder: "\(sandbox.folder)/node-\(id)")
   }
 
-  /// Makes place for one more node, which joins the others when it is started; returns its number,
-  /// which nobody had before.
+  /// Reserves ports and a folder for a node that joins when started; returns its new ID.
   func prepareNode() throws -> UInt32 {
     let id = UInt32(nodes.count + 1)
-    nodes.append(Self.node(id, try freePorts(3), stage))
+    nodes.append(Self.node(id, try freePorts(3), sandbox))
     return id
   }
 
-  /// Ends a node that left the cluster.
+  /// Stops a node that has left the cluster.
   func leave(_ id: UInt32) {
     let index = position(of: id)
     guard let process = nodes[index].process else { return }
     nodes[index].process = nil
     process.signal(SIGTERM)
-    stage.reap(process, within: .seconds(5))
+    sandbox.reap(process, within: .seconds(5))
   }
 
-  /// Asks a node for a change of the nodes or shards; it is made unless that node ends at once.
+  /// Submits a membership or shard change, which takes effect unless that node dies immediately.
   func change(_ words: [String], by id: UInt32 = 1) throws {
     let port = nodes[position(of: id)].plainPort
-    guard ask(["CYCLADES", "NODES"] + words, port: port, patience: .seconds(2)) != nil else {
+    guard sendCommand(["CYCLADES", "NODES"] + words, port: port, timeout: .seconds(2)) != nil else {
       throw CommandFailure("node \(id) refuses \(words.joined(separator: " "))")
     }
   }
@@ -68,7 +70,7 @@ final class DemoCluster {
   /// Sends a signal to the process of a node.
   func signal(_ id: UInt32, _ number: Int32) { nodes[position(of: id)].process?.signal(number) }
 
-  /// The ports that any Redis client can use, of the nodes that run.
+  /// The plain ports of the running nodes.
   var plainPorts: [UInt16] { nodes.filter { $0.process != nil }.map(\.plainPort) }
 
   func start(_ id: UInt32) throws {
@@ -78,11 +80,11 @@ final class DemoCluster {
       "\($0.id)=127.0.0.1:\(proxies?.port(from: id, to: $0.id) ?? $0.peerPort)"
     }
     let isFounder = index < founderCount
-    nodes[index].process = try stage.start(
+    nodes[index].process = try sandbox.start(
       [
         "serve", "--id", "\(id)", "--listen", "127.0.0.1:\(node.clusterPort)",
         "--plain", "127.0.0.1:\(node.plainPort)", "--peer-listen", "127.0.0.1:\(node.peerPort)",
-        "--data", node.folder, "--reactors", "\(stage.reactors)",
+        "--data", node.folder, "--reactors", "\(sandbox.reactors)",
       ]
         + (isFounder
           ? [
@@ -93,33 +95,33 @@ final class DemoCluster {
       output: logFile(of: node))
   }
 
-  /// Ends a node at once, as a power cut would end its process.
+  /// Kills a node with SIGKILL.
   func kill(_ id: UInt32) {
     let index = position(of: id)
     guard let process = nodes[index].process else { return }
     nodes[index].process = nil
     process.signal(SIGKILL)
-    stage.reap(process, within: .seconds(5))
+    sandbox.reap(process, within: .seconds(5))
   }
 
-  /// Asks every node to stop, and tells which did not end with exit code 0.
+  /// Stops every node; returns those that did not exit with code 0.
   func stop() -> [UInt32] {
     let running = nodes.compactMap { node in node.process.map { (node.id, $0) } }
     for index in nodes.indices { nodes[index].process = nil }
     for (_, process) in running { process.signal(SIGTERM) }
-    return running.filter { stage.reap($0.1, within: .seconds(5)) != .exited(0) }.map(\.0)
+    return running.filter { sandbox.reap($0.1, within: .seconds(5)) != .exited(0) }.map(\.0)
   }
 
-  /// What a node says about itself; `nil` while it does not answer.
+  /// A node's status report; `nil` if it does not answer.
   func status(of id: UInt32) -> StatusReport? {
     let node = nodes[position(of: id)]
     guard node.process != nil,
-      let answer = ask(["CYCLADES", "STATUS"], port: node.plainPort, patience: .seconds(1))
+      let answer = sendCommand(["CYCLADES", "STATUS"], port: node.plainPort, timeout: .seconds(1))
     else { return nil }
     return try? StatusReport(json: answer)
   }
 
-  /// What every running node says about itself; `nil` while one of them does not answer.
+  /// The status reports of all running nodes; `nil` if one does not answer.
   func reports() throws -> [StatusReport]? {
     try checkProcesses()
     let running = nodes.filter { $0.process != nil }
@@ -138,7 +140,8 @@ final class DemoCluster {
     }
   }
 
-  /// Whether every shard is where the plan wants it, by those who hold it, and the plan is of a kind.
+  /// Whether every shard is placed as planned, according to its members, and some shard satisfies
+  /// `isExpected`.
   func isInPlace(_ isExpected: (StatusReport.Shard) -> Bool) throws -> Bool {
     guard let reports = try reports() else { return false }
     return reports.allSatisfy { report in
@@ -157,7 +160,7 @@ final class DemoCluster {
     }
   }
 
-  /// How many log slots up to the given marks a node has not applied; `nil` while it is silent.
+  /// How many log slots up to the given marks a node has yet to apply; `nil` if it does not answer.
   func slotsBehind(_ id: UInt32, _ marks: [UInt32: UInt64]) throws -> UInt64? {
     try checkProcesses()
     return status(of: id)?.shards.reduce(0) { sum, shard in
@@ -166,7 +169,7 @@ final class DemoCluster {
     }
   }
 
-  /// How many shards each node leads, as the first node that runs has it.
+  /// How many shards each node leads, according to the first running node.
   func leadCounts() throws -> [UInt32: Int] {
     guard let report = try reports()?.first else {
       throw CommandFailure("a node does not answer CYCLADES STATUS")
@@ -183,17 +186,17 @@ final class DemoCluster {
     return (id, counts[id, default: 0])
   }
 
-  /// Throws when a node ended that should run, with the last words of its log.
+  /// Throws if a node exited unexpectedly, with the last line of its log.
   func checkProcesses() throws {
     for (index, node) in nodes.enumerated() {
-      guard let process = node.process, let ending = stage.poll(process) else { continue }
+      guard let process = node.process, let termination = sandbox.poll(process) else { continue }
       nodes[index].process = nil
       throw CommandFailure(
-        "node \(node.id) \(ending): \(lastLine(ofFile: logFile(of: node)))")
+        "node \(node.id) \(termination.text): \(lastLine(ofFile: logFile(of: node)))")
     }
   }
 
-  private func logFile(of node: Node) -> String { "\(stage.folder)/node-\(node.id).log" }
+  private func logFile(of node: Node) -> String { "\(sandbox.folder)/node-\(node.id).log" }
 
   private func position(of id: UInt32) -> Int { Int(id) - 1 }
 }

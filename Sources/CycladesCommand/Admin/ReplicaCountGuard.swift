@@ -1,17 +1,17 @@
 import ArgumentParser
 import CycladesServer
 
-/// Keeps changes of the nodes from taking copies of shards away without a word.
-struct CopyGuard: ParsableArguments {
+/// Refuses membership changes that would silently reduce the number of replicas.
+struct ReplicaCountGuard: ParsableArguments {
   @Flag(help: "Do it although shards have fewer copies from then on.")
   var fewerCopies = false
 
-  /// Throws when a change is not to be made.
+  /// Throws if the change must not be made.
   ///
   /// - Parameters:
-  ///   - now: Where shards should be.
-  ///   - next: Where they should be after the change.
-  ///   - emptied: The node that it is to take everything from.
+  ///   - now: The current placement plan.
+  ///   - next: The plan after the change.
+  ///   - emptied: The node that the change is meant to empty.
   func check(_ now: StatusReport, _ next: StatusReport, emptying emptied: UInt32?) throws {
     if let emptied, let problem = next.problem(emptying: [emptied]) {
       throw CommandFailure(problem)
@@ -22,7 +22,7 @@ struct CopyGuard: ParsableArguments {
 }
 
 extension StatusReport {
-  /// What keeps nodes from ever being empty by this plan; `nil` when nothing does.
+  /// Explains why this plan can never empty `nodes`; `nil` if it can.
   func problem(emptying nodes: [UInt32]) -> String? {
     let stuck = nodes.filter { id in shards.contains { $0.planned?.contains(id) == true } }
     guard !stuck.isEmpty else { return nil }
@@ -30,7 +30,8 @@ extension StatusReport {
     return "no other node can take what node \(names) holds: add one first"
   }
 
-  /// What is lost by this plan in place of an earlier one; `nil` when no shard has fewer copies.
+  /// Describes the redundancy lost relative to an earlier plan; `nil` if the lowest replica count
+  /// does not drop.
   func loss(since before: StatusReport) -> String? {
     func copies(_ report: StatusReport) -> Int {
       report.shards.map { ($0.planned ?? $0.members).count }.min() ?? 0

@@ -1,14 +1,14 @@
-/// Sends one command to a server of this machine; `nil` when no good answer comes in time.
-func ask(_ words: [String], port: UInt16, patience: Duration) -> [UInt8]? {
+/// Sends one command to a local server; `nil` on an error, a null reply or a timeout.
+func sendCommand(_ words: [String], port: UInt16, timeout: Duration) -> [UInt8]? {
   var shape = LoadShape(ports: [port], lanes: 1, depth: 1)
-  shape.patience = patience
-  var generator = LoadGenerator(Question(words: words), shape)
+  shape.timeout = timeout
+  var generator = LoadGenerator(SingleCommand(words: words), shape)
   guard (try? generator.run()) != nil else { return nil }
   return generator.workload.answer
 }
 
-/// A load of one command.
-private struct Question: LoadWorkload {
+/// A workload of one command.
+private struct SingleCommand: LoadWorkload {
   let words: [String]
   private var isSent = false
   private(set) var answer: [UInt8]?
@@ -23,7 +23,7 @@ private struct Question: LoadWorkload {
     return ()
   }
 
-  mutating func answered(
+  mutating func complete(
     _ operation: Void, lane: Int, _ reply: borrowing LoadReply, sent: UInt64, now: UInt64
   ) -> LoadPace {
     if reply.kind != .error && reply.kind != .null { answer = reply.bytes }

@@ -1,16 +1,17 @@
+import CycladesMapReduce
 import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Synchronization
 
-/// Everything a run leaves behind if nobody cleans up: child processes and a temporary folder.
+/// The child processes and the temporary folder of a demo or test run.
 ///
-/// `clear` ends the processes and removes the folder; it runs at the end, after a failure, and on
+/// `clear` stops the processes and removes the folder; it runs at the end, after a failure, and on
 /// Ctrl-C.
-final class DemoStage: Sendable {
+final class Sandbox: Sendable {
   /// The temporary folder of the run.
   let folder: String
-  /// How many each node has.
+  /// Reactors per node.
   let reactors: Int
   private let keepsFolder: Bool
   private let children = Mutex<[ChildProcess]>([])
@@ -43,93 +44,85 @@ final class DemoStage: Sendable {
       return children.last
     }
     if let child { return child }
-    standStillIfInterrupted()
+    blockIfInterrupted()
     throw CommandFailure("interrupted")
   }
 
-  /// How a child ended, if it has.
-  func poll(_ child: ChildProcess) -> ChildProcess.Ending? {
-    standStillIfInterrupted()
+  /// How a child exited; `nil` while it runs.
+  func poll(_ child: ChildProcess) -> ChildProcess.Termination? {
+    blockIfInterrupted()
     return reapNow(child)
   }
 
-  /// Waits for a child to end by itself; past the limit it is killed.
+  /// Waits for a child to exit, and kills it after `limit`.
   @discardableResult
-  func reap(_ child: ChildProcess, within limit: Duration) -> ChildProcess.Ending {
-    let ending = awaitEnd(child, limit)
-    standStillIfInterrupted()
-    return ending
+  func reap(_ child: ChildProcess, within limit: Duration) -> ChildProcess.Termination {
+    let termination = awaitEnd(child, limit)
+    blockIfInterrupted()
+    return termination
   }
 
-  /// Ends every child and removes the folder; when the run is interrupted, that is done already.
+  /// Stops every child and removes the folder. After an interrupt, the signal thread does this
+  /// instead.
   func clear() {
-    standStillIfInterrupted()
+    blockIfInterrupted()
     clearAway()
   }
 
   private func clearAway() {
     let left = children.withLock { $0 }
-    // A child may have children of its own: it gets a moment to end them.
+    // Give each child a moment to stop its own children.
     for child in left { child.signal(SIGTERM) }
     for child in left { _ = awaitEnd(child, .seconds(2)) }
-    // Two may be at it, when an interruption comes at the end; then what one was about to remove is gone.
+    // Retry: an interrupt at the end of a run makes two threads remove the folder concurrently.
     for _ in 0..<10 where !keepsFolder && FileManager.default.fileExists(atPath: folder) {
       try? FileManager.default.removeItem(atPath: folder)
     }
   }
 
-  private func awaitEnd(_ child: ChildProcess, _ limit: Duration) -> ChildProcess.Ending {
+  private func awaitEnd(_ child: ChildProcess, _ limit: Duration) -> ChildProcess.Termination {
     let deadline = ContinuousClock.now + limit
     while ContinuousClock.now < deadline {
-      if let ending = reapNow(child) { return ending }
+      if let termination = reapNow(child) { return termination }
       pause(milliseconds: 5)
     }
     child.signal(SIGKILL)
     while true {
-      if let ending = reapNow(child) { return ending }
+      if let termination = reapNow(child) { return termination }
       pause(milliseconds: 1)
     }
   }
 
-  private func reapNow(_ child: ChildProcess) -> ChildProcess.Ending? {
+  private func reapNow(_ child: ChildProcess) -> ChildProcess.Termination? {
     children.withLock { children in
       guard let index = children.firstIndex(where: { $0.identifier == child.identifier }) else {
         return .signalled(0)
       }
-      guard let ending = child.poll() else { return nil }
+      guard let termination = child.poll() else { return nil }
       children.remove(at: index)
-      return ending
+      return termination
     }
   }
 
-  /// Once the run is interrupted, the end of a child is no news: the process is about to exit.
-  private func standStillIfInterrupted() {
+  /// Blocks forever after an interrupt: the process is about to exit, and its children's exits are
+  /// not failures.
+  private func blockIfInterrupted() {
     while isInterrupted.load(ordering: .sequentiallyConsistent) { pause(milliseconds: 100) }
   }
 }
 
-/// The last line of a child's log, for an error message.
-func lastLine(ofFile path: String) -> String {
-  let log = FileManager.default.contents(atPath: path) ?? Data()
-  guard let line = String(decoding: log, as: UTF8.self).split(separator: "\n").last else {
-    return "it wrote nothing to \(path)"
-  }
-  let prefix = "cyclades: "
-  return String(line.hasPrefix(prefix) ? line.dropFirst(prefix.count) : line)
-}
-
-/// What all runs on a stage may be asked.
-struct StageOptions: ParsableArguments {
+/// Options of every command that runs in a `Sandbox`.
+struct SandboxOptions: ParsableArguments {
   @Flag(name: .long, help: "Keep the data folders and logs.")
   var keep = false
 
   @Option(name: .long, help: "Threads of each node.")
   var reactors = 1
 
-  /// Makes the stage; when it is to stay, `say` hears where it is.
-  func open(_ say: (String) -> Void) throws -> DemoStage {
-    let stage = try DemoStage(keepsFolder: keep, reactors: reactors)
-    if keep { say("data and logs are in \(stage.folder)") }
-    return stage
+  /// Creates the sandbox; with `--keep`, passes its location to `say`.
+  func open(_ say: (String) -> Void) throws -> Sandbox {
+    let sandbox = try Sandbox(keepsFolder: keep, reactors: reactors)
+    if keep { say("data and logs are in \(sandbox.folder)") }
+    return sandbox
   }
 }

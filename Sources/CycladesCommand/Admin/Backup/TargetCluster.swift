@@ -6,14 +6,14 @@ import Glibc
 import Logging
 import Synchronization
 
-/// A cluster without keys, which those of a backup or of Redis are written into.
-struct NewCluster {
+/// The cluster that a restore or an import writes into.
+struct TargetCluster {
   let client: StoreClient
-  /// The plain port of the node that was asked, which answers for all shards.
+  /// The plain port of the contacted node, which serves all shards.
   private let address: SocketAddress
   private let begun = Tally()
 
-  /// How many keys were written, or are on their way.
+  /// The number of keys written or in flight.
   private final class Tally: Sendable {
     let count = Atomic(0)
   }
@@ -22,10 +22,10 @@ struct NewCluster {
     (self.client, self.address) = (client, address)
   }
 
-  /// Passes a cluster on for as long as it is used; refuses one that has keys, unless they may be there. An
-  /// interruption ends the process, and says what is left.
+  /// Connects for the duration of `use`. With `requiringEmpty`, refuses a cluster that has keys. An
+  /// interrupt exits the process and reports how much was written.
   static func with<Value>(
-    _ connect: String, demandingNoKeys: Bool = true, _ use: (NewCluster) async throws -> Value
+    _ connect: String, requiringEmpty: Bool = true, _ use: (TargetCluster) async throws -> Value
   ) async throws -> Value {
     let logger = Logger(label: "restore") { _ in SwiftLogNoOpLogHandler() }
     let report = try await StatusReport.fetch(from: try parsed(connect, "connect"))
@@ -38,11 +38,11 @@ struct NewCluster {
     configuration.tls = try environmentTLS()
     let client = try await StoreClient.connect(
       to: servers.isEmpty ? [connect] : servers, configuration: configuration, logger: logger)
-    let cluster = NewCluster(client: client, address: try SocketAddress(parsing: address))
+    let cluster = TargetCluster(client: client, address: try SocketAddress(parsing: address))
     let result: Result<Value, any Error>
     do {
-      if demandingNoKeys { try await cluster.demandNoKeys() }
-      cluster.explainInterruption(isNew: demandingNoKeys)
+      if requiringEmpty { try await cluster.requireEmpty() }
+      cluster.explainInterruption(isNew: requiringEmpty)
       result = .success(try await use(cluster))
     } catch {
       result = .failure(error)
@@ -51,14 +51,15 @@ struct NewCluster {
     return try result.get()
   }
 
-  /// A connection on which commands take effect in their order, whichever shards they concern.
+  /// Opens a connection on which commands take effect in order, across shards.
   func dialogue() async throws -> ServerDialogue {
     try await ServerDialogue.begin(with: address, on: client.executor, timeout: .seconds(5))
   }
 
-  /// Writes batches of keys, several at the same time, until there is none; returns how many keys they had.
+  /// Writes batches of keys concurrently until `next` has no more; returns the number of keys.
   ///
-  /// - Parameter next: The next batch, which must have no key of an earlier one; `nil` at the end.
+  /// - Parameter next: Returns the next batch, which must share no key with an earlier one; `nil`
+  ///   at the end.
   func write(_ next: () async throws -> KeyBatch?) async throws -> Int {
     try await withThrowingTaskGroup(of: Void.self) { group in
       var (keyCount, open) = (0, 0)
@@ -91,9 +92,9 @@ struct NewCluster {
     }
   }
 
-  /// Counts by DBSIZE, a linearizable read. INFO tells what one replica has applied, in which keys may still be
-  /// that were deleted a moment ago.
-  private func demandNoKeys() async throws {
+  /// Uses DBSIZE, a linearizable read. INFO reports what one replica has applied, which may include
+  /// keys that were just deleted.
+  private func requireEmpty() async throws {
     var dialogue = try await dialogue()
     for database in 0..<KeyName.databaseCount {
       _ = try await dialogue.ask(["SELECT", String(database)], within: .seconds(30))
@@ -121,21 +122,21 @@ struct KeyRefused: Error, CustomStringConvertible {
   }
 }
 
-/// Keys that are written at the same time, each by commands in order.
+/// Keys that are written concurrently; the commands of each key run in order.
 struct KeyBatch {
-  /// A batch has one deadline, and lies in memory.
+  /// Bounded because a batch shares one timeout and is held in memory.
   private static let (keysMax, bytesMax) = (512, 4 << 20)
 
-  /// Made by one command each.
+  /// Keys created by a single command.
   private var short: [(key: [UInt8], command: StoreCommand)] = []
-  /// Made by transactions, one after the other.
+  /// Keys created by a sequence of transactions.
   private var long: [(key: [UInt8], steps: [[StoreCommand]])] = []
   private var byteCount = 0
 
   var keyCount: Int { short.count + long.count }
   var isFull: Bool { keyCount >= Self.keysMax || byteCount >= Self.bytesMax }
 
-  /// Adds a key by the commands that make it.
+  /// Adds a key, given as the commands that create it.
   mutating func add(_ commands: [[[UInt8]]]) {
     var (steps, stepBytes) = ([[StoreCommand]](), Int.max)
     for words in commands {

@@ -1,31 +1,30 @@
 import Foundation
 
-/// For how long clients heard nothing of some slots: the longest time between two acknowledged writes, once for each
-/// range of slots that was watched.
-struct Silences {
-  /// In nanoseconds: of those that moved, while they did; and to compare with, of those that stayed meanwhile, and of
-  /// all before anything moved.
+/// Write stalls: for each watched range of slots, the longest time between two acknowledged writes.
+struct WriteStalls {
+  /// In nanoseconds: for slots while they moved; and as baselines, for slots that stayed meanwhile,
+  /// and for all slots before any move.
   var moved: [UInt64] = []
   var stayed: [UInt64] = []
   var before: [UInt64] = []
-  /// How long the host of this virtual machine had its processors do something else during the moves.
+  /// CPU steal time during the moves.
   var stolenMilliseconds = 0
 
-  /// That time since the machine was started, for all processors together; 0 where the host does not tell.
+  /// CPU steal time since boot, summed over all processors; 0 if the hypervisor does not report it.
   static var stolenMilliseconds: Int {
     let text = (try? String(contentsOfFile: "/proc/stat", encoding: .utf8)) ?? ""
     let ticks = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst(8).first
     return (ticks.flatMap { Int($0) } ?? 0) * 1000 / max(sysconf(Int32(_SC_CLK_TCK)), 1)
   }
 
-  mutating func append(_ other: Silences) {
+  mutating func append(_ other: WriteStalls) {
     moved += other.moved
     stayed += other.stayed
     before += other.before
     stolenMilliseconds += other.stolenMilliseconds
   }
 
-  /// What 99 % of the moves did not exceed; `nil` when there was none.
+  /// The 99th percentile of the moves; `nil` if there were none.
   var p99: UInt64? { Self.value(of: moved, atPercent: 99) }
 
   var lines: [String] {

@@ -1,9 +1,9 @@
 import Dispatch
 import Synchronization
 
-/// Values that a thread of its own makes, each when the one before was taken. When no more are taken, the thread waits
-/// until the process ends.
-final class Production<Value: Sendable>: Sendable {
+/// Produces values on a thread of its own, each after the previous one was taken. If the consumer
+/// stops, the thread blocks until the process exits.
+final class BackgroundProducer<Value: Sendable>: Sendable {
   private let next = Mutex<Result<Value?, any Error>>(.success(nil))
   private let isMade = DispatchSemaphore(value: 0)
   private let isTaken = DispatchSemaphore(value: 0)
@@ -25,7 +25,7 @@ final class Production<Value: Sendable>: Sendable {
     isTaken.wait()
   }
 
-  /// The next value; `nil` at the end, behind which there is nothing to take.
+  /// The next value; `nil` at the end, after which `take` must not be called again.
   func take() throws -> Value? {
     isMade.wait()
     defer { isTaken.signal() }

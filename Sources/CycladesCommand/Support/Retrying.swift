@@ -1,5 +1,6 @@
-/// Asks again while there is no answer, for ten seconds: who waits for a cluster waits also while a node is restarted.
-func patiently<Answer>(
+/// Retries `ask` every 200 ms until it succeeds or `limit` has passed, so that a waiting command
+/// survives a node's restart.
+func retrying<Answer>(
   for limit: Duration = .seconds(10), _ ask: () async throws -> Answer
 ) async throws -> Answer {
   let deadline = ContinuousClock.now + limit
