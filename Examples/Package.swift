@@ -1,15 +1,12 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// An example is one folder beside this file, and one line in `targets`.
-func example(_ name: String, _ libraries: String..., lifecycle: Bool = false) -> Target {
-  .executableTarget(
+/// To add an example, add a folder beside this file and a line to `targets`.
+func example(_ name: String, _ modules: String...) -> Target {
+  let packages = ["Logging": "swift-log", "ServiceLifecycle": "swift-service-lifecycle"]
+  return .executableTarget(
     name: name,
-    dependencies: libraries.map { .product(name: $0, package: "cyclades") } + [
-      .product(name: "Logging", package: "swift-log")
-    ]
-      + (lifecycle
-        ? [.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")] : []),
+    dependencies: modules.map { .product(name: $0, package: packages[$0] ?? "cyclades") },
     path: name,
     swiftSettings: [.swiftLanguageMode(.v6), .strictMemorySafety()])
 }
@@ -23,13 +20,16 @@ let package = Package(
   ],
   targets: [
     example("Ring", "CycladesRing"),
-    example("ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport"),
-    example("LockService", "CycladesReplication", "CycladesPaxos", "CycladesTransport"),
-    example("TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", lifecycle: true),
+    example(
+      "ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
+    example("LockService", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
+    example(
+      "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
+      "ServiceLifecycle"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
-    example("Echo", "CycladesTransport"),
-    example("EchoHandler", "CycladesTransport"),
-    example("Chat", "CycladesTransport", lifecycle: true),
-    example("Join", "CycladesMapReduce"),
+    example("Echo", "CycladesTransport", "Logging"),
+    example("EchoHandler", "CycladesTransport", "Logging"),
+    example("Chat", "CycladesTransport", "Logging", "ServiceLifecycle"),
+    example("Join", "CycladesMapReduce", "Logging"),
   ]
 )

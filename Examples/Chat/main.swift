@@ -1,7 +1,7 @@
-// Chat [PORT]: what one says, all others hear. Ctrl-C lets everybody finish, then ends.
+// Chat [PORT]: a chat room that broadcasts each line. Ctrl-C shuts it down gracefully.
 //
-// The room is an actor that lives on the reactor of the connections, so that a line from one task
-// to all others never leaves the thread. Needs the package trait "ServiceLifecycle".
+// The room is an actor that runs on the same reactor as the connections, so a broadcast never
+// switches threads. Needs the package trait "ServiceLifecycle".
 
 import CycladesTransport
 import Logging
@@ -16,11 +16,11 @@ actor Room {
 
   init(on executor: ReactorExecutor) { self.executor = executor }
 
-  /// False when somebody else has the name.
+  /// Adds a member. Returns false if the name is taken.
   func enter(_ name: String, _ writer: ConnectionWriter) async -> Bool {
     guard members[name] == nil else { return false }
     members[name] = writer
-    await say("* \(name) is here, one of \(members.count)", from: name)
+    await say("* \(name) has joined (\(members.count) in the room)", from: name)
     return true
   }
 
@@ -29,7 +29,7 @@ actor Room {
     await say("* \(name) has left", from: name)
   }
 
-  /// Who does not take a line within a second misses it: nobody holds up the room.
+  /// Broadcasts a line. A slow reader misses it after one second, so it cannot block the room.
   func say(_ line: String, from name: String) async {
     for (member, writer) in members where member != name {
       try? await writer.write(line + "\n", within: .seconds(1))
@@ -51,14 +51,14 @@ let chat = ConnectionService(server) { connection in
     return
   }
   guard await room.enter(name, connection.writer) else {
-    return try await connection.write("Somebody is called that already.\n")
+    return try await connection.write("That name is taken.\n")
   }
   do {
     while let line = try await connection.nextLine(byteLimit: 1000) {
       await room.say("\(name): \(line)", from: name)
     }
   } catch {
-    logger.info("\(name) was lost: \(error)")
+    logger.info("The connection of \(name) failed: \(error)")
   }
   await room.leave(name)
 }

@@ -1,4 +1,4 @@
-// Echo [PORT]: sends everything back. One task per connection, on the connection's reactor.
+// Echo [PORT]: an echo server. Each connection has a task, which runs on the connection's reactor.
 //
 //   $ Echo 7777 &
 //   $ nc 127.0.0.1 7777

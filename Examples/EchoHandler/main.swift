@@ -1,5 +1,5 @@
-// EchoHandler [PORT]: sends everything back, with a handler: a value per connection whose code runs
-// on the reactor, without tasks, objects or allocations.
+// EchoHandler [PORT]: an echo server written as a handler. Each connection has a struct whose
+// methods run directly on the reactor, without tasks, objects or allocations.
 
 import CycladesTransport
 import Logging
@@ -9,12 +9,12 @@ struct Echo: ConnectionHandler {
 
   mutating func received(_ bytes: RawSpan, _ io: inout ConnectionIO) -> Progress {
     byteCount += bytes.byteCount
-    io.send(received: 0..<bytes.byteCount)  // the block that the kernel filled is sent as it is
+    io.send(received: 0..<bytes.byteCount)  // Sends the received block without copying it.
     return Progress(consumed: bytes.byteCount)
   }
 
   mutating func closed(_ reason: CloseReason) {
-    print("\(byteCount) bytes, then: \(reason)")
+    print("closed after \(byteCount) bytes: \(reason)")
   }
 }
 

@@ -1,10 +1,10 @@
 import CycladesMapReduce
 import Logging
 
-/// Joins customers, "id,name", with orders, "order,id,amount": for every order the customer's name.
+/// Joins customers ("id,name") with orders ("order,id,amount") to give each order a customer name.
 ///
-/// The order of the key puts the customer before the orders of a group, so a reducer keeps one name and
-/// no list.
+/// A secondary sort puts the customer before that customer's orders, so the reducer only has to
+/// remember one name and never buffers the orders.
 struct Join: ReducingJob {
   static let name = "join"
   static let unknown = JobCounter(0, "orders without customer")

@@ -1,25 +1,26 @@
 import CycladesReplication
 import FoundationEssentials
 
-/// What a client asks of the lock service.
+/// A request to the lock service.
 enum LockRequest: Codable {
-  /// Take `lock` for `milliseconds`, unless somebody else has it; who has it may extend.
+  /// Takes `lock` for `milliseconds` unless another owner holds it. The holder can renew it.
   case acquire(lock: String, owner: String, milliseconds: UInt64)
-  /// Give `lock` back; of no effect when it ran out and another has it.
+  /// Releases `lock`. Has no effect unless `owner` still holds it.
   case release(lock: String, owner: String)
-  /// Who has it?
+  /// Returns the current holder of `lock`.
   case holder(lock: String)
 }
 
-/// Who has a lock. The token grows with every new holder: whatever the lock protects must refuse a
-/// token lower than one it has seen, because a holder that was asleep does not know that it is late.
+/// The holder of a lock. `token` is a fencing token, which increases with each new holder. The
+/// protected resource must reject a token lower than one it has seen, because a holder that was
+/// paused does not know that its lease has expired.
 struct Holder: Codable, Equatable {
   var owner: String
   var token: UInt64
   var until: UInt64
 }
 
-/// Locks that run out by themselves, replicated: time is the log's, so all replicas agree on when.
+/// Replicated locks with leases. Leases expire by log time, so all replicas agree on when.
 struct LockTable: StateMachine {
   private var holders: [String: Holder] = [:]
 
@@ -66,7 +67,7 @@ struct LockTable: StateMachine {
 
   private func encode(_ holder: Holder?, to reply: inout Reply) {
     let encoder = JSONEncoder()
-    // Replicas compare their replies, byte by byte; without this, each has an order of its own.
+    // Replicas compare their replies byte for byte, so the key order must be deterministic.
     encoder.outputFormatting = .sortedKeys
     reply.append(contentsOf: (try? encoder.encode(holder)) ?? Data())
   }

@@ -4,7 +4,7 @@ import CycladesTransport
 import FoundationEssentials
 import Logging
 
-/// A client of the lock service, beside any replica.
+/// A client of the lock service. It works through any replica.
 struct Locks {
   let replica: Replica
 
@@ -30,8 +30,8 @@ struct Locks {
   }
 }
 
-// Three replicas in one process, for a look; `LockService 2` starts the second alone, as a machine of
-// three does.
+// Without arguments, all three replicas run in this process. `LockService 2` runs only replica 2,
+// as one of three machines would.
 let own = CommandLine.arguments.dropFirst().first.flatMap { UInt32($0) }
 let folder = FileManager.default.temporaryDirectory.appending(path: "locks-\(UUID())")
 let peers: [NodeID: SocketAddress] = [
@@ -47,21 +47,21 @@ for node in peers.keys.sorted() where own == nil || node.rawValue == own {
   replicas.append(try await Replica.start(configuration, logger: logger) { LockTable() })
 }
 
-// Of three processes the first asks for locks, and the others serve until they are ended.
+// With three processes, the first one takes locks and the others serve until they are killed.
 while let own, own != 1 { try await Task.sleep(for: .seconds(1)) }
 
 let (first, second) = (Locks(replica: replicas.first!), Locks(replica: replicas.last!))
 let alice = try await first.acquire("printer", "alice", 300)
-print("alice asks, \(alice?.owner ?? "nobody") has it with token \(alice?.token ?? 0)")
+print("alice tries to lock: held by \(alice?.owner ?? "nobody"), token \(alice?.token ?? 0)")
 let refused = try await second.acquire("printer", "bob", 300)
-print("bob asks, \(refused?.owner ?? "nobody") has it")
+print("bob tries to lock: held by \(refused?.owner ?? "nobody")")
 while try await second.holder("printer") != nil { try await Task.sleep(for: .milliseconds(50)) }
-print("alice fell asleep, and the lock ran out")
+print("alice stalls, and her lease expires")
 let bob = try await second.acquire("printer", "bob", 60_000)
-print("bob asks, \(bob?.owner ?? "nobody") has it with token \(bob?.token ?? 0)")
-precondition(bob?.owner == "bob" && bob!.token > alice!.token, "tokens must grow")
+print("bob tries to lock: held by \(bob?.owner ?? "nobody"), token \(bob?.token ?? 0)")
+precondition(bob?.owner == "bob" && bob!.token > alice!.token, "fencing tokens must increase")
 try await first.release("printer", "alice")
-print("alice wakes up and gives back what is not hers: \(try await first.holder("printer")!.owner)")
+print("alice unlocks too late: still held by \(try await first.holder("printer")!.owner)")
 
 for replica in replicas { await replica.stop() }
 try FileManager.default.removeItem(at: folder)

@@ -23,7 +23,7 @@ struct Counter: StateMachine {
   }
 }
 
-// Three replicas in one process, for a look; in an app each runs on a machine of its own.
+// This example runs three replicas in one process. In production, each has its own machine.
 let folder = FileManager.default.temporaryDirectory.appending(path: "counter-\(UUID())")
 let peers: [NodeID: SocketAddress] = [
   NodeID(1): .loopback(port: 17301), NodeID(2): .loopback(port: 17302),
@@ -40,7 +40,7 @@ for node in peers.keys.sorted() {
 
 for replica in replicas {
   let reply = try await replica.propose(Array("5".utf8))
-  print("after one more 5:", String(decoding: reply, as: UTF8.self))
+  print("after adding 5:", String(decoding: reply, as: UTF8.self))
 }
 let reply = try await replicas[0].read([])
 print("read through replica 1:", String(decoding: reply, as: UTF8.self))

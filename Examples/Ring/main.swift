@@ -6,7 +6,7 @@ for zone in ["amsterdam", "dublin", "vienna"] {
 }
 let ring = try builder.build()
 print("user:1000 belongs to", ring.owner(of: "user:1000").id)
-print("its copies go to", ring.preferenceList(of: "user:1000", count: 3).map(\.id))
+print("its replicas are on", ring.preferenceList(of: "user:1000", count: 3).map(\.id))
 
 var larger = RingBuilder(ring)
 try larger.add(Member(id: "dublin-3", weight: 2, zone: "dublin"))

@@ -1,4 +1,4 @@
-// A store inside of a Swift program, and clients that sell tickets: none is lost, none is sold twice.
+// Embeds the store in a Swift program and sells tickets concurrently, each exactly once.
 
 import CycladesClient
 import CycladesServer
@@ -11,11 +11,11 @@ let folder = FileManager.default.temporaryDirectory.appending(path: "tickets-\(U
 defer { try? FileManager.default.removeItem(at: folder) }
 let logger = Logger(label: "tickets") { _ in SwiftLogNoOpLogHandler() }
 
-// One node of three in earnest; alone it shows how a program holds one.
+// This example runs one node. A production cluster has at least three.
 var configuration = StoreServerConfiguration(
   node: 1, peers: [1: try SocketAddress(parsing: "127.0.0.1:17391")], directory: folder.path)
 configuration.cluster = "tickets"
-// Clients are sent to the host that `peers` has for a node, so it must listen there.
+// Clients are redirected to a node's host in `peers`, so the node must listen on that host.
 configuration.clusterListen = try SocketAddress(parsing: "127.0.0.1:17392")
 configuration.plainListen = try SocketAddress(parsing: "127.0.0.1:17393")
 let server = StoreServer(configuration, logger: logger)
@@ -30,7 +30,7 @@ try await client.set("tickets", 300)
 let buyers = (1...8).map { buyer in
   Task {
     var own = 0
-    // Sent again after a failure, and counted once: the store knows the number of each command.
+    // The client retries after a failure, and the store deduplicates the retries.
     while try await client.increment("tickets", by: -1) >= 0 {
       _ = try await client.send("LPUSH", "buyer:\(buyer)", "ticket")
       own += 1

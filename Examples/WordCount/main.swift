@@ -15,5 +15,5 @@ struct Words: CombiningJob {
 
 var jobs = JobRegistry()
 jobs.register(Words.self)
-// In every role: it asks for jobs, works on them, and is a node of a cluster.
+// The arguments select the role: submit a job, be a worker, or be a node of a cluster.
 await MapReduceMain.run(jobs: jobs)
