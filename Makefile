@@ -47,6 +47,8 @@ MORE_TRAITS ?=
 FUZZ_SECONDS ?= 600
 COMMANDS ?= 200000
 OPERATIONS ?= 1000000
+# The release whose public API must keep compiling.
+API_BASELINE ?= f7f63ae
 
 .PHONY: help
 help: ## List the targets.
@@ -91,16 +93,33 @@ long-tests: built-tests ## Run NIGHTLY_TESTS, and the job coordinator on SEED_BL
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 
 .PHONY: lint
-lint: ## Check the format of Swift and C.
+lint: ## Check the format of Swift and C, and that each target declares exactly what it imports.
 	swift format lint --strict --parallel --recursive $(SWIFT_SOURCES)
 	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' \
 	  || { echo 'error: tab, trailing space or a line above 100 columns in C' >&2; exit 1; }
 	@echo 'Format is clean.'
+	@.ci/check_imports.py . Examples Benchmarks
 
 .PHONY: lint-scripts
 lint-scripts: ## Check Python with ruff and mypy, and shell scripts with shellcheck.
 	@.ci/setup linters "$(TOOLS)/linters"
 	.ci/lint-scripts "$(TOOLS)/linters"
+
+.PHONY: docs
+docs: setup ## Build the DocC reference into .build/docs and compile its examples; ARGS=CycladesRing checks one.
+	.ci/build_docs.py $(ARGS)
+
+.PHONY: api-check
+api-check: setup ## Fail if the public API is incompatible with that of API_BASELINE.
+	.ci/check_api.py $(API_BASELINE)
+
+.PHONY: release
+release: ## Set VERSION=x.y.z in the sources and the changelog, commit and tag. Pushes nothing.
+	@.ci/release.py "$${VERSION:-}"
+
+.PHONY: test-tooling
+test-tooling: ## Test `make release` and the checks of API, docs and imports, in throwaway repositories.
+	python3 -m unittest discover --start-directory Tests/Tooling $(ARGS)
 
 .PHONY: format
 format: ## Format all Swift files in place.

@@ -1,0 +1,111 @@
+#!/usr/bin/env python3
+"""check_api.py REVISION: fails if the working tree breaks the public API that the libraries had at REVISION.
+
+It compares twice: with all traits, to cover the declarations that traits add, and with none, to catch a
+declaration that has moved behind a trait. `package` declarations are not public API.
+
+This runs swift-api-digester directly. `swift package diagnose-api-breaking-changes` needs two full builds for each
+set of traits, and the digester's unfiltered output counts changes to `package` declarations as breaks.
+"""
+
+import io
+import json
+import subprocess
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from manifest import ROOT, Manifest
+from modules import BUILD, Modules, dependency_modules, run
+
+Node = dict[str, Any]
+
+
+def checkout(revision: str) -> Path:
+    """Returns a folder with the sources at `revision`."""
+    git = ["git", "-C", str(ROOT)]
+    command = [*git, "rev-parse", "--verify", "--quiet", revision + "^{commit}"]
+    commit = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
+    if not commit:
+        sys.exit(f"error: this clone has no revision {revision}. If it is shallow, run `git fetch --unshallow`.")
+    folder = BUILD / commit
+    if not folder.exists():
+        BUILD.mkdir(parents=True, exist_ok=True)
+        partial = Path(tempfile.mkdtemp(dir=BUILD))
+        with tarfile.open(fileobj=io.BytesIO(subprocess.check_output([*git, "archive", commit]))) as archive:
+            archive.extractall(partial)
+        partial.rename(folder)
+    return folder
+
+
+def dump(modules: Modules, name: str) -> Node:
+    """The digester's description of a library, which includes its `package` declarations."""
+    file = modules.products(name) / "api.json"
+    if not file.exists():
+        partial = file.with_suffix(".partial")
+        run(
+            *("swift-api-digester", "-dump-sdk", "-module", name, "-o", partial, "-abort-on-module-fail"),
+            *("-avoid-location", "-avoid-tool-args", *modules.search_flags),
+        )
+        partial.rename(file)
+    root: Node = json.loads(file.read_text())["ABIRoot"]
+    return root
+
+
+def public_api(modules: Modules) -> dict[str, Node]:
+    """The description of each library, without what users cannot name."""
+    roots = {name: dump(modules, name) for name in modules.manifest.libraries}
+    # Public types conform to `package` protocols, also to those of other libraries.
+    hidden = {node["usr"] for root in roots.values() for node in root.get("children", []) if node.get("isInternal")}
+
+    def is_public(node: Node) -> bool:
+        if node["kind"] == "Import":
+            return "Exported" in node.get("declAttributes", [])
+        return not node.get("isInternal") and not (node["kind"] == "Conformance" and node["usr"] in hidden)
+
+    def pruned(node: Node) -> Node:
+        lists = [key for key in ("children", "accessors", "conformances") if key in node]
+        return node | {key: [pruned(child) for child in node[key] if is_public(child)] for key in lists}
+
+    return {name: pruned(root) for name, root in roots.items()}
+
+
+def reexports(root: Node) -> set[str]:
+    return {node["name"] for node in root.get("children", []) if node["kind"] == "Import"}
+
+
+def breaks(old: Node, new: Node | None) -> list[str]:
+    if new is None:
+        return ["the library has been removed"]
+    if old == new:
+        return []
+    with tempfile.TemporaryDirectory() as folder:
+        before, after, report = (Path(folder, name) for name in ("before.json", "after.json", "report"))
+        before.write_text(json.dumps({"ABIRoot": old}))
+        after.write_text(json.dumps({"ABIRoot": new}))
+        run("swift-api-digester", "-diagnose-sdk", "-input-paths", before, "-input-paths", after, "-o", report)
+        # The report has a heading in a comment for each kind of break, and a line for each break.
+        found = [line for line in report.read_text().splitlines() if line.strip() and not line.startswith("/*")]
+    return found + [f"{name} is no longer re-exported" for name in sorted(reexports(old) - reexports(new))]
+
+
+def main(revision: str) -> None:
+    old, new = Manifest(checkout(revision)), Manifest(ROOT)
+    dependencies = dependency_modules(old, new)
+    errors = [f"error: the trait {trait} has been removed" for trait in old.traits if trait not in new.traits]
+    for label, old_traits, new_traits in [("all-traits", old.traits, new.traits), ("no-traits", [], [])]:
+        before = public_api(Modules(old, old_traits, old.folder / label, dependencies))
+        after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
+        for name, api in before.items():
+            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, after.get(name))]
+    if errors:
+        sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. Restore these declarations."]))
+    print(f"The public API of {len(old.libraries)} libraries is compatible with {revision}.")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(sys.argv[1])

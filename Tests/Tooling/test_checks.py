@@ -1,0 +1,109 @@
+"""The checks of the API, the documentation and the imports, on a small package: each fails when it should."""
+
+import os
+
+from scratch import ROOT, ScratchRepository
+
+MANIFEST = """// swift-tools-version: 6.2
+import PackageDescription
+let package = Package(
+  name: "sample",
+  products: [.library(name: "Base", targets: ["Base"]), .library(name: "Top", targets: ["Top"])],
+  traits: [.trait(name: "Extra")],
+  targets: [.target(name: "Base"), .target(name: "Top", dependencies: ["Base"])]
+)
+"""
+
+BASE = """package protocol Plumbing {}
+package struct Helper { package var size = 0 }
+public enum Color { case red }
+public struct Thing: Plumbing {
+  public var count = 0
+  public func open() {}
+  public func close() {}
+  public func flush() {}
+  package func tune() {}
+  #if Extra
+    public func extra() {}
+  #endif
+}
+"""
+
+PAGE = """# ``Base``
+
+A sample.
+
+## Overview
+
+```swift
+import Base
+
+func use(_ thing: Thing) { thing.extra() }
+```
+
+## Topics
+
+- ``Thing``
+- ``Color``
+"""
+
+
+class CheckTests(ScratchRepository):
+    def setUp(self):
+        super().setUp()
+        self.write("Package.swift", MANIFEST)
+        self.write("Sources/Base/Base.swift", BASE)
+        self.write("Sources/Base/Base.docc/Base.md", PAGE)
+        self.write("Sources/Top/Top.swift", "@_exported import Base\n")
+        self.commit()
+        # The sample has no dependencies. Sharing the module cache saves compiling the system's modules each time.
+        self.environment["DEPENDENCY_MODULES"] = str(self.root / "none")
+        (cache := ROOT / ".build/api/cache").mkdir(parents=True, exist_ok=True)
+        (self.root / ".build/api").mkdir(parents=True)
+        os.symlink(cache, self.root / ".build/api/cache")
+
+    def change(self, old, new):
+        self.replace("Sources/Base/Base.swift", old, new)
+
+    def test_api_check_accepts_additions_and_package_changes(self):
+        self.change("Plumbing", "Wiring")
+        self.change("size", "length")
+        self.change("package func tune", "public func added")
+        self.output(".ci/check_api.py", "HEAD", succeeds=True)
+
+    def test_api_check_reports_breaks(self):
+        self.change("public func open() {}", "")
+        self.change("public func extra() {}", "public func close() {}")
+        self.change("\n  public func close() {}", "")
+        self.change("public func flush", "package func flush")
+        self.change("public var count", "public package(set) var count")
+        self.change("case red", "case red, green")
+        self.write("Sources/Top/Top.swift", "import Base\n")
+        output = self.output(".ci/check_api.py", "HEAD", succeeds=False)
+        for expected in [
+            "Base (all-traits): Func Thing.open() has been removed",
+            "Base (all-traits): Func Thing.extra() has been removed",
+            "Base (no-traits): Func Thing.close() has been removed",
+            "Func Thing.flush() has been removed",
+            "Accessor Thing.count.Set() has been removed",
+            "Color.green has been added",
+            "Top (all-traits): Base is no longer re-exported",
+        ]:
+            self.assertIn(expected, output)
+
+    def test_docs_report_warnings_examples_and_missing_pages(self):
+        self.output(".ci/build_docs.py", "Base", succeeds=True)
+        self.change("public enum", "public struct Unlisted {}\npublic enum")
+        self.change("func extra", "func renamed")
+        output = self.output(".ci/build_docs.py", succeeds=False)
+        for expected in ["list Unlisted under", "Base.md:10:", "Top has no landing page"]:
+            self.assertIn(expected, output)
+        self.change("public enum", "/// See ``Missing``.\npublic enum")
+        self.assertIn("'Missing' doesn't exist", self.output(".ci/build_docs.py", "Base", succeeds=False))
+
+    def test_imports_must_match_dependencies(self):
+        self.output(".ci/check_imports.py", ".", succeeds=True)
+        self.write("Sources/Top/Top.swift", 'internal import struct DequeModule.Deque\nlet s = """\nimport Base\n"""\n')
+        output = self.output(".ci/check_imports.py", ".", succeeds=False)
+        self.assertIn("Top uses DequeModule but does not declare it", output)
+        self.assertIn("Top declares Base but does not use it", output)
