@@ -64,11 +64,11 @@ tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for
 	@.ci/setup python "$(TOOLS)/python"
 
 .PHONY: build
-build: setup ## Build the libraries and the `cyclades` command, optimised; it runs also without Swift.
+build: setup ## Build the optimised `cyclades` command; the binary runs without a Swift installation.
 	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib $(BUILD_FLAGS)
 
 .PHONY: demo
-demo: build ## Run three nodes, kill one, count words: the whole idea in a minute.
+demo: build ## Start three nodes, kill one and run a word count, in about a minute.
 	.build/release/cyclades demo $(ARGS)
 
 .PHONY: built-tests
@@ -80,7 +80,7 @@ built-tests: setup ## Build all tests, and install the programs that they run.
 	  $(TEST_BUILD_FLAGS) 2>&1 | sed -u '/^remark: Incremental compilation has been disabled/d'
 
 .PHONY: test
-test: built-tests ## Build and run the tests, or those of ARGS="--filter NAME"; IO=epoll: without io_uring.
+test: built-tests ## Build and run the tests. ARGS="--filter NAME" selects some; IO=epoll avoids io_uring.
 	@$(RUN_TESTS) $(if $(findstring --filter,$(ARGS)),,--skip '$(NIGHTLY_TESTS)') $(ARGS)
 
 .PHONY: test-runner
@@ -88,7 +88,7 @@ test-runner: built-tests ## Check that `make test` reports failures, crashes and
 	python3 Tests/Runner/test_runner.py $(TEST_EXECUTABLE)
 
 .PHONY: long-tests
-long-tests: built-tests ## Run NIGHTLY_TESTS, and the job coordinator on SEED_BLOCKS hundred seeds.
+long-tests: built-tests ## Run NIGHTLY_TESTS, and test the job coordinator with SEED_BLOCKS x 100 seeds.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) $(RUN_TESTS) --timeout 1800 \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 
@@ -130,7 +130,7 @@ built-examples: setup ## Build every example.
 	$(SWIFT) build --package-path Examples --scratch-path .build/examples --disable-index-store $(BUILD_FLAGS)
 
 .PHONY: examples
-examples: built-examples ## Talk to the examples that serve a port; run one in all its roles.
+examples: built-examples ## Test the network examples, and the WordCount example in all its roles.
 	python3 Tests/Examples/network_examples.py .build/examples/debug
 	python3 Tests/Examples/job_program.py .build/examples/debug/WordCount
 
@@ -140,7 +140,7 @@ vectors: tools ## Check the golden vectors of placement against PyPI's xxhash an
 	"$(CYCLADES_PYTHON)" Tests/Golden/ring_others_vectors.py --check
 
 .PHONY: crash-states
-crash-states: built-tests ## Recover a log from the states a power cut can leave it in, CRASH_STATES for each write.
+crash-states: built-tests ## Test log recovery after power loss, with CRASH_STATES disk states per write.
 	CYCLADES_CRASH_STATES=$(CRASH_STATES) $(RUN_TESTS) --timeout 1200 \
 	  --filter CycladesReplicationTests.CrashStateTests
 
@@ -149,7 +149,7 @@ fuzz-ring: setup ## Fuzz the decoder of ring snapshots for FUZZ_SECONDS.
 	Tests/Fuzz/ring.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz-shuffle
-fuzz-shuffle: setup ## Fuzz what MapReduce reads from files and other workers for FUZZ_SECONDS.
+fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for FUZZ_SECONDS.
 	Tests/Fuzz/shuffle.sh $(FUZZ_SECONDS)
 
 .PHONY: simulate
@@ -157,14 +157,14 @@ simulate: build ## Run SEEDS simulated clusters with faults.
 	.build/release/cyclades simulate --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
 .PHONY: simulate-nodes
-simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; and one seed twice.
+simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; check that a seed replays exactly.
 	.build/release/cyclades simulate --nodes --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 	for run in 1 2; do .build/release/cyclades simulate --nodes --seed 5 >.build/seed-5-$$run; done
 	cmp .build/seed-5-1 .build/seed-5-2
-	@echo 'The same seed did the same.'
+	@echo 'The seed replayed exactly.'
 
 .PHONY: bugs
-bugs: build ## Plant one bug after the other in the protocol; print how many seeds find each.
+bugs: build ## Plant each known bug in the protocol, and print how many seeds find it.
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 
 .PHONY: simulate-all
@@ -177,12 +177,12 @@ simulate-steady: build ## Run STEADY_SEEDS groups and SEEDS clusters of whole no
 	.build/release/cyclades simulate --nodes --steady --seeds $(SEEDS) --jobs $(JOBS)
 
 .PHONY: fixtures
-fixtures: tools build ## Open what the first release stored; check that results do not depend on the processor.
+fixtures: tools build ## Open the first release's data files; check that results do not depend on the processor.
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/fixtures.py .build/release/cyclades
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/machines.py .build/release/cyclades
 
 .PHONY: upgrade-test
-upgrade-test: tools build ## Replace the nodes of a cluster of the previous release one at a time, under checked load.
+upgrade-test: tools build ## Run a rolling upgrade from the previous release under load, and check the results.
 	Tests/Upgrade/run.sh .build/release/cyclades
 
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
@@ -198,21 +198,21 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 	@echo 'All nightly steps passed.'
 
 .PHONY: clients
-clients: tools build ## Drive a cluster with the Redis clients that people have; print the table of them.
+clients: tools build ## Test common Redis clients against a cluster and print a table of the results.
 	REQUESTS=$(REQUESTS) Tests/Clients/run.sh .build/release/cyclades
 
 .PHONY: languages
-languages: build ## The same with Redis clients for Node.js, PHP, Ruby and Go.
+languages: build ## Test Redis clients for Node.js, PHP, Ruby and Go against a cluster.
 	@.ci/setup redis languages
 	Tests/Clients/run.sh .build/release/cyclades languages
 
 .PHONY: applications
-applications: build ## Have job queues, locks and caches that live on Redis do their work; print the table of them.
+applications: build ## Test job queues, locks and caches built on Redis and print a table of the results.
 	@.ci/setup applications "$(TOOLS)/applications"
 	"$(TOOLS)/applications/bin/python3" Tests/Applications/applications.py .build/release/cyclades $(ARGS)
 
 .PHONY: redis-tests
-redis-tests: build ## Run the tests that Redis has for itself, or those of ARGS="type/hash scripting", against a cluster.
+redis-tests: build ## Run Redis' own test suite against a cluster; ARGS="type/hash scripting" selects files.
 	@.ci/setup redis tcl
 	@mkdir -p "$(TOOLS)"
 	python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS)
@@ -222,15 +222,15 @@ soak: build ## Kill a node KILLS times under load and look for lost writes.
 	timeout 7200 .build/release/cyclades soak --kills $(KILLS) $(ARGS)
 
 .PHONY: backup
-backup: tools build ## Back a cluster up while it is written to, restore it into another, compare.
+backup: tools build ## Back up a cluster under writes, restore it into another, and compare them.
 	Tests/Backup/run.sh .build/release/cyclades
 
 .PHONY: nodes
-nodes: tools build ## Add a node, and put it in the place of another, with the commands for that.
+nodes: tools build ## Test adding and replacing a node with `cyclades nodes`.
 	Tests/Nodes/run.sh .build/release/cyclades
 
 .PHONY: import
-import: tools build ## Take the keys of a real Redis over, from its dump and while clients write, and compare.
+import: tools build ## Import from a real Redis, from a dump and live under writes, and compare the keys.
 	@.ci/setup redis_server
 	timeout 120 "$(CYCLADES_PYTHON)" Tests/Import/import.py .build/release/cyclades
 	timeout 300 "$(CYCLADES_PYTHON)" Tests/Import/sources.py .build/release/cyclades
@@ -247,21 +247,21 @@ import-sizes: tools build ## Import and RESTORE elements of every size to 20,000
 	done
 
 .PHONY: packaging
-packaging: build ## Start a node as the unit of systemd does; check what the binary needs of a machine.
+packaging: build ## Start a node as the systemd unit does; check the binary's runtime dependencies.
 	Tests/Packaging/run.sh .build/release/cyclades
 	Tests/Packaging/names.sh .build/release/cyclades
 
 .PHONY: histories
-histories: build ## Check OPERATIONS of clients of a cluster in trouble to be linearizable.
+histories: build ## Run OPERATIONS client operations under faults and check them for linearizability.
 	timeout 7200 .build/release/cyclades histories --operations $(OPERATIONS) $(ARGS)
 
 .PHONY: elasticity
-elasticity: build ## Let a fourth node join under load; measure what clients see of it.
+elasticity: build ## Add a fourth node under load and measure the effect on clients.
 	@# In memory: four nodes on one disk would measure how long it makes all of them wait at once.
 	TMPDIR=$${TMPDIR:-/dev/shm} timeout 600 .build/release/cyclades elasticity $(ARGS)
 
 .PHONY: crowd
-crowd: tools build ## 10,000 clients, half of which do not read: memory, and what the others get.
+crowd: tools build ## Measure memory and service with 10,000 clients, half of which never read.
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
@@ -270,11 +270,11 @@ differential: built-tests ## Compare COMMANDS random commands with redis-server 
 	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
 
 .PHONY: fuzz-client
-fuzz-client: setup ## Fuzz what a client reads from a server for FUZZ_SECONDS.
+fuzz-client: setup ## Fuzz the client's reply parser for FUZZ_SECONDS.
 	Tests/Fuzz/client.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz-wire
-fuzz-wire: setup ## Fuzz what reads frames and logs, with sanitizers, for FUZZ_SECONDS.
+fuzz-wire: setup ## Fuzz the frame and log decoders, with sanitizers, for FUZZ_SECONDS.
 	Tests/Fuzz/run.sh $(FUZZ_SECONDS) wire
 
 .PHONY: fuzz-step
@@ -290,7 +290,7 @@ fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SEC
 	Tests/Fuzz/commands.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz
-fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run all fuzzers that are quickly built.
+fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run every fuzzer except fuzz-commands, which is slow to build.
 
 .PHONY: sanitize
 sanitize: setup ## Run the tests of transport and MapReduce under each of SANITIZERS.
@@ -315,7 +315,7 @@ bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in
 	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
 
 .PHONY: bench-failover
-bench-failover: build ## Measure how long writes stand still when a leader is killed, beside etcd and Redis Cluster.
+bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.
 	@.ci/setup redis redis_server etcd
 	python3 Benchmarks/bench-failover/bench_failover.py .build/release/cyclades $(ARGS)
 
