@@ -22,14 +22,14 @@ struct AuditRounds {
 
   private static let roundsMax = 64
   /// After this many heartbeats without agreement the leader reports it.
-  private static let patience = 20
+  private static let heartbeatsUndecidedMax = 20
 
   var newest: Round? { rounds.last }
   var newestAgreed: Round? { rounds.last { $0.agreed != nil } }
 
   subscript(slot: Slot) -> Round? { rounds.last { $0.slot == slot } }
 
-  /// True once per interval.
+  /// Returns true once per interval.
   mutating func isDue(at now: UInt64, interval: UInt64) -> Bool {
     guard now >= dueAt else { return false }
     dueAt = now + interval
@@ -37,9 +37,9 @@ struct AuditRounds {
     return true
   }
 
-  /// True once for every `patience` heartbeats without agreement.
+  /// Returns true once for every `heartbeatsUndecidedMax` heartbeats without agreement.
   mutating func hasTimedOut() -> Bool {
-    guard heartbeatsUndecided > Self.patience else { return false }
+    guard heartbeatsUndecided > Self.heartbeatsUndecidedMax else { return false }
     heartbeatsUndecided = 0
     return true
   }

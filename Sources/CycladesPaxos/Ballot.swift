@@ -1,9 +1,9 @@
-/// The number of an attempt to lead: a round, and the node that owns it.
+/// A ballot (proposal number): a round and the node that owns it. It plays the part of Raft's term.
 ///
-/// Ballots are totally ordered and no two nodes ever own the same one, so a ballot names its leader.
+/// Ballots are totally ordered and each has one owner, so a ballot identifies its leader.
 /// (*Proposal number* in "Paxos Made Simple", *ballot* in "The Part-Time Parliament".)
 public struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// Raised by a candidate above every round it knows of.
+  /// The round. A candidate chooses one above every round it knows of.
   public var round: UInt64
   /// The only node that may propose in this ballot.
   public var node: NodeID
@@ -14,7 +14,7 @@ public struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
     self.node = node
   }
 
-  /// Below every ballot that any node can own: nothing promised, nothing accepted.
+  /// The ballot below all that a node can own: nothing is promised and nothing accepted.
   public static let zero = Ballot(round: 0, node: NodeID(0))
 
   /// Orders by round, then by node.

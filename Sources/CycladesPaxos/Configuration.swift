@@ -1,30 +1,32 @@
-/// Who replicates a group, and how patient and how greedy its replicas are.
+/// The configuration of one replica: the group's initial members, timeouts and limits.
 ///
-/// All replicas of a group must be given the same members and window, for ever: a change of members
-/// is decided in the log, and governs from a window behind its slot on.
+/// All replicas of a group must always be given the same members and window. Membership changes are
+/// decided in the log, and take effect `window` slots after their own slot.
 public struct Configuration: Sendable {
   /// This node.
   public var node: NodeID
-  /// A number that this node's disk was given when it was first used; zero when it has none.
+  /// The ID that this node's disk was given when it was first used; zero if it has none.
   public var incarnation: UInt64
-  /// The first replicas. A node that joins later is not among them.
+  /// The initial members. A node that joins later is not among them.
   public var membership: Membership
-  /// The time limits.
+  /// The timeouts and intervals.
   public var timing: Timing
-  /// How many slots may be proposed beyond the last decided one, and so how many slots behind its own
-  /// a change of the membership takes effect.
+  /// The number of slots that may be proposed beyond the last decided one. A membership change
+  /// takes effect this many slots after its own.
   public var window: Int
-  /// How many bytes may be proposed and undecided before proposals are refused.
+  /// The number of undecided bytes at which proposals are refused.
   public var windowBytes: Int
-  /// Lets a leader answer reads by its clock; nil, the default, for never.
+  /// The leader lease, which lets a leader serve reads without a round trip. The default, nil,
+  /// turns leases off.
   public var lease: Lease?
-  /// How many reads may wait for confirmation before further ones are refused.
+  /// The number of reads that may wait for confirmation; further reads are refused.
   public var maximumReads: Int
 
-  /// The nodes of the first replicas, in order of preference.
+  /// The IDs of the initial members, in order of preference.
   public var members: [NodeID] { membership.members.map(\.id) }
 
-  /// Makes a configuration with defaults for a local network, of voters whose disks are not known yet.
+  /// Makes a configuration with defaults for a local network. All members are voters whose
+  /// incarnations are not known yet.
   public init(
     node: NodeID, incarnation: UInt64 = 0, members: [NodeID], timing: Timing = Timing(),
     window: Int = 64, windowBytes: Int = 64 << 20, maximumReads: Int = 65_536,
@@ -52,12 +54,14 @@ public struct Configuration: Sendable {
     self.lease = lease
   }
 
-  /// Checks what can be checked without the peers.
+  /// Checks everything that can be checked without the peers.
   func validate() throws(PaxosError) {
     guard node.rawValue != 0 else {
       throw PaxosError(.invalidConfiguration, "node 0 names no node")
     }
-    if let flaw = membership.flaw { throw PaxosError(.invalidConfiguration, flaw) }
+    if let validationError = membership.validationError {
+      throw PaxosError(.invalidConfiguration, validationError)
+    }
     guard (1...4096).contains(window), windowBytes > 0, maximumReads > 0 else {
       throw PaxosError(.invalidConfiguration, "window, windowBytes or maximumReads out of range")
     }
@@ -73,7 +77,7 @@ public struct Configuration: Sendable {
     guard timing.heartbeat > 0, timing.electionTimeout > timing.heartbeat,
       timing.electionTimeout <= Timing.limit, timing.rankDelay <= Timing.limit,
       timing.jitter <= Timing.limit, timing.diskTimeout <= Timing.limit,
-      timing.returnPatience <= Timing.limit, timing.quiescence <= Timing.limit
+      timing.returnDelay <= Timing.limit, timing.quiescence <= Timing.limit
     else {
       throw PaxosError(
         .invalidConfiguration,
@@ -82,25 +86,31 @@ public struct Configuration: Sendable {
   }
 }
 
-/// The time limits of a group, in nanoseconds.
+/// The timeouts and intervals of a group, in nanoseconds.
 public struct Timing: Sendable, Hashable {
-  /// How often a leader shows that it lives.
+  /// The interval between a leader's heartbeats.
   public var heartbeat: UInt64
-  /// How long a silent leader, or a leader's silent quorum, is waited for.
+  /// How long a follower waits for a silent leader, and a leader for a silent quorum.
   public var electionTimeout: UInt64
-  /// What each place further down the order of preference adds to the election timeout.
+  /// The time added to a node's election timeout for each member that is preferred to it.
   public var rankDelay: UInt64
-  /// The largest random addition to the election timeout; parts candidates of equal patience.
+  /// The largest random addition to the election timeout. It separates candidates whose timeouts
+  /// are otherwise equal.
   public var jitter: UInt64
-  /// How long a leader's own disk may make no progress before it steps down.
+  /// How long a leader's disk may make no progress before the leader steps down.
   public var diskTimeout: UInt64
-  /// How long a voter that is preferred to the leader must be up and keep up until it is handed the
-  /// leadership; zero for never.
-  public var returnPatience: UInt64
-  /// How long a group must have had nothing to do until it becomes quiet; zero for never.
+  /// How long a preferred voter must be up and keep up before the leadership is transferred back to
+  /// it; zero for never.
+  public var returnDelay: UInt64
+  /// The same value as ``returnDelay``.
+  public var returnPatience: UInt64 {
+    get { returnDelay }
+    set { returnDelay = newValue }
+  }
+  /// How long a group must be idle before it quiesces (stops its heartbeats); zero for never.
   public var quiescence: UInt64
 
-  /// Makes time limits, by default for nodes of one data centre.
+  /// Makes a timing. The defaults suit nodes in one data centre.
   public init(
     heartbeat: UInt64 = 50_000_000, electionTimeout: UInt64 = 500_000_000,
     rankDelay: UInt64 = 150_000_000, jitter: UInt64 = 150_000_000,
@@ -112,10 +122,10 @@ public struct Timing: Sendable, Hashable {
     self.rankDelay = rankDelay
     self.jitter = jitter
     self.diskTimeout = diskTimeout
-    self.returnPatience = returnPatience
+    returnDelay = returnPatience
     self.quiescence = quiescence
   }
 
-  /// No limit may be longer than a day: sums of them and the clock must not overflow.
+  /// The largest value of any field, one day, so that their sums with the clock cannot overflow.
   static let limit: UInt64 = 86_400_000_000_000
 }

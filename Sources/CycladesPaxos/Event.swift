@@ -1,44 +1,50 @@
-/// What can happen to a replica.
+/// An input to a replica.
 public enum Event {
-  /// Time, in nanoseconds of a clock that never goes back.
+  /// The current time, in nanoseconds of a monotonic clock.
   ///
-  /// The only clock of the core. Expected at least every half heartbeat interval.
+  /// The core has no other clock. It expects a tick at least every half heartbeat interval.
   case tick(now: UInt64)
-  /// The shell has nothing for the replica to do, and hears of these other nodes: when the group has
-  /// nothing to do either, it becomes quiet.
+  /// The shell has no work for the replica, and its failure detector considers the nodes in
+  /// `present` alive. The group quiesces if it has no work of its own either.
   ///
-  /// While a replica `isQuiet` it needs no ticks, but the shell has to say who falls `silent`.
+  /// A replica that `isQuiet` needs no ticks, but the shell must report nodes that fall `silent`.
   case idle(present: [NodeID])
-  /// Nothing was heard of a node for an election timeout; wakes those who rely on it.
+  /// The failure detector has heard nothing from a node for an election timeout. Wakes a quiescent
+  /// replica that depends on the node.
   case silent(NodeID, now: UInt64)
-  /// The process of a node has ended, as far as the shell can tell: those who follow it elect another leader
-  /// at once. When it lives all the same, a quorum that hears it keeps it.
+  /// A node's process has exited, as far as the shell can tell. Its followers elect a new leader at
+  /// once. A false report is harmless: a quorum that still hears the leader keeps it.
   case ended(NodeID, now: UInt64)
-  /// A message came in, from a node whose disk has this incarnation.
+  /// A message arrived from a node whose disk has the given incarnation.
   case received(Message, from: NodeID, incarnation: UInt64 = 0)
   /// Everything persisted with this token or an earlier one is durable.
   case persisted(token: UInt64)
-  /// A client asks the leader for a linearizable read; the answer is `readReady` or `readRefused` with
-  /// its id. A time just read from the clock of `tick` lets a lease answer at once.
+  /// A client asks the leader for a linearizable read. The result is `readReady` or `readRefused`
+  /// with the same id. Pass a fresh reading of the clock of `tick` to let a lease serve the read at
+  /// once.
   case read(id: UInt64, now: UInt64? = nil)
-  /// As `read`, but a follower asks the leader how far it must have applied, and answers then.
+  /// A follower read: like `read`, but a follower asks the leader for a read index, and serves the
+  /// read once it has applied that slot.
   case readHere(id: UInt64)
-  /// The way to a peer is open again: what was sent before may be lost.
+  /// The connection to a peer was established again. Messages sent before may have been lost.
   case connected(NodeID, incarnation: UInt64 = 0)
-  /// The log has no entries up to this slot any more: they are decided, durable and in a snapshot.
+  /// The log was compacted: the entries up to this slot are decided, durable, covered by a
+  /// snapshot, and no longer in the log.
   ///
-  /// To be told after `start`, too, when the log does not begin with slot 1.
+  /// Also report this after `start` if the log does not begin at slot 1.
   case compacted(through: Slot)
-  /// The state after this slot came as a snapshot; it is durable, and the machine holds it.
+  /// A snapshot of the state after this slot was installed: it is durable and the state machine
+  /// holds it.
   ///
-  /// Only if `canInstall(through:)` says so right before. The log may forget all up to this slot, and
-  /// must keep what it has behind it. The schedule is the one that the snapshot came with, nil when
-  /// it is the one that the replica has.
+  /// Report this only if `canInstall(through:)` returned true immediately before. The log may drop
+  /// the entries up to this slot and must keep later ones. `schedule` is the snapshot's membership
+  /// schedule, or nil if it equals the replica's.
   case installed(through: Slot, schedule: MembershipSchedule? = nil)
 }
 
 extension Event {
-  /// Whether it wakes a replica that is quiet. Give it a tick before then: its clock stood still.
+  /// Whether the event wakes a quiescent replica. If so, send a tick first, because the replica's
+  /// clock has not advanced.
   public var needsTick: Bool {
     switch self {
     case .tick, .idle, .silent, .ended, .persisted, .compacted, .received(.quiesce, _, _): false
@@ -47,43 +53,46 @@ extension Event {
   }
 }
 
-/// What a replica asks of its shell, in this order.
+/// An action that a replica asks of its shell. The shell performs effects in order.
 public enum Effect {
-  /// Write the promise behind everything persisted before it; report the token when it is durable.
+  /// Write the promise after all earlier writes, and report the token when it is durable.
   case persistPromise(Ballot, token: UInt64)
-  /// Write the entry behind everything persisted before it; report the token when it is durable.
+  /// Write the entry after all earlier writes, and report the token when it is durable.
   case persistEntry(Entry, token: UInt64)
-  /// Send the message, but not before everything persisted up to `after` is durable.
+  /// Send the message once all writes up to the token `after` are durable.
   case send(Message, to: NodeID, after: UInt64?)
-  /// Apply the decided entry. Comes in slot order, once per slot and life of the core.
+  /// Apply the decided entry. Entries come in slot order, each once in the lifetime of the core.
   case apply(Entry)
-  /// The membership was decided, in the slot applied last, and will govern from that slot on.
+  /// The slot applied last decided a new membership, which takes effect at `effectiveFrom`.
   case membershipChanged(Membership, effectiveFrom: Slot)
-  /// Send `learn` messages with the decided entries `from...through` out of the log, where they are
-  /// durable; a first part of them is enough, the peer asks on.
+  /// Read the decided entries `from...through` from the log, where they are durable, and send them
+  /// in `learn` messages. A prefix is enough; the peer asks for the rest.
   case provide(to: NodeID, from: Slot, through: Slot)
-  /// The peer needs slots that the log has lost: help it to a snapshot.
+  /// Send the peer a snapshot, because it needs slots that were compacted.
   ///
-  /// At most once per heartbeat interval and peer. May be ignored; the peer asks again.
+  /// Occurs at most once per heartbeat interval and peer. The shell may ignore it; the peer asks
+  /// again.
   case provideSnapshot(to: NodeID)
-  /// The read may be answered now: everything it must see has been applied.
+  /// The read may be served now: every write it must see has been applied.
   case readReady(id: UInt64)
-  /// The read cannot be answered here.
+  /// The read cannot be served by this replica.
   case readRefused(id: UInt64)
-  /// The state behind the slot, as the shell told its digest, is not what others have. When outvoted, a
-  /// quorum agrees on another state: this one must not be served, and is to be begun anew from a
-  /// peer's. Else there is no quorum of equals, and nothing can be done but to tell somebody.
+  /// Replicas have diverged: their digests of the state after the slot `behind` differ.
+  ///
+  /// If `isOutvoted`, a quorum agrees on another state. This replica's state must not be served,
+  /// and must be rebuilt from a peer. Otherwise no quorum agrees, and the shell can only alert an
+  /// operator.
   case stateDiffers(behind: Slot, isOutvoted: Bool)
   /// The role, the known leader or the ballot changed.
   case roleChanged(Role, leader: NodeID?, ballot: Ballot)
 }
 
-/// What a replica currently does in its group.
+/// The role of a replica in its group.
 public enum Role: Sendable, Hashable, CaseIterable {
-  /// Accepts, learns, and watches for a leader.
+  /// Accepts and learns entries, and watches for the leader's failure.
   case follower
-  /// Has raised a ballot and gathers promises.
+  /// Has started a ballot and is collecting promises.
   case candidate
-  /// Owns a ballot that a quorum promised, and proposes.
+  /// Owns a ballot that a quorum has promised, and proposes entries.
   case leader
 }

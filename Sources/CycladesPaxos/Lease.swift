@@ -1,14 +1,16 @@
-/// A leader's right to answer reads without asking anybody, while nobody else can lead.
+/// A leader lease: the right to serve reads without contacting a quorum, for a time in which no
+/// other node can become leader.
 ///
-/// Whoever echoes a heartbeat promises no other ballot for a while. The leader counts that while from
-/// the sending of the heartbeat, and shortens it by what clocks may differ. It rests on clocks that
-/// keep within the bound: the default is to go without, and to ask a quorum.
+/// A follower that acknowledges a heartbeat promises no other node's ballot for `duration`. The
+/// leader measures that time from when it sent the heartbeat, and shortens it by the maximum clock
+/// drift. Leases are safe only while clocks stay within that bound, so they are off by default and
+/// reads ask a quorum.
 ///
 /// All replicas of a group must be given the same lease, or none.
 public struct Lease: Sendable, Hashable {
-  /// How long an echo binds the node that sent it, in nanoseconds of its own clock.
+  /// How long a heartbeat acknowledgement binds its sender, in nanoseconds of the sender's clock.
   ///
-  /// Beyond the election timeout it delays the election of a new leader by the difference.
+  /// A duration longer than the election timeout delays failover by the difference.
   public var duration: UInt64
   /// How far any clock may run fast or slow, in thousandths.
   public var maximumDrift: UInt64
@@ -19,43 +21,46 @@ public struct Lease: Sendable, Hashable {
     self.maximumDrift = maximumDrift
   }
 
-  /// How long the leader may count on an echo, by its own clock: though its clock be slow and the
-  /// other one fast.
+  /// How long the leader may rely on an acknowledgement by its own clock, assuming that its clock
+  /// is slow and the follower's is fast.
   var usable: UInt64 { duration / (1000 + maximumDrift) * (1000 - maximumDrift) }
 }
 
-/// What a replica has promised by its echoes: no other ballot until some time.
+/// The lease that a follower has granted by acknowledging heartbeats: it promises no other node's
+/// ballot until the lease expires.
 struct LeaseGrant {
-  /// The ballot of the leader that may count on it; zero when that is not known.
+  /// The ballot of the leader that holds the lease; zero if unknown.
   var ballot = Ballot.zero
   var until: UInt64 = 0
-  /// Echoed since the last tick: the clock of the core is older than that, so `until` is not known.
+  /// Whether the lease was renewed since the last tick. The core's clock is older than the renewal,
+  /// so `until` is not known yet.
   var isFresh = false
 }
 
 extension Paxos {
-  /// Whether an echo still binds this node.
-  var isBound: Bool {
+  /// Whether a lease that this node granted is still in force.
+  var isBoundByLease: Bool {
     guard configuration.lease != nil, !mutation.contains(.ignoreLease) else { return false }
     return grant.isFresh || now < grant.until
   }
 
-  /// When the last echo binds this node no more; now, when none does.
-  var boundUntil: UInt64 {
-    guard isBound, let lease = configuration.lease else { return now }
+  /// When the lease that this node granted expires; `now` if none is in force.
+  var grantedLeaseEnd: UInt64 {
+    guard isBoundByLease, let lease = configuration.lease else { return now }
     return grant.isFresh ? now + lease.duration : grant.until
   }
 
-  /// Whether this node may give a ballot its vote: it is free, or bound to the very node that asks, or to a
-  /// leader that has handed over.
+  /// Whether leases allow this node to promise a ballot: none is in force, the ballot's owner holds
+  /// it, or its holder has transferred the leadership.
   func mayPromise(_ ballot: Ballot, after handover: Ballot? = nil) -> Bool {
-    !isBound || handover == grant.ballot || ballot.node == grant.ballot.node
+    !isBoundByLease || handover == grant.ballot || ballot.node == grant.ballot.node
   }
 
-  /// Binds this node to the leader that it follows; false while it is bound to another one.
+  /// Grants or renews the lease of the current leader. Returns false while another node holds one.
   ///
-  /// That somebody leads does not prove the other lease over: he may have been elected by members who have
-  /// not heard that they were replaced. Until it is over this node follows, and confirms nothing.
+  /// A new leader does not prove that the old lease has expired: it may have been elected by
+  /// members that have not learned that they were replaced. Until the old lease expires, this node
+  /// follows the new leader but confirms none of its heartbeat rounds.
   mutating func grantLease() -> Bool {
     guard mayPromise(promised) else { return false }
     grant.ballot = promised
@@ -69,7 +74,7 @@ extension Paxos {
     grant.until = now + lease.duration
   }
 
-  /// Whether this leader may answer reads by itself at a time that was just read from the clock.
+  /// Whether this leader may serve reads locally at `time`, which must be a fresh clock reading.
   func holdsLease(at time: UInt64) -> Bool {
     guard let lease = configuration.lease, let start = reads.leaseStart, commit >= proposer.opening,
       proposer.handover == nil || mutation.contains(.keepLeaseInTransfer)

@@ -1,6 +1,7 @@
-// A membership as bytes, little-endian: in the body of its entry, and in snapshots.
+// The little-endian encoding of a membership, used in the body of its log entry and in snapshots.
 //
-//   membership:  number u32 | count u16 | acceptances u16, zero for a majority | count x (id u32 | kind u8 | zero u8 x 3 | incarnation u64)
+//   membership:  number u32 | count u16 | acceptances u16, zero for a majority | count x member
+//   member:      id u32 | kind u8 | zero u8 x 3 | incarnation u64
 //   schedule:    nextFrom u64 | current | next, unless nextFrom is zero
 
 extension Membership {
@@ -18,7 +19,7 @@ extension Membership {
     return bytes
   }
 
-  /// Reads what `encoded` wrote; nil for any other bytes.
+  /// Decodes the output of `encoded`; nil for any other bytes.
   public init?(decoding bytes: [UInt8]) {
     var bytes = bytes[...]
     guard let membership = Membership(from: &bytes), bytes.isEmpty else { return nil }
@@ -40,7 +41,7 @@ extension Membership {
       else { return nil }
       members.append(Member(id: NodeID(id), incarnation: incarnation, kind: kind))
     }
-    guard flaw == nil else { return nil }
+    guard validationError == nil else { return nil }
   }
 }
 
@@ -52,7 +53,7 @@ extension MembershipSchedule {
     return bytes + current.encoded + (next?.encoded ?? [])
   }
 
-  /// Reads what `encoded` wrote; nil for any other bytes.
+  /// Decodes the output of `encoded`; nil for any other bytes.
   public init?(decoding bytes: [UInt8]) {
     var bytes = bytes[...]
     guard let nextFrom = bytes.removeLittleEndian(UInt64.self),

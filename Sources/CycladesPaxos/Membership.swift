@@ -1,14 +1,15 @@
 /// One replica of a group.
 public struct Member: Hashable, Sendable, CustomStringConvertible {
-  /// What a member does for its group. The numbers are in logs.
+  /// The part that a member plays in its group. The raw values are stored in logs.
   public enum Kind: UInt8, Sendable, Hashable, CaseIterable {
     /// Votes, and may lead.
     case voter = 1
-    /// Gets everything and votes on nothing, until it has caught up: then the leader makes it a voter.
+    /// Receives all entries but does not vote. The leader promotes it to voter once it has caught
+    /// up.
     case learner = 2
-    /// Gets everything, and never votes.
+    /// Receives all entries and never votes.
     case observer = 3
-    /// Votes, and never leads: its shell need not keep the state.
+    /// Votes but never leads, so its shell need not keep the state.
     case witness = 4
 
     /// Whether promises and acceptances of such a member count.
@@ -17,12 +18,12 @@ public struct Member: Hashable, Sendable, CustomStringConvertible {
 
   /// The node.
   public var id: NodeID
-  /// The disk that the node had when it became a member; zero while that is not known.
+  /// The ID of the disk that the node had when it became a member; zero while unknown.
   ///
-  /// A node that comes back with an empty disk has forgotten what it promised. It is another member,
-  /// and its votes do not count until the group has decided so.
+  /// A node that returns with an empty disk has forgotten its promises. It counts as a different
+  /// member, and has no vote until a membership change gives it one.
   public var incarnation: UInt64
-  /// What it does.
+  /// The part that the member plays.
   public var kind: Kind
 
   /// Makes a member.
@@ -32,29 +33,30 @@ public struct Member: Hashable, Sendable, CustomStringConvertible {
     self.kind = kind
   }
 
-  /// Whether a node with this disk is this member.
+  /// Whether a node with this incarnation is this member.
   func matches(_ node: NodeID, _ incarnation: UInt64) -> Bool {
     id == node && (self.incarnation == 0 || self.incarnation == incarnation)
   }
 
-  /// The node, and what sets it apart, as in `3 learner`.
+  /// The node ID, followed by the kind unless it is a voter, as in `3 learner`.
   public var description: String { kind == .voter ? "\(id)" : "\(id) \(kind)" }
 }
 
-/// Who replicates a group, as decided in its log.
+/// The members of a group, as decided in its log.
 ///
-/// A membership that is decided in slot *s* governs the slots from *s + window* on: no slot behind
-/// that one can have been proposed in before, as nobody proposes further than a window ahead of what
-/// is decided. (Lamport's alpha, in "Reconfiguring a State Machine".)
+/// A membership decided in slot *s* applies to the slots from *s + window* on. Nothing can have
+/// been proposed in those slots yet, because a leader proposes at most a window beyond the last
+/// decided slot. (Lamport's alpha, in "Reconfiguring a State Machine".)
 public struct Membership: Hashable, Sendable, CustomStringConvertible {
-  /// How many changes led to it.
+  /// The version: the number of changes that led to this membership.
   public var number: UInt32
-  /// All members, in order of preference: the first stands for leader the soonest.
+  /// All members, in order of preference for leadership. The first has the shortest election
+  /// timeout.
   public var members: [Member]
   /// How many voters must accept a value to decide it; nil for a majority.
   ///
-  /// An election then takes the promises of as many as it needs to meet every such quorum. With two of
-  /// five, say, writes wait for one other node, but four must be there to elect a leader. (Howard,
+  /// The election quorum is then just large enough to intersect every such quorum. With two of
+  /// five, for example, a write waits for one other node, but an election needs four. (Howard,
   /// Malkhi and Spiegelman, "Flexible Paxos".)
   public var acceptances: Int?
 
@@ -68,19 +70,19 @@ public struct Membership: Hashable, Sendable, CustomStringConvertible {
   /// The largest number of members.
   public static let limit = 32
 
-  /// How many may accept and promise.
+  /// The number of members that vote.
   private var voterCount: Int { members.count { $0.kind.votes } }
   /// How many voters must accept a value to decide it.
   public var decisionQuorum: Int { acceptances ?? voterCount / 2 + 1 }
-  /// How many voters must promise a ballot: any so many meet every quorum of a decision.
+  /// How many voters must promise a ballot. Every such quorum intersects every decision quorum.
   public var electionQuorum: Int {
     acceptances.map { voterCount + 1 - $0 } ?? voterCount / 2 + 1
   }
-  /// How many voters are enough for anything. Any two such quorums meet, too.
+  /// How many voters suffice for both elections and decisions. Any two such quorums intersect.
   public var quorum: Int { max(decisionQuorum, electionQuorum) }
 
-  /// Why no group can have this membership; nil when one can.
-  var flaw: String? {
+  /// Why the membership is invalid; nil if it is valid.
+  var validationError: String? {
     if members.count > Membership.limit { return "a group has at most \(Membership.limit) members" }
     if !members.contains(where: { $0.kind == .voter }) { return "nobody could lead" }
     if let acceptances, !(1...voterCount).contains(acceptances) {
@@ -102,13 +104,13 @@ public struct Membership: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// The membership in force behind some slot, and the one to come.
+/// The membership in force after some slot, and the pending one, if any.
 ///
-/// Part of the state of a group: it goes into snapshots, beside the machine and the sessions.
+/// The schedule is replicated state: snapshots store it beside the state machine and the sessions.
 public struct MembershipSchedule: Hashable, Sendable {
-  /// Governs the next slot.
+  /// The membership that applies to the next slot.
   public var current: Membership
-  /// Decided already; governs the slots from `nextFrom` on.
+  /// The membership that is decided and applies from `nextFrom` on.
   public var next: Membership?
   /// The first slot of the next membership; zero when there is none.
   public var nextFrom: Slot
@@ -123,18 +125,19 @@ public struct MembershipSchedule: Hashable, Sendable {
   /// The newest membership that is decided.
   public var newest: Membership { next ?? current }
 
-  /// Takes note of a membership that was decided in a slot; false when it came too late or is none.
+  /// Records a membership that was decided in a slot. Returns false if it is stale or invalid.
   ///
-  /// All replicas judge alike, so of two changes that were proposed at once the first one counts.
+  /// The rule is deterministic, so of two concurrent changes every replica takes the first.
   package mutating func decide(_ membership: Membership, in slot: Slot, window: Int) -> Bool {
-    guard next == nil, membership.number == current.number + 1, membership.flaw == nil
+    guard next == nil, membership.number == current.number + 1, membership.validationError == nil
     else { return false }
     next = membership
     nextFrom = slot + Slot(window)
     return true
   }
 
-  /// Puts the next membership in force when the next slot is its first; false when it is not.
+  /// Puts the next membership in force if it applies to the slot after `slot`; returns whether it
+  /// did.
   package mutating func advance(behind slot: Slot) -> Bool {
     guard let next, slot + 1 >= nextFrom else { return false }
     self = MembershipSchedule(current: next)

@@ -1,79 +1,125 @@
-/// What the replicas of a group say to each other.
+/// A message between the replicas of a group.
 ///
-/// Any message may be lost, repeated, delayed or overtaken. One that makes no sense where it arrives
-/// is ignored or answered with `reject`. The sender is known beside the message.
+/// Any message may be lost, duplicated, delayed or reordered. A replica ignores a message that does
+/// not apply to it, or answers with `reject`. The sender's identity is passed separately.
 public enum Message {
   // Election.
 
-  /// "May I stand for leader? I have decided up to `commit`." Changes nothing where it is heard.
+  /// Pre-vote request: "Would you vote for me? I have decided up to `commit`." It changes no
+  /// promise at the receiver. See `Paxos+PreVote.swift`.
   case canvass(commit: Slot, token: UInt64)
-  /// The answer to a canvass, with what the voter has promised and decided.
+  /// Pre-vote reply, with the voter's promised ballot and last decided slot.
   case canvassReply(granted: Bool, promised: Ballot, commit: Slot, token: UInt64)
-  /// Phase 1a: "promise to accept nothing below `ballot`, and tell me what you accepted from `from`".
+  /// Prepare (phase 1a): "Promise to accept nothing below `ballot`, and report what you accepted
+  /// from slot `from` on."
   ///
-  /// The leader of the ballot `after`, if any, has asked the candidate to take over. What the candidate is
-  /// `holding` need not be sent to it.
+  /// In a leadership transfer, `after` is the ballot of the leader that asked the candidate to take
+  /// over. The entries that `holding` describes need not be reported.
   case prepare(Ballot, from: Slot, after: Ballot? = nil, holding: Holding? = nil)
-  /// Phase 1b: promised; `entries` are all that the sender accepted from `from`, in slot order, but for those
-  /// that the candidate has itself, or has a later one for.
+  /// Promise (phase 1b). `entries` are those that the sender accepted from slot `from` on, in slot
+  /// order, except where the candidate holds the same entry or a later one.
   ///
-  /// Of the `unknown` slots some are damaged on its disk: there it may have accepted something else.
+  /// Some slots in `unknown` are damaged on the sender's disk, so it cannot say what it accepted
+  /// there.
   case promise(
     Ballot, from: Slot, commit: Slot, entries: [Entry], unknown: ClosedRange<Slot>? = nil)
-  /// "Not in your ballot of this `round`": the sender promised more, or has decided more.
+  /// Rejects the receiver's ballot of this `round`: the sender has promised a higher ballot or has
+  /// decided more slots.
   case reject(round: UInt64, promised: Ballot, commit: Slot)
-  /// "Stand for leader at once": from the leader of the ballot, to one that has all it has.
+  /// TimeoutNow: the leader of the ballot tells an up-to-date follower to start an election at
+  /// once, without a pre-vote.
   case stand(Ballot)
 
   // Proposal.
 
-  /// Phase 2a: "accept this in its ballot".
+  /// Accept (phase 2a): "Accept this entry in its ballot."
   case accept(Entry)
-  /// Phase 2b: everything up to `through` is accepted in `ballot`, or decided, and durable.
+  /// Accepted (phase 2b): every slot up to `through` is durable, and either decided or accepted in
+  /// `ballot`.
   case accepted(Ballot, through: Slot)
 
   // Decision.
 
-  /// The leader lives, has decided up to `commit`, and has proposed up to `last`.
+  /// Heartbeat: the leader is alive, has decided up to `commit`, and has proposed up to `last`.
   case heartbeat(Ballot, commit: Slot, last: Slot, round: UInt64)
-  /// Echoes the round, which confirms the ballot; `through` is as in `accepted`.
+  /// Acknowledges a heartbeat round, which confirms the ballot. `through` is as in `accepted`.
   case heartbeatReply(Ballot, through: Slot, round: UInt64)
-  /// "I have decided up to `commit`, and have nothing more to say for now: be quiet, too, or answer."
+  /// Quiesce: "I have decided up to `commit` and am going idle. Do the same, or reply if you
+  /// cannot."
   case quiesce(Ballot, commit: Slot)
-  /// "Behind the slot the digest of my state is this one, what is yours?" The verdict is what a quorum
-  /// agrees on.
+  /// Audit: "This is the digest of my state after the slot; send me yours." If `isVerdict`, the
+  /// digest is the one that a quorum agrees on.
   case audit(Ballot, slot: Slot, digest: UInt64, isVerdict: Bool)
-  /// The digest of the sender's state behind the slot.
+  /// The digest of the sender's state after the slot.
   case auditReply(Ballot, slot: Slot, digest: UInt64)
-  /// "Up to which slot must I have applied to answer a read that came just now?"
+  /// ReadIndex request: "Which slot must I have applied to serve a read that has just arrived?"
   case readIndex(token: UInt64)
-  /// The answer, after a quorum has confirmed the leader.
+  /// ReadIndex reply, sent after a quorum has confirmed the leader.
   case readIndexReply(token: UInt64, slot: Slot)
-  /// "Send me what was decided, from this slot on; the last of your heartbeats that I heard is of this `round`."
+  /// Catch-up request: "Send me the decided entries from this slot on."
   ///
-  /// The round is 0 when none was heard, or who is asked does not lead.
+  /// `round` is the last heartbeat round received from the addressee; 0 if there was none or the
+  /// addressee is not the leader.
   case fetch(from: Slot, round: UInt64 = 0)
-  /// Decided entries in slot order, out of the sender's log.
+  /// Decided entries from the sender's log, in slot order.
   case learn([Entry])
 }
 
-/// What a candidate has accepted: an entry in each slot from the first that it asks about through this one, of
-/// this ballot or a higher one.
+/// A summary of the entries that a candidate has accepted: it has one in every slot from the first
+/// that its `prepare` asks about up to `through`, each of `ballot` or a higher one.
 public struct Holding: Hashable, Sendable {
   /// The lowest ballot of these entries.
   public var ballot: Ballot
   /// The last of these slots.
   public var through: Slot
 
-  /// Makes a note of what a candidate has.
+  /// Makes a summary.
   public init(ballot: Ballot, through: Slot) {
     self.ballot = ballot
     self.through = through
   }
 
-  /// Whether what was accepted in a slot, in a ballot, changes nothing for the candidate: of two entries the one
-  /// of the higher ballot counts, and of one ballot there is only one.
-  func outdoes(_ ballot: Ballot, in slot: Slot) -> Bool {
+  /// Whether the candidate has no use for an entry accepted in this ballot and slot: the higher
+  /// ballot wins, and one ballot has only one entry per slot.
+  func supersedes(_ ballot: Ballot, in slot: Slot) -> Bool {
     slot <= through && ballot <= self.ballot
+  }
+}
+
+extension Message {
+  /// Whether all numbers are small enough for arithmetic without overflow. No correct replica sends
+  /// any other message.
+  var isPlausible: Bool {
+    func isInRange(_ ballot: Ballot) -> Bool { ballot.round < 1 << 62 }
+    func isInRange(_ slot: Slot) -> Bool { slot <= Paxos.slotMax }
+    func isInRange(_ entry: Entry) -> Bool {
+      isInRange(entry.ballot) && isInRange(entry.slot) && entry.commit < entry.slot
+    }
+    switch self {
+    case .canvass(let commit, _): return isInRange(commit)
+    case .canvassReply(_, let promised, let commit, _):
+      return isInRange(promised) && isInRange(commit)
+    case .prepare(let ballot, let from, let handover, let holding):
+      return isInRange(ballot) && isInRange(from) && from > 0 && isInRange(handover ?? .zero)
+        && isInRange(holding?.through ?? 0)
+    case .readIndex: return true
+    case .readIndexReply(_, let slot): return isInRange(slot)
+    case .promise(let ballot, let from, let commit, let entries, let unknown):
+      return isInRange(ballot) && isInRange(from) && isInRange(commit)
+        && entries.allSatisfy(isInRange)
+        && isInRange(unknown?.upperBound ?? 0)
+    case .stand(let ballot): return isInRange(ballot)
+    case .reject(_, let promised, let commit): return isInRange(promised) && isInRange(commit)
+    case .accept(let entry): return isInRange(entry)
+    case .accepted(let ballot, let through): return isInRange(ballot) && isInRange(through)
+    case .heartbeat(let ballot, let commit, let last, _):
+      return isInRange(ballot) && isInRange(commit) && isInRange(last)
+    case .quiesce(let ballot, let commit): return isInRange(ballot) && isInRange(commit)
+    case .heartbeatReply(let ballot, let through, _): return isInRange(ballot) && isInRange(through)
+    case .audit(let ballot, let slot, _, _), .auditReply(let ballot, let slot, _):
+      return isInRange(ballot) && isInRange(slot) && slot > 0
+    case .fetch(let from, _): return isInRange(from) && from > 0
+    case .learn(let entries): return entries.allSatisfy(isInRange)
+    }
   }
 }

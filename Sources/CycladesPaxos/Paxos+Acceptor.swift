@@ -1,17 +1,17 @@
-// The acceptor: promises, accepted entries, and when they are durable.
+// The acceptor: promises, accepted entries, and their durability.
 
 extension Paxos {
-  /// Promises a ballot, and gives up whatever was going on in a lower one.
+  /// Promises a ballot, and abandons any role in a lower one.
   ///
-  /// Whatever is said in the ballot from now on waits for `promiseToken`.
+  /// Every later message of the ballot waits for `promiseToken`.
   mutating func promise(_ ballot: Ballot) {
     precondition(ballot > promised)
     becomeFollower()
     election.noteBallot()
-    // Whoever has taken over once is asked without delay the next time.
-    if proposer.transfer?.target == ballot.node { returnDelay = 0 }
+    // The transfer succeeded, so the next one needs no backoff.
+    if proposer.transfer?.target == ballot.node { transferBackoff = 0 }
     promised = ballot
-    through = commit
+    match = commit
     acknowledged = 0
     leaderCommit = 0
     leaderRound = 0
@@ -27,20 +27,21 @@ extension Paxos {
     token += 1
     window.store(entry, token: token)
     durable = min(durable, entry.slot - 1)
-    through = max(through, entry.slot)
+    match = max(match, entry.slot)
     outbox.append(.persistEntry(entry, token: token))
   }
 
-  /// Whether the window can take a slot before the disk and the decisions have caught up.
+  /// Whether the window has room for a slot before the disk and the commit index advance.
   ///
-  /// A leader keeps within `configuration.window` beyond what is decided; the rest is for a disk
-  /// that lags behind the decisions of the others.
+  /// A leader stays within `configuration.window` of the commit index. The rest of the room is for
+  /// a disk that lags the decisions of the other replicas.
   func hasRoom(for slot: Slot) -> Bool {
     slot <= min(commit, durable) + Slot(4 * configuration.window)
   }
 
-  /// Whether a follower can hold one more entry: what its disk or the decisions lag behind by is bounded in
-  /// bytes, too. What takes no further slot, or follows on nothing that waits, always goes in.
+  /// Whether a follower can accept an entry for a slot. Besides `hasRoom(for:)` there is a limit in
+  /// bytes, which does not apply to an entry that replaces another or directly follows the decided,
+  /// durable slots.
   ///
   /// An outvoted replica takes no new slots: it drops its log once all of it is decided.
   func canHold(_ slot: Slot) -> Bool {
@@ -64,33 +65,33 @@ extension Paxos {
       decideByQuorum()
       // The disk may be what the ballot waited for.
       openBallot()
-      pumpAll()
+      broadcastEntries()
     }
     releaseSlots()
   }
 
-  /// Counts the slots that have become durable one behind the other.
+  /// Advances `durable` over consecutive durable slots.
   mutating func advanceDurable() {
     while window.holds(durable + 1), window.token(durable + 1) <= durableToken { durable += 1 }
   }
 
-  /// Counts the slots that were accepted in the promised ballot one behind the other.
-  mutating func advanceThrough() {
-    while window.holds(through + 1), window.ballot(through + 1) == promised { through += 1 }
+  /// Advances `match` over consecutive slots that were accepted in the promised ballot.
+  mutating func advanceMatch() {
+    while window.holds(match + 1), window.ballot(match + 1) == promised { match += 1 }
   }
 
-  /// Whether the disk has taken too long over something.
+  /// Whether a write has made no progress for the disk timeout.
   var isDiskStalled: Bool { now - diskProgressAt >= configuration.timing.diskTimeout }
 
-  /// What this replica may say it has accepted.
-  var acceptedThrough: Slot {
-    mutation.contains(.acknowledgeBeforeDurable) ? through : min(durable, through)
+  /// The match index that this replica may report: the durable part of `match`.
+  var durableMatch: Slot {
+    mutation.contains(.acknowledgeBeforeDurable) ? match : min(durable, match)
   }
 
-  /// Tells the leader about entries that became durable since the last time, in one message.
+  /// Acknowledges all entries that became durable since the last acknowledgement, in one message.
   mutating func acknowledge() {
-    guard let leader, acceptedThrough > acknowledged else { return }
-    acknowledged = acceptedThrough
+    guard let leader, durableMatch > acknowledged else { return }
+    acknowledged = durableMatch
     send(.accepted(promised, through: acknowledged), to: leader, after: promiseToken)
   }
 
@@ -98,68 +99,72 @@ extension Paxos {
     _ ballot: Ballot, from: Slot, after handover: Ballot?, holding: Holding?, sender: NodeID
   ) {
     guard ballot.node == sender else { return }
-    // Whoever is bound stays silent; the candidate asks again.
+    // A node that is bound by a lease does not reply; the candidate retries.
     guard ballot < promised || mayPromise(ballot, after: handover) else { return }
-    // A candidate that has decided less than this replica would have to be told decided entries
-    // without bound, so it must fetch them first; see `tellableFrom`.
-    guard ballot >= promised, from > tellableFrom else {
+    // A candidate that has decided less than this replica would need an unbounded promise, so it
+    // must fetch the decided entries first; see `reportableAfter`.
+    guard ballot >= promised, from > reportableAfter else {
       reject(ballot, to: sender)
       return
     }
     if ballot > promised {
       promise(ballot)
       if handover == grant.ballot { grant = LeaseGrant() }
-      awaitLeader(patience: ballotPatience)
+      resetElectionTimer(timeout: ballotTimeout)
     }
-    // It is asked again because it is large, as a rule. Copies would hold up all that follows, also the next ballot.
-    if let told, told.ballot == ballot, told.from == from, now < told.until { return }
+    // A repeated prepare usually means that the promise is large and still in flight. Sending it
+    // again would delay all later messages, including the next ballot's.
+    if let promiseInFlight, promiseInFlight.ballot == ballot, promiseInFlight.from == from,
+      now < promiseInFlight.until
+    {
+      return
+    }
     var entries: [Entry] = []
     if from <= window.last {
       for slot in from...window.last where window.holds(slot) {
-        if holding?.outdoes(window.ballot(slot), in: slot) == true { continue }
+        if holding?.supersedes(window.ballot(slot), in: slot) == true { continue }
         entries.append(window.entry(slot))
       }
     }
     if !entries.isEmpty, !mutation.contains(.electInHaste) {
-      told = (ballot, from, until: now + 2 * ballotPatience)
+      promiseInFlight = (ballot, from, until: now + 2 * ballotTimeout)
     }
     let unknown = mutation.contains(.damageIsNothing) ? nil : window.damage(from: from)
-    // Waits for the newest token, so that the entries it tells of are durable too.
+    // Wait for the newest token, so that the reported entries are durable too.
     send(
       .promise(ballot, from: from, commit: commit, entries: entries, unknown: unknown),
       to: sender, after: token)
   }
 
-  /// The slot behind which this replica can tell a candidate all that it accepted.
+  /// The slot after which this replica can report to a candidate everything that it accepted.
   ///
-  /// Decided slots before it are the log's, and without bound. But where damage keeps it from deciding
-  /// what it knows to be decided, nobody may be able to give it the lost entry: those who hold it may
-  /// not know that it is decided. A ballot finds out, so the few slots behind the damage are told of.
-  var tellableFrom: Slot {
+  /// This is normally the last slot known to be decided: earlier entries are in the log, and their
+  /// number is unbounded. The exception is a damaged slot that is known to be decided. The replicas
+  /// that hold its entry may not know that it is decided, so none can supply it until a new ballot
+  /// finds out. The few slots from the damage on are then reported.
+  var reportableAfter: Slot {
     hasDecidedDamage && window.last - commit <= Slot(4 * configuration.window)
       ? commit : decidedThrough
   }
 
   mutating func receiveAccept(_ entry: Entry, from sender: NodeID) {
     guard entry.ballot.node == sender else { return }
-    if mutation.contains(.ignorePromise), entry.ballot < promised {
-      becomeFollower()
-      promised = entry.ballot
-    }
+    if mutation.contains(.ignorePromise) { lowerPromise(to: entry.ballot) }
     guard follow(entry.ballot, commit: entry.commit) else { return }
-    if entry.slot <= through {
-      // Sent again, so the acknowledgement may be lost.
+    if entry.slot <= match {
+      // A retransmission: the acknowledgement may have been lost.
       acknowledged = 0
       acknowledge()
-    } else if entry.slot > through + 1 {
-      fetch(from: through + 1, through: entry.slot - 1, of: sender)
+    } else if entry.slot > match + 1 {
+      fetch(from: match + 1, through: entry.slot - 1, of: sender)
     } else if canHold(entry.slot) {
       accept(entry)
     }
     decideByLeader()
   }
 
-  /// Follows the leader of a ballot, promising it if need be; false if a higher one is promised.
+  /// Follows the leader of a ballot, promising the ballot if necessary. Returns false if a higher
+  /// one is promised.
   mutating func follow(_ ballot: Ballot, commit: Slot, round: UInt64 = 0) -> Bool {
     guard ballot >= promised else {
       reject(ballot, to: ballot.node)
@@ -169,7 +174,7 @@ extension Paxos {
     precondition(role == .follower, "two nodes act in one ballot")
     leader = ballot.node
     leaderHeardAt = now
-    awaitLeader(patience: configuration.timing.electionTimeout)
+    resetElectionTimer(timeout: configuration.timing.electionTimeout)
     leaderCommit = max(leaderCommit, commit)
     leaderRound = max(leaderRound, round)
     decideByLeader()

@@ -1,4 +1,4 @@
-// Audit: do the replicas of the group still have the same state?
+// Audit: detects replicas whose state has diverged.
 //
 //   leader                                   followers
 //     |-- audit: after slot 70, digest d ----->|   each looks up its own digest, or waits until it
@@ -6,15 +6,15 @@
 //     |   a quorum, the leader included, has d |
 //     |-- verdict: after slot 70 it is d ----->|   a replica with another digest is outvoted
 //
-// The core has no state machine; the shell gives it a digest after every applied slot. The leader starts
-// an audit every heartbeat without waiting for earlier ones, and sends a verdict as soon as it has one.
-// The quorum is right even against the leader, which then steps down.
+// The core has no state machine; the shell gives it a digest after every applied slot. The leader
+// starts an audit every heartbeat without waiting for earlier ones, and sends a verdict as soon as
+// it has one. The quorum is right even against the leader, which then steps down.
 //
 // Until the verdict, a follower whose digest differs from the leader's is *disputed*. Clients were
-// answered from the leader's state, so if the leader dies now, the followers that matched it must take
-// over: they refuse their pre-vote to a disputed candidate. If no quorum agrees, that is reported and all
-// replicas keep their states until the missing members are back. Only when all have replied does the
-// leader's state break the tie, for one replica at a time.
+// answered from the leader's state, so if the leader dies now, the followers that matched it must
+// take over: they refuse their pre-vote to a disputed candidate. If no quorum agrees, that is
+// reported and all replicas keep their states until the missing members are back. Only when all
+// have replied does the leader's state break the tie, for one replica at a time.
 //
 // The digest is not part of the entries: it would stay in the log after its leader was outvoted.
 
@@ -30,7 +30,8 @@ struct Audit {
   /// The replica once dropped its state, perhaps for a fault that recurs when it replays the log.
   var wasRebuilt = false
 
-  /// Set in the token of a canvass whose sender doubts its state. Earlier versions only echo the token.
+  /// Set in the token of a pre-vote whose sender doubts its state. A receiver that does not know
+  /// the flag only echoes the token.
   static let doubtFlag: UInt64 = 1 << 63
 }
 
@@ -38,11 +39,12 @@ extension Paxos {
   /// Whether a quorum agrees on another state than this replica's.
   package var isOutvoted: Bool { audit.isOutvoted }
 
-  /// Whether the state is outvoted or differs from a leader's. A follower must not answer clients from it.
+  /// Whether the state is outvoted or differs from a leader's. A follower must not answer clients
+  /// from it.
   package var isStateSuspect: Bool { audit.isOutvoted || audit.digests.isDisputed }
 
-  /// Whether this replica knows of a divergence that is not resolved. Its log must be kept then: a member
-  /// that returns can break the tie only by replaying it.
+  /// Whether this replica knows of a divergence that is not resolved. Its log must be kept then: a
+  /// member that returns can break the tie only by replaying it.
   package var hasOpenDivergence: Bool { isStateSuspect || audit.challenged > audit.digests.matched }
 
   /// Whether a snapshot of the state after `slot` may be sent to a peer.
@@ -50,8 +52,9 @@ extension Paxos {
     !audit.isOutvoted && (!isStateSuspect || role == .leader || slot <= audit.digests.matched)
   }
 
-  /// The slot after which this leader found a member's state diverged, until the member is right again.
-  /// It should get a snapshot of that slot or a later one: replaying the log may repeat the fault.
+  /// The slot after which this leader found a member's state diverged; nil once the state matches
+  /// again. The member should get a snapshot of that slot or a later one, because replaying the log
+  /// may repeat the fault.
   package func divergence(of node: NodeID) -> Slot? {
     role == .leader ? peers.first { $0.member.id == node }?.divergedAt : nil
   }
@@ -61,8 +64,8 @@ extension Paxos {
     isStateSuspect || audit.wasRebuilt && audit.digests.newest > 0 && audit.digests.matched == 0
   }
 
-  /// Tells the digest of the state behind a slot that was just applied, or that the replica begins
-  /// with. A shell that never does has no audits.
+  /// Reports the digest of the state after a slot that was just applied, or that the replica starts
+  /// from. If the shell never calls this, there are no audits.
   ///
   /// - Complexity: O(1).
   public mutating func noteState(_ digest: UInt64, behind slot: Slot, into effects: inout [Effect])
@@ -92,10 +95,7 @@ extension Paxos {
     else { return }
     if audit.rounds.hasTimedOut() { reportTie() }
     if slot > audit.rounds.newest?.slot ?? 0 {
-      if mutation.contains(.auditBeforeVerdict) {
-        if let open = audit.rounds.newest, open.agreed == nil { return repeatAudit() }
-        audit.rounds.end(before: slot)
-      }
+      if mutation.contains(.auditBeforeVerdict), !dropAudits(before: slot) { return repeatAudit() }
       audit.rounds.begin(after: slot, digest: digest)
       _ = audit.rounds.record(digest, of: configuration.node, after: slot)
       judge(digest, after: slot)
@@ -164,13 +164,16 @@ extension Paxos {
     if mutation.contains(.ignoreVerdict) { return }
     // The verdict clears the followers, which are disputed for differing from this leader.
     for peer in peers { sendVerdict(digest, after: round.slot, to: peer.member.id) }
-    let heir = peers.filter { $0.member.kind == .voter && round.reply(of: $0.member.id) == digest }
-      .max { $0.through < $1.through }
-    if let heir { send(.stand(promised), to: heir.member.id) }
+    let successor = peers.filter {
+      $0.member.kind == .voter && round.reply(of: $0.member.id) == digest
+    }
+    .max { $0.match < $1.match }
+    if let successor { send(.stand(promised), to: successor.member.id) }
     becomeOutvoted(after: round.slot)
   }
 
-  /// Reports that states differ and no quorum agrees, and breaks the tie if nobody else can.
+  /// Reports that states differ and no quorum agrees, and breaks the tie if all members have
+  /// replied.
   private mutating func reportTie() {
     func dissenter(in round: AuditRounds.Round) -> NodeID? {
       peers.first { round.reply(of: $0.member.id) ?? round.digest != round.digest }?.member.id
@@ -238,10 +241,10 @@ extension Paxos {
     withdraw()
   }
 
-  /// Gives up whatever relies on the state being right: reads, the leadership, an election.
+  /// Stops everything that relies on a correct state: reads, leadership and candidacy.
   private mutating func withdraw() {
     refuseFollowerReads()
     if role != .follower { becomeFollower() }
-    awaitLeader(patience: configuration.timing.electionTimeout)
+    resetElectionTimer(timeout: configuration.timing.electionTimeout)
   }
 }

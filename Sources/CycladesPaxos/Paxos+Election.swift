@@ -1,105 +1,109 @@
-// Election: canvass, prepare, promise, and the way into and out of the roles.
+// Election: prepare, promise, and the transitions between roles.
 //
-//            nothing heard of a leader            a quorum says yes
-//   follower ------------------------> canvassing -----------------> candidate
+//            election timeout                   a quorum grants it
+//   follower ------------------------> pre-vote -------------------> candidate
 //      ^  ^                                                              | a quorum has promised
 //      |  +---- a higher ballot, too much to fetch, no quorum in time ---+
 //      +------- a higher ballot, no quorum heard, disk stalled --------- leader
 //
-// Canvassing is a follower's state: it promises nothing and disturbs nobody, so a node that comes
-// back from behind a partition cannot depose a leader that a quorum still hears.
+// A node stays a follower during its pre-vote; see `Paxos+PreVote.swift`.
 
-/// What a node that wants to lead keeps in mind.
+/// The state of a pre-vote or a candidacy.
 struct Election {
-  /// When to canvass, or to give up a candidacy.
+  /// When a follower starts a pre-vote, or a candidate gives up.
   var deadline: UInt64 = 0
-  /// When a candidate asks again those who have not answered.
+  /// When a candidate resends `prepare` to the peers that have not replied.
   var retryAt: UInt64 = 0
-  /// The canvass in progress; zero when there is none. Each has a number of its own.
-  var canvass: UInt64 = 0
-  var canvassCount: UInt64 = 0
-  /// Who refused had decided more: when that is here, it is worth asking again, once per canvass.
+  /// The token of the pre-vote in progress, unique to it; zero when there is none.
+  var preVoteToken: UInt64 = 0
+  var preVoteCount: UInt64 = 0
+  /// Whether a voter that refused had decided more. The pre-vote is then retried once, after
+  /// catching up.
   var isCatchingUp = false
-  var hasAskedAgain = false
-  /// The highest round that a voter itself has promised, as far as it told.
+  var hasRetriedPreVote = false
+  /// The highest round that any voter has reported as promised.
   var highestRound: UInt64 = 0
-  /// The ballot whose leader asked this node to stand.
+  /// The ballot of the leader whose TimeoutNow started this candidacy.
   var handover: Ballot?
-  /// What this candidate has accepted itself, and is not told again.
+  /// The entries that this candidate holds itself, which promises leave out.
   var holding: Holding?
-  /// What the promises told, from the first slot on that `prepare` asks about.
-  var gathered = Gathered(from: 1)
-  /// How many ballots in a row were followed by another one before anything was decided in them, up to a few.
-  private(set) var vain: UInt64 = 0
-  /// Whether something was decided in the promised ballot. To catch up with earlier ones does not count.
-  var isFruitful = true
+  /// The entries reported by the promises so far.
+  var promisedEntries = PromisedEntries(from: 1)
+  /// The number of consecutive ballots that decided nothing, up to `failedBallotsMax`.
+  private(set) var failedBallots: UInt64 = 0
+  /// Whether an entry was decided in the promised ballot. Catching up on earlier ballots does not
+  /// count.
+  var hasDecided = true
 
-  private static let vainMax: UInt64 = 3
+  private static let failedBallotsMax: UInt64 = 3
 
-  /// Takes note of a new ballot.
+  /// Records that a new ballot was promised.
   mutating func noteBallot() {
-    vain = isFruitful ? 0 : min(vain + 1, Self.vainMax)
-    isFruitful = false
+    failedBallots = hasDecided ? 0 : min(failedBallots + 1, Self.failedBallotsMax)
+    hasDecided = false
   }
 }
 
 extension Paxos {
-  /// Sets the time after which this node canvasses if it hears of no leader.
-  mutating func awaitLeader(patience: UInt64) {
+  /// Sets the time at which this node starts a pre-vote unless it hears from a leader.
+  mutating func resetElectionTimer(timeout: UInt64) {
     let timing = configuration.timing
     let jitter = timing.jitter == 0 ? 0 : random.next() % timing.jitter
-    // Others may have heard the same leader a heartbeat later, and would refuse the first to canvass.
+    // Other nodes may have heard the leader one heartbeat later, and would refuse an earlier
+    // pre-vote.
     let margin = leader == nil ? 0 : timing.heartbeat
     election.deadline =
-      now + patience + margin + UInt64(rank(after: leader)) * timing.rankDelay + jitter
+      now + timeout + margin + UInt64(rank(after: leader)) * timing.rankDelay + jitter
       + suspectDelay
-    election.canvass = 0
+    election.preVoteToken = 0
   }
 
-  /// Lets the others canvass first when the state is suspect: earlier versions grant any pre-vote.
+  /// Lets other nodes go first while the state is suspect, because a peer on release f7f63ae
+  /// ignores `Audit.doubtFlag` and would grant this node's pre-vote.
   private var suspectDelay: UInt64 {
     isStateSuspect ? configuration.timing.electionTimeout : 0
   }
 
-  /// How long a ballot may take to bring something: an election timeout, and twice as long each time that was
-  /// not enough. Large entries may have to travel first, in promises and then in the new ballot.
-  var ballotPatience: UInt64 {
+  /// How long a ballot may take to make progress: an election timeout, doubled for each consecutive
+  /// failed ballot. Large entries may have to be transferred first, in promises and again in the
+  /// new ballot.
+  var ballotTimeout: UInt64 {
     configuration.timing.electionTimeout
-      << (mutation.contains(.electInHaste) ? 0 : election.vain)
+      << (mutation.contains(.electInHaste) ? 0 : election.failedBallots)
   }
 
-  /// Hears that the process of a node has ended.
+  /// Handles the report that a node's process has exited.
   ///
-  /// Whoever follows it does not wait until it would be missed. They canvass in order of preference, the
-  /// first one when the others have heard of it, too, and are free to vote.
-  mutating func noteEnd(of node: NodeID, at time: UInt64) {
+  /// Its followers skip the election timeout and are free to vote. They start pre-votes in order of
+  /// preference, the first after a short delay in which the others get the report too.
+  mutating func noteExit(of node: NodeID, at time: UInt64) {
     guard role == .follower, leader == node else { return }
     now = max(now, time)
     if isQuiet { wake() }
     leader = nil
     leaderHeardAt = nil
     let timing = configuration.timing
-    election.canvass = 0
+    election.preVoteToken = 0
     election.deadline =
-      boundUntil + timing.heartbeat / 5 + UInt64(rank(after: node)) * timing.rankDelay
+      grantedLeaseEnd + timing.heartbeat / 5 + UInt64(rank(after: node)) * timing.rankDelay
       + suspectDelay
   }
 
-  /// Whether a leader was heard of so lately that it must be supposed to live.
+  /// Whether a leader was heard from within the election timeout, and so is presumed alive.
   var hearsLeader: Bool {
     guard let leaderHeardAt else { return false }
     return now - leaderHeardAt < configuration.timing.electionTimeout
   }
 
-  /// Leaves whatever role this is. The ballot stays promised.
+  /// Steps down from any role. The ballot stays promised.
   mutating func becomeFollower() {
     if role == .leader { refuseReads() }
-    refuseQuestions()
+    refuseUnindexedReads()
     role = .follower
     leader = nil
     leaderHeardAt = nil
-    election.canvass = 0
-    election.gathered = Gathered(from: commit + 1)
+    election.preVoteToken = 0
+    election.promisedEntries = PromisedEntries(from: commit + 1)
     fetching = Fetch()
     releaseSlots()
   }
@@ -109,83 +113,23 @@ extension Paxos {
     repairDecided()
     guard now >= election.deadline else { return }
     guard !isDiskStalled, !hasDecidedDamage else {
-      awaitLeader(patience: configuration.timing.electionTimeout)
+      resetElectionTimer(timeout: configuration.timing.electionTimeout)
       return
     }
-    canvass()
+    startPreVote()
   }
 
-  /// Asks around. Also who may not stand does: perhaps it may, and has not heard of it.
-  private mutating func canvass() {
-    awaitLeader(patience: configuration.timing.electionTimeout / 2)
-    election.isCatchingUp = false
-    election.hasAskedAgain = false
-    election.canvassCount += 1
-    election.canvass = election.canvassCount | (doubtsState ? Audit.doubtFlag : 0)
-    for index in peers.indices {
-      peers[index].hasVoted = index == own
-      guard index != own else { continue }
-      send(.canvass(commit: commit, token: election.canvass), to: peers[index].member.id)
-    }
-    standIfWanted()
-  }
-
-  /// Asks again when what others had decided, and this replica lacked, is here.
-  mutating func canvassAgain() {
-    guard role == .follower, election.canvass != 0, election.isCatchingUp,
-      commit >= fetching.through
-    else { return }
-    canvass()
-    election.hasAskedAgain = true
-  }
-
-  mutating func receiveCanvass(commit: Slot, token: UInt64, from sender: NodeID) {
-    // There may be no leader without this node's vote. It has one again when it has what the sender has.
-    guard !hasForgotten else {
-      if commit >= forgotten { fetch(from: self.commit + 1, through: commit, of: sender) }
-      return
-    }
-    let isBetterCandidate =
-      token & Audit.doubtFlag != 0 && !doubtsState && isElectable && !hasDecidedDamage
-    // A node whose disk is stalled could not make good on its word.
-    let granted =
-      role != .leader && !hearsLeader && commit >= tellableFrom && !isDiskStalled && !isBound
-      && !isBetterCandidate
-    send(
-      .canvassReply(
-        granted: granted, promised: promised, commit: decidedThrough, token: token), to: sender)
-  }
-
-  mutating func receiveCanvassReply(
-    granted: Bool, promised: Ballot, commit: Slot, token: UInt64, from sender: NodeID,
-    _ index: Int?
-  ) {
-    guard role == .follower, election.canvass != 0, token == election.canvass else { return }
-    election.highestRound = max(election.highestRound, promised.round)
-    if commit > self.commit {
-      fetch(from: self.commit + 1, through: commit, of: sender)
-      if !granted, !election.hasAskedAgain { election.isCatchingUp = true }
-    }
-    guard granted, let index else { return }
-    peers[index].hasVoted = true
-    standIfWanted()
-  }
-
-  private mutating func standIfWanted() {
-    if isElectable, !isBound, isQuorum(for: .election, \.hasVoted) { stand(after: nil) }
-  }
-
-  /// Raises a ballot. `prepare` leaves when the own promise is durable, so that a candidate that
-  /// crashes never uses the same ballot again.
-  mutating func stand(after handover: Ballot?) {
+  /// Starts a new ballot. `prepare` is sent only when the candidate's own promise is durable, so
+  /// that it never reuses the ballot after a crash.
+  mutating func becomeCandidate(after handover: Ballot?) {
     let round = max(promised.round, election.highestRound) + 1
     promise(Ballot(round: round, node: configuration.node))
     role = .candidate
     election.handover = handover
     election.holding = holding
-    election.gathered = Gathered(from: commit + 1)
-    election.retryAt = now + ballotPatience / 2
-    awaitLeader(patience: ballotPatience)
+    election.promisedEntries = PromisedEntries(from: commit + 1)
+    election.retryAt = now + ballotTimeout / 2
+    resetElectionTimer(timeout: ballotTimeout)
     for index in peers.indices {
       peers[index].beginBallot()
       if index != own { sendPrepare(to: index) }
@@ -193,7 +137,8 @@ extension Paxos {
     voteForSelf()
   }
 
-  /// What this replica has accepted from the first open slot on, in the ballot of that one or higher ones.
+  /// The consecutive entries that this replica holds from the first undecided slot on, in that
+  /// slot's ballot or higher ones.
   private var holding: Holding? {
     guard window.holds(commit + 1), !mutation.contains(.electInHaste) else { return nil }
     var holding = Holding(ballot: window.ballot(commit + 1), through: commit + 1)
@@ -206,7 +151,7 @@ extension Paxos {
   mutating func sendPrepare(to index: Int) {
     send(
       .prepare(
-        promised, from: election.gathered.from, after: election.handover,
+        promised, from: election.promisedEntries.from, after: election.handover,
         holding: election.holding),
       to: peers[index].member.id, after: promiseToken)
   }
@@ -214,27 +159,27 @@ extension Paxos {
   mutating func tickCandidate() {
     if now >= election.deadline {
       becomeFollower()
-      awaitLeader(patience: 0)
+      resetElectionTimer(timeout: 0)
     } else if now >= election.retryAt {
-      election.retryAt = now + ballotPatience / 2
+      election.retryAt = now + ballotTimeout / 2
       for index in peers.indices where index != own && !peers[index].hasVoted {
         sendPrepare(to: index)
       }
     }
   }
 
-  /// Counts the own promise, once it is durable like everybody else's.
+  /// Counts the candidate's own promise once it is durable, like any other.
   mutating func voteForSelf() {
     guard role == .candidate, promiseToken <= durableToken, let own else { return }
-    var slot = election.gathered.from
+    var slot = election.promisedEntries.from
     while slot <= window.last {
-      if window.holds(slot) { election.gathered.add(window.entry(slot)) }
+      if window.holds(slot) { election.promisedEntries.add(window.entry(slot)) }
       slot += 1
     }
     peers[own].unknown =
-      mutation.contains(.damageIsNothing) ? nil : window.damage(from: election.gathered.from)
+      mutation.contains(.damageIsNothing) ? nil : window.damage(from: election.promisedEntries.from)
     peers[own].hasVoted = true
-    leadIfPromised()
+    becomeLeaderIfPromised()
   }
 
   mutating func receivePromise(
@@ -244,20 +189,20 @@ extension Paxos {
     guard ballot == promised, commit < from, !peers[index].hasVoted,
       isComplete(entries, from: from, ballot: ballot, unknown: unknown)
     else { return }
-    if role == .candidate, from == election.gathered.from {
-      for entry in entries { election.gathered.add(entry) }
+    if role == .candidate, from == election.promisedEntries.from {
+      for entry in entries { election.promisedEntries.add(entry) }
     } else if role == .leader, from == proposer.unprepared {
-      for entry in entries { proposer.gathered.add(entry) }
+      for entry in entries { proposer.promisedEntries.add(entry) }
     } else {
       return
     }
     peers[index].hasVoted = true
     peers[index].unknown = unknown
-    peers[index].through = max(peers[index].through, commit)
-    if role == .candidate { leadIfPromised() } else { openIfPrepared() }
+    peers[index].match = max(peers[index].match, commit)
+    if role == .candidate { becomeLeaderIfPromised() } else { openIfPrepared() }
   }
 
-  /// Whether entries are all that an acceptor can tell of the slots from one on.
+  /// Whether `entries` form a complete and valid report of the slots from `from` on.
   private func isComplete(
     _ entries: [Entry], from: Slot, ballot: Ballot, unknown: ClosedRange<Slot>?
   ) -> Bool {
@@ -280,53 +225,57 @@ extension Paxos {
     return true
   }
 
-  /// Takes office when, for every slot in which anything may have been accepted, a quorum has told
-  /// under oath what it was. A disk that lost the slot does not say "nothing": it does not count.
-  private mutating func leadIfPromised() {
+  /// Becomes leader once a quorum has reported on every slot in which anything may have been
+  /// accepted. A promise does not count for a slot that is damaged on its sender's disk, because
+  /// "unknown" is not "empty".
+  private mutating func becomeLeaderIfPromised() {
     guard let own, peers[own].hasVoted, isQuorum(for: .election, \.hasVoted) else { return }
-    // What was learned of others' ballots must be in the log, for others to have it from there: a leader
-    // proposes in its own ballot only.
+    // Entries learned from other ballots must be durable first. Peers get them from the log,
+    // because a leader sends `accept` only for entries of its own ballot.
     guard durable >= commit else { return }
-    let horizon = election.gathered.horizon(peers)
+    let horizon = election.promisedEntries.horizon(peers)
     var slot = commit + 1
     while slot <= horizon {
-      guard isQuorum(for: .election, { $0.isDefinite(in: slot) }) else { return }
+      guard isQuorum(for: .election, { $0.hasReported(in: slot) }) else { return }
       slot += 1
     }
-    lead(horizon: horizon)
+    becomeLeader(horizon: horizon)
   }
 
   mutating func receiveReject(round: UInt64, promised: Ballot, commit: Slot, from sender: NodeID) {
     election.highestRound = max(election.highestRound, promised.round)
     guard role != .follower, round == self.promised.round else { return }
-    // New members may have decided already, in a lower ballot, what this leader does not know of.
+    // New members may already have decided, in a lower ballot, slots that this leader does not know
+    // of.
     let isOutrun = role == .candidate || commit >= proposer.unprepared ?? .max
     if promised > self.promised {
       becomeFollower()
-      awaitLeader(patience: 0)
+      resetElectionTimer(timeout: 0)
     } else if isOutrun, commit > self.commit {
       becomeFollower()
-      awaitLeader(patience: 0)
+      resetElectionTimer(timeout: 0)
       fetch(from: self.commit + 1, through: commit, of: sender)
     }
   }
 
-  /// Takes office: proposes again, in the new ballot, whatever may have been decided before, and then
-  /// a no-op. When that one is decided, so is everything that any earlier leader acknowledged.
-  private mutating func lead(horizon: Slot) {
+  /// Becomes leader: proposes again, in the new ballot, every value that may have been decided,
+  /// followed by a no-op. Once the no-op is decided, so is everything that an earlier leader
+  /// acknowledged.
+  private mutating func becomeLeader(horizon: Slot) {
     precondition(promiseToken <= durableToken, "leading in a ballot that may be forgotten")
     releaseSlots()
     role = .leader
     leader = configuration.node
     proposer = Proposer(
-      opening: max(horizon, commit) + 1, gathered: election.gathered, heartbeatAt: now)
-    election.gathered = Gathered(from: commit + 1)
+      opening: max(horizon, commit) + 1, promisedEntries: election.promisedEntries, heartbeatAt: now
+    )
+    election.promisedEntries = PromisedEntries(from: commit + 1)
     for index in peers.indices {
       peers[index].heardAt = now
-      peers[index].sent = peers[index].through
+      peers[index].sent = peers[index].match
     }
     openBallot()
-    pumpAll()
+    broadcastEntries()
     sendHeartbeats()
   }
 }

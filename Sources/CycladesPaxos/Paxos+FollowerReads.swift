@@ -1,18 +1,18 @@
-// Linearizable reads at a follower: it asks the leader up to which slot it must have applied.
+// Follower reads: a follower serves linearizable reads by asking the leader for a read index.
 //
-// The leader confirms its ballot as for a read of its own. Questions are numbered, from a number that
-// no earlier life of this node began with, and one is open at a time, so an answer to an earlier one
-// is never taken for that of a later one.
+// The leader confirms its ballot as it does for its own reads. One ReadIndex request is in flight
+// at a time. Requests are numbered from a random start that differs after each restart, so a reply
+// to an earlier request is never mistaken for the current one.
 
 /// The reads that wait at a follower.
 struct FollowerReads {
-  /// The number of the open question, and who waits for its answer.
+  /// The token of the ReadIndex request in flight, and the reads that wait for its reply.
   var token: UInt64
   var asked: [UInt64] = []
   var askedAt: UInt64 = 0
-  /// Who came while a question was open: they need an answer of their own.
+  /// Reads that arrived after that request was sent. They need a later one.
   var queued: [UInt64] = []
-  /// Who knows the slot and waits for it.
+  /// Reads that have their read index and wait for that slot to be applied.
   var granted: [(id: UInt64, slot: Slot, since: UInt64)] = []
 
   var count: Int { asked.count + queued.count + granted.count }
@@ -27,11 +27,11 @@ extension Paxos {
       return
     }
     followerReads.queued.append(id)
-    askForIndex()
+    requestReadIndex()
   }
 
-  /// Asks for all that have come, unless a question is open.
-  private mutating func askForIndex() {
+  /// Sends one ReadIndex request for all queued reads, unless one is in flight.
+  private mutating func requestReadIndex() {
     guard let leader, followerReads.asked.isEmpty, !followerReads.queued.isEmpty else { return }
     swap(&followerReads.asked, &followerReads.queued)
     if !mutation.contains(.reuseReadToken) { followerReads.token &+= 1 }
@@ -41,10 +41,7 @@ extension Paxos {
 
   mutating func receiveReadIndex(token: UInt64, from sender: NodeID) {
     guard role == .leader, reads.count < configuration.maximumReads else { return }
-    if mutation.contains(.indexUnconfirmed) {
-      send(.readIndexReply(token: token, slot: commit), to: sender)
-      return
-    }
+    if mutation.contains(.indexUnconfirmed) { return replyUnconfirmed(token: token, to: sender) }
     enqueue(Reads.Origin.peer(sender, token: token))
   }
 
@@ -54,10 +51,10 @@ extension Paxos {
       followerReads.granted.append((id, slot, followerReads.askedAt))
     }
     followerReads.asked = []
-    askForIndex()
+    requestReadIndex()
   }
 
-  /// Answers those whose slot is applied. What was applied came out before.
+  /// Releases the reads whose slot is applied. The `apply` effects precede these in the outbox.
   mutating func answerFollowerReads() {
     guard !followerReads.granted.isEmpty else { return }
     for read in followerReads.granted where read.slot <= commit {
@@ -68,25 +65,25 @@ extension Paxos {
 
   mutating func tickFollowerReads() {
     guard followerReads.count > 0 else { return }
-    let patience = configuration.timing.electionTimeout
-    if leader == nil || role != .follower || now - followerReads.askedAt >= patience {
-      refuseQuestions()
+    let timeout = configuration.timing.electionTimeout
+    if leader == nil || role != .follower || now - followerReads.askedAt >= timeout {
+      refuseUnindexedReads()
     }
-    for read in followerReads.granted where now - read.since >= 2 * patience {
+    for read in followerReads.granted where now - read.since >= 2 * timeout {
       outbox.append(.readRefused(id: read.id))
     }
-    followerReads.granted.removeAll { now - $0.since >= 2 * patience }
+    followerReads.granted.removeAll { now - $0.since >= 2 * timeout }
   }
 
   /// Refuses all reads, including those that only wait for their slot to be applied.
   mutating func refuseFollowerReads() {
-    refuseQuestions()
+    refuseUnindexedReads()
     for read in followerReads.granted { outbox.append(.readRefused(id: read.id)) }
     followerReads.granted = []
   }
 
-  /// Refuses whoever still waits for a slot: the leader that was asked may lead no more.
-  mutating func refuseQuestions() {
+  /// Refuses the reads that have no read index yet, because the leader may have changed.
+  mutating func refuseUnindexedReads() {
     for id in followerReads.asked + followerReads.queued { outbox.append(.readRefused(id: id)) }
     followerReads.asked = []
     followerReads.queued = []

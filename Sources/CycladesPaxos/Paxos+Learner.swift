@@ -1,44 +1,42 @@
-// Decision: what is chosen, how everybody hears of it, and how a laggard catches up.
+// The learner: deciding slots, announcing decisions, and catching up.
 
-/// The entries that a replica has asked a peer for.
+/// The state of a catch-up: the entries that a replica has requested from a peer.
 struct Fetch {
-  /// The last slot it needs; the fetch is over when that one is decided.
-  var through: Slot = 0
+  /// The last slot needed. The fetch ends when it is decided.
+  var last: Slot = 0
   var source: NodeID?
-  /// When to ask again, and how often that brought nothing.
+  /// When to retry, and how many consecutive requests made no progress.
   var retryAt: UInt64 = 0
   var misses = 0
-  /// What was decided and accepted here at the time.
+  /// The replica's `commit` and `match` when it sent the last request.
   var commit: Slot = 0
-  var accepted: Slot = 0
-  /// Whether the disk was too slow for what came, so that it must be asked for again.
+  var match: Slot = 0
+  /// Whether entries were dropped because the disk lags, and must be requested again.
   var isHeld = false
 }
 
 extension Paxos {
   /// Decides what a quorum has accepted in the leader's ballot.
   ///
-  /// A leader proposes again everything undecided before anything new, so all entries beyond its
-  /// commit are of its own ballot, and counting replicas is enough.
+  /// A leader re-proposes all undecided slots before any new value. All entries beyond its commit
+  /// index are therefore of its own ballot, and counting replicas is enough.
   mutating func decideByQuorum() {
     precondition(role == .leader)
-    if let own { peers[own].through = acceptedThrough }
-    let decided = min(acceptedByQuorum(), through)
+    if let own { peers[own].match = durableMatch }
+    let decided = min(acceptedByQuorum(), match)
     guard decided > commit else { return }
     decide(through: decided)
     openBallot()
     confirmReads()
-    pumpAll()
+    broadcastEntries()
   }
 
-  /// Decides what the leader of the promised ballot has decided, as far as it was accepted in that
-  /// ballot: an entry of a lower one may have lost its slot to another value.
+  /// Decides up to the leader's commit index, but only entries accepted in the leader's ballot: an
+  /// entry of a lower ballot may have lost its slot to another value.
   mutating func decideByLeader() {
-    let isCareless =
-      mutation.contains(.decideAnyBallot) && window.damage(from: commit + 1) == nil
-    let end = isCareless ? window.last : through
+    let end = mutation.contains(.decideAnyBallot) ? matchInAnyBallot : match
     if min(leaderCommit, end) > commit { decide(through: min(leaderCommit, end)) }
-    through = max(through, commit)
+    match = max(match, commit)
     if leaderCommit > commit, let leader {
       fetch(from: commit + 1, through: leaderCommit, of: leader)
     }
@@ -55,35 +53,36 @@ extension Paxos {
     }
   }
 
-  /// Applies the slot behind the last decided one.
+  /// Applies the entry that follows the last decided slot.
   mutating func apply(_ entry: Entry) {
     precondition(entry.slot == commit + 1)
     commit += 1
-    if entry.ballot >= promised { election.isFruitful = true }
+    if entry.ballot >= promised { election.hasDecided = true }
     outbox.append(.apply(entry))
     if let membership = entry.payload.membership { decided(membership) }
     advanceSchedule()
   }
 
-  /// Asks a peer for the entries that are missing here, unless that was done a moment ago: while
-  /// they stream in, every message shows that some are still missing.
+  /// Requests missing entries from a peer, unless a request was sent recently: while entries stream
+  /// in, every message shows that some are still missing.
   ///
-  /// When nothing came of it the others are asked in turn: a leader may be heard that cannot hear.
+  /// Requests that make no progress go to the other peers in turn, because the link to the leader
+  /// may work in one direction only.
   mutating func fetch(from: Slot, through end: Slot, of source: NodeID) {
-    if commit >= fetching.through { fetching = Fetch() }
-    fetching.through = max(fetching.through, end)
+    if commit >= fetching.last { fetching = Fetch() }
+    fetching.last = max(fetching.last, end)
     guard now >= fetching.retryAt, canHold(from) else { return }
     let hasMissed =
-      fetching.source != nil && fetching.commit == commit && fetching.accepted == self.through
+      fetching.source != nil && fetching.commit == commit && fetching.match == self.match
     let misses = hasMissed ? fetching.misses + 1 : 0
     ask(misses == 0 ? source : other(than: source, turn: misses), from: from)
-    // An answer may be large and on its way: patience doubles.
+    // Back off exponentially: the reply may be large and still in flight.
     fetching.retryAt = now + configuration.timing.heartbeat << UInt64(min(misses, 4))
     fetching.misses = misses
   }
 
   private func other(than source: NodeID, turn: Int) -> NodeID {
-    // The source is tried again, too: who leads need not be a member as far as this replica knows.
+    // The source stays in the rotation: this replica may not know yet that the leader is a member.
     let others = peers.map(\.member.id).filter { $0 != configuration.node && $0 != source }
     return turn % (others.count + 1) == 0 ? source : others[turn % (others.count + 1) - 1]
   }
@@ -92,27 +91,27 @@ extension Paxos {
     fetching.source = source
     fetching.retryAt = now + configuration.timing.heartbeat
     fetching.commit = commit
-    fetching.accepted = through
+    fetching.match = match
     fetching.misses = 0
     fetching.isHeld = false
     let round = source == leader ? leaderRound : 0
     send(.fetch(from: from, round: round), to: source, after: promiseToken)
   }
 
-  /// Everything up to this slot is known to be decided, though some of it may be damaged here.
+  /// The last slot known to be decided. Slots up to it may be damaged on this replica.
   public var decidedThrough: Slot { max(commit, recoveredCommit) }
 
-  /// Up to this slot the log here holds what was decided, and nothing that lost to it. A decided entry may
-  /// still be on its way to the disk, and the log have the loser of its slot.
+  /// The last slot up to which the local log holds only decided entries. In later slots a decided
+  /// entry may still be on its way to the disk, while the log holds the entry that it replaces.
   ///
-  /// Damaged slots may be among them.
+  /// Slots up to it may be damaged.
   public var durablyDecided: Slot { max(min(commit, durable), recoveredCommit) }
 
-  /// Whether a damaged slot here is known to be decided. Until it is repaired, what others would have
-  /// to tell a candidate of the slots behind it has no bound.
+  /// Whether a damaged slot is known to be decided. Until it is repaired this replica does not
+  /// campaign, because the promises would have to report an unbounded number of later slots.
   var hasDecidedDamage: Bool { commit < recoveredCommit }
 
-  /// Fetches the decided slots that are damaged here, from whoever has them.
+  /// Fetches the decided entries that are damaged on this replica from any peer that has them.
   mutating func repairDecided() {
     guard hasDecidedDamage,
       let source = leader ?? peers.first(where: { $0.member.id != configuration.node })?.member.id
@@ -120,26 +119,27 @@ extension Paxos {
     fetch(from: commit + 1, through: recoveredCommit, of: source)
   }
 
-  /// Asks for the rest, after the disk has caught up with what came before.
+  /// Resumes a fetch that was paused for the disk to catch up.
   mutating func resumeFetch() {
-    guard fetching.isHeld, fetching.through > commit, canHold(commit + 1),
+    guard fetching.isHeld, fetching.last > commit, canHold(commit + 1),
       let source = fetching.source
     else { return }
     ask(source, from: commit + 1)
   }
 
   mutating func receiveFetch(from: Slot, round: UInt64, sender: NodeID, _ index: Int?) {
-    if role == .leader, let index, from > window.floor, from <= through + 1 {
-      // Connections keep the order: until it hears a heartbeat that left behind the last answer, that is on its way.
-      // On a slow link each copy more would hold up the next ones, and be a reason to ask again.
+    if role == .leader, let index, from > window.floor, from <= match + 1 {
+      // Connections are ordered, so the last retransmission is still in flight until the peer has
+      // seen a heartbeat sent after it. On a slow link a duplicate would delay later entries and
+      // cause further fetches.
       let last = peers[index].resent
       if round > 0, round <= last.round, from >= last.from { return }
       resend(from: from, to: index)
     } else if from <= compacted {
       offerSnapshot(to: sender, index)
     } else {
-      // What the log had when it was read can be given to others whatever is damaged before it: so
-      // replicas of which each has lost something else repair each other.
+      // Recovered entries are served even if earlier slots are damaged, so that replicas with
+      // damage in different slots repair each other.
       let end = durablyDecided
       if from <= end { outbox.append(.provide(to: sender, from: from, through: end)) }
     }
@@ -149,11 +149,12 @@ extension Paxos {
     _ ballot: Ballot, commit: Slot, last: Slot, round: UInt64, from sender: NodeID
   ) {
     guard ballot.node == sender, follow(ballot, commit: commit, round: round) else { return }
-    // Connections keep the order, so what was proposed before and is not here was dropped.
-    if last > through { fetch(from: through + 1, through: last, of: sender) }
+    // Connections are ordered, so entries proposed before this heartbeat that are missing were
+    // dropped.
+    if last > match { fetch(from: match + 1, through: last, of: sender) }
     let isConfirmed = grantLease()
     send(
-      .heartbeatReply(ballot, through: acceptedThrough, round: isConfirmed ? round : 0), to: sender,
+      .heartbeatReply(ballot, through: durableMatch, round: isConfirmed ? round : 0), to: sender,
       after: promiseToken)
   }
 
@@ -170,19 +171,19 @@ extension Paxos {
       if !window.holds(entry.slot) || window.ballot(entry.slot) != entry.ballot {
         accept(entry)
       }
-      through = max(through, entry.slot)
+      match = max(match, entry.slot)
       decide(through: entry.slot)
     }
     guard commit > before else { return }
-    if !fetching.isHeld, fetching.through > commit { ask(sender, from: commit + 1) }
+    if !fetching.isHeld, fetching.last > commit { ask(sender, from: commit + 1) }
     decideByLeader()
     acknowledge()
-    canvassAgain()
+    retryPreVote()
   }
 }
 
 extension Array {
-  /// The largest number that at least `quorum` of the elements that count have reached.
+  /// The largest `number` that at least `quorum` of the elements selected by `counts` have reached.
   ///
   /// - Complexity: O(*n*²), without allocating; groups are small.
   package func highest(

@@ -1,16 +1,16 @@
-// Membership: whose votes count, and how that changes.
+// Membership: quorums, and membership changes.
 //
 //   slot   s                          s + window
 //    ------|------------------------------|-----------------------------
 //          decided here ...               ... governs from here on
 //
-// Whoever knows what is decided up to slot c knows the members of all slots up to c + window, and
-// nobody proposes further. A ballot needs the promises of a quorum of every membership that governs a
-// slot which may still be open: the current one, and the next one once it is decided. A leader that
-// decides a change while in office asks the new members before it proposes in their slots.
+// A replica that has decided up to slot c knows the members of all slots up to c + window, and no
+// leader proposes further ahead. A ballot needs promises from a quorum of every membership that
+// governs a slot that may be undecided: the current one, and the next one once it is decided. A
+// leader that decides a change runs phase 1 with the new members before it proposes in their slots.
 
 extension Paxos {
-  /// The members that a ballot can need: those of the current membership, then those new in the next.
+  /// Rebuilds `peers` from the members of the current and the next membership.
   mutating func rebuildPeers() {
     var rebuilt: [Peer] = []
     for member in schedule.current.members {
@@ -28,23 +28,23 @@ extension Paxos {
       peer.votesNext = member.kind.votes
       if let known { rebuilt[known] = peer } else { rebuilt.append(peer) }
     }
-    // In one order for all groups: what a node leads then counts on the same follower.
+    // All groups use the same order, so the groups that one node leads prefer the same follower.
     rebuilt.sort { $0.member.id < $1.member.id }
-    for index in rebuilt.indices { takeOver(into: &rebuilt[index]) }
+    for index in rebuilt.indices { carryOver(into: &rebuilt[index]) }
     peers = rebuilt
     own = peers.firstIndex { $0.member.matches(configuration.node, configuration.incarnation) }
   }
 
-  /// Keeps what is known of a member that stays.
-  private func takeOver(into peer: inout Peer) {
+  /// Carries over the progress of a member that stays.
+  private func carryOver(into peer: inout Peer) {
     guard
       let old = peers.first(where: {
         $0.member.id == peer.member.id
           && ($0.member.incarnation == 0 || $0.member.incarnation == peer.member.incarnation)
       })
     else {
-      // A new one is supposed to listen, until an election timeout has shown otherwise.
-      peer.sent = through
+      // A new member is presumed alive for one election timeout.
+      peer.sent = match
       peer.heardAt = now
       return
     }
@@ -55,7 +55,7 @@ extension Paxos {
     peer.votesNext = votesNext
   }
 
-  /// The member that a node with this disk is.
+  /// The index in `peers` of the node with this incarnation.
   func peer(_ node: NodeID, _ incarnation: UInt64) -> Int? {
     peers.firstIndex {
       mutation.contains(.ignoreIncarnation)
@@ -65,13 +65,13 @@ extension Paxos {
 
   // MARK: Quorums
 
-  /// What a quorum is for. Each that elects meets each that decides.
+  /// The purpose of a quorum. Every election quorum intersects every decision quorum.
   enum Purpose {
     /// To promise a ballot.
     case election
-    /// To accept a value, and to confirm that nobody else can have had one accepted.
+    /// To accept a value, or to confirm that no other leader can have decided one.
     case decision
-    /// To speak for the group: any two such quorums meet.
+    /// To agree on a state digest. Any two such quorums intersect.
     case agreement
   }
 
@@ -85,7 +85,8 @@ extension Paxos {
     }
   }
 
-  /// Whether the peers that count are a quorum of every membership that governs an open slot.
+  /// Whether the peers selected by `counts` form a quorum of every membership that governs an
+  /// undecided slot.
   func isQuorum(for purpose: Purpose = .decision, _ counts: (Peer) -> Bool) -> Bool {
     guard isQuorumNow(for: purpose, counts) else { return false }
     if mutation.contains(.ignoreNextQuorum) { return true }
@@ -100,35 +101,35 @@ extension Paxos {
     peers.count { $0.votesNext && counts($0) } >= votes(for: purpose, in: schedule.next!)
   }
 
-  /// Whether the peers that count are a quorum of the newest membership.
+  /// Whether the peers selected by `counts` form a quorum of the newest membership.
   func isQuorumOfNewest(for purpose: Purpose, _ counts: (Peer) -> Bool) -> Bool {
     schedule.next == nil
       ? isQuorumNow(for: purpose, counts) : isQuorumNext(for: purpose, counts)
   }
 
-  /// The highest number that enough voters have reached, in every membership with open slots, to meet
-  /// all who could elect another leader.
+  /// The highest `number` reached by a decision quorum, which intersects every election quorum, in
+  /// each membership that governs an undecided slot.
   func highest(_ number: (Peer) -> UInt64) -> UInt64 {
     let now = peers.highest(by: schedule.current.decisionQuorum, number) { $0.votesNow }
     guard let next = schedule.next else { return now }
     return min(now, peers.highest(by: next.decisionQuorum, number) { $0.votesNext })
   }
 
-  /// The last slot that is accepted by a quorum of its own membership, as all before it are.
+  /// The last slot up to which every slot is accepted by a quorum of its own membership.
   func acceptedByQuorum() -> Slot {
     let countsLearners = mutation.contains(.countLearners)
     let fewer = mutation.contains(.decideByMinority) ? 1 : 0
-    let now = peers.highest(by: schedule.current.decisionQuorum - fewer, \.through) {
+    let now = peers.highest(by: schedule.current.decisionQuorum - fewer, \.match) {
       $0.votesNow || countsLearners
     }
     guard let next = schedule.next, now + 1 >= schedule.nextFrom else { return now }
-    let then = peers.highest(by: next.decisionQuorum - fewer, \.through) {
+    let then = peers.highest(by: next.decisionQuorum - fewer, \.match) {
       $0.votesNext || countsLearners
     }
     return max(schedule.nextFrom - 1, then)
   }
 
-  /// Whether this node may stand for leader.
+  /// Whether this node may become leader.
   var isElectable: Bool {
     guard let own, !audit.isOutvoted, !hasForgotten else { return false }
     let node = peers[own].member.id
@@ -136,7 +137,7 @@ extension Paxos {
       .contains { $0.kind == .voter && $0.matches(node, configuration.incarnation) }
   }
 
-  /// How many members are preferred to this node when `leader` is gone.
+  /// The number of members, other than `leader`, that are preferred to this node.
   func rank(after leader: NodeID?) -> Int {
     var rank = 0
     for member in schedule.newest.members where member.id != leader {
@@ -148,12 +149,13 @@ extension Paxos {
 
   // MARK: Changes
 
-  /// Proposes that from a window behind the next slot on these are the members.
+  /// Proposes a membership change, which takes effect a window after the slot it is decided in.
   ///
-  /// Decisions take as many `acceptances` as before, unless another number is given. Only the leader
-  /// can change anything, one change at a time. It is decided when `membershipChanged` says so.
-  /// - Throws: `PaxosError`; then nothing happened.
-  /// - Returns: The slot, as from `propose`.
+  /// The number of `acceptances` stays the same unless one is given. Only the leader can change the
+  /// membership, and only one change can be in progress. The `membershipChanged` effect reports the
+  /// decision.
+  /// - Throws: `PaxosError`, in which case nothing was proposed.
+  /// - Returns: The slot of the proposal, as for any other value.
   public mutating func propose(
     membership members: [Member], acceptances: Int? = nil, into effects: inout [Effect]
   ) throws(PaxosError) -> Slot {
@@ -167,7 +169,9 @@ extension Paxos {
     let membership = Membership(
       number: schedule.current.number + 1, members: members,
       acceptances: acceptances ?? schedule.current.acceptances)
-    if let flaw = membership.flaw { throw PaxosError(.invalidMembership, flaw) }
+    if let validationError = membership.validationError {
+      throw PaxosError(.invalidMembership, validationError)
+    }
     let living = members.filter { $0.kind.votes && keepsUp($0) }
     guard living.count >= membership.quorum, living.contains(where: { $0.kind == .voter }) else {
       throw PaxosError(
@@ -185,10 +189,11 @@ extension Paxos {
     if isQuiet { wake() }
     propose(membership)
     checkInvariants()
-    return through
+    return match
   }
 
-  /// Whether a member to be is one already, by the same disk, and has what this leader has.
+  /// Whether a proposed member is already a member, with the same incarnation, and keeps up with
+  /// this leader.
   private func keepsUp(_ member: Member) -> Bool {
     peers.indices.contains { index in
       let peer = peers[index]
@@ -200,13 +205,13 @@ extension Paxos {
 
   private mutating func propose(_ membership: Membership) {
     append(makeMembership!(membership))
-    pumpAll()
+    broadcastEntries()
   }
 
   /// Whether a change is proposed and not yet in force.
   var isChanging: Bool { schedule.next != nil || proposer.change > commit }
 
-  /// Takes note of a membership that was just decided in slot `commit`.
+  /// Handles a membership that was just decided in slot `commit`.
   mutating func decided(_ membership: Membership) {
     let window = mutation.contains(.ignoreAlpha) ? 1 : configuration.window
     guard schedule.decide(membership, in: commit, window: window) else { return }
@@ -214,27 +219,27 @@ extension Paxos {
     let from = schedule.nextFrom
     rebuildPeers()
     switch role {
-    case .follower: election.canvass = 0
+    case .follower: election.preVoteToken = 0
     case .candidate:
       becomeFollower()
-      awaitLeader(patience: configuration.timing.electionTimeout)
+      resetElectionTimer(timeout: configuration.timing.electionTimeout)
     case .leader:
-      // The new members have granted nothing yet.
+      // The new members have not granted a lease yet.
       reads.endLease()
       if !mutation.contains(.skipPreparation) { prepareNext(from: from) }
     }
   }
 
-  /// Lets the next membership govern when its first slot is the next one.
+  /// Puts the next membership in force if it governs the next slot.
   mutating func advanceSchedule() {
     guard schedule.advance(behind: commit) else { return }
     rebuildPeers()
-    // Entries tell what was decided when they were proposed. Without one that says so, members that
-    // all lost power would take the old ones for those whose votes they need, and these may be gone.
-    if role == .leader { proposer.opening = max(proposer.opening, through + 1) }
+    // Propose one more entry, which records the current commit index. Without it, after a power
+    // loss on all members, they would wait for votes of the old members, which may be gone.
+    if role == .leader { proposer.opening = max(proposer.opening, match + 1) }
   }
 
-  /// Asks the new members to promise the ballot that this node leads in, for the slots they govern.
+  /// Runs phase 1 of the current ballot with the new members, for the slots that they govern.
   private mutating func prepareNext(from: Slot) {
     proposer.unprepared = from
     for index in peers.indices {
@@ -260,10 +265,10 @@ extension Paxos {
   /// Proposes in the slots of the new members, once a quorum of them has promised.
   mutating func openIfPrepared() {
     guard let from = proposer.unprepared else { return }
-    let horizon = proposer.gathered.horizon(peers)
+    let horizon = proposer.promisedEntries.horizon(peers)
     var slot = from
     repeat {
-      guard isQuorumOfNewest(for: .election, { $0.isDefinite(in: slot) }) else { return }
+      guard isQuorumOfNewest(for: .election, { $0.hasReported(in: slot) }) else { return }
       slot += 1
     } while slot <= horizon
     proposer.unprepared = nil
@@ -271,15 +276,15 @@ extension Paxos {
     openBallot()
   }
 
-  /// Starts the changes that a leader makes by itself: the disks of members that it has come to know,
-  /// and learners that have caught up.
+  /// Proposes the changes that a leader makes on its own: pinning members to their incarnations,
+  /// and promoting learners that have caught up.
   mutating func improveMembership() {
     guard !isChanging, let membership = improvedMembership else { return }
     guard canProposeMembership else { return reserveSlot(for: configuration.timing.heartbeat) }
     propose(membership)
   }
 
-  /// The membership that there should be instead of the current one, if any.
+  /// The membership after those automatic changes; nil if there are none to make.
   var improvedMembership: Membership? {
     guard makeMembership != nil else { return nil }
     var membership = schedule.current

@@ -1,34 +1,35 @@
-// Proposal: the leader's pipeline, and what it knows of its peers.
+// The proposer: the leader's replication pipeline and heartbeats.
 
-/// What a leader keeps in mind, besides its window.
+/// The state of a leader, apart from its window.
 struct Proposer {
-  /// The slot of the no-op that opens the own ballot: once decided, all that any earlier leader
-  /// acknowledged is.
+  /// The slot of the no-op that opens the ballot. Once it is decided, so is everything that an
+  /// earlier leader acknowledged.
   var opening: Slot = 0
-  /// What may have been decided in lower ballots; proposed again before the opening.
-  var gathered = Gathered(from: 1)
+  /// The values that may have been decided in lower ballots. They are proposed again before the
+  /// opening no-op.
+  var promisedEntries = PromisedEntries(from: 1)
   /// The first slot whose members have not promised the ballot yet.
   var unprepared: Slot?
-  /// When to ask them again.
+  /// When to resend `prepare` to those members.
   var prepareAt: UInt64 = 0
-  /// The slot of the last change of the membership that it proposed.
+  /// The slot of the last membership change that this leader proposed.
   var change: Slot = 0
   /// Until then the last slot of the window is reserved for a membership change.
   var reservedUntil: UInt64 = 0
   var transfer: Transfer?
-  /// Set once somebody was told to stand in place of this leader: then leases are over for good.
+  /// Set once this leader has sent TimeoutNow. It uses no lease for the rest of its ballot.
   var handover: Ballot?
-  /// The bytes that are proposed and undecided.
+  /// The size of the proposed, undecided payloads.
   var bytes = 0
   var heartbeatAt: UInt64 = 0
-  /// When something was last asked of it.
+  /// When the last proposal or read arrived.
   var busyAt: UInt64 = 0
 
   init() {}
 
-  init(opening: Slot, gathered: Gathered, heartbeatAt: UInt64) {
+  init(opening: Slot, promisedEntries: PromisedEntries, heartbeatAt: UInt64) {
     self.opening = opening
-    self.gathered = gathered
+    self.promisedEntries = promisedEntries
     self.heartbeatAt = heartbeatAt
     busyAt = heartbeatAt
   }
@@ -38,138 +39,142 @@ extension Paxos {
   /// Whether this replica leads and its window has room.
   public var canPropose: Bool {
     canProposeMembership && proposer.bytes < configuration.windowBytes
-      && (now >= proposer.reservedUntil || mayPropose(in: through + 2))
+      && (now >= proposer.reservedUntil || mayPropose(in: match + 2))
   }
 
-  /// As `canPropose`, but a membership may exceed the byte limit and take the reserved slot.
-  var canProposeMembership: Bool { isOpen && mayPropose(in: through + 1) }
+  /// Like `canPropose`, but a membership change may exceed the byte limit and take the reserved
+  /// slot.
+  var canProposeMembership: Bool { isOpen && mayPropose(in: match + 1) }
 
   /// Whether this replica leads and takes proposals whenever its window has room.
   private var isOpen: Bool {
-    role == .leader && through >= proposer.opening
+    role == .leader && match >= proposer.opening
       && (proposer.transfer == nil || mutation.contains(.proposeInTransfer))
   }
 
-  /// Keeps a slot free for the next attempt to change the membership: clients that never pause would
-  /// take each one as soon as it is free.
+  /// Keeps a slot free for the next attempt to change the membership: clients that never pause
+  /// would take each one as soon as it is free.
   mutating func reserveSlot(for duration: UInt64) {
     guard isOpen, !mutation.contains(.starveMembership) else { return }
     proposer.reservedUntil = max(proposer.reservedUntil, now + duration)
   }
 
-  /// Whether all is decided that tells who governs the slot, and these have promised the ballot.
+  /// Whether a slot is within the window, so that its membership is known, and those members have
+  /// promised the ballot.
   private func mayPropose(in slot: Slot) -> Bool {
     slot <= commit + Slot(configuration.window) && hasRoom(for: slot)
       && slot < proposer.unprepared ?? .max
   }
 
-  /// Proposes in the slot behind the last decided or proposed one of this ballot.
+  /// Proposes a payload in the slot after `match`.
   mutating func append(_ payload: Payload) {
     precondition(role == .leader)
-    accept(Entry(slot: through + 1, ballot: promised, commit: commit, payload: payload))
+    accept(Entry(slot: match + 1, ballot: promised, commit: commit, payload: payload))
     proposer.bytes += payload.byteCount
     proposer.busyAt = now
     if payload.membership != nil {
-      proposer.change = through
+      proposer.change = match
       proposer.reservedUntil = 0
     }
   }
 
-  /// Proposes what must be proposed, as far as there is room: again, in the new ballot, whatever may
-  /// have been decided before, then the opening no-op; and no-ops that bring a change of the
-  /// membership into force.
+  /// Proposes the entries that the protocol itself needs, as far as there is room: the values that
+  /// earlier ballots may have decided, the opening no-op, and no-ops that fill the window until a
+  /// membership change takes effect.
   mutating func openBallot() {
-    while through < proposer.opening, mayPropose(in: through + 1) {
-      let inherited = mutation.contains(.dropAccepted) ? nil : proposer.gathered[through + 1]
+    while match < proposer.opening, mayPropose(in: match + 1) {
+      let inherited = mutation.contains(.dropAccepted) ? nil : proposer.promisedEntries[match + 1]
       append(inherited?.payload ?? makeNoop())
     }
-    guard through >= proposer.opening else { return }
-    while through + 1 < schedule.nextFrom, mayPropose(in: through + 1) { append(makeNoop()) }
+    guard match >= proposer.opening else { return }
+    while match + 1 < schedule.nextFrom, mayPropose(in: match + 1) { append(makeNoop()) }
   }
 
-  /// Whether the peer was heard of lately.
+  /// Whether the peer was heard from within the election timeout.
   func isAlive(_ index: Int) -> Bool {
     now - peers[index].heardAt < configuration.timing.electionTimeout
   }
 
-  /// Sends a peer what it was not sent yet, unless it is so far behind that it must fetch first.
-  mutating func pump(_ index: Int) {
+  /// Sends a peer the entries that it has not been sent, unless it lags so far that it must fetch
+  /// first.
+  mutating func sendEntries(to index: Int) {
     guard index != own, isAlive(index) else { return }
-    while peers[index].sent >= window.floor, peers[index].sent < through {
+    while peers[index].sent >= window.floor, peers[index].sent < match {
       peers[index].sent += 1
       send(.accept(window.entry(peers[index].sent)), to: peers[index].member.id)
     }
   }
 
-  /// Sends a peer once more what was proposed from a slot on.
+  /// Retransmits the entries from a slot on to a peer.
   mutating func resend(from: Slot, to index: Int) {
     peers[index].sent = from - 1
     if from > window.floor { peers[index].resent = (from, reads.sentRound) }
-    pump(index)
+    sendEntries(to: index)
   }
 
-  mutating func pumpAll() {
-    for index in peers.indices { pump(index) }
+  mutating func broadcastEntries() {
+    for index in peers.indices { sendEntries(to: index) }
   }
 
-  mutating func receiveAccepted(_ ballot: Ballot, through: Slot, from index: Int) {
-    guard role == .leader, ballot == promised, through <= self.through else { return }
+  mutating func receiveAccepted(_ ballot: Ballot, match: Slot, from index: Int) {
+    guard role == .leader, ballot == promised, match <= self.match else { return }
     peers[index].heardAt = now
-    if through > peers[index].through {
-      peers[index].through = through
-      peers[index].sent = max(peers[index].sent, through)
+    if match > peers[index].match {
+      peers[index].match = match
+      peers[index].sent = max(peers[index].sent, match)
       decideByQuorum()
       finishTransferIfReady()
       releaseSlots()
     }
-    // What was just decided may have taken this member, or moved it to another place.
-    if peers.indices.contains(index) { pump(index) }
+    // A membership change that was just decided may have removed this peer or changed its index.
+    if peers.indices.contains(index) { sendEntries(to: index) }
   }
 
   mutating func receiveHeartbeatReply(
-    _ ballot: Ballot, through: Slot, round: UInt64, from index: Int
+    _ ballot: Ballot, match: Slot, round: UInt64, from index: Int
   ) {
     guard role == .leader, ballot == promised, round <= reads.sentRound else { return }
-    peers[index].echo = max(peers[index].echo, round)
-    receiveAccepted(ballot, through: through, from: index)
+    peers[index].ackedRound = max(peers[index].ackedRound, round)
+    receiveAccepted(ballot, match: match, from: index)
     confirmReads()
   }
 
-  /// Whether enough voters were heard of lately to decide anything.
+  /// Whether a decision quorum was heard from recently (Raft's CheckQuorum).
   var hearsQuorum: Bool {
-    // What opens the ballot may be large, and they answer when they have some of it.
-    let patience =
-      commit < proposer.opening ? ballotPatience : configuration.timing.electionTimeout
-    return isQuorum(for: .decision) { now - $0.heardAt < patience }
+    // The entries that open a ballot may be large, and followers reply only once some have arrived.
+    let timeout =
+      commit < proposer.opening ? ballotTimeout : configuration.timing.electionTimeout
+    return isQuorum(for: .decision) { now - $0.heardAt < timeout }
   }
 
   mutating func tickLeader() {
     if let own { peers[own].heardAt = now }
     guard hearsQuorum else {
       becomeFollower()
-      // Where fewer elect than decide, it might be elected for ever: the others have their turn first.
+      // Let all other nodes go first. If the election quorum is smaller than the decision quorum,
+      // this node could otherwise be re-elected forever.
       let timing = configuration.timing
-      awaitLeader(
-        patience: timing.electionTimeout + UInt64(peers.count) * timing.rankDelay + timing.jitter)
+      resetElectionTimer(
+        timeout: timing.electionTimeout + UInt64(peers.count) * timing.rankDelay + timing.jitter)
       return
     }
     guard !isDiskStalled else {
       abdicate()
       return
     }
-    // Reads that still wait may do so for a peer that will not answer any more: then all are asked.
+    // Pending reads may be waiting for a peer that has failed, so ask all peers.
     if now >= proposer.heartbeatAt || !reads.isEmpty { sendHeartbeats() }
     continueAudit()
     guard role == .leader else { return }
     if proposer.unprepared != nil, now >= proposer.prepareAt { sendPrepareNext() }
-    watchPeers()
+    trackCatchUp()
     sparePeers()
     tickTransfer()
     improveMembership()
     releaseSlots()
   }
 
-  /// Starts a round of heartbeats; each round confirms the reads that came before it.
+  /// Starts a heartbeat round. A round confirms the reads that arrived before it.
   mutating func sendHeartbeats() {
     proposer.heartbeatAt = now + configuration.timing.heartbeat
     reads.beginRound(at: now)
@@ -177,8 +182,9 @@ extension Paxos {
     confirmReads()
   }
 
-  /// Starts a round for reads alone, which goes to no more peers than it takes to confirm them.
-  mutating func confirmByFew() {
+  /// Starts a heartbeat round only for reads. It skips the spared peers, which the quorum does not
+  /// need.
+  mutating func sendReadHeartbeats() {
     reads.beginRound(at: now)
     for index in peers.indices where index != own && !peers[index].isSpared {
       sendHeartbeat(to: index)
@@ -188,23 +194,23 @@ extension Paxos {
 
   mutating func sendHeartbeat(to index: Int) {
     send(
-      .heartbeat(promised, commit: commit, last: through, round: reads.sentRound),
+      .heartbeat(promised, commit: commit, last: match, round: reads.sentRound),
       to: peers[index].member.id)
   }
 
-  /// Lets go of what is decided and durable, and, at a leader, has reached all living peers.
+  /// Releases the slots that are decided and durable and, on a leader, have reached all live peers.
   mutating func releaseSlots() {
     var end = min(commit, durable)
     if role == .leader {
       for index in peers.indices where index != own && isAlive(index) {
-        end = min(end, peers[index].through)
+        end = min(end, peers[index].match)
       }
-      // A living peer that lags by more than a window can fetch; nothing waits for it for ever.
+      // A live peer that lags by more than a window has to fetch, so it cannot pin memory.
       let window = Slot(configuration.window)
       end = max(end, min(min(commit, durable), commit > window ? commit - window : 0))
     }
     if end > window.floor { window.release(through: end) }
-    // Nor is more kept for it than may be proposed at a time.
+    // The entries kept for lagging peers are also limited to `windowBytes`.
     while window.byteCount - proposer.bytes > configuration.windowBytes,
       window.floor < min(commit, durable)
     {

@@ -1,25 +1,25 @@
-// Quiescence: a group that has nothing to do costs nothing.
+// Quiescence: an idle group sends no heartbeats and needs no ticks.
 //
-//   leader                                    the others
-//     |  nothing was asked for a while, and     |
-//     |  all who are there have all it has      |
-//     |-- quiesce: commit 70 ------------------>|  have all of it: are quiet, and say nothing
-//     |  is quiet: no heartbeats, no ticks      |  else: answer, which wakes the leader
+//   leader                                    followers
+//     |  no requests for a while, and all       |
+//     |  live members are up to date            |
+//     |-- quiesce: commit 70 ------------------>|  up to date: quiesce without replying
+//     |  quiesces: no heartbeats, no ticks      |  otherwise: reply, which wakes the leader
 //
-// What heartbeats told the group, that its leader lives and its members follow, one stream of signs of
-// life between two nodes now tells all groups that they share: the shell keeps it (`Presence`), and says
-// who falls silent. Everything else that comes to a quiet replica wakes it, and a follower that wakes
-// wakes its leader, which wakes the others. So a group is quiet as a whole, but for messages that are
-// lost; then somebody who hears of no leader canvasses after an election timeout, as ever.
+// One stream of node heartbeats between two nodes replaces the heartbeats of all groups that they
+// share. The shell feeds it to a failure detector (`Presence`) and reports nodes that fall silent.
+// Any other input wakes a quiescent replica. A follower that wakes up wakes its leader, which wakes
+// the other followers. A group therefore quiesces as a whole unless messages are lost, in which
+// case a follower that hears no leader starts a pre-vote after the usual election timeout.
 //
-// Safety does not rest on any of this. Quiet replicas have promised what they have promised; a leader
-// that was replaced unnoticed finds no quorum, as any other does; its lease runs out by its clock.
+// Safety does not depend on any of this. Quiescent replicas keep their promises, a leader that was
+// replaced without noticing finds no quorum, and its lease expires by its own clock.
 
 extension Paxos {
-  /// Becomes quiet, and asks the others to, when the group has nothing to do.
+  /// Quiesces, and asks the followers to do so, if the group is idle.
   mutating func idle(present: [NodeID]) {
-    guard role == .leader, !isQuiet, hasNothingToDo, present.allSatisfy(hasEverything),
-      !isToHandOver(to: present)
+    guard role == .leader, !isQuiet, isIdle, present.allSatisfy(isUpToDate),
+      !shouldTransfer(to: present)
     else { return }
     for index in peers.indices where index != own {
       send(.quiesce(promised, commit: commit), to: peers[index].member.id)
@@ -27,10 +27,11 @@ extension Paxos {
     isQuiet = true
   }
 
-  private var hasNothingToDo: Bool {
-    let patience = configuration.timing.quiescence
-    // In the second half between two heartbeats, whoever echoed has seen its clock since.
-    return patience > 0 && now - proposer.busyAt >= patience
+  private var isIdle: Bool {
+    let timeout = configuration.timing.quiescence
+    // Wait for the second half of the heartbeat interval: by then every follower that acknowledged
+    // has had a tick.
+    return timeout > 0 && now - proposer.busyAt >= timeout
       && now + configuration.timing.heartbeat / 2 >= proposer.heartbeatAt
       && commit == window.last && commit >= proposer.opening && token == durableToken
       && reads.isEmpty && proposer.transfer == nil && proposer.unprepared == nil
@@ -38,30 +39,27 @@ extension Paxos {
       && hearsQuorum && isAuditComplete
   }
 
-  /// Whether a node that is there lacks nothing that this leader would have to send it.
-  private func hasEverything(_ node: NodeID) -> Bool {
+  /// Whether a live node needs nothing more from this leader.
+  private func isUpToDate(_ node: NodeID) -> Bool {
     peers.indices.allSatisfy { index in
       let peer = peers[index]
       if peer.member.id != node || index == own || mutation.contains(.quietBehind) { return true }
-      return isAlive(index) && peer.echo > 0 && peer.through == commit
+      return isAlive(index) && peer.ackedRound > 0 && peer.match == commit
         && peer.member.kind != .learner
         && (hasConfirmedAudit(node) || peer.member.kind == .witness)
     }
   }
 
-  /// Whether the leadership is still to go to somebody who is there.
-  private func isToHandOver(to present: [NodeID]) -> Bool {
+  /// Whether the leadership should still be transferred to a live node.
+  private func shouldTransfer(to present: [NodeID]) -> Bool {
     guard isElectable else { return true }
-    return configuration.timing.returnPatience > 0
+    return configuration.timing.returnDelay > 0
       && schedule.current.members.prefix { $0.id != configuration.node }
         .contains { $0.kind == .voter && present.contains($0.id) }
   }
 
   mutating func receiveQuiesce(_ ballot: Ballot, commit: Slot, from sender: NodeID) {
-    if mutation.contains(.quietBehind), leader == sender {
-      isQuiet = true
-      return
-    }
+    if mutation.contains(.quietBehind), leader == sender { return quiesceUnchecked() }
     guard ballot.node == sender, follow(ballot, commit: commit) else { return }
     let isUnsettled =
       followerReads.count > 0 || schedule.next != nil || isStateSuspect
@@ -70,33 +68,35 @@ extension Paxos {
     if hasAll && !isUnsettled {
       isQuiet = true
     } else {
-      send(.accepted(ballot, through: acceptedThrough), to: sender, after: promiseToken)
+      send(.accepted(ballot, through: durableMatch), to: sender, after: promiseToken)
     }
   }
 
-  /// Takes part again. The clock stood still, so everybody's patience begins anew.
+  /// Leaves quiescence. The clock did not advance meanwhile, so all timeouts restart.
   mutating func wake() {
     isQuiet = false
     diskProgressAt = now
     if role == .leader {
-      // Who was gone already is not taken for alive.
+      // Peers that were already down are not presumed alive.
       for index in peers.indices where peers[index].keepsUpSince != nil {
         peers[index].heardAt = now
-        peers[index].lap = nil
+        peers[index].catchUpRound = nil
       }
-      // With the next tick, not this one: a read that wakes the group would wait for this round to end.
+      // Send heartbeats on the next tick, not this one: a read that wakes the group would have to
+      // wait for that round to end.
       proposer.heartbeatAt = now + 1
       proposer.busyAt = now
     } else {
       leaderHeardAt = now
-      awaitLeader(patience: configuration.timing.electionTimeout)
+      resetElectionTimer(timeout: configuration.timing.electionTimeout)
       if let leader {
-        send(.accepted(promised, through: acceptedThrough), to: leader, after: promiseToken)
+        send(.accepted(promised, through: durableMatch), to: leader, after: promiseToken)
       }
     }
   }
 
-  /// Hears that nothing is heard of a node any more. What is not quiet notices by itself.
+  /// Handles the failure detector's report of a silent node. A replica that is awake uses its own
+  /// timeouts instead.
   mutating func noteSilence(of node: NodeID, at time: UInt64) {
     guard isQuiet, role == .leader || leader == node else { return }
     now = max(now, time)
@@ -104,7 +104,7 @@ extension Paxos {
     if role == .follower {
       leader = nil
       leaderHeardAt = nil
-      awaitLeader(patience: 0)
+      resetElectionTimer(timeout: 0)
     }
   }
 }

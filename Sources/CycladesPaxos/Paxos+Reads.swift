@@ -1,13 +1,15 @@
-// Linearizable reads by read-index: a round of heartbeats proves that nobody else led when it began.
+// Linearizable reads by ReadIndex: a heartbeat round proves that there was no other leader when it
+// began.
 //
-// A read waits for two things: a quorum must confirm, in a round that began after the read came, that
-// it has promised no higher ballot; and what was decided when it came must be applied, the opening
-// no-op of the ballot at the least. Rounds are numbered for the life of the core and echoed with the
-// ballot, so no answer to an earlier round or leader can ever be taken for a later one.
+// A read waits for two things. A quorum must confirm, in a round that began after the read arrived,
+// that it has promised no higher ballot. And everything decided when the read arrived must be
+// applied, including the ballot's opening no-op. Round numbers increase for the lifetime of the
+// core and are echoed with the ballot, so a reply to an earlier round or leader is never mistaken
+// for a later one.
 
 /// The reads that wait at a leader.
 struct Reads {
-  /// Who gets the answer.
+  /// The requester of a read.
   enum Origin {
     case client(UInt64)
     case peer(NodeID, token: UInt64)
@@ -19,16 +21,17 @@ struct Reads {
     var slot: Slot
   }
 
-  /// The newest round of heartbeats, and the newest that a quorum echoed.
+  /// The newest heartbeat round sent, and the newest that a quorum acknowledged.
   private(set) var sentRound: UInt64 = 0
   private(set) var confirmedRound: UInt64 = 0
-  /// When the rounds that nobody has confirmed yet were sent.
+  /// The send times of the rounds that are not confirmed yet.
   private var unconfirmed: [(round: UInt64, sentAt: UInt64)] = []
-  /// When the round was sent that the present lease rests on.
+  /// The send time of the round that the current lease is based on.
   private(set) var leaseStart: UInt64?
-  /// Rounds up to this one are no ground for a lease.
-  private var barren: UInt64 = 0
-  /// In the order they came, so rounds and slots only grow; the first `head` are answered.
+  /// Rounds up to this one cannot start a lease.
+  private var lastRevokedRound: UInt64 = 0
+  /// The reads in order of arrival, so rounds and slots never decrease. The first `head` are
+  /// complete.
   private var queue: [Waiting] = []
   private var head = 0
 
@@ -55,20 +58,20 @@ struct Reads {
     unconfirmed.append((sentRound, time))
   }
 
-  /// Takes a round for confirmed by a quorum, and what came before it.
+  /// Marks a round and all earlier ones as confirmed by a quorum.
   mutating func confirm(_ round: UInt64) {
     guard round > confirmedRound else { return }
     confirmedRound = round
-    for sent in unconfirmed where sent.round <= round && sent.round > barren {
+    for sent in unconfirmed where sent.round <= round && sent.round > lastRevokedRound {
       leaseStart = sent.sentAt
     }
     unconfirmed.removeAll { $0.round <= round }
   }
 
-  /// Lets no round that was sent so far be the ground of a lease.
+  /// Gives up the lease. Only a round sent later can start a new one.
   mutating func endLease() {
     leaseStart = nil
-    barren = sentRound
+    lastRevokedRound = sentRound
   }
 }
 
@@ -78,31 +81,32 @@ extension Paxos {
       outbox.append(.readRefused(id: id))
       return
     }
+    if mutation.contains(.readUnconfirmed) { return outbox.append(.readReady(id: id)) }
     if let time, holdsLease(at: time) {
-      outbox.append(.readReady(id: id))
-    } else if mutation.contains(.readUnconfirmed) {
       outbox.append(.readReady(id: id))
     } else {
       enqueue(.client(id))
     }
   }
 
-  /// While a round is under way all new reads share the next one. With two at a time a read that just
-  /// missed one would wait for less, but 50 clients got a sixth fewer answers from three nodes on two cores.
+  /// Queues a read. While a round is in flight, all new reads share the next one. Two concurrent
+  /// rounds would shorten the wait of a read that just missed one, but cost a sixth of the
+  /// throughput with 50 clients and three nodes on two cores.
   mutating func enqueue(_ origin: Reads.Origin) {
     proposer.busyAt = now
     reads.append(
       Reads.Waiting(
         origin: origin, round: reads.sentRound + 1,
         slot: mutation.contains(.readEarly) ? commit : max(commit, proposer.opening)))
-    if reads.confirmedRound == reads.sentRound { confirmByFew() }
+    if reads.confirmedRound == reads.sentRound { sendReadHeartbeats() }
   }
 
-  /// Answers the reads that a quorum has confirmed and whose slot is applied.
+  /// Completes the reads that a quorum has confirmed and whose slot is applied.
   mutating func confirmReads() {
-    if let own { peers[own].echo = reads.sentRound }
-    reads.confirm(highest(\.echo))
-    // New members may tell of slots that nobody knew when the read came: then the ballot opens later.
+    if let own { peers[own].ackedRound = reads.sentRound }
+    reads.confirm(highest(\.ackedRound))
+    // New members may report slots that were unknown when the read arrived, which moves the opening
+    // no-op to a later slot.
     while let read = reads.first, read.round <= reads.confirmedRound, read.slot <= commit,
       proposer.opening <= commit || mutation.contains(.readEarly)
     {
@@ -116,11 +120,11 @@ extension Paxos {
     if let last = reads.last, last.round > reads.sentRound,
       reads.confirmedRound == reads.sentRound
     {
-      confirmByFew()
+      sendReadHeartbeats()
     }
   }
 
-  /// Refuses all reads of clients; a peer that asked notices by itself.
+  /// Refuses all client reads. A follower's ReadIndex request times out on the follower.
   mutating func refuseReads() {
     while let read = reads.first {
       if case .client(let id) = read.origin { outbox.append(.readRefused(id: id)) }

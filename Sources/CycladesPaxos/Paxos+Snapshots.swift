@@ -1,14 +1,15 @@
-// Snapshots: what the core has to know of them.
+// Snapshots, as far as they concern the core.
 //
-// The bytes, their transfer and the log on disk are the shell's. The core is told where the log begins
-// (`compacted`), asks the shell to help a peer that needs older slots (`provideSnapshot`), and goes on
-// behind a state that did not come slot by slot (`installed`).
+// The shell owns the snapshot's bytes, their transfer and the log on disk. It tells the core where
+// the log begins (`compacted`) and when a snapshot has replaced the state (`installed`). The core
+// asks it to send a snapshot to a peer that needs older slots (`provideSnapshot`).
 
 extension Paxos {
-  /// Whether a snapshot of the state after this slot would bring anything here.
+  /// Whether a snapshot of the state after this slot may be installed.
   ///
-  /// Ask right before the machine is replaced: a leader has proposed behind the slots that it applied,
-  /// and must apply the rest itself; and a state behind the applied one would apply slots twice.
+  /// Call this immediately before replacing the state machine. A leader must not install one,
+  /// because it has proposed beyond its applied slots and must apply them itself. A snapshot older
+  /// than the applied state would apply slots twice.
   public func canInstall(through slot: Slot) -> Bool {
     role != .leader && !audit.isOutvoted && slot > commit && slot <= Paxos.slotMax
   }
@@ -18,7 +19,7 @@ extension Paxos {
     compacted = max(compacted, slot)
   }
 
-  /// Goes on behind a snapshot, as if its slots had been decided here one by one.
+  /// Continues after a snapshot as if its slots had been decided here one by one.
   mutating func installed(through slot: Slot, _ schedule: MembershipSchedule?) {
     guard canInstall(through: slot) else { return }
     commit = slot
@@ -26,38 +27,34 @@ extension Paxos {
     audit.challenged = 0
     if let schedule, schedule != self.schedule {
       self.schedule = schedule
-      // What was asked of other members is void.
+      // Votes requested from the previous members no longer count.
       if role == .candidate { becomeFollower() }
-      election.canvass = 0
+      election.preVoteToken = 0
       rebuildPeers()
     }
     advanceSchedule()
     compacted = max(compacted, slot)
-    // What was accepted behind it was perhaps acknowledged, and stays.
-    if mutation.contains(.installForgetsAccepted) {
-      window = Window(floor: slot, capacity: 2 * configuration.window)
-      through = slot
-      durable = slot
-    }
+    // Entries after the snapshot are kept, because they may have been acknowledged.
+    if mutation.contains(.installForgetsAccepted) { forgetAccepted(after: slot) }
     window.skip(through: slot)
     durable = max(durable, slot)
     advanceDurable()
-    through = max(through, slot)
-    advanceThrough()
-    if fetching.through > commit, let source = fetching.source {
+    match = max(match, slot)
+    advanceMatch()
+    if fetching.last > commit, let source = fetching.source {
       ask(source, from: commit + 1)
     }
     decideByLeader()
     acknowledge()
   }
 
-  /// Answers a peer that asks for slots of which the log here has nothing left.
+  /// Answers a peer that requests compacted slots.
   mutating func offerSnapshot(to node: NodeID, _ index: Int?) {
     if audit.isOutvoted { return }
-    // Those who are no members share one allowance.
-    guard now >= index.map({ peers[$0].snapshotAt }) ?? strangerSnapshotAt else { return }
+    // All non-members share one rate limit.
+    guard now >= index.map({ peers[$0].snapshotAt }) ?? nonMemberSnapshotAt else { return }
     let next = now + configuration.timing.heartbeat
-    if let index { peers[index].snapshotAt = next } else { strangerSnapshotAt = next }
+    if let index { peers[index].snapshotAt = next } else { nonMemberSnapshotAt = next }
     outbox.append(.provideSnapshot(to: node))
   }
 }

@@ -1,23 +1,25 @@
-// Thrift: a leader hurries no more followers than a decision needs.
+// Thrifty replication: a leader sends promptly only to as many followers as a decision needs.
 //
-// Of three voters the leader and one follower decide. If the other hears of an entry at the same
-// moment, its disk and its messages are spent on an answer that nobody waits for. So it is spared: what
-// it is to accept may wait a moment for more of the same, and it takes many entries with one write.
-// Who is spared is only a matter of haste. Every voter gets every entry, any quorum decides, and a
-// voter that does not keep pace loses its place to one that does within a tick.
+// With three voters, the leader and one follower decide. Sending to the other follower at the same
+// time spends its disk writes and messages on a reply that nothing waits for. That follower is
+// *spared*: its entries may be delayed briefly, so that it accepts many with one write. This
+// affects only timing. Every voter gets every entry, any quorum decides, and a voter that falls
+// behind is replaced within a tick by one that keeps up.
 //
-// "Thrifty" in Moraru, Andersen and Kaminsky, There Is More Consensus in Egalitarian Parliaments
-// (2013), where the others get nothing at all and a slow quorum has to be noticed first.
+// The term is from Moraru, Andersen and Kaminsky, "There Is More Consensus in Egalitarian
+// Parliaments" (2013), where the other replicas get nothing and a slow quorum has to be detected
+// first.
 
 extension Paxos {
-  /// Whether an `accept` to this peer may be held back for a moment: decisions are expected without it.
+  /// Whether an `accept` to this peer may be delayed briefly, because decisions are expected
+  /// without it (thrifty replication).
   public func isSpared(_ node: NodeID) -> Bool {
     peers.contains { $0.member.id == node && $0.isSpared }
   }
 
-  /// Spares as many peers as decisions can do without, beginning with those last in line behind this
-  /// node. So every node counts on the one after it, in all groups that it leads: what they log there
-  /// gathers into the same writes.
+  /// Spares every peer that a quorum does not need, choosing the quorum from the peers that follow
+  /// this node in ID order. A node thus relies on the same follower in all groups that it leads,
+  /// and their entries share that follower's writes.
   mutating func sparePeers() {
     guard let own, isQuorum({ keepsPace($0) }) else {
       for index in peers.indices { peers[index].isSpared = false }
@@ -30,8 +32,8 @@ extension Paxos {
     }
   }
 
-  /// Whether the peer is part of decisions as they are made: it lives, and lacks nothing decided.
+  /// Whether the peer is alive and has all decided entries.
   private func keepsPace(_ peer: Peer) -> Bool {
-    peer.through >= commit && now - peer.heardAt < configuration.timing.electionTimeout
+    peer.match >= commit && now - peer.heardAt < configuration.timing.electionTimeout
   }
 }

@@ -1,22 +1,23 @@
-// Handing the leadership over: on demand, back to the node that is preferred, and in need.
+// Leadership transfer: on request, back to the preferred node, or when the leader cannot continue.
 //
-// The leader stops proposing, waits until the target has everything, and tells it to stand at once,
-// which saves the group an election timeout. Nothing here is needed for safety: the target wins its
-// ballot as any candidate does, and a transfer that comes to nothing ends after an election timeout.
+// The leader stops proposing, waits until the target is up to date, and sends it TimeoutNow
+// (`Message.stand`), which saves the group an election timeout. Safety does not depend on this: the
+// target wins its ballot like any candidate, and a failed transfer is abandoned after an election
+// timeout.
 
-/// A transfer of the leadership under way.
+/// A leadership transfer in progress.
 struct Transfer {
   var target: NodeID
-  /// When to give up and to propose again.
+  /// When to abandon the transfer and resume proposing.
   var deadline: UInt64
-  var isTold = false
+  var hasSentTimeoutNow = false
 }
 
 extension Paxos {
-  /// Hands the leadership to another voter; `roleChanged` tells when it is gone.
+  /// Transfers the leadership to another voter. The `roleChanged` effect reports the result.
   ///
-  /// Until then, an election timeout at most, nothing can be proposed.
-  /// - Throws: `PaxosError`; then nothing happened.
+  /// Nothing can be proposed during the transfer, which lasts at most an election timeout.
+  /// - Throws: `PaxosError`, in which case no transfer was started.
   public mutating func transferLeadership(
     to target: NodeID, into effects: inout [Effect]
   ) throws(PaxosError) {
@@ -43,33 +44,34 @@ extension Paxos {
   private mutating func beginTransfer(to target: NodeID) {
     proposer.transfer = Transfer(
       target: target, deadline: now + configuration.timing.electionTimeout)
-    // All wait for it now: what it was spared leaves with this.
+    // The group now waits for the target, so flush the entries delayed for it with a heartbeat.
     if let index = peers.firstIndex(where: { $0.member.id == target }), peers[index].isSpared,
-      peers[index].through < through
+      peers[index].match < match
     {
       sendHeartbeat(to: index)
     }
     finishTransferIfReady()
   }
 
-  /// Tells the target to stand as soon as it has everything that was proposed.
+  /// Sends TimeoutNow as soon as the target has every proposed entry.
   mutating func finishTransferIfReady() {
-    guard let transfer = proposer.transfer, !transfer.isTold,
+    guard let transfer = proposer.transfer, !transfer.hasSentTimeoutNow,
       let index = peers.firstIndex(where: { $0.member.id == transfer.target }),
-      peers[index].through == through, commit == through
+      peers[index].match == match, commit == match
     else { return }
-    proposer.transfer!.isTold = true
+    proposer.transfer!.hasSentTimeoutNow = true
     proposer.handover = promised
-    // Who has not heard in this ballot what is decided has to fetch that, and accepts nothing meanwhile.
+    // Announce the commit index first. A follower that misses it in this ballot would have to fetch
+    // those entries, and accepts nothing meanwhile.
     for peer in peers.indices where peer != own { sendHeartbeat(to: peer) }
     send(.stand(promised), to: transfer.target)
   }
 
-  mutating func receiveStand(_ ballot: Ballot, from sender: NodeID) {
+  mutating func receiveTimeoutNow(_ ballot: Ballot, from sender: NodeID) {
     guard role == .follower, ballot == promised, leader == sender, ballot.node == sender,
       isElectable, !isStateSuspect, !isDiskStalled, !hasDecidedDamage
     else { return }
-    stand(after: ballot)
+    becomeCandidate(after: ballot)
   }
 
   mutating func tickTransfer() {
@@ -80,23 +82,24 @@ extension Paxos {
     }
   }
 
-  /// A target that does not take over is not bothered again soon, and each time later.
+  /// Abandons a transfer, and backs off exponentially before the next automatic one.
   private mutating func endTransfer() {
     proposer.transfer = nil
-    returnDelay = min(max(2 * returnDelay, configuration.timing.returnPatience), Timing.limit)
+    transferBackoff = min(max(2 * transferBackoff, configuration.timing.returnDelay), Timing.limit)
     for index in peers.indices { peers[index].keepsUpSince = nil }
     openBallot()
   }
 
-  /// The voter that should lead instead of this node: the favourite, else the most preferred one, that
-  /// has kept up for a while; anyone that keeps up, when this node is a voter no more.
+  /// The voter that should lead instead of this node: the `favourite`, or else the most preferred
+  /// one, provided that it has kept up for long enough. If this node is no longer a voter, any
+  /// voter that keeps up will do.
   private func preferredSuccessor() -> NodeID? {
     guard schedule.next == nil, proposer.unprepared == nil, commit >= proposer.opening,
-      configuration.timing.returnPatience > 0 || !isElectable
+      configuration.timing.returnDelay > 0 || !isElectable
     else { return nil }
-    let patience =
+    let timeout =
       isElectable
-      ? configuration.timing.returnPatience + returnDelay : configuration.timing.heartbeat
+      ? configuration.timing.returnDelay + transferBackoff : configuration.timing.heartbeat
     var members = schedule.current.members
     if let place = members.firstIndex(where: { $0.id == favourite }) {
       members.insert(members.remove(at: place), at: 0)
@@ -104,43 +107,45 @@ extension Paxos {
     for member in members {
       if member.id == configuration.node, isElectable { return nil }
       guard member.kind == .voter, let peer = peers.first(where: { $0.member == member }),
-        !peer.audited.differs, let since = peer.keepsUpSince, now - since >= patience
+        !peer.audited.differs, let since = peer.keepsUpSince, now - since >= timeout
       else { continue }
       return member.id
     }
     return nil
   }
 
-  /// Notes who keeps up: who needs less than an election timeout to reach what is decided when that begins.
+  /// Tracks which peers keep up. A peer does if it completes a catch-up round, reaching the commit
+  /// index of the round's start, within an election timeout.
   ///
-  /// How many slots are on their way to it says nothing: under load, or over a long link, there are always
-  /// many. After Ongaro, Consensus: Bridging Theory and Practice (2014), 4.2.1.
-  mutating func watchPeers() {
+  /// The number of slots in flight is no measure: under load or on a long link it is always high.
+  /// See Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.2.1.
+  mutating func trackCatchUp() {
     for index in peers.indices where index != own {
-      guard isAlive(index), peers[index].through > 0 else {
+      guard isAlive(index), peers[index].match > 0 else {
         peers[index].keepsUpSince = nil
-        peers[index].lap = nil
+        peers[index].catchUpRound = nil
         continue
       }
-      let lap = peers[index].lap ?? (commit, now)
-      let hasReached = peers[index].through >= lap.goal
-      if now - lap.since >= configuration.timing.electionTimeout {
+      let catchUpRound = peers[index].catchUpRound ?? (commit, now)
+      let hasReached = peers[index].match >= catchUpRound.goal
+      if now - catchUpRound.since >= configuration.timing.electionTimeout {
         peers[index].keepsUpSince = nil
       } else if hasReached, peers[index].keepsUpSince == nil {
         peers[index].keepsUpSince = now
       }
-      peers[index].lap = hasReached ? (commit, now) : lap
+      peers[index].catchUpRound = hasReached ? (commit, now) : catchUpRound
     }
   }
 
-  /// Who could lead instead of this leader: other voters that live, first those that have the most.
+  /// The possible successors of this leader: the other live voters, most up to date first.
   public var heirs: [NodeID] {
     peers.indices.filter { $0 != own && isAlive($0) && peers[$0].member.kind == .voter }
       .filter { !peers[$0].audited.differs }
-      .sorted { peers[$0].through > peers[$1].through }.map { peers[$0].member.id }
+      .sorted { peers[$0].match > peers[$1].match }.map { peers[$0].member.id }
   }
 
-  /// Leaves the leadership to whoever has the most, when the shell can no longer do its part.
+  /// Steps down in favour of the most up-to-date voter. Call it when the shell can no longer serve
+  /// as leader.
   public mutating func abdicate(into effects: inout [Effect]) {
     guard role == .leader else { return }
     swap(&outbox, &effects)
@@ -151,10 +156,11 @@ extension Paxos {
     checkInvariants()
   }
 
-  /// Leaves the office of a leader whose disk stands still, to whoever has the most.
+  /// Sends TimeoutNow to the most up-to-date voter and steps down, for example when the disk has
+  /// stalled.
   mutating func abdicate() {
-    if let heir = heirs.first { send(.stand(promised), to: heir) }
+    if let successor = heirs.first { send(.stand(promised), to: successor) }
     becomeFollower()
-    awaitLeader(patience: configuration.timing.electionTimeout)
+    resetElectionTimer(timeout: configuration.timing.electionTimeout)
   }
 }

@@ -1,122 +1,131 @@
-/// One replica of one group: Multi-Paxos as a pure value.
+/// One replica of one group: Multi-Paxos as a deterministic state machine.
 ///
-/// Events go in, effects come out; there is no clock, no input or output and no chance inside. The
-/// three phases of the literature each have a file: *election* (canvass, prepare, promise),
-/// *proposal* (accept, accepted) and *decision* (commit, learn, fetch). What every replica does for
-/// others, whatever its role, is in `Paxos+Acceptor.swift`.
+/// Events go in and effects come out. This *core* reads no clock, does no I/O and has only seeded
+/// randomness; the code that drives it, the *shell*, supplies all three. Each part has a file:
 ///
-/// What makes it safe:
-/// - A replica accepts nothing below the ballot it has promised, and both are durable before it says
-///   so. Effects name the token that a message waits for.
-/// - A leader proposes in a slot only what the highest ballot among a quorum of promises left there,
-///   so a decided value is proposed again and again and never another one.
-/// - The log of a replica has no gap, and its first `commit` slots are decided. A follower takes a
-///   slot for decided only when it accepted it in the very ballot whose leader says so, or when it
-///   was given a decided entry.
+/// - `Paxos+PreVote.swift` and `Paxos+Election.swift`: pre-vote, prepare, promise.
+/// - `Paxos+Proposer.swift`: accept, accepted, heartbeats.
+/// - `Paxos+Learner.swift`: commit, fetch, learn.
+/// - `Paxos+Acceptor.swift`: promises and accepted entries, in every role.
 ///
-/// What makes it live: a ballot is raised only when a quorum has lost the leader (canvass), a leader
-/// that has lost its quorum or its disk steps down, and a candidate that lacks decided entries
-/// fetches them before it stands.
+/// Safety:
+/// - A replica accepts nothing below the ballot it has promised. Promises and accepted entries are
+///   durable before they are reported: a `send` effect names the write it must wait for.
+/// - A leader proposes in a slot the value with the highest ballot that a quorum of promises
+///   reported for it, so a decided value is never replaced.
+/// - A replica's log has no gaps, and its first `commit` slots are decided. A follower treats a
+///   slot as decided only if it accepted the entry in the ballot of the leader that says so, or
+///   received it as a decided entry.
 ///
-/// Not Sendable: it holds payloads, and lives on the thread of its shell.
+/// Liveness: a new ballot starts only when a quorum has lost the leader (pre-vote), a leader steps
+/// down when it loses its quorum or its disk stalls, and a node that lacks decided entries fetches
+/// them before it becomes a candidate.
+///
+/// The type is not `Sendable`: it holds payloads, and stays on the thread of its shell.
 public struct Paxos {
-  /// Who replicates the group, and the limits.
+  /// The initial members, timeouts and limits.
   public let configuration: Configuration
   let makeNoop: () -> Payload
   let makeMembership: ((Membership) -> Payload)?
   var random: SplitMix
-  /// The effects of the step in progress; the caller's array, while a step runs.
+  /// The effects of the step in progress. During a step this is the caller's array.
   var outbox: [Effect] = []
-  /// Planted bugs; see `Mutation`.
+  /// The planted bugs that are switched on; see `PlantedBugs.swift`.
   package var mutation: Mutation = []
 
-  /// No group gets that far, and behind it there is room to reckon.
+  /// The largest valid slot. No group reaches it, and arithmetic on slots up to it cannot overflow.
   static let slotMax: Slot = 1 << 62 - 1
 
   // Acceptor: what this replica has promised and accepted.
 
-  /// The highest ballot promised. Raised, and made durable, before anything is said in it.
+  /// The highest ballot promised. It is durable before any message of that ballot is sent.
   var promised: Ballot
   /// The token that makes `promised` durable.
   var promiseToken: UInt64 = 0
-  /// The last promise that told of entries, and until when it is taken to be on its way.
-  var told: (ballot: Ballot, from: Slot, until: UInt64)?
+  /// The last promise that carried entries, and until when it is assumed to be in flight.
+  var promiseInFlight: (ballot: Ballot, from: Slot, until: UInt64)?
   var window: Window
-  /// The last token given out, and the last one reported durable.
+  /// The last write token issued, and the last one reported durable.
   var token: UInt64 = 0
   var durableToken: UInt64 = 0
-  /// Everything up to this slot is durable as it stands in the window.
+  /// The entries in the window are durable up to this slot.
   var durable: Slot
-  /// Everything up to this slot is decided, or accepted in the promised ballot.
-  var through: Slot
+  /// Every slot up to this one is decided, or accepted in the promised ballot: the log matches the
+  /// leader's that far, as with Raft's match index.
+  var match: Slot
   /// The slot up to which `accepted` was sent in the promised ballot.
   var acknowledged: Slot = 0
 
   // Learner.
 
-  /// Everything up to this slot is decided, and applied.
+  /// The commit index: every slot up to this one is decided and applied.
   public internal(set) var commit: Slot
-  /// The log holds no slot up to this one.
+  /// The last slot that compaction has removed from the log.
   public internal(set) var compacted: Slot = 0
-  /// What the leader of the promised ballot said to be decided.
+  /// The commit index that the leader of the promised ballot last announced.
   var leaderCommit: Slot = 0
-  /// The newest round of its heartbeats that came here.
+  /// The newest heartbeat round received from that leader.
   var leaderRound: UInt64 = 0
   var fetching = Fetch()
-  /// Up to this slot the replica once accepted what it no longer has; 0 for nothing. The shell lowers it
-  /// when it hears that a vote was not needed.
+  /// The last slot of the entries that the replica once accepted and has since lost; 0 for none.
+  /// The shell lowers it when it learns that the lost votes were not needed.
   public var forgotten: Slot
-  /// The log said, when it was read, that everything up to this slot is decided. Beyond `commit` only
-  /// while damaged slots in between are not repaired.
+  /// The commit index found in the log at recovery. It exceeds `commit` only while damaged slots
+  /// below it are not repaired.
   let recoveredCommit: Slot
-  /// Recovered entries to apply at the start, then empty.
+  /// The recovered entries that `start` applies; empty afterwards.
   var recovered: [Entry]
 
   // Roles.
 
-  /// What this replica does now.
+  /// The current role.
   public internal(set) var role = Role.follower
-  /// The leader it follows, itself included; nil when it knows of none.
+  /// The current leader, which may be this node; nil if unknown.
   public internal(set) var leader: NodeID?
   var election = Election()
   var proposer = Proposer()
-  /// The voter that should lead whatever the order of preference says; nil for none.
+  /// The preferred leader, which overrides the members' order of preference; nil for none.
   ///
-  /// For the shell to set, as where most of the work comes from. Minds only a leader.
+  /// The shell sets it, for example to the node that most requests come from. Only a leader uses
+  /// it.
   public var favourite: NodeID?
-  /// What failed attempts to hand the leadership over have added to the patience with it, since the last that
-  /// did not fail.
-  var returnDelay: UInt64 = 0
-  /// Who governs the next slot, and who will govern later ones: as of `applied`.
+  /// The backoff that failed leadership transfers add to `Timing.returnDelay`. A successful
+  /// transfer resets it.
+  var transferBackoff: UInt64 = 0
+  /// The current and the pending membership, as of `applied`.
   public internal(set) var schedule: MembershipSchedule
   var peers: [Peer] = []
-  /// Before this time no snapshot is offered to one who is no member.
-  var strangerSnapshotAt: UInt64 = 0
-  /// Where this node stands among the peers; nil when it is no member, by its disk or at all.
+  /// The earliest time at which the next snapshot may be offered to a non-member.
+  var nonMemberSnapshotAt: UInt64 = 0
+  /// This node's index in `peers`; nil if it is not a member, or is one with another incarnation.
   var own: Int?
   var reads = Reads()
   var followerReads: FollowerReads
   var grant = LeaseGrant()
   var audit = Audit()
-  /// What the last `roleChanged` said.
-  private var reported: (Role, NodeID?, Ballot)
+  /// The values of the last `roleChanged` effect.
+  private var reportedRole: (Role, NodeID?, Ballot)
 
   // Time.
 
-  /// Whether the group has nothing to do, so that the replica needs no ticks.
+  /// Whether the replica is quiescent: the group is idle, and the replica needs no ticks.
   public internal(set) var isQuiet = false
   var now: UInt64 = 0
-  /// When the leader was last heard of; nil when never, or when it was given up.
+  /// When the leader was last heard from; nil if never, or if it is considered failed.
   var leaderHeardAt: UInt64?
-  /// When the disk last made progress, or had nothing to do.
+  /// When the disk last made progress or was idle.
   var diskProgressAt: UInt64 = 0
   private var hasStarted = false
 
-  /// Makes a replica from what its log holds. It does nothing before `start`.
+  /// Makes a replica from the contents of its log. It does nothing until `start` is called.
   ///
   /// - Parameters:
-  ///   - makeMembership: Makes a payload that carries a membership. Without it there are no changes.
-  ///   - makeNoop: Makes a payload for a slot that nobody is known to have proposed in.
+  ///   - configuration: The initial members, timeouts and limits.
+  ///   - recovered: The contents of the log.
+  ///   - seed: The seed for election jitter and request tokens. Use a new one at each start.
+  ///   - makeMembership: Makes a payload that carries a membership. Without it the membership
+  ///     cannot change.
+  ///   - makeNoop: Makes a no-op payload, for a slot in which no earlier proposal is known.
   public init(
     _ configuration: Configuration, recovered: Recovered = Recovered(), seed: UInt64,
     makeMembership: ((Membership) -> Payload)? = nil,
@@ -134,20 +143,20 @@ public struct Paxos {
     commit = recovered.applied
     recoveredCommit = recovered.commit
     forgotten = recovered.forgotten
-    through = decided
+    match = decided
     durable = decided
     schedule = recovered.schedule ?? MembershipSchedule(current: configuration.membership)
     window = Window(floor: decided, capacity: 2 * configuration.window)
     let undecided = recovered.entries.drop { $0.slot <= decided }
     self.recovered = Array(recovered.entries.prefix { $0.slot <= decided })
-    reported = (.follower, nil, promised)
+    reportedRole = (.follower, nil, promised)
     restoreWindow(undecided, through: recovered.last)
     advanceDurable()
-    advanceThrough()
+    advanceMatch()
     rebuildPeers()
   }
 
-  /// Puts the entries behind the decided ones into the window, and marks the damaged ones.
+  /// Puts the undecided entries into the window, and marks the damaged slots.
   private mutating func restoreWindow(_ entries: ArraySlice<Entry>, through last: Slot) {
     var entries = entries
     while window.last < last {
@@ -160,7 +169,7 @@ public struct Paxos {
     }
   }
 
-  /// Starts the clock and applies what the log holds as decided. Call once, before any step.
+  /// Starts the clock and applies the decided entries of the log. Call it once, before any step.
   public mutating func start(now: UInt64, into effects: inout [Effect]) {
     precondition(!hasStarted, "a replica starts once")
     hasStarted = true
@@ -171,20 +180,22 @@ public struct Paxos {
     audit.wasRebuilt = forgotten > 0
     for entry in recovered { apply(entry) }
     recovered = []
-    // A replica that took part before must suppose that the leader of then still lives.
+    // A replica that has run before must assume that its last leader is still alive.
     if promised != .zero { leaderHeardAt = now }
-    // And that somebody counts on what this replica echoed: not always who leads in the promised ballot.
+    // It must also assume that it granted a lease, and not necessarily to the leader of the
+    // promised ballot.
     if promised != .zero, let lease = configuration.lease {
       grant = LeaseGrant(ballot: .zero, until: now + lease.duration)
     }
-    awaitLeader(patience: promised == .zero ? 0 : configuration.timing.electionTimeout)
+    resetElectionTimer(timeout: promised == .zero ? 0 : configuration.timing.electionTimeout)
     checkInvariants()
   }
 
-  /// Takes one event and appends what must be done about it.
+  /// Handles one event and appends the resulting effects.
   ///
-  /// Any message from anyone is safe to bring here, as long as it was undamaged.
-  /// - Complexity: O(1) for the events of normal operation, besides the entries that become decided.
+  /// Any message from any node is safe to pass in, provided that it was not corrupted in transit.
+  /// - Complexity: O(1) for the events of normal operation, besides the entries that become
+  ///   decided.
   public mutating func step(_ event: Event, into effects: inout [Effect]) {
     precondition(hasStarted, "a replica must be started first")
     swap(&outbox, &effects)
@@ -194,7 +205,7 @@ public struct Paxos {
     case .tick(let now): tick(now)
     case .idle(let present): idle(present: present)
     case .silent(let node, let now): noteSilence(of: node, at: now)
-    case .ended(let node, let now): noteEnd(of: node, at: now)
+    case .ended(let node, let now): noteExit(of: node, at: now)
     case .received(let message, let sender, let incarnation):
       receive(message, from: sender, incarnation)
     case .persisted(let token): persisted(token)
@@ -211,38 +222,40 @@ public struct Paxos {
     checkInvariants()
   }
 
-  /// Proposes a value in the next slot; nil when `canPropose` is false, and then nothing happened.
+  /// Proposes a value in the next slot and returns the slot. Returns nil, with no effect, if
+  /// `canPropose` is false.
   ///
-  /// A slot is no promise that the value will be decided there: after a leader change another value
-  /// may be. Compare with what is applied.
+  /// After a leader change another value may be decided in that slot, so compare the applied entry
+  /// with the proposal.
   public mutating func propose(_ payload: Payload, into effects: inout [Effect]) -> Slot? {
     guard canPropose else { return nil }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
     if isQuiet { wake() }
     append(payload)
-    pumpAll()
+    broadcastEntries()
     checkInvariants()
-    return through
+    return match
   }
 
-  /// Whether it knows less than it once did. Until it has decided as much again it must neither vote, which
-  /// is the shell's to see to, nor stand: who the members are it may have forgotten, too.
+  /// Whether the replica has lost entries that it once accepted. Until it has decided that far
+  /// again it must not vote, which the shell enforces, and it does not campaign, because it may
+  /// also have lost membership changes.
   public var hasForgotten: Bool { commit < forgotten }
-  /// The highest ballot it has promised.
+  /// The highest ballot that the replica has promised.
   public var ballot: Ballot { promised }
-  /// The slot up to which `apply` effects were given; equal to `commit` once started.
+  /// The last slot for which an `apply` effect was emitted; equal to `commit` once started.
   public var applied: Slot { commit }
-  /// The slot up to which the log may be compacted, once a snapshot holds it: the decided slots that
-  /// are durable in the log.
+  /// The last slot that is both decided and durable. The log may be compacted up to it once a
+  /// snapshot covers it.
   public var compactable: Slot { min(commit, durable) }
-  /// The last slot it has accepted anything in.
+  /// The last slot in which the replica has accepted an entry.
   public var last: Slot { window.last }
-  /// What it has accepted and does not know to be decided.
+  /// The accepted entries that are not known to be decided.
   public var undecided: [Entry] {
     (commit + 1..<last + 1).filter { window.holds($0) }.map { window.entry($0) }
   }
-  /// The bytes of these.
+  /// The total size of the payloads in `undecided`.
   public var undecidedBytes: Int {
     commit == last ? 0 : undecided.reduce(0) { $0 + $1.payload.byteCount }
   }
@@ -260,17 +273,18 @@ public struct Paxos {
     }
   }
 
-  /// What asks or tells may come from anybody: one who joins does not know the members yet, and one
-  /// who left must hear that it did. What gives a vote counts only from the member whose vote it is.
+  /// Dispatches a message. Requests and announcements are taken from any node, because a joining
+  /// node does not know the members yet and a removed one must learn of its removal. Votes and
+  /// acknowledgements count only from members.
   private mutating func receive(_ message: Message, from sender: NodeID, _ incarnation: UInt64) {
     guard sender != configuration.node, sender.rawValue != 0, message.isPlausible else { return }
     let index = peer(sender, incarnation)
     if let index { noteIncarnation(incarnation, of: index) }
     switch message {
     case .canvass(let commit, let token):
-      receiveCanvass(commit: commit, token: token, from: sender)
+      receivePreVote(commit: commit, token: token, from: sender)
     case .canvassReply(let granted, let promised, let commit, let token):
-      receiveCanvassReply(
+      receivePreVoteReply(
         granted: granted, promised: promised, commit: commit, token: token, from: sender, index)
     case .prepare(let ballot, let from, let handover, let holding):
       receivePrepare(ballot, from: from, after: handover, holding: holding, sender: sender)
@@ -281,17 +295,17 @@ public struct Paxos {
     case .reject(let round, let promised, let commit):
       receiveReject(round: round, promised: promised, commit: commit, from: sender)
     case .stand(let ballot):
-      receiveStand(ballot, from: sender)
+      receiveTimeoutNow(ballot, from: sender)
     case .accept(let entry):
       receiveAccept(entry, from: sender)
-    case .accepted(let ballot, let through):
+    case .accepted(let ballot, let match):
       guard let index else { return }
-      receiveAccepted(ballot, through: through, from: index)
+      receiveAccepted(ballot, match: match, from: index)
     case .heartbeat(let ballot, let commit, let last, let round):
       receiveHeartbeat(ballot, commit: commit, last: last, round: round, from: sender)
-    case .heartbeatReply(let ballot, let through, let round):
+    case .heartbeatReply(let ballot, let match, let round):
       guard let index else { return }
-      receiveHeartbeatReply(ballot, through: through, round: round, from: index)
+      receiveHeartbeatReply(ballot, match: match, round: round, from: index)
     case .quiesce(let ballot, let commit):
       receiveQuiesce(ballot, commit: commit, from: sender)
     case .readIndex(let token):
@@ -310,45 +324,45 @@ public struct Paxos {
     }
   }
 
-  /// The first disk that a member is seen with is the one that it may be pinned to.
+  /// Records the first incarnation seen of a member; a membership change may pin the member to it.
   private mutating func noteIncarnation(_ incarnation: UInt64, of index: Int) {
     if peers[index].seenIncarnation == 0 { peers[index].seenIncarnation = incarnation }
   }
 
-  /// The way to a peer is new, so whatever it did not confirm goes again.
+  /// Resends everything that a peer has not acknowledged, after a reconnect.
   private mutating func connected(_ node: NodeID, _ incarnation: UInt64) {
-    if told?.ballot.node == node { told = nil }
+    if promiseInFlight?.ballot.node == node { promiseInFlight = nil }
     guard let index = peer(node, incarnation), index != own else { return }
     noteIncarnation(incarnation, of: index)
     switch role {
     case .follower: acknowledged = 0
     case .candidate: if !peers[index].hasVoted { sendPrepare(to: index) }
     case .leader:
-      // What it echoed before may have been another life.
-      peers[index].echo = 0
+      // Earlier acknowledgements may have come from before a restart.
+      peers[index].ackedRound = 0
       audit.rounds.forgetReplies(of: node)
       sendHeartbeat(to: index)
-      resend(from: peers[index].through + 1, to: index)
+      resend(from: peers[index].match + 1, to: index)
     }
   }
 
   mutating func reportRole() {
-    guard reported != (role, leader, promised) else { return }
-    reported = (role, leader, promised)
+    guard reportedRole != (role, leader, promised) else { return }
+    reportedRole = (role, leader, promised)
     outbox.append(.roleChanged(role, leader: leader, ballot: promised))
   }
 
-  /// Sends a message, held until `token` is durable if it is not yet.
+  /// Sends a message once the write with `token` is durable.
   mutating func send(_ message: Message, to node: NodeID, after token: UInt64 = 0) {
-    // A member may be this node with a disk that it lost: nobody is there to hear it.
+    // A member may be this node under the incarnation of a lost disk, which no longer exists.
     guard node != configuration.node else { return }
     outbox.append(.send(message, to: node, after: token > durableToken ? token : nil))
   }
 
-  /// What is true between any two steps.
+  /// Checks the invariants that hold between steps.
   func checkInvariants() {
     precondition(window.floor <= commit && window.floor <= durable)
-    precondition(commit <= through && through <= window.last && durable <= window.last)
+    precondition(commit <= match && match <= window.last && durable <= window.last)
     precondition(compacted <= commit && compacted <= durable)
     precondition(durableToken <= token && promiseToken <= token)
     precondition(role == .follower || promised.node == configuration.node)
@@ -356,100 +370,4 @@ public struct Paxos {
     precondition(role == .leader || reads.isEmpty)
     precondition(!isQuiet || leader != nil)
   }
-}
-
-extension Message {
-  /// Whether all numbers are small enough to reckon with. What is not was never sent by a replica.
-  var isPlausible: Bool {
-    func isSane(_ ballot: Ballot) -> Bool { ballot.round < 1 << 62 }
-    func isSane(_ slot: Slot) -> Bool { slot <= Paxos.slotMax }
-    func isSane(_ entry: Entry) -> Bool {
-      isSane(entry.ballot) && isSane(entry.slot) && entry.commit < entry.slot
-    }
-    switch self {
-    case .canvass(let commit, _): return isSane(commit)
-    case .canvassReply(_, let promised, let commit, _): return isSane(promised) && isSane(commit)
-    case .prepare(let ballot, let from, let handover, let holding):
-      return isSane(ballot) && isSane(from) && from > 0 && isSane(handover ?? .zero)
-        && isSane(holding?.through ?? 0)
-    case .readIndex: return true
-    case .readIndexReply(_, let slot): return isSane(slot)
-    case .promise(let ballot, let from, let commit, let entries, let unknown):
-      return isSane(ballot) && isSane(from) && isSane(commit) && entries.allSatisfy(isSane)
-        && isSane(unknown?.upperBound ?? 0)
-    case .stand(let ballot): return isSane(ballot)
-    case .reject(_, let promised, let commit): return isSane(promised) && isSane(commit)
-    case .accept(let entry): return isSane(entry)
-    case .accepted(let ballot, let through): return isSane(ballot) && isSane(through)
-    case .heartbeat(let ballot, let commit, let last, _):
-      return isSane(ballot) && isSane(commit) && isSane(last)
-    case .quiesce(let ballot, let commit): return isSane(ballot) && isSane(commit)
-    case .heartbeatReply(let ballot, let through, _): return isSane(ballot) && isSane(through)
-    case .audit(let ballot, let slot, _, _), .auditReply(let ballot, let slot, _):
-      return isSane(ballot) && isSane(slot) && slot > 0
-    case .fetch(let from, _): return isSane(from) && from > 0
-    case .learn(let entries): return entries.allSatisfy(isSane)
-    }
-  }
-}
-
-/// Planted bugs, by which the simulator's own worth is tested. Empty outside of its tests.
-package struct Mutation: OptionSet, Hashable, Sendable {
-  package let rawValue: Int
-  package init(rawValue: Int) { self.rawValue = rawValue }
-
-  /// Acknowledges entries that are not durable yet.
-  package static let acknowledgeBeforeDurable = Mutation(rawValue: 1)
-  /// Does not write promises.
-  package static let forgetPromise = Mutation(rawValue: 2)
-  /// Accepts in ballots below the promised one.
-  package static let ignorePromise = Mutation(rawValue: 4)
-  /// Takes an entry for decided that one replica too few has accepted.
-  package static let decideByMinority = Mutation(rawValue: 8)
-  /// Answers reads at once.
-  package static let readUnconfirmed = Mutation(rawValue: 16)
-  /// Takes what the leader has decided for what was accepted here, in whatever ballot.
-  package static let decideAnyBallot = Mutation(rawValue: 32)
-  /// Proposes no-ops where it should propose what was accepted before.
-  package static let dropAccepted = Mutation(rawValue: 64)
-  /// Serves reads before an entry of the own ballot is decided.
-  package static let readEarly = Mutation(rawValue: 128)
-  /// Forgets what was accepted behind a snapshot.
-  package static let installForgetsAccepted = Mutation(rawValue: 256)
-  /// Counts the acceptances of learners.
-  package static let countLearners = Mutation(rawValue: 512)
-  /// Lets a change of members govern the very next slot.
-  package static let ignoreAlpha = Mutation(rawValue: 1 << 10)
-  /// Stands without the promises of the next members.
-  package static let ignoreNextQuorum = Mutation(rawValue: 1 << 11)
-  /// Proposes in the slots of new members without their promises.
-  package static let skipPreparation = Mutation(rawValue: 1 << 12)
-  /// Counts the votes of a node that lost its disk.
-  package static let ignoreIncarnation = Mutation(rawValue: 1 << 13)
-  /// Takes a damaged slot for one in which nothing was accepted.
-  package static let damageIsNothing = Mutation(rawValue: 1 << 14)
-  /// Goes on proposing after the leadership was handed over.
-  package static let proposeInTransfer = Mutation(rawValue: 1 << 15)
-  /// Promises other ballots though an echo binds it.
-  package static let ignoreLease = Mutation(rawValue: 1 << 16)
-  /// Counts on a lease for longer than clocks that drift allow.
-  package static let ignoreDrift = Mutation(rawValue: 1 << 17)
-  /// Answers by a lease after the leadership was handed over.
-  package static let keepLeaseInTransfer = Mutation(rawValue: 1 << 18)
-  /// Gives all questions of a follower the same number.
-  package static let reuseReadToken = Mutation(rawValue: 1 << 19)
-  /// Tells a follower what it has decided without asking a quorum.
-  package static let indexUnconfirmed = Mutation(rawValue: 1 << 20)
-  /// Goes on with a state that a quorum says is not the group's.
-  package static let ignoreVerdict = Mutation(rawValue: 1 << 21)
-  /// Becomes quiet though entries are missing.
-  package static let quietBehind = Mutation(rawValue: 1 << 22)
-  /// Elects leaders by a vote less than it takes to meet every quorum of a decision.
-  package static let electByTooFew = Mutation(rawValue: 1 << 23)
-  /// Lets candidates be told what they have, and never waits longer for it.
-  package static let electInHaste = Mutation(rawValue: 1 << 24)
-  /// Starts the next audit before it has sent the verdict of the last one.
-  package static let auditBeforeVerdict = Mutation(rawValue: 1 << 25)
-  /// Lets clients fill the window although a membership change is waiting.
-  package static let starveMembership = Mutation(rawValue: 1 << 26)
 }

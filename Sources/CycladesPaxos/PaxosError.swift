@@ -1,4 +1,4 @@
-/// Why a replica cannot be made from what it was given, or does not do what it was asked.
+/// An error from creating a replica or from a request that it refuses.
 public struct PaxosError: Error, CustomStringConvertible, Sendable {
   /// The kind of error.
   public struct Code: Hashable, Sendable {
@@ -7,27 +7,28 @@ public struct PaxosError: Error, CustomStringConvertible, Sendable {
     }
     private let value: Value
 
-    /// The configuration contradicts itself.
+    /// The configuration is invalid.
     public static let invalidConfiguration = Code(value: .configuration)
-    /// What was read from disk is not what a replica of this group can have written.
+    /// The recovered state is inconsistent: no replica can have written it.
     public static let invalidRecovery = Code(value: .recovery)
     /// Only a leader can do this.
     public static let notLeader = Code(value: .notLeader)
-    /// One change of the membership at a time.
+    /// Another membership change is in progress.
     public static let changePending = Code(value: .pending)
-    /// No group can have such a membership.
+    /// The proposed membership is invalid.
     public static let invalidMembership = Code(value: .membership)
-    /// With these members the group would stand still.
+    /// Too few of the proposed members are up to date to form a quorum.
     public static let noLiveQuorum = Code(value: .quorum)
-    /// Not now: the window is full, a ballot opens, or the leadership is on its way to another node.
+    /// Try again later: the window is full, a new ballot is not open yet, or a leadership transfer
+    /// is in progress.
     public static let busy = Code(value: .busy)
-    /// Leadership cannot go to that node.
+    /// The leadership cannot be transferred to that node.
     public static let invalidTarget = Code(value: .target)
   }
 
   /// The kind of error.
   public let code: Code
-  /// What exactly is wrong.
+  /// A description of the problem.
   public let message: String
 
   init(_ code: Code, _ message: String) {

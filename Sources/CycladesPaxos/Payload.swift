@@ -8,7 +8,7 @@ public struct Checksum: Hashable, Sendable, CustomStringConvertible {
   /// The high half.
   public var high: UInt64
 
-  /// Makes a checksum of its halves.
+  /// Makes a checksum from its halves.
   @inlinable public init(low: UInt64, high: UInt64) {
     self.low = low
     self.high = high
@@ -22,16 +22,16 @@ public struct Checksum: Hashable, Sendable, CustomStringConvertible {
 
 /// A value that a group decides on. Opaque to the protocol, which only moves references.
 ///
-/// The shell subclasses it with the bytes of the entry, the simulator with a command. A payload is
-/// immutable as far as the protocol can see, and stays on the thread of the core that holds it.
+/// The shell's subclass holds the entry's bytes, and the simulator's holds a command. The protocol
+/// treats a payload as immutable, and keeps it on the core's thread.
 open class Payload {
-  /// The size of the value in bytes; bounds what may be in flight.
+  /// The size of the value in bytes, which counts against `Configuration.windowBytes`.
   public final let byteCount: Int
-  /// Identifies the value to an observer; the protocol itself decides nothing by it.
+  /// Identifies the value to an observer. The protocol does not use it.
   public final let checksum: Checksum
-  /// Whether the value fills a slot and changes nothing.
+  /// Whether the value is a no-op, which only fills a slot.
   public final let isNoop: Bool
-  /// The membership that the value decides on, if it is such a one.
+  /// The new membership, if the value is a membership change.
   public final let membership: Membership?
 
   /// Makes a payload.
@@ -46,18 +46,18 @@ open class Payload {
   }
 }
 
-/// One slot of the log as a proposer sent it: the unit that travels, is stored and is applied.
+/// A log entry: the unit that is sent, stored and applied.
 ///
-/// The same slot and ballot always hold the same entry, whoever has it.
+/// On all replicas, the same slot and ballot mean the same entry.
 public struct Entry {
   /// The position in the log, from 1.
   public var slot: Slot
   /// The ballot the value was proposed in.
   public var ballot: Ballot
-  /// The proposer's commit when it proposed: every slot up to this one was decided by then.
+  /// The proposer's commit index at the time of the proposal.
   ///
-  /// It is part of the entry, so that it lies in the log beside it: the largest one in a log is a
-  /// lower bound of what was decided when the node stopped.
+  /// It is stored with the entry, so the largest one in a log is a lower bound of what was decided
+  /// when the node stopped.
   public var commit: Slot
   /// The value.
   public var payload: Payload

@@ -1,17 +1,18 @@
-/// Which other nodes are there: from each comes a sign of life every heartbeat, for all groups at once.
+/// A failure detector: tracks which other nodes are alive, from node heartbeats that all groups
+/// share.
 ///
-/// A shell that lets groups be quiet keeps one of these. Times are nanoseconds of the clock of `tick`.
+/// A shell that lets groups quiesce keeps one. Times are in nanoseconds of the clock of `tick`.
 public struct Presence {
-  /// The nodes that were heard of lately, in the order in which they came.
+  /// The nodes heard from recently, in the order in which they appeared.
   public private(set) var present: [NodeID] = []
   private var heardAt: [UInt64] = []
   private var askedAt: UInt64 = 0
-  private let patience: UInt64
+  private let timeout: UInt64
 
-  /// Makes a presence of nobody; a node is gone when it was silent for the election timeout.
-  public init(_ timing: Timing) { patience = timing.electionTimeout }
+  /// Makes a detector that knows no nodes. A node fails when it is silent for the election timeout.
+  public init(_ timing: Timing) { timeout = timing.electionTimeout }
 
-  /// Takes note of a sign of life; true when the node was not there before.
+  /// Records a heartbeat. Returns true if the node was not present before.
   public mutating func hear(_ node: NodeID, now: UInt64) -> Bool {
     if let index = present.firstIndex(of: node) {
       heardAt[index] = now
@@ -22,14 +23,14 @@ public struct Presence {
     return true
   }
 
-  /// A node that has fallen silent, and is no longer there; nil when there is none, or no further one.
+  /// Removes and returns a node that has timed out; nil when there are no more.
   public mutating func nextSilent(now: UInt64) -> NodeID? {
-    // Who slept itself has heard nobody, and gives everybody another chance.
-    if now - min(now, askedAt) >= patience {
+    // If this process was itself paused, it could not hear anyone: restart all timeouts.
+    if now - min(now, askedAt) >= timeout {
       for index in heardAt.indices { heardAt[index] = now }
     }
     askedAt = now
-    guard let index = heardAt.firstIndex(where: { now - min(now, $0) >= patience }) else {
+    guard let index = heardAt.firstIndex(where: { now - min(now, $0) >= timeout }) else {
       return nil
     }
     heardAt.remove(at: index)

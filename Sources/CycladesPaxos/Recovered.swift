@@ -1,23 +1,24 @@
-/// What a replica finds in its log when it starts.
+/// The state that a replica recovers from its log at startup.
 ///
-/// The log is one sequence of promises and entries in the order of the `persist` effects. A crash may
-/// cut off an end of it whose tokens were never reported as durable, and nothing else. A later entry
-/// for a slot replaces an earlier one.
+/// The log is one sequence of promises and entries, in the order of the `persist` effects. A crash
+/// may lose only a tail whose tokens were never reported durable. A later entry for a slot replaces
+/// an earlier one.
 public struct Recovered {
   /// The highest ballot of any promise or entry in the log.
   public var promised: Ballot
   /// A slot up to which everything is known to be decided: the largest `commit` of any entry in the
   /// log will do.
   public var commit: Slot
-  /// The slot up to which the shell has applied the log already, or has a snapshot; at most `commit`.
+  /// The slot up to which the shell has applied the log already, or has a snapshot; at most
+  /// `commit`.
   public var applied: Slot
-  /// The entries from `applied + 1` on, without a gap but for the damaged ones.
+  /// The entries from `applied + 1` on, with no gaps except the damaged slots.
   public var entries: [Entry]
-  /// The slots behind `applied`, in order, whose entry lay in the log and can no longer be read.
+  /// The slots after `applied` whose entries were in the log but are unreadable, in order.
   public var damaged: [Slot]
-  /// Up to this slot the replica once accepted what its log no longer has; 0 for nothing.
+  /// The last slot of the entries that the replica once accepted and has since lost; 0 for none.
   public var forgotten: Slot
-  /// The members behind slot `applied`; nil for those of the configuration.
+  /// The membership schedule after slot `applied`; nil for the members of the configuration.
   public var schedule: MembershipSchedule?
 
   /// Makes the state of a replica that never ran.
@@ -47,7 +48,7 @@ public struct Recovered {
   /// The last slot of the log.
   var last: Slot { applied + Slot(entries.count + damaged.count) }
 
-  /// The slots known to be decided and readable one behind the other.
+  /// The last slot up to which all entries are decided and readable.
   var decided: Slot { min(commit, damaged.first.map { $0 - 1 } ?? commit) }
 
   func validate() throws(PaxosError) {

@@ -1,10 +1,11 @@
-/// The SplitMix64 generator: small, seedable, and the same everywhere.
+/// The SplitMix64 generator: small, seedable, and identical on every platform.
 ///
-/// The only source of chance in the protocol and its simulator, so that a seed is a whole run.
+/// It is the only source of randomness in the protocol and its simulator, so a seed determines a
+/// whole run.
 public struct SplitMix: RandomNumberGenerator, Sendable {
   private var state: UInt64
 
-  /// Starts the sequence that belongs to a seed.
+  /// Makes a generator from a seed.
   public init(seed: UInt64) { state = seed }
 
   /// The next 64 random bits.

@@ -1,6 +1,8 @@
-/// What a replica knows about its own state: its recent digests, and how they compare with the leader's.
+/// What a replica knows about its own state: its recent digests, and how they compare with the
+/// leader's.
 struct StateDigests {
-  /// A slot that a leader audits. Its digest is kept however many slots are applied before the verdict arrives.
+  /// A slot that a leader audits. Its digest is kept however many slots are applied before the
+  /// verdict arrives.
   struct Checkpoint {
     let slot: Slot
     /// The leader's digest or, in a verdict, the quorum's.
@@ -24,7 +26,8 @@ struct StateDigests {
   private(set) var matched: Slot = 0
   private var mismatched: Slot = 0
 
-  /// A request arrives about when its slot is applied, so the ring only has to cover reordered messages.
+  /// A request arrives about when its slot is applied, so the ring only has to cover reordered
+  /// messages.
   private static let ringSize: Slot = 64
   private static let checkpointsMax = 32
 
@@ -40,7 +43,8 @@ struct StateDigests {
     return ring[Int(slot % Self.ringSize)]
   }
 
-  /// Records the digest after an applied slot, and returns the checkpoint at that slot, if there is one.
+  /// Records the digest after an applied slot, and returns the checkpoint at that slot, if there is
+  /// one.
   mutating func record(_ digest: UInt64, after slot: Slot) -> Checkpoint? {
     if ring.isEmpty { ring = Array(repeating: 0, count: Int(Self.ringSize)) }
     if slot != newest + 1 { oldest = slot }
@@ -71,7 +75,8 @@ struct StateDigests {
     if checkpoints.count == Self.checkpointsMax, checkpoints[0].own != nil {
       checkpoints.removeFirst()
     }
-    // A lagging replica keeps the oldest ones: it would never reach a checkpoint that keeps moving ahead.
+    // A lagging replica keeps the oldest ones: it would never reach a checkpoint that keeps moving
+    // ahead.
     if checkpoints.count < Self.checkpointsMax {
       let index = checkpoints.firstIndex { $0.slot > slot } ?? checkpoints.count
       checkpoints.insert(checkpoint, at: index)

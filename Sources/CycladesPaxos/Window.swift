@@ -1,12 +1,12 @@
-/// The stretch of the log that the protocol still needs in memory, as a ring of slots.
+/// The part of the log that the protocol still needs in memory, as a ring buffer of slots.
 ///
 /// ```
 ///            floor                                   last
 ///   released   |  (floor, last]: what was accepted    |  nothing yet
 /// ```
 ///
-/// A slot is released when nobody here needs it: it is decided, it is durable, and, at a leader, no
-/// living peer lacks it. Whoever needs it later gets it out of the shell's log.
+/// A slot is released once it is decided and durable and, on a leader, no live peer lacks it. After
+/// that it is read from the shell's log.
 struct Window {
   private struct Cell {
     var ballot: Ballot
@@ -22,7 +22,7 @@ struct Window {
   private(set) var floor: Slot
   /// The last slot that holds an entry.
   private(set) var last: Slot
-  /// Of the payloads that are here.
+  /// The total size of the payloads in the window.
   private(set) var byteCount = 0
 
   init(floor: Slot, capacity: Int) {
@@ -31,7 +31,7 @@ struct Window {
     cells = Array(repeating: Window.empty, count: Window.roundUp(capacity))
   }
 
-  /// A power of two, so that a slot finds its cell by its low bits.
+  /// Rounds up to a power of two, so that a slot's low bits index its cell.
   private static func roundUp(_ capacity: Int) -> Int {
     var rounded = 8
     while rounded < capacity { rounded *= 2 }
@@ -42,12 +42,12 @@ struct Window {
     Int(truncatingIfNeeded: slot) & (cells.count - 1)
   }
 
-  /// Whether the entry of a slot is here: a damaged one is not.
+  /// Whether the window has the entry of a slot; false for a damaged slot.
   func holds(_ slot: Slot) -> Bool {
     slot > floor && slot <= last && cells[index(slot)].payload != nil
   }
 
-  /// The entry of a slot that is here.
+  /// The entry of a slot that the window holds.
   func entry(_ slot: Slot) -> Entry {
     precondition(holds(slot))
     let cell = cells[index(slot)]
@@ -66,7 +66,7 @@ struct Window {
     return cells[index(slot)].token
   }
 
-  /// Puts an entry into the slot behind the last, or in place of another one.
+  /// Appends an entry after the last slot, or replaces the entry of its slot.
   ///
   /// - Complexity: O(1), amortised.
   mutating func store(_ entry: Entry, token: UInt64) {
@@ -79,7 +79,7 @@ struct Window {
       ballot: entry.ballot, commit: entry.commit, token: token, payload: entry.payload)
   }
 
-  /// Makes room for a slot behind the last, whose entry is damaged.
+  /// Appends a slot whose entry is damaged.
   mutating func storeDamaged(_ slot: Slot) {
     precondition(slot == last + 1)
     last = slot
@@ -87,7 +87,7 @@ struct Window {
     cells[index(slot)] = Window.empty
   }
 
-  /// The stretch of slots from this one on in which all damaged ones lie.
+  /// The smallest range that contains all damaged slots from `first` on.
   func damage(from first: Slot) -> ClosedRange<Slot>? {
     var damage: ClosedRange<Slot>?
     var slot = max(first, floor + 1)
@@ -98,7 +98,7 @@ struct Window {
     return damage
   }
 
-  /// Lets go of all slots up to this one.
+  /// Releases all slots up to this one.
   mutating func release(through slot: Slot) {
     precondition(slot <= last)
     while floor < slot {
@@ -109,7 +109,7 @@ struct Window {
     }
   }
 
-  /// Goes on behind a slot that may lie beyond the last; what is behind it stays.
+  /// Moves the floor up to a slot, which may be beyond the last. Later entries are kept.
   mutating func skip(through slot: Slot) {
     if slot > floor { release(through: min(slot, last)) }
     floor = max(floor, slot)

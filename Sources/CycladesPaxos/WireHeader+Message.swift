@@ -1,9 +1,10 @@
 extension WireHeader {
   private static let granted: UInt16 = 1
 
-  /// Makes the header of a message. A `promise` or `learn` has the frames of its entries for a body.
+  /// Makes the header of a message. The body of a `promise` or `learn` is the frames of its
+  /// entries.
   ///
-  /// Not for `accept`: that frame is the entry itself, and the shell has it already.
+  /// Do not pass an `accept`: its frame is the entry itself, which the shell already has.
   public init(
     _ message: Message, cluster: UInt64, group: UInt32, sender: NodeID, bodyByteCount: Int = 0
   ) {
@@ -28,7 +29,7 @@ extension WireHeader {
       slot = from
       extra = handover?.round ?? 0
       count = handover?.node.rawValue ?? 0
-      // Versions that do not know of it send everything.
+      // A build before the first release ignores these fields and reports all its entries.
       commit = holding?.through ?? 0
       token = holding?.ballot.round ?? 0
       configuration = holding?.ballot.node.rawValue ?? 0
@@ -38,7 +39,7 @@ extension WireHeader {
       slot = from
       self.commit = commit
       count = UInt32(entries.count)
-      // Slots start at 1, so that a zero says that nothing is damaged.
+      // Slots start at 1, so zero means that nothing is damaged.
       token = unknown?.lowerBound ?? 0
       extra = unknown?.upperBound ?? 0
     case .reject(let round, let promised, let commit):
@@ -99,10 +100,10 @@ extension WireHeader {
     }
   }
 
-  /// The message that a header stands for; nil when it is none of the protocol's.
+  /// Decodes the message of a header; nil if the frame is not a Paxos message.
   ///
-  /// `entries` are those that the caller found in the body of a `promise`, `learn` or `accept` (one);
-  /// it must have checked that there are `count` of them.
+  /// `entries` are those in the body of a `promise` or `learn`, or the single entry of an `accept`.
+  /// The caller must have checked that there are `count` of them.
   public func message(entries: [Entry] = []) -> Message? {
     switch kind {
     case .canvass: return .canvass(commit: commit, token: token)
@@ -139,7 +140,7 @@ extension WireHeader {
     }
   }
 
-  /// Makes the header of an entry's frame: an `accept`, and a record of the log.
+  /// Makes the header of an entry's frame, which is both an `accept` and a log record.
   public init(entry: Entry, cluster: UInt64, group: UInt32, bodyByteCount: Int) {
     self.init(
       kind: .accept, cluster: cluster, group: group, sender: entry.ballot.node,
@@ -149,7 +150,7 @@ extension WireHeader {
     commit = entry.commit
   }
 
-  /// The entry that a frame of kind `accept` stands for, with the payload that the caller made of it.
+  /// Decodes the entry of an `accept` frame, given the payload that the caller made from its body.
   public func entry(_ payload: Payload) -> Entry {
     Entry(slot: slot, ballot: ballot, commit: commit, payload: payload)
   }

@@ -1,27 +1,27 @@
 internal import CCycladesWire
 
-/// The header of a frame: fields in, bytes out, and back.
+/// The header of a frame, with its encoding and verification.
 ///
-/// `CSources/Wire/include/CCycladesWire.h` draws the bytes and says what each field means.
+/// `CSources/Wire/include/CCycladesWire.h` shows the layout and explains each field.
 public struct WireHeader: Sendable {
   /// The size of every header in bytes.
   public static let byteCount = Int(CYC_WIRE_HEADER_SIZE)
 
   var fields = cyc_wire_header()
 
-  /// What a frame is.
+  /// The type of a frame.
   public struct Kind: RawRepresentable, Hashable, Sendable {
     /// The number on the wire.
     public var rawValue: UInt8
-    /// Names a kind with its number on the wire.
+    /// Makes a kind from its number on the wire.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
     init(_ kind: cyc_wire_kind) { rawValue = UInt8(truncatingIfNeeded: kind.rawValue) }
 
     /// The first frame of a connection.
     public static let hello = Kind(CYC_WIRE_HELLO)
-    /// `Message.canvass`.
+    /// Pre-vote request: `Message.canvass`.
     public static let canvass = Kind(CYC_WIRE_CANVASS)
-    /// `Message.canvassReply`.
+    /// Pre-vote reply: `Message.canvassReply`.
     public static let canvassReply = Kind(CYC_WIRE_CANVASS_REPLY)
     /// `Message.prepare`; in a log, a promise of its ballot.
     public static let prepare = Kind(CYC_WIRE_PREPARE)
@@ -41,7 +41,7 @@ public struct WireHeader: Sendable {
     public static let fetch = Kind(CYC_WIRE_FETCH)
     /// `Message.learn`.
     public static let learn = Kind(CYC_WIRE_LEARN)
-    /// `Message.stand`.
+    /// TimeoutNow: `Message.stand`.
     public static let stand = Kind(CYC_WIRE_STAND)
     /// `Message.readIndex`.
     public static let readIndex = Kind(CYC_WIRE_READ_INDEX)
@@ -53,7 +53,7 @@ public struct WireHeader: Sendable {
     public static let auditReply = Kind(CYC_WIRE_AUDIT_REPLY)
     /// `Message.quiesce`.
     public static let quiesce = Kind(CYC_WIRE_QUIESCE)
-    /// "This node lives", for all groups that are quiet.
+    /// Node heartbeat, which stands in for the heartbeats of all quiescent groups.
     public static let pulse = Kind(CYC_WIRE_PULSE)
     /// A request that one host forwards to another.
     public static let request = Kind(CYC_WIRE_REQUEST)
@@ -61,21 +61,22 @@ public struct WireHeader: Sendable {
     public static let reply = Kind(CYC_WIRE_REPLY)
     /// A read that one host forwards to another.
     public static let query = Kind(CYC_WIRE_QUERY)
-    /// The first frame of a snapshot: what is beside the machine's state.
+    /// The first frame of a snapshot: everything except the state machine's state.
     public static let snapshotHead = Kind(CYC_WIRE_SNAPSHOT_HEAD)
     /// A part of a snapshot's state.
     public static let snapshotPart = Kind(CYC_WIRE_SNAPSHOT_PART)
     /// The last frame of a snapshot.
     public static let snapshotEnd = Kind(CYC_WIRE_SNAPSHOT_END)
-    /// "You lack what I no longer have: take this snapshot."
+    /// Offers a snapshot to a peer that needs compacted slots.
     public static let snapshotOffer = Kind(CYC_WIRE_SNAPSHOT_OFFER)
-    /// "Send me this frame of it."
+    /// Requests a frame of an offered snapshot.
     public static let snapshotPull = Kind(CYC_WIRE_SNAPSHOT_PULL)
-    /// Bytes of the layer above, for the node as a whole.
+    /// Broadcast: best-effort bytes from the layer above, addressed to the node rather than a
+    /// group.
     public static let notice = Kind(CYC_WIRE_NOTICE)
   }
 
-  /// Why bytes are not a frame.
+  /// The reason why bytes are not a valid frame.
   public struct Fault: Error, Hashable, Sendable, CustomStringConvertible {
     private let status: Int32
     fileprivate init(_ status: Int32) { self.status = status }
@@ -94,7 +95,7 @@ public struct WireHeader: Sendable {
     /// The header is intact, the body is damaged.
     public static let body = Fault(CYC_WIRE_BODY)
 
-    /// The fault in words.
+    /// A description of the fault.
     public var description: String {
       switch self {
       case .short: "shorter than a header"
@@ -146,7 +147,8 @@ public struct WireHeader: Sendable {
     fields = unsafe frame.withUnsafeBytes { unsafe cyc_wire_load($0.baseAddress!) }
   }
 
-  /// Checksums the body that lies behind `frame`'s first 128 bytes, and writes the header there.
+  /// Checksums the body, which follows the first 128 bytes of `frame`, and writes the header into
+  /// those bytes.
   public mutating func seal(_ frame: inout MutableRawSpan) {
     precondition(frame.byteCount == frameByteCount)
     unsafe frame.withUnsafeMutableBytes { unsafe cyc_wire_seal($0.baseAddress!, &fields) }
@@ -158,12 +160,12 @@ public struct WireHeader: Sendable {
     unsafe header.withUnsafeMutableBytes { unsafe cyc_wire_reseal($0.baseAddress!, &fields) }
   }
 
-  /// As `seal(_:)`, for memory that no span stands for: `frameByteCount` bytes, body in place.
+  /// Like `seal(_:)`, for `frameByteCount` bytes of raw memory that already hold the body.
   package mutating func seal(_ frame: UnsafeMutableRawPointer) {
     unsafe cyc_wire_seal(frame, &fields)
   }
 
-  /// As `reseal(_:)`, for memory that no span stands for.
+  /// Like `reseal(_:)`, for raw memory.
   package mutating func reseal(_ header: UnsafeMutableRawPointer) {
     unsafe cyc_wire_reseal(header, &fields)
   }
@@ -184,9 +186,9 @@ extension WireHeader {
   public var frameByteCount: Int { Int(fields.size) }
   /// The size of the body in bytes.
   public var bodyByteCount: Int { Int(fields.size) - WireHeader.byteCount }
-  /// What the frame is.
+  /// The type of the frame.
   public var kind: Kind { Kind(rawValue: fields.kind) }
-  /// By kind.
+  /// Flags whose meaning depends on the kind.
   public var flags: UInt16 {
     get { fields.flags }
     set { fields.flags = newValue }
@@ -195,7 +197,7 @@ extension WireHeader {
   public var cluster: UInt64 { fields.cluster }
   /// The Paxos group.
   public var group: UInt32 { fields.group }
-  /// Which membership the sender acts in.
+  /// The number of the membership that the sender acts in.
   public var configuration: UInt32 {
     get { fields.configuration }
     set { fields.configuration = newValue }
@@ -208,32 +210,32 @@ extension WireHeader {
       fields.node = newValue.node.rawValue
     }
   }
-  /// The node that encoded the frame; of an entry, its proposer.
+  /// The node that encoded the frame; for an entry, its proposer.
   public var sender: NodeID {
     get { NodeID(fields.sender) }
     set { fields.sender = newValue.rawValue }
   }
-  /// The slot, by kind.
+  /// A slot whose meaning depends on the kind.
   public var slot: Slot {
     get { fields.slot }
     set { fields.slot = newValue }
   }
-  /// The commit, by kind.
+  /// A commit index whose meaning depends on the kind.
   public var commit: Slot {
     get { fields.commit }
     set { fields.commit = newValue }
   }
-  /// Of an entry: log time in milliseconds since 1970.
+  /// The log time of an entry, in milliseconds since 1970.
   public var time: UInt64 {
     get { fields.time }
     set { fields.time = newValue }
   }
-  /// By kind.
+  /// A value whose meaning depends on the kind.
   public var token: UInt64 {
     get { fields.token }
     set { fields.token = newValue }
   }
-  /// The digest of a state, by kind; zero when unused.
+  /// A state digest, in the kinds that carry one; otherwise zero.
   public var chain: UInt64 {
     get { fields.chain }
     set { fields.chain = newValue }
@@ -251,7 +253,7 @@ extension WireHeader {
     get { fields.count }
     set { fields.count = newValue }
   }
-  /// By kind.
+  /// A second value whose meaning depends on the kind.
   public var extra: UInt64 {
     get { fields.extra }
     set { fields.extra = newValue }

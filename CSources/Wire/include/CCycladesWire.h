@@ -36,10 +36,10 @@
 
 enum { CYC_WIRE_HEADER_SIZE = 128, CYC_WIRE_VERSION = 1 };
 
-/* What a frame is. Numbers are forever: they are in logs. */
+/* The type of a frame. The numbers are stored in logs and must never change. */
 enum cyc_wire_kind {
   CYC_WIRE_HELLO = 1,
-  /* election */
+  /* election; CANVASS is the pre-vote */
   CYC_WIRE_CANVASS = 2,
   CYC_WIRE_CANVASS_REPLY = 3,
   CYC_WIRE_PREPARE = 4,
@@ -53,7 +53,7 @@ enum cyc_wire_kind {
   CYC_WIRE_HEARTBEAT_REPLY = 10,
   CYC_WIRE_FETCH = 11,
   CYC_WIRE_LEARN = 12,
-  /* election again */
+  /* leadership transfer: TimeoutNow */
   CYC_WIRE_STAND = 13,
   /* reads at followers */
   CYC_WIRE_READ_INDEX = 14,
@@ -68,12 +68,12 @@ enum cyc_wire_kind {
   CYC_WIRE_SNAPSHOT_END = 21,
   CYC_WIRE_SNAPSHOT_OFFER = 22,
   CYC_WIRE_SNAPSHOT_PULL = 23,
-  /* for the layer above a host */
+  /* a broadcast of the layer above a host */
   CYC_WIRE_NOTICE = 24,
   /* whether the replicas have the same state */
   CYC_WIRE_AUDIT = 25,
   CYC_WIRE_AUDIT_REPLY = 26,
-  /* a group that has nothing to do; a node that lives, whatever its groups do */
+  /* an idle group quiesces; PULSE is the node heartbeat that all groups share */
   CYC_WIRE_QUIESCE = 27,
   CYC_WIRE_PULSE = 28,
   /* 29...31 are open for further uses by a host */
@@ -128,8 +128,8 @@ int cyc_wire_verify_header(const void *bytes, size_t length, uint64_t cluster);
 /* The header of a frame, by value. The frame must hold 128 readable bytes. */
 struct cyc_wire_header cyc_wire_load(const void *frame);
 
-/* Computes both checksums over the body that already lies behind `frame`, and stores the header
-   before it. `size` and `cluster` must be set; `version` and `reserved` are set here. */
+/* Computes both checksums over the body that already follows the header of `frame`, and stores
+   the header. `size` and `cluster` must be set; `version` and `reserved` are set here. */
 void cyc_wire_seal(void *frame, struct cyc_wire_header *header);
 
 /* As cyc_wire_seal for a body whose checksum the header already carries, which is not read: an

@@ -1,17 +1,17 @@
 #pragma once
 
-// What makes up for damage in a file that is written once, from beginning to end: a snapshot.
+// Error correction for a file that is written once, sequentially: a snapshot.
 //
 //   |  content, zeros  |  parity  |  checksums, 8 B each  | length | checksum |
 //    length B            N x 4 KiB   of the content's blocks  8 B      8 B: of checksums and length
 //
-// The content counts as blocks of 4 KiB, and every 512 blocks, 2 MiB, have a parity of their own,
-// of two blocks: the exclusive or of the even ones, and that of the odd ones. So of each 2 MiB any
-// block may rot, and any two neighbours; their checksums say which did. Content of up to 8 KiB
-// simply stands there twice.
+// The content is divided into blocks of 4 KiB. Every 512 blocks, 2 MiB, have two parity blocks: the
+// XOR of the even blocks and that of the odd ones. In each 2 MiB, any one block or any two adjacent
+// blocks can therefore be restored; the checksums identify them. Content of up to 8 KiB is simply
+// stored twice.
 //
 // The content is padded to whole blocks, so that it shares no physical sector with what restores
-// it. Earlier versions left the padding out of `length`, and padded content and parity to 512 B.
+// it. Release f7f63ae left the padding out of `length`, and padded content and parity to 512 B.
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the log adds to a frame: where it stands, and in which write it came.
+// The prefix that the log adds to a frame: its position, and the write that it belongs to.
 //
 //   byte  0 u32 size        prefix and frame together
 //         4 u16 kind        entry: a frame follows; all others: the prefix alone

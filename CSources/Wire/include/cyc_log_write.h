@@ -6,19 +6,19 @@
 //    64 B   as it travelled        64 B            n sectors
 //   |<-------- length, N sectors of 512 B ----->|  n = min(N, 8)
 //
-// Number the sectors of a write and of its parity 0 ... N + n - 1, and put sector i into column
-// i mod n. The parity is what makes the exclusive or of every column zero. Any n neighbours stand
-// in n different columns, so whatever happens to a run of up to n sectors, wherever it begins, the
-// others of each column give it back; a write of up to 4 KiB simply stands there twice.
+// Number the sectors of a write and of its parity 0 ... N + n - 1, and put sector i into column i
+// mod n. The parity makes the XOR of every column zero. Any n adjacent sectors are in n different
+// columns, so a damaged run of up to n sectors, wherever it begins, can be restored from the rest
+// of each column. A write of up to 4 KiB is simply stored twice.
 //
 // Disks write and lose physical sectors of 4 KiB, called blocks here. The writer therefore pads
 // start and length to whole blocks, which makes n = 8 and gives the parity a block of its own. The
-// reader accepts any multiple of 512, because earlier versions wrote those.
+// reader accepts any multiple of 512, because release f7f63ae wrote those.
 //
-// Which run it was nobody says. The columns that are not zero say what is wrong with it; each place
-// it may have in or around the first record that fails its checksum is tried, and the checksums of
-// all records say which one is right. That search is quadratic, so the prefix of a large entry
-// carries a locator, which identifies a damaged block in linear time.
+// The position of a damaged run is unknown. The non-zero columns give the error pattern; repair
+// tries each possible position in or around the first record that fails its checksum, until the
+// checksums of all records match. That search is quadratic, so the prefix of a large entry carries
+// a locator, which identifies a damaged block in linear time.
 //
 // Invariants:
 //  - Writes are numbered without a gap, and write g + 1 starts only after write g is durable.
@@ -46,7 +46,7 @@ enum cyc_log_state {
   CYC_LOG_RECORDS_DAMAGED = 2 // repaired by cyc_log_repair
 };
 
-/// Where a write stands, to read it by.
+/// The location of a write, which its prefixes are checked against.
 typedef struct cyc_log_place {
   uint64_t log;
   uint64_t cluster;
@@ -54,7 +54,7 @@ typedef struct cyc_log_place {
   uint32_t start;
 } cyc_log_place;
 
-/// The bytes of parity behind a write of `length` bytes, a multiple of 512.
+/// The size of the parity that follows a write of `length` bytes, a multiple of 512.
 size_t cyc_log_parity_size(size_t length);
 
 /// Adds `count` bytes at `position` of a write of `length` bytes to its parity, zeros at first.
@@ -69,7 +69,7 @@ uint64_t cyc_log_locator(const void *bytes, size_t count, size_t position);
 /// Reads no further than the first record of a write of another place.
 size_t cyc_log_length(const void *bytes, size_t count, const cyc_log_place *place);
 
-/// Checks a write of `length` bytes and its parity behind it, all of which are there.
+/// Checks a write of `length` bytes and the parity that follows it; both must be readable.
 int cyc_log_check(const void *bytes, size_t length, const cyc_log_place *place);
 
 /// As cyc_log_check, and mends in memory what is damaged. CYC_LOG_DAMAGED leaves the bytes as they
@@ -77,7 +77,7 @@ int cyc_log_check(const void *bytes, size_t length, const cyc_log_place *place);
 /// search is quadratic in the size of the damaged record, and is not tried beyond 5 MiB.
 int cyc_log_repair(void *bytes, size_t length, const cyc_log_place *place);
 
-/// The offset of the first intact prefix at or behind `from`, at a multiple of 8; `count` when
-/// there is none. `place->start` is where `bytes` stand in the segment.
+/// The offset of the first intact prefix at or after `from`, at a multiple of 8; `count` if there
+/// is none. `place->start` is the offset of `bytes` in the segment.
 size_t cyc_log_find(
   const void *bytes, size_t count, size_t from, const cyc_log_place *place, cyc_log_prefix *found);
