@@ -1,11 +1,11 @@
 import Glibc
 import Synchronization
 
-/// Ports of this machine that are free now, and that no other caller is given while this process lives, in it or
-/// in another one.
+/// Returns local ports that are free now. While this process lives, no other caller gets them, in
+/// this process or another.
 ///
-/// For clusters on one machine, in demonstrations and tests, whose nodes must know each other's ports
-/// before they start, and find them free again when they return.
+/// For demos and tests that run a cluster on one machine: the nodes must know each other's ports
+/// before they start, and find them free again after a restart.
 package func freePorts(_ count: Int) throws(TransportError) -> [UInt16] {
   var ports: [UInt16] = []
   ownPorts.withLock { left in
@@ -21,18 +21,18 @@ package func freePorts(_ count: Int) throws(TransportError) -> [UInt16] {
   return ports
 }
 
-/// This port of 127.0.0.1 when nobody listens there, else any that is free.
+/// Returns this port of 127.0.0.1 if it has no listener, and otherwise any free port.
 package func freePort(preferring port: UInt16) throws(TransportError) -> UInt16 {
-  // Connections that have ended keep no listener from their port.
+  // Closed connections in TIME_WAIT do not keep a listener from binding the port.
   canBind(port, isReused: true) ? port : try freePorts(1)[0]
 }
 
 private let ownPorts = Mutex<Range<UInt16>>(0..<0)
 
-/// TCP ports in a row that no other call returns, until the process ends; none when all are claimed. They are below
-/// those that the system gives to outgoing connections.
+/// Claims a range of TCP ports until the process exits; empty if all ranges are claimed. The ranges
+/// lie below the system's ephemeral ports.
 ///
-/// They belong to whoever has the first of their numbers as a UDP port: a lock that leaves nothing behind.
+/// The claim is a UDP socket bound to the range's first port, a lock that leaves no file behind.
 package func claimPorts() -> Range<UInt16> {
   let lock = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
   for first in stride(from: UInt16(10_240), to: 32_768, by: 128).shuffled()
@@ -52,7 +52,7 @@ private func canBind(_ port: UInt16, isReused: Bool) -> Bool {
   return bindToLoopback(descriptor, port)
 }
 
-/// Gives a socket a port of 127.0.0.1; false when that is taken.
+/// Binds a socket to a port of 127.0.0.1. Returns false if the port is in use.
 package func bindToLoopback(_ descriptor: Int32, _ port: UInt16) -> Bool {
   var address = sockaddr_in()
   address.sin_family = sa_family_t(AF_INET)

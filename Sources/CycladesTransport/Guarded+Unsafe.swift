@@ -1,9 +1,9 @@
-/// A value in memory of its own that nobody else uses while it is changed.
+/// A heap-allocated value with a cheap run-time check for exclusive access.
 ///
-/// For what a class keeps and uses several times per message, as connection handlers do. The compiler
-/// promises the same for every stored property; but where it cannot prove it, each use is looked up in a
-/// list of the thread's uses, which took a seventh of the time of a SET. Here a number beside the value
-/// says who is there.
+/// Use it for class state that is accessed several times per message, as in connection handlers.
+/// Swift enforces exclusivity for every stored property, but where it cannot do so statically, each
+/// access searches a thread-local list, which took a seventh of the time of a SET. This type checks
+/// a counter beside the value instead.
 ///
 /// ```swift
 /// final class Handler {
@@ -12,10 +12,10 @@
 /// }
 /// ```
 ///
-/// A use that overlaps a change ends the process. Not thread-safe, as the class is not.
+/// An access that overlaps a modification traps. The type is not thread-safe.
 @safe @frozen public struct Guarded<Value: ~Copyable>: ~Copyable {
   @frozen @usableFromInline struct Memory: ~Copyable {
-    /// How many read the value; -1 while it is changed.
+    /// The number of readers; -1 during a modification.
     @usableFromInline var users = 0
     @usableFromInline var value: Value
 
@@ -24,7 +24,7 @@
 
   @usableFromInline let memory: UnsafeMutablePointer<Memory>
 
-  /// Takes the value in.
+  /// Wraps a value.
   @inlinable public init(_ value: consuming Value) {
     unsafe memory = .allocate(capacity: 1)
     unsafe memory.initialize(to: Memory(value: value))
@@ -35,7 +35,7 @@
     unsafe memory.deallocate()
   }
 
-  /// The value, to be looked at or changed in place.
+  /// The value, read or modified in place.
   @inlinable public var value: Value {
     _read {
       unsafe precondition(memory.pointee.users >= 0, "a value is not read while it is changed")

@@ -1,16 +1,18 @@
-/// Buckets whose width grows with the value, as HdrHistogram has them: few of them tell all values apart to
-/// within the same share.
+/// Log-linear histogram buckets, as in HdrHistogram: few buckets cover all values with the same
+/// relative error.
 ///
-/// Values below 2^`precisionBits` have a bucket each. Above, every power of two is cut into that many equal
-/// buckets: the position of the highest bit picks the row, the next `precisionBits` bits the bucket in it.
+/// Values below 2^`precisionBits` have a bucket each. Above, every power of two is cut into that
+/// many equal buckets: the position of the highest bit picks the row, the next `precisionBits` bits
+/// the bucket in it.
 package struct HistogramScale: Sendable {
   private let precisionBits: Int
   private var rowSize: Int { 1 << precisionBits }
 
-  /// Makes a scale on which a bucket's upper bound is at most 1 / 2^`precisionBits` above any value in it.
+  /// Makes a scale on which a bucket's upper bound is at most 1 / 2^`precisionBits` above any value
+  /// in it.
   package init(precisionBits: Int) { self.precisionBits = precisionBits }
 
-  /// How many buckets all values take.
+  /// The number of buckets needed for all values.
   package var bucketCount: Int { (UInt64.bitWidth - precisionBits + 1) * rowSize }
 
   package func bucket(of value: UInt64) -> Int {

@@ -9,15 +9,15 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     case local(path: String)
   }
   private let kind: Host
-  /// The port; 0 lets the system choose one when listening, and is that of every Unix socket.
+  /// The port. It is 0 for a Unix socket; when listening, 0 lets the system choose.
   public let port: UInt16
   /// The name that was resolved, for certificate checks; `nil` for an IP literal. Ignored by `==`.
   package private(set) var hostName: String?
 
   /// Resolves a literal (`127.0.0.1`, `::1`) or a name.
   ///
-  /// A name is looked up with the system's resolver and blocks the thread meanwhile; an IPv4
-  /// address is preferred when it has both. An empty host is every local IPv4 address.
+  /// A name is looked up with the system's resolver, which blocks the thread. IPv4 is preferred if
+  /// the name has both kinds of address. An empty host means all local IPv4 addresses.
   public init(host: String, port: Int) throws(TransportError) {
     guard let port = UInt16(exactly: port) else {
       throw TransportError(.addressMalformed, "port \(port) of \(host) is not in 0...65535")
@@ -50,10 +50,9 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     hasher.combine(port)
   }
 
-  /// A Unix socket. The path must fit what the system takes, 107 bytes.
+  /// Makes the address of a Unix socket. The path may have at most 107 bytes.
   ///
-  /// Listening makes it in the file system, in place of one that nobody listens at any more, and
-  /// closing the listener removes it.
+  /// Listening creates the socket file, replacing a stale one, and closing the listener removes it.
   public init(path: String) throws(TransportError) {
     guard (1..<CYC_PATH_BYTES).contains(path.utf8.count), !path.utf8.contains(0) else {
       throw TransportError(
@@ -66,8 +65,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   var isLocal: Bool { if case .local = kind { true } else { false } }
   var isIPv6: Bool { if case .ipv6 = kind { true } else { false } }
 
-  /// Reads `HOST:PORT` or `[IPV6]:PORT` and resolves it as `init(host:port:)` does, or
-  /// `unix:PATH`.
+  /// Parses `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`. A host is resolved as by `init(host:port:)`.
   public init(parsing text: String) throws(TransportError) {
     if text.hasPrefix("unix:") {
       try self.init(path: String(text.dropFirst(5)))

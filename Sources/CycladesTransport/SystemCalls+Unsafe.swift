@@ -1,29 +1,29 @@
 import Glibc
 
-/// The system's words for an error number.
+/// The system's message for an error number.
 package func systemErrorText(_ errno: Int32) -> String {
   guard let text = unsafe strerror(errno) else { return "error \(errno)" }
   return unsafe String(cString: text)
 }
 
-/// A variable of the process's environment; nil also when it is empty.
+/// The value of an environment variable; nil if it is unset or empty.
 func environmentVariable(_ name: String) -> String? {
   guard let value = unsafe getenv(name) else { return nil }
   let text = unsafe String(cString: value)
   return text.isEmpty ? nil : text
 }
 
-/// What tools say to servers that want a password.
+/// The password with which command-line tools authenticate.
 package var environmentPassword: String? { environmentVariable("CYCLADES_PASSWORD") }
 
-/// Whose password that is.
+/// The user name with which command-line tools authenticate.
 package var environmentUser: String { environmentVariable("CYCLADES_USER") ?? "default" }
 
 /// The name that tools expect in every server's certificate, instead of the host they connect to.
 var environmentServerName: String? { environmentVariable("CYCLADES_TLS_SERVER_NAME") }
 
-/// How tools talk to servers with TLS: when there are roots to trust in `CYCLADES_TLS_ROOTS`, and, for
-/// servers that want to see one, with the certificate of two more variables.
+/// The TLS settings of command-line tools; nil unless `CYCLADES_TLS_ROOTS` names the roots to
+/// trust. `CYCLADES_TLS_CERTIFICATE` and `CYCLADES_TLS_KEY` give a client certificate.
 ///
 /// Pass the result through `TLS.naming` for each connection, so that the host name is verified.
 package func environmentTLS() throws(TransportError) -> TLS? {
@@ -35,19 +35,20 @@ package func environmentTLS() throws(TransportError) -> TLS? {
   return tls
 }
 
-/// What the processes of MapReduce show each other: the same, when it has a certificate.
+/// The TLS settings between MapReduce processes: those of `environmentTLS`, if they include a
+/// certificate.
 package func environmentFrameTLS() throws(TransportError) -> TLS? {
   environmentVariable("CYCLADES_TLS_CERTIFICATE") == nil ? nil : try environmentTLS()
 }
 
-/// How many files, connections included, the process may have open at a time.
+/// The process's limit on open file descriptors, including connections.
 package func openFileLimit() -> Int {
   var limit = rlimit()
   unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
   return Int(clamping: limit.rlim_cur)
 }
 
-/// Lets the process have as many files open as the system allows it. Shells begin programs with 1,024.
+/// Raises the soft limit on open file descriptors, usually 1,024, to the hard limit.
 package func raiseOpenFileLimit() {
   var limit = rlimit()
   unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -55,7 +56,7 @@ package func raiseOpenFileLimit() {
   unsafe setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
 }
 
-/// The clock of all reactors, in nanoseconds: it never goes back, nor stops when the machine sleeps.
+/// The clock of all reactors, in nanoseconds. It is monotonic and keeps running during suspend.
 package func monotonicNanoseconds() -> UInt64 {
   var time = timespec()
   unsafe clock_gettime(CLOCK_BOOTTIME, &time)
@@ -63,7 +64,7 @@ package func monotonicNanoseconds() -> UInt64 {
 }
 
 extension Duration {
-  /// Whole nanoseconds, at least 0; a duration beyond 292 years counts as that long.
+  /// Whole nanoseconds, clamped to between 0 and 292 years.
   package var nanosecondsClamped: UInt64 {
     let (seconds, attoseconds) = components
     guard seconds >= 0, attoseconds >= 0 else { return 0 }

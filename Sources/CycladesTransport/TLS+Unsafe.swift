@@ -1,30 +1,30 @@
 internal import CCycladesReactor
 
-/// How connections are encrypted, what this side shows, and whom it trusts: TLS 1.2 and 1.3, by OpenSSL.
+/// TLS settings: this side's certificate and the roots that it trusts. Uses TLS 1.2 or 1.3, through
+/// OpenSSL.
 ///
 /// ```swift
 /// let tls = try TLS(certificate: "node.pem", key: "node.key", roots: "roots.pem")
 /// let connection = try await Connection.connect(host: "db.example", port: 6380, on: reactor, tls: tls)
 /// ```
 ///
-/// Files are in PEM format. They are read again when they have changed, for new connections; as long as
-/// what they hold does not fit together, what they held before is used. Everything else about a
-/// connection is as without TLS, but that `opened` comes after the handshake, and that bytes are copied
-/// twice each way.
+/// The files are in PEM format. When they change they are reloaded for new connections; while they
+/// are inconsistent, the previous contents stay in use. A TLS connection behaves like a plain one,
+/// except that `opened` comes after the handshake and bytes are copied twice in each direction.
 ///
 /// Needs the package trait `TLS`, which links OpenSSL 3.
 @safe public struct TLS: Sendable {
-  /// Whose certificate a server has to show to whoever connects.
+  /// Which server certificates a connecting side accepts.
   public enum Server: Sendable, Hashable {
-    /// That of the host connected to: its name, or where none was given its address.
+    /// A certificate for the host connected to: for its name or, if none was given, its address.
     case host
-    /// That of this host, wherever it is.
+    /// A certificate for this host name, whatever the address.
     case named(String)
-    /// Any that leads to the roots. For the nodes of one system, which have roots of their own.
+    /// Any certificate that chains to the roots. For the nodes of one system with a private CA.
     case any
   }
 
-  /// Unchecked: OpenSSL counts and locks what connections of several threads share.
+  /// Unchecked: OpenSSL reference-counts and locks the state that threads share.
   @safe private final class Context: @unchecked Sendable {
     let raw: OpaquePointer
     init(_ raw: OpaquePointer) { unsafe self.raw = raw }
@@ -32,23 +32,22 @@ internal import CCycladesReactor
   }
 
   private let context: Context
-  /// Looked at when connecting.
+  /// The server certificates to accept. Used only when connecting.
   public var server: Server
-  /// Makes `naming` check host names although `server` is `.any`. Set for command-line tools, which may trust a
-  /// company-wide root and then send a password.
+  /// Makes `naming` check host names although `server` is `.any`. Set for command-line tools, which
+  /// may trust a company-wide root and then send a password.
   package var verifiesHostNames = false
 
-  /// Reads what this side shows and trusts.
+  /// Loads this side's certificate and trusted roots.
   ///
   /// - Parameters:
-  ///   - certificate: a file with this side's certificate, and behind it those between it and a root.
-  ///     Whoever listens needs one; who connects, where it is asked for.
-  ///   - key: the file of the certificate's key, without a passphrase.
-  ///   - roots: a file of the certificates trusted. Who listens with roots asks those who connect for
-  ///     certificates that lead to them, and refuses others. Without, who connects trusts the
-  ///     system's roots.
-  ///   - server: whose certificate is wanted when connecting.
-  /// - Throws: `.invalidConfiguration` with the file and what is wrong with it.
+  ///   - certificate: A file with this side's certificate, followed by any intermediates. A
+  ///     listener needs one; a client needs one if the server asks for it.
+  ///   - key: The file with the certificate's private key, which must have no passphrase.
+  ///   - roots: A file of trusted certificates. A listener with roots requires client certificates
+  ///     that chain to them (mutual TLS). A client without roots trusts the system's.
+  ///   - server: The server certificates to accept when connecting.
+  /// - Throws: `.invalidConfiguration`, naming the file and the problem.
   public init(
     certificate: String? = nil, key: String? = nil, roots: String? = nil, server: Server = .host
   ) throws(TransportError) {
@@ -64,14 +63,15 @@ internal import CCycladesReactor
     self.server = server
   }
 
-  /// Reads the files again, if they have changed; returns why what they held before stays in use, if it does.
+  /// Reloads the files if they have changed. Returns the reason if the previous contents stay in
+  /// use.
   package func refresh() -> String? {
-    let flaw = unsafe text { unsafe cyc_tls_refresh(raw, $0, $1) }
-    return flaw.isEmpty ? nil : flaw
+    let problem = unsafe text { unsafe cyc_tls_refresh(raw, $0, $1) }
+    return problem.isEmpty ? nil : problem
   }
 
-  /// Returns why the certificate cannot be used both to connect and to listen, or `nil` if it can. In that case a
-  /// renewed certificate that cannot is not loaded.
+  /// Returns why the certificate cannot be used both to connect and to listen, or `nil` if it can.
+  /// In that case a renewed certificate that cannot is not loaded.
   package func requireMutualAuthentication() -> String? {
     let problem = unsafe text { unsafe cyc_tls_require_mutual(raw, $0, $1) }
     return problem.isEmpty ? nil : problem
@@ -82,8 +82,8 @@ internal import CCycladesReactor
     server == .host ? expecting(host) : verifying(SocketAddress.isHostName(host) ? host : nil)
   }
 
-  /// The settings for a connection to `address`: with `verifiesHostNames`, the certificate must have the name that
-  /// the address was resolved from.
+  /// The settings for a connection to `address`: with `verifiesHostNames`, the certificate must
+  /// have the name that the address was resolved from.
   package func naming(_ address: SocketAddress) -> TLS { verifying(address.hostName) }
 
   private func verifying(_ hostName: String?) -> TLS {
@@ -111,12 +111,12 @@ extension Reactor {
   }
 }
 
-/// OpenSSL's words for why TLS failed.
+/// OpenSSL's message for a TLS failure.
 func tlsFailureText(_ result: Int) -> String {
   unsafe text { unsafe cyc_tls_describe(Int64(result), $0, $1) }
 }
 
-/// What C writes: a line, terminated.
+/// Returns the NUL-terminated string that a C function writes into a temporary buffer.
 private func text(_ write: (UnsafeMutablePointer<CChar>, Int) -> Void) -> String {
   unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 1024) { room in
     guard let start = room.baseAddress else { return "" }

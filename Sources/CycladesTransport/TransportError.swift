@@ -1,6 +1,6 @@
-/// What the transport throws: a code to act on, a message to read.
+/// A transport error, with a code for programs and a message for people.
 public struct TransportError: Error, Sendable, CustomStringConvertible {
-  /// What kind of thing went wrong.
+  /// The kind of error.
   public struct Code: Hashable, Sendable, CustomStringConvertible {
     private enum Kind: String {
       case outOfBuffers, ringUnavailable, ringFailed, addressUnresolved, addressMalformed
@@ -11,16 +11,16 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     private let kind: Kind
     private init(_ kind: Kind) { self.kind = kind }
 
-    /// The buffer pool met its budget, or one block was asked to be larger than 1 GiB.
+    /// The buffer pool's budget is exhausted, or a block larger than 1 GiB was requested.
     public static let outOfBuffers = Code(.outOfBuffers)
-    /// The kernel refused to set up a ring, or what else a reactor stands on; the message names the
-    /// likely cause.
+    /// The kernel refused to set up io_uring or another resource that a reactor needs. The message
+    /// names the likely cause.
     public static let ringUnavailable = Code(.ringUnavailable)
     /// The ring failed while running.
     public static let ringFailed = Code(.ringFailed)
     /// A host name did not resolve.
     public static let addressUnresolved = Code(.addressUnresolved)
-    /// Text that is not `HOST:PORT`, or a port outside 0...65535.
+    /// An address is not `HOST:PORT`, or its port is outside 0...65535.
     public static let addressMalformed = Code(.addressMalformed)
     /// A listener could not be opened: address in use, not permitted, not local.
     public static let listenFailed = Code(.listenFailed)
@@ -29,11 +29,11 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     /// A configuration value is out of its range.
     public static let invalidConfiguration = Code(.invalidConfiguration)
 
-    /// Nobody listens at the address.
+    /// The connection was refused: nothing listens at the address.
     public static let refused = Code(.refused)
-    /// There is no way to the address.
+    /// There is no route to the address.
     public static let unreachable = Code(.unreachable)
-    /// The time allowed for it has passed, or the peer has vanished.
+    /// A timeout expired, or the peer stopped responding.
     public static let timedOut = Code(.timedOut)
     /// The peer reset the connection.
     public static let reset = Code(.reset)
@@ -41,13 +41,12 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     public static let closed = Code(.closed)
     /// The task was cancelled while it waited.
     public static let cancelled = Code(.cancelled)
-    /// A connection could not be made, for another reason of the system's; see `errno`.
+    /// Connecting failed with another system error; see `errno`.
     public static let connectFailed = Code(.connectFailed)
-    /// A limit that this side has set was passed: input, output, a line, those who wait.
+    /// A local limit was exceeded: on input, output, the length of a line or the number of waiters.
     public static let limitExceeded = Code(.limitExceeded)
 
-    /// The peer sent what its protocol does not allow: a frame too long, damaged, of unknown
-    /// version.
+    /// The peer violated the protocol: a frame is too long, corrupt or of an unknown version.
     public static let protocolViolation = Code(.protocolViolation)
     /// One side did not accept the other's certificate, or does not speak TLS.
     public static let tlsFailed = Code(.tlsFailed)
@@ -56,14 +55,14 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     public var description: String { kind.rawValue }
   }
 
-  /// What kind of thing went wrong.
+  /// The kind of error.
   public let code: Code
   /// One line for a person: what failed, on what, and why.
   public let message: String
-  /// The system's error number, or 0 when none is behind this.
+  /// The system's error number, or 0 if there is none.
   public let errno: Int32
 
-  /// The address it is about, where it is about one.
+  /// The address involved, if any.
   public let address: SocketAddress?
 
   /// Makes an error.
@@ -76,7 +75,7 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     self.address = address
   }
 
-  /// The message, with the system's words for `errno` when there is one.
+  /// The message, followed by the system's message for `errno` if there is one.
   public var description: String {
     errno == 0 ? message : "\(message): \(systemErrorText(errno))"
   }
@@ -86,7 +85,7 @@ extension TransportError {
   static let reactorStopped = TransportError(.closed, "the reactor has stopped")
   static let cancelled = TransportError(.cancelled, "the task was cancelled")
 
-  /// Why a connection ended, as an error of whoever still wanted something of it.
+  /// Makes the error for an operation on a connection that has closed.
   init(_ reason: CloseReason, peer: SocketAddress?, connecting: Bool = false) {
     let code: Code =
       switch reason {
@@ -102,12 +101,12 @@ extension TransportError {
       }
     let place = peer.map { "\($0)" } ?? "an unknown peer"
     let what = connecting ? "cannot connect to \(place)" : "the connection with \(place) ended"
-    // With an error number the description has the system's words; once is enough.
+    // With an error number, `description` already appends the system's message.
     let message = reason.errno == 0 ? "\(what): \(reason)" : what
     self.init(code, message, errno: reason.errno, address: peer)
   }
 
-  /// A wait of this side was over before what it was for came.
+  /// Makes the error for a local timeout.
   static func timedOut(_ what: String, peer: SocketAddress?) -> TransportError {
     let place = peer.map { " with \($0)" } ?? ""
     return TransportError(.timedOut, "\(what)\(place) took too long", address: peer)

@@ -53,8 +53,8 @@ typedef struct cyc_pool_statistics {
   uint64_t refusals;  ///< takes that met the budget
 } cyc_pool_statistics;
 
-/// Makes a pool that maps no more than `budget_bytes`, but for what is owed. NULL when memory
-/// is short.
+/// Makes a pool that maps at most `budget_bytes`, except for CYC_POOL_OWED. NULL when memory is
+/// short.
 cyc_pool *cyc_pool_create(uint64_t budget_bytes);
 
 /// Gives the pool up. Its memory goes when the last block is back, so slices may outlive this call.
@@ -66,20 +66,20 @@ cyc_pool_statistics cyc_pool_report(const cyc_pool *pool);
 /// NULL when the budget is used up or `min_capacity` exceeds CYC_BLOCK_MAX.
 cyc_block *cyc_block_take(cyc_pool *pool, size_t min_capacity);
 
-/// An eighth of the budget, for those who cannot do without: above all for the log, without which a
-/// node cannot go on. Whoever can be refused spares it.
+/// The reserve: an eighth of the budget, kept for allocations that must not fail, above all the
+/// log's. Allocations that may fail pass it as `spared`.
 uint64_t cyc_pool_reserve(const cyc_pool *pool);
 
 /// As cyc_block_take, but leaves `spared` bytes of the budget to others.
 cyc_block *cyc_block_take_sparing(cyc_pool *pool, size_t min_capacity, uint64_t spared);
 
-/// In place of bytes to spare, for what was promised already: the block is taken beyond the budget,
-/// if need be. Whoever uses it has a bound of his own.
+/// A value of `spared` for work that was already admitted: the block may exceed the budget. The
+/// caller must enforce a limit of its own.
 static const uint64_t CYC_POOL_OWED = UINT64_MAX;
 
-/// Makes a big block larger without a copy: its pages move, and with them `bytes`. False, and
-/// nothing is changed, for a block that was cut from a chunk, that others hold too, or that is no
-/// smaller, and when the budget has no more than the `spared` bytes left.
+/// Grows a big block without a copy by remapping its pages, which may change `bytes`. Returns
+/// false, and changes nothing, if the block was cut from a chunk, is shared or is large enough
+/// already, or if the budget has only the `spared` bytes left.
 bool cyc_block_grow(cyc_block *block, size_t capacity, uint64_t spared);
 
 /// Puts a block without references back; `cyc_block_release` calls it.

@@ -1,6 +1,7 @@
 #pragma once
 
-// One reactor: one thread, one ring (or epoll set), and everything that happens on it.
+// A reactor is an event loop: one thread with one io_uring (or epoll set). A "turn" is one
+// iteration of the loop.
 //
 //   caller                         reactor                          kernel
 //   ------                         -------                          ------
@@ -105,11 +106,11 @@ cyc_reactor *cyc_reactor_create(const cyc_reactor_options *options, cyc_pool *po
 /// Enables it on the calling thread, which owns the reactor from here on. 0 or -errno.
 int cyc_reactor_enable(cyc_reactor *reactor);
 
-/// Closes whatever is still open without events, waits for the kernel to let go of every buffer and
-/// gives the ring up. The reactor can still be asked for its figures. On the owner's thread.
+/// Closes everything still open without emitting events, waits for the kernel to release all
+/// buffers, and closes the ring. Statistics stay readable. Call it on the owner's thread.
 void cyc_reactor_shut_down(cyc_reactor *reactor);
 
-/// Frees the reactor, shut down before if need be.
+/// Frees the reactor, shutting it down first if necessary.
 void cyc_reactor_destroy(cyc_reactor *reactor);
 
 cyc_reactor_statistics cyc_reactor_report(const cyc_reactor *reactor);
@@ -120,26 +121,25 @@ typedef struct cyc_backend {
   int refusal;     ///< errno of the refused io_uring when AUTO became EPOLL, else 0
 } cyc_backend;
 
-/// What drives the reactor; final once it is enabled.
+/// The I/O backend; final once the reactor is enabled.
 cyc_backend cyc_reactor_backend(const cyc_reactor *reactor);
 
-/// Nanoseconds of a clock that never goes back, nor stops when the machine sleeps. Read once per
-/// turn.
+/// Nanoseconds of a monotonic clock that keeps running during suspend. Read once per turn.
 uint64_t cyc_reactor_now(const cyc_reactor *reactor);
 
-/// As cyc_reactor_now, read now.
+/// A fresh reading of the clock of cyc_reactor_now.
 uint64_t cyc_reactor_clock(const cyc_reactor *reactor);
 
 /// Nanoseconds since 1970, by the host's clock. Read now, not once per turn.
 uint64_t cyc_reactor_wall_clock(const cyc_reactor *reactor);
 
-/// A random number: the system's, or of the world's one sequence.
+/// A random number from the system or, in a simulation, from the world's seeded sequence.
 uint64_t cyc_reactor_random(cyc_reactor *reactor);
 
-/// In a world: whether a turn would find something to do at this instant.
+/// In a simulation: whether a turn would find work at the current instant.
 bool cyc_reactor_is_due(const cyc_reactor *reactor);
 
-/// In a world: its time when the earliest timer is due, UINT64_MAX when there is none.
+/// In a simulation: the time at which the earliest timer is due, or UINT64_MAX if there is none.
 uint64_t cyc_reactor_next(const cyc_reactor *reactor);
 
 /// The descriptor that wakes a parked reactor; it lives until cyc_reactor_destroy.
@@ -188,22 +188,23 @@ typedef struct cyc_event {
   uint16_t reason;
 } cyc_event;
 
-/// One turn: starts everything that was asked for, waits for something to happen unless `park` is
-/// false, and hands back what did. Returns the number of events at *events (valid until the next
-/// turn), or -errno when the ring itself failed.
+/// One event loop iteration: submits all queued operations, waits for an event unless `park` is
+/// false, and returns the number of events at *events (valid until the next turn), or -errno if the
+/// ring itself failed.
 int cyc_reactor_turn(cyc_reactor *reactor, bool park, const cyc_event **events);
 
-/// Has the sends and file operations that are queued begin now instead of with the next turn, for
-/// one system call more. A hint: nothing happens without io_uring, or to connections with TLS.
+/// Submits the queued sends and file operations now instead of in the next turn, at the cost of one
+/// more system call. It has no effect without io_uring, or on connections with TLS.
 void cyc_reactor_submit(cyc_reactor *reactor);
 
-/// For so long from now, turns that would sleep look again and again instead, at the price of a
-/// processor that nobody else wants.
+/// Makes turns busy-poll instead of sleeping for this long, using a processor that is otherwise
+/// idle.
 void cyc_reactor_poll(cyc_reactor *reactor, uint64_t duration_ns);
 
 // -------------------------------------------------------------------- listeners and connections
 
-/// Limits of an open connection, in milliseconds; 0 means none. Passing one closes it as timed out.
+/// Timeouts of an open connection, in milliseconds; 0 means none. Exceeding one closes the
+/// connection as timed out.
 typedef struct cyc_deadlines {
   uint32_t idle_ms;    ///< without a byte in either direction
   uint32_t header_ms;  ///< from accepting, or a message's first byte, until it is consumed or it is
@@ -251,12 +252,11 @@ uint64_t cyc_connection_connect(cyc_reactor *reactor, const cyc_connect_options 
 /// Whether the id names a connection that takes input and output.
 bool cyc_connection_is_open(const cyc_reactor *reactor, uint64_t id);
 
-/// Why a connection that is not open is being closed, and the error number behind that; LOCAL when
-/// it is gone.
+/// Why a connection is closing, and the underlying error number; LOCAL if it no longer exists.
 cyc_close_reason cyc_connection_reason(const cyc_reactor *reactor, uint64_t id, int *error);
 
-/// Whether the peer has finished sending, or is gone, also where input from before that is still to
-/// be shown. Asks the system.
+/// Whether the peer has finished sending or disconnected, even if earlier input is still
+/// undelivered. Makes a system call.
 bool cyc_connection_has_ended(const cyc_reactor *reactor, uint64_t id);
 
 /// The peer's address; false when the connection is gone.
@@ -273,11 +273,11 @@ void cyc_connection_finish_output(cyc_reactor *reactor, uint64_t id);
 /// Closes everything and stops accepting; the events still come through turns.
 void cyc_reactor_close_all(cyc_reactor *reactor, bool flush);
 
-/// Settles an INPUT_ENDED event: false when the connection was closed or paused since; after a
-/// resume the event comes again, behind the input that is still to be shown.
+/// Acknowledges an INPUT_ENDED event. Returns false if the connection was closed or paused since;
+/// after a resume the event comes again, following the undelivered input.
 bool cyc_connection_settle_end(cyc_reactor *reactor, uint64_t id);
 
-/// Stops READABLE and FRAMES until resumed. What arrives meanwhile is kept.
+/// Stops READABLE and FRAMES until resumed, for backpressure. Arriving input is buffered.
 void cyc_connection_pause(cyc_reactor *reactor, uint64_t id);
 
 /// Undoes a pause. Unconsumed input is offered again in the next turn.
@@ -298,15 +298,15 @@ void cyc_stream_end(cyc_reactor *reactor, const cyc_event *event, uint32_t consu
 /// Between begin and end: a slice of the offered bytes that outlives them, without a copy.
 cyc_slice cyc_stream_share(cyc_reactor *reactor, uint32_t offset, uint32_t length);
 
-/// As cyc_stream_share, for bytes wherever they come from: without a block when they are not among
-/// those offered, or too few for the memory that they would keep.
+/// Like cyc_stream_share, for arbitrary bytes. The slice has no block if the bytes are not part of
+/// the offered input, or are too few for the memory that they would pin.
 cyc_slice cyc_stream_keep(cyc_reactor *reactor, const void *bytes, uint32_t length);
 
 /// The next whole frame of a framed connection, with one reference for the caller. False when there
 /// is none (incomplete, paused, closed, or a bad size, which closes the connection).
 bool cyc_frames_next(cyc_reactor *reactor, uint64_t id, cyc_slice *frame);
 
-/// Whether anything was received behind the frames that were taken.
+/// Whether more input was received after the frames that were taken.
 bool cyc_frames_follow(const cyc_reactor *reactor, uint64_t id);
 
 // ------------------------------------------------------------------------------- sealed frames
@@ -340,7 +340,7 @@ void cyc_send_copy(cyc_reactor *reactor, uint64_t id, const void *bytes, size_t 
 uint8_t *cyc_send_reserve(cyc_reactor *reactor, uint64_t id, size_t length);
 void cyc_send_commit(cyc_reactor *reactor, uint64_t id, size_t used);
 
-/// Has DRAINED reported once more: when the queue, which must not be empty now, is.
+/// Requests one DRAINED event for when the queue becomes empty. It must not be empty now.
 void cyc_send_await_empty(cyc_reactor *reactor, uint64_t id);
 
 /// Bytes queued and not yet taken by the kernel.
@@ -366,8 +366,8 @@ int cyc_file_sync(cyc_reactor *reactor, int fd, uint64_t user);
 /// their deadlines, then of their scheduling. 0 when memory is short.
 uint64_t cyc_timer_add(cyc_reactor *reactor, uint64_t deadline_ns, uint64_t user);
 
-/// Takes a timer back, also one whose event is collected but not yet settled; false when it was
-/// settled, was cancelled or never was.
+/// Cancels a timer, even one whose event is collected but not yet settled. Returns false if it was
+/// already settled or cancelled, or never existed.
 bool cyc_timer_cancel(cyc_reactor *reactor, uint64_t id);
 
 /// Settles a TIMER event; false when the timer was cancelled since the event was collected.
@@ -376,7 +376,6 @@ bool cyc_timer_settle(cyc_reactor *reactor, uint64_t id);
 /// Names the calling thread, for debuggers and perf; cut to 15 bytes.
 void cyc_thread_name(const char *name);
 
-/// Tells the scheduler that the calling thread would rather find more to do than begin a little
-/// sooner (SCHED_BATCH): when it wakes up it waits its turn, and does not interrupt whoever runs.
-/// Where a processor is idle, nothing changes.
+/// Puts the calling thread under SCHED_BATCH: on waking it does not preempt the running thread, and
+/// so finds more work per turn. This changes nothing while a processor is idle.
 void cyc_thread_gather(void);

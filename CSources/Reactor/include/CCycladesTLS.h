@@ -7,23 +7,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// What one side shows and whom it trusts; for any thread, and any number of connections.
+/// One side's certificate and trusted roots; shared by any number of threads and connections.
 typedef struct cyc_tls cyc_tls;
 
-/// Reads PEM files. `certificate`: this side's, then those between it and a root, with `key`; NULL
-/// shows none. `roots`: whoever connects is asked for a certificate that leads to them, and so is
-/// whoever is connected to; NULL asks the former for none and the latter for one of the system's.
+/// Loads PEM files. `certificate` holds this side's certificate followed by any intermediates, and
+/// `key` its private key; NULL presents none. With `roots`, both clients and servers must present a
+/// certificate that chains to them. With NULL, clients need none and servers are verified against
+/// the system's roots.
 ///
 /// The files are read again when they have changed, once a second at most, for new connections.
 ///
-/// One reference. NULL with a line of why in `error`.
+/// Returns one reference, or NULL with a one-line reason in `error`.
 cyc_tls *cyc_tls_create(const char *certificate, const char *key, const char *roots, char *error,
                         size_t capacity);
 cyc_tls *cyc_tls_retain(cyc_tls *tls);
 void cyc_tls_release(cyc_tls *tls);
 
-/// Reads the files again now, if they have changed. Where what they hold does not fit together,
-/// what they held before stays in use, and `error` gets a line of why; else it becomes empty.
+/// Reloads the files now if they have changed. If they are inconsistent, the previous contents stay
+/// in use and `error` gets a one-line reason; otherwise `error` becomes empty.
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity);
 
 /// Checks that the certificate is valid for both clients and servers. If so, `error` becomes empty
@@ -37,5 +38,5 @@ typedef struct cyc_tls_use {
   const char *name;  ///< the host that it has to name; NULL: the address connected to
 } cyc_tls_use;
 
-/// The words for the result of an event that tells of a failed handshake.
+/// Writes the message for the result of an event that reports a failed handshake.
 void cyc_tls_describe(int64_t result, char *out, size_t capacity);

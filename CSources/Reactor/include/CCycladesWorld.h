@@ -1,10 +1,10 @@
 #pragma once
 
-// A world in memory for reactors to live in: one clock, a network, and disks that can fail.
+// A simulated environment for reactors: a virtual clock, a network, and disks that can fail.
 //
-// It is the third thing that drives a reactor, beside io_uring and epoll, for simulations: whole
-// nodes run in it unchanged, many on one thread, as fast as they can. One seed makes all choices,
-// so the same program in the same world does the same, to the byte; `cyc_world_digest` proves it.
+// It is the reactor's third backend, beside io_uring and epoll. Many whole nodes run in it
+// unchanged, on one thread and at full speed. One seed determines all random choices, so a run
+// repeats to the byte; `cyc_world_digest` verifies that.
 //
 //   advance ----> the next event of the world is due: bytes arrive, a disk is done, ...
 //   turn(s) ----> the reactors that this concerns, and those whose timers are due, take turns
@@ -48,14 +48,14 @@ typedef struct cyc_world_statistics {
 /// NULL when memory is short.
 cyc_world *cyc_world_create(const cyc_world_options *options);
 
-/// After all its reactors.
+/// Call it only after all the world's reactors are destroyed.
 void cyc_world_destroy(cyc_world *world);
 
 /// Nanoseconds since an arbitrary start.
 uint64_t cyc_world_now(const cyc_world *world);
 
-/// Moves the clock to the next event, at the latest to `until`, and carries it out. False when
-/// there was none: then it is `until` now.
+/// Advances the clock to the next event, but not beyond `until`, and runs that event. Returns
+/// false, with the clock at `until`, if there was none.
 bool cyc_world_advance(cyc_world *world, uint64_t until);
 
 /// A random number of the world's one sequence.
@@ -74,12 +74,12 @@ void cyc_world_reset(cyc_world *world, uint32_t a, uint32_t b);
 
 void cyc_world_set_disk(cyc_world *world, uint32_t host, cyc_disk_state state);
 
-/// How wrong a host's clocks are: that of the wall by an offset, both by a rate in millionths.
+/// Sets a host's clock errors: an offset of the wall clock, and a drift of both clocks in ppm.
 void cyc_world_set_clock(cyc_world *world, uint32_t host, int64_t offset_ns, int32_t drift_ppm);
 
-/// The host's processes are gone. Its reactor can only be taken down now: whatever it starts ends
-/// as cancelled. With `is_silent` the machine is gone as well, so that peers hear nothing.
+/// Kills the host's processes. Its reactor can only be shut down now: every operation completes as
+/// cancelled. With `is_silent` the machine fails too, so that peers get no reset.
 void cyc_world_crash(cyc_world *world, uint32_t host, bool is_silent);
 
-/// After a crash, when its reactor is destroyed: the host may have a new one.
+/// Lets a crashed host run a new reactor, once the old one is destroyed.
 void cyc_world_revive(cyc_world *world, uint32_t host);

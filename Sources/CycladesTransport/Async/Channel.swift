@@ -1,15 +1,14 @@
 import Synchronization
 
-/// A connection of the async tier as its reactor sees it: what arrived and nobody has taken yet,
-/// and who waits for what.
+/// The reactor's side of an async connection: its unread input and its waiting tasks.
 ///
-/// What arrives while somebody waits is handed over by reference, in the continuation. What arrives
-/// while nobody does is kept, large pieces by reference, small ones gathered by the reactor; past
-/// the limit reading is paused, and the peer has to wait.
+/// Input that arrives while a reader waits is passed by reference through the continuation. Other
+/// input is buffered: large pieces by reference, while the reactor coalesces small ones. Beyond a
+/// limit, reading pauses, which applies backpressure to the peer.
 ///
-/// Unchecked: everything but the constants is touched on the reactor's thread only.
+/// Unchecked: all mutable state is accessed only on the reactor's thread.
 final class Channel: @unchecked Sendable {
-  /// What a reader gets.
+  /// The result of a read.
   enum Arrival: Sendable {
     case bytes(SliceReference)
     case end
@@ -18,14 +17,14 @@ final class Channel: @unchecked Sendable {
 
   private enum Backlog {
     case none
-    /// Left with the reactor until `kept` is taken.
+    /// Input stays with the reactor until `kept` is empty.
     case left
-    /// Asked for; the reactor shows it in the next turn.
+    /// Reading has resumed; the reactor delivers the input in its next iteration.
     case coming
   }
 
-  /// How many pieces are kept by reference, how many of any size, and below what share of its block
-  /// a piece is small.
+  /// The maximum number of pieces kept by reference, the number up to which small pieces are kept
+  /// too, and the fraction of its block (one in so many) below which a piece is small.
   private static let keptMax = 16
   private static let keptSmallMax = 4
   private static let smallShare = 4
@@ -38,7 +37,7 @@ final class Channel: @unchecked Sendable {
 
   private var kept: [SliceReference] = []
   private var keptFirst = 0
-  /// Input behind what is kept, gathered by the reactor.
+  /// The state of the input after `kept`, which the reactor buffers.
   private var backlog = Backlog.none
   private var isPaused = false
   /// Whether the peer has finished.
@@ -51,8 +50,8 @@ final class Channel: @unchecked Sendable {
   private var reader: Waiter<Arrival>?
   private var writers: [Waiter<TransportError?>] = []
   private var closers: [Resumption<Void>] = []
-  /// Tickets of waits that were cancelled before they began; one whose wait was over is left
-  /// behind.
+  /// The tickets of waits that were cancelled before they began. The ticket of a wait that had
+  /// already ended stays here unused.
   private var cancelledRead: UInt64 = 0
   private var cancelledWrites: Set<UInt64> = []
 
@@ -64,16 +63,16 @@ final class Channel: @unchecked Sendable {
   }
 
   deinit {
-    // Its reactor may have stopped before anybody read them, or closed the connection.
+    // The reactor may have stopped, or closed the connection, before these were read.
     for reference in kept[keptFirst...] { executor.mailbox.giveBack(reference) }
   }
 
-  /// Names a wait, so that a cancellation meets the one that it is meant for, whoever of the
-  /// connection's users it comes from. On any thread.
+  /// Identifies a wait, so that a cancellation affects only that wait, whichever task it comes
+  /// from. Callable on any thread.
   func newTicket() -> UInt64 { tickets.add(1, ordering: .relaxed).newValue }
 
-  /// The peer's address in words.
-  var place: String { peer.map { "\($0)" } ?? "an unknown peer" }
+  /// The peer's address, for messages.
+  var peerDescription: String { peer.map { "\($0)" } ?? "an unknown peer" }
 
   // MARK: From the reactor
 
@@ -85,19 +84,19 @@ final class Channel: @unchecked Sendable {
       return Progress(consumed: byteCount)
     }
     let count = kept.count - keptFirst
-    guard backlog == .none, count < Self.keptMax else { return leave(reactor) }
+    guard backlog == .none, count < Self.keptMax else { return leaveWithReactor(reactor) }
     let reference = reactor.core.shareInput(0..<byteCount)
     guard count < Self.keptSmallMax || byteCount * Self.smallShare >= reference.heldBytes else {
       reference.release()
-      return leave(reactor)
+      return leaveWithReactor(reactor)
     }
     kept.append(reference)
     return Progress(consumed: byteCount)
   }
 
-  /// Leaves input with the reactor, which gathers it. Reading is paused, as the reactor must not
-  /// take what nobody has looked at for the last there is.
-  private func leave(_ reactor: Reactor) -> Progress {
+  /// Leaves input for the reactor to buffer. Reading is paused so that the reactor does not mistake
+  /// unread input for an incomplete last message.
+  private func leaveWithReactor(_ reactor: Reactor) -> Progress {
     backlog = .left
     pause(reactor)
     return Progress(consumed: 0)
@@ -124,7 +123,7 @@ final class Channel: @unchecked Sendable {
     endReading(reactor)
   }
 
-  /// The server is stopping: what has arrived is the last that is read.
+  /// The server is stopping: reads return what has already arrived, and then end of input.
   func stop(_ reactor: Reactor?) {
     isStopping = true
     endReading(reactor)
@@ -140,7 +139,7 @@ final class Channel: @unchecked Sendable {
 
   func closed(_ reason: CloseReason, _ reactor: Reactor?) {
     failure = TransportError(reason, peer: peer)
-    // An orderly end of the other side is an end, whatever comes after it.
+    // If the peer finished gracefully, the reader sees end of input whatever happened afterwards.
     if let waiter = reader {
       reader = nil
       waiter.resume(hasEnded ? .end : .failed(failure!), reactor)
@@ -158,7 +157,7 @@ final class Channel: @unchecked Sendable {
 
   // MARK: From tasks, on the reactor's thread
 
-  /// What is there to be read without waiting.
+  /// The result of a read, if it is available without waiting.
   func takeArrival(_ reactor: Reactor) -> Arrival? {
     if keptFirst < kept.count {
       let reference = kept[keptFirst]
@@ -166,7 +165,7 @@ final class Channel: @unchecked Sendable {
       if keptFirst == kept.count {
         kept.removeAll(keepingCapacity: true)
         keptFirst = 0
-        showRest(reactor)
+        resumeReading(reactor)
       }
       return .bytes(reference)
     }
@@ -177,7 +176,7 @@ final class Channel: @unchecked Sendable {
     return isStopping ? .end : nil
   }
 
-  private func showRest(_ reactor: Reactor) {
+  private func resumeReading(_ reactor: Reactor) {
     guard isPaused else { return }
     isPaused = false
     if backlog == .left { backlog = .coming }
@@ -202,7 +201,7 @@ final class Channel: @unchecked Sendable {
     reader = waiter
   }
 
-  /// Takes bytes back that their reader can do nothing with yet: the next read begins with them.
+  /// Pushes bytes back, so that the next read begins with them.
   func unread(_ bytes: [UInt8], _ reactor: Reactor) {
     guard let reference = try? SliceReference(copying: bytes, in: reactor.pool) else {
       return reactor.close(connection, flush: false, reason: .outOfBuffers)
@@ -221,9 +220,9 @@ final class Channel: @unchecked Sendable {
     waiter.resume(arrival, reactor)
   }
 
-  /// Queues output; what cannot be is refused with the error.
+  /// Queues output, or discards it and returns the error.
   func queue(_ output: Output, _ reactor: Reactor) -> TransportError? {
-    if let failure = refusal(reactor) {
+    if let failure = writeError(reactor) {
       output.discard()
       return failure
     }
@@ -231,13 +230,13 @@ final class Channel: @unchecked Sendable {
     return nil
   }
 
-  /// Why nothing can be sent; nil when it can.
-  func refusal(_ reactor: Reactor) -> TransportError? {
+  /// The error that a write would get; nil if writing is possible.
+  func writeError(_ reactor: Reactor) -> TransportError? {
     if let failure { return failure }
     if hasFinished {
       return TransportError(.closed, "writing after finishWriting", address: peer)
     }
-    // The reactor may know of the end before it tells: the last bytes still go out, say.
+    // The connection may be closing before the reactor reports it, for example while it flushes.
     return reactor.isOpen(connection)
       ? nil : TransportError(reactor.core.closeReason(connection), peer: peer)
   }
@@ -289,14 +288,14 @@ final class Channel: @unchecked Sendable {
     closers.append(continuation)
   }
 
-  /// Whether it could serve another user: open, with nothing left over from the last one.
+  /// Whether the connection can be reused: it is open and has no unread input.
   func isClean(_ reactor: Reactor) -> Bool {
     failure == nil && !hasEnded && !hasFinished && backlog == .none && kept.isEmpty
       && reactor.isOpen(connection)
   }
 }
 
-/// A task that waits, and until when.
+/// A waiting task and its timeout.
 private struct Waiter<Outcome: Sendable> {
   let ticket: UInt64
   let continuation: Resumption<Outcome>
@@ -342,7 +341,7 @@ final class TaskEndpoint: Endpoint, FrameViewer {
   let sendHighWatermark: Int
   private(set) var isEnded = false
 
-  /// `opened` gets every connection, `failed` those that never opened.
+  /// `opened` is called for each connection that opens, and `failed` for each that never does.
   init(
     on reactor: Reactor, opened: @escaping (Channel) -> Void,
     failed: @escaping (ConnectionID, CloseReason) -> Void = { _, _ in }
@@ -387,13 +386,13 @@ final class TaskEndpoint: Endpoint, FrameViewer {
     channel.closed(reason, reactor)
   }
 
-  /// Tells all tasks that read that nothing more comes; they may finish what they are at.
+  /// Signals end of input to all reading tasks, which may finish their current work.
   func endInput() { for channel in channels { channel?.stop(reactor) } }
 
   /// Closes everything at once.
   func abort() { for channel in channels { channel?.close(flush: false, reactor) } }
 
-  /// The reactor failed: nothing will be heard of any connection again.
+  /// The reactor has ended, so no connection will get another event.
   func reactorEnded() {
     isEnded = true
     for channel in channels { channel?.closed(.local, nil) }

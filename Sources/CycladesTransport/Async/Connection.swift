@@ -1,5 +1,5 @@
-/// A TCP connection that one task owns: it reads what comes, writes with backpressure, and closes
-/// it by letting go of it.
+/// A TCP connection owned by one task, which reads from it, writes with backpressure, and closes it
+/// by dropping it.
 ///
 /// ```swift
 /// while let bytes = try await connection.next() {
@@ -7,22 +7,22 @@
 /// }
 /// ```
 ///
-/// Usable from any task. On a task that prefers the connection's `executor` (those of
-/// `ConnectionServer` do) reading what is there and writing below the watermark cost no suspension,
-/// and a wait costs one resumption on the thread the task never left. On any other task the same
-/// calls hop to the reactor and back.
+/// Any task may use it. On a task that prefers the connection's `executor`, as those of
+/// `ConnectionServer` do, reading buffered input and writing below the watermark do not suspend,
+/// and a wait costs one resumption on the same thread. On any other task, the same calls hop to the
+/// reactor and back.
 ///
-/// Everything queued in one turn of the reactor leaves in one system call. When more than the
-/// reactor's high watermark is queued, `write` waits until the peer has taken enough; when the
-/// owner does not read, reading stops after a few blocks, and the peer has to wait.
+/// Everything queued in one event loop iteration is sent with one system call. Backpressure works
+/// both ways: `write` waits while the queue exceeds the reactor's high watermark, and when the
+/// owner does not read, reading stops after a few blocks and the peer has to wait.
 ///
-/// What it does not do: datagrams, and reading by two tasks at a time (`next` is mutating, so
-/// the compiler refuses it). Others write through `writer`.
+/// Datagrams are not supported, nor is reading from two tasks at once (`next` is mutating, so the
+/// compiler rejects it). Other tasks write through `writer`.
 public struct Connection: ~Copyable, Sendable {
   let channel: Channel
   private var isOpen = true
-  /// What a line left over.
-  private var rest: Slice?
+  /// The input left over after the last line.
+  private var leftover: Slice?
 
   init(_ channel: Channel) { self.channel = channel }
 
@@ -32,28 +32,28 @@ public struct Connection: ~Copyable, Sendable {
     _ = channel.executor.perform { channel.close(flush: true, $0) }
   }
 
-  /// The peer's address; nil when it was gone before it could be asked for.
+  /// The peer's address; nil if the peer disconnected before it could be determined.
   public var peerAddress: SocketAddress? { channel.peer }
 
   /// The executor of the connection's reactor.
   public var executor: ReactorExecutor { channel.executor }
 
-  /// Writes to this connection, for other tasks.
+  /// A handle with which other tasks write to this connection.
   public var writer: ConnectionWriter { ConnectionWriter(channel: channel) }
 
   // MARK: Reading
 
-  /// The next bytes, as they came; on a framed connection the next frame. `nil` when the peer has
-  /// finished sending, or the server is stopping: finish what you are at and return.
+  /// Returns the next received bytes, or the next frame of a framed connection. Returns `nil` when
+  /// the peer has finished sending or the server is stopping; finish the current work and return.
   ///
-  /// With `limit`, throws `.timedOut` when nothing comes in time. Throws `.cancelled` when the task
-  /// is cancelled, whatever has arrived, `.reset` and others when the connection broke. A read that
-  /// timed out or was cancelled took nothing: the connection can be used further.
+  /// Throws `.timedOut` if nothing arrives within `limit`, `.cancelled` if the task is cancelled
+  /// (even with input available), and `.reset` or another code if the connection broke. A read that
+  /// timed out or was cancelled consumes nothing, and the connection stays usable.
   public nonisolated(nonsending) mutating func next(
     within limit: Duration? = nil
   ) async throws(TransportError) -> Slice? {
     if Task.isCancelled { throw TransportError.cancelled }
-    if let rest = rest.take() { return rest }
+    if let leftover = leftover.take() { return leftover }
     switch await receive(within: limit) {
     case .bytes(let reference): return Slice(adopting: reference, of: channel.executor)
     case .end: return nil
@@ -88,13 +88,13 @@ public struct Connection: ~Copyable, Sendable {
     }
   }
 
-  /// The next line, without its end (LF or CR LF); `nil` when the peer has finished sending, also
-  /// in the middle of one.
+  /// Returns the next line without its terminator (LF or CR LF). Returns `nil` when the peer has
+  /// finished sending, even in the middle of a line.
   ///
-  /// Throws `.limitExceeded` when a line is longer than `byteLimit` bytes, and what `next` throws:
-  /// `.timedOut` when nothing comes for as long as `limit`. What there is of the line by then is
-  /// read again by whoever reads next: so close the connection after a line that is too long, or
-  /// read it in another way.
+  /// Throws `.limitExceeded` if a line is longer than `byteLimit` bytes, and the errors of `next`,
+  /// including `.timedOut` if nothing arrives for `limit`. After an error, the next read returns
+  /// the partial line again. After an overlong line, therefore, close the connection or read it
+  /// with `next`.
   public nonisolated(nonsending) mutating func nextLine(
     byteLimit: Int = 8192, within limit: Duration? = nil
   ) async throws(TransportError) -> String? {
@@ -112,7 +112,7 @@ public struct Connection: ~Copyable, Sendable {
         }
         guard let end else { continue }
         bytes.removeFirst(end + 1)
-        rest = bytes.byteCount > 0 ? consume bytes : nil
+        leftover = bytes.byteCount > 0 ? consume bytes : nil
         if line.last == 0x0d { line.removeLast() }
         return String(decoding: line, as: UTF8.self)
       }
@@ -127,31 +127,31 @@ public struct Connection: ~Copyable, Sendable {
 
   /// Sends received bytes by reference; copies them when they came from another reactor.
   ///
-  /// Returns when they are queued and the queue is below its watermark; with `limit`, throws
-  /// `.timedOut` when that takes longer. They are queued then all the same, as when the task is
-  /// cancelled while it waits. One that was cancelled before queues nothing; both throw `.cancelled`.
+  /// Returns when the bytes are queued and the queue is below its watermark. Throws `.timedOut` if
+  /// that takes longer than `limit`, and `.cancelled` if the task is cancelled. The bytes stay
+  /// queued in both cases, unless the task was cancelled before the call.
   public nonisolated(nonsending) func write(
     _ bytes: consuming Slice, within limit: Duration? = nil
   ) async throws(TransportError) {
     try await writer.write(bytes, within: limit)
   }
 
-  /// Sends a copy of an array's bytes; see above.
+  /// Sends a copy of an array's bytes, with the same backpressure as for a slice.
   public nonisolated(nonsending) func write(
     _ bytes: [UInt8], within limit: Duration? = nil
   ) async throws(TransportError) {
     try await writer.write(bytes, within: limit)
   }
 
-  /// Sends a copy of a string's UTF-8; see above.
+  /// Sends a copy of a string's UTF-8, with the same backpressure as for a slice.
   public nonisolated(nonsending) func write(
     _ text: String, within limit: Duration? = nil
   ) async throws(TransportError) {
     try await writer.write(text, within: limit)
   }
 
-  /// Ends this side's direction once everything queued is sent, and goes on reading: the peer sees
-  /// the end of its input. Writing throws from here on.
+  /// Half-closes the connection once everything queued is sent: the peer sees end of input, and
+  /// this side can keep reading. Later writes throw.
   public func finishWriting() {
     let channel = channel
     _ = channel.executor.perform { channel.finishWriting($0) }
@@ -159,8 +159,8 @@ public struct Connection: ~Copyable, Sendable {
 
   // MARK: Closing
 
-  /// Closes after everything queued is sent and the peer has seen the end, at most the reactor's
-  /// `flushTimeout` later; returns when it is closed.
+  /// Closes gracefully, and returns once everything queued is sent and the peer has seen the end,
+  /// or the reactor's `flushTimeout` has expired.
   public nonisolated(nonsending) consuming func close() async { await finish(flush: true) }
 
   /// Closes at once; what is queued is lost, and the peer may see a reset.
@@ -172,7 +172,7 @@ public struct Connection: ~Copyable, Sendable {
 
   private nonisolated(nonsending) consuming func finish(flush: Bool) async {
     isOpen = false
-    rest = nil
+    leftover = nil
     let channel = channel
     await Resumption<Void>.wait { resumption in
       channel.executor.perform {
@@ -184,15 +184,15 @@ public struct Connection: ~Copyable, Sendable {
     }
   }
 
-  /// Whether a line left something over that nobody has read.
-  var hasRest: Bool {
-    switch rest {
+  /// Whether unread input is left over after the last line.
+  var hasLeftover: Bool {
+    switch leftover {
     case .some: true
     case .none: false
     }
   }
 
-  /// Gives the channel up without closing it, for whoever goes on with it.
+  /// Gives up ownership of the channel without closing it.
   consuming func detach() -> Channel {
     isOpen = false
     return channel

@@ -1,3 +1,4 @@
+internal import DequeModule
 public import Logging
 import Synchronization
 
@@ -10,13 +11,14 @@ import Synchronization
 /// }
 /// ```
 ///
-/// Tasks run on the reactor of their connection. What a handler returns from is closed in an
-/// orderly way; what it throws is logged at debug level and aborts its connection, and no other.
+/// Each task runs on the reactor of its connection. When a handler returns, its connection is
+/// closed gracefully. When it throws, the error is logged at debug level and only that connection
+/// is aborted.
 ///
-/// Ending: `shutDown` (or a graceful shutdown of the service) stops accepting, and `next` of every
-/// connection returns `nil` once what has arrived is read. Handlers have `drainTimeout` to return;
-/// then their tasks are cancelled and their connections aborted. Cancelling the task of `run`
-/// aborts at once.
+/// `shutDown`, or a graceful shutdown of the service, stops accepting connections, and each
+/// connection's `next` returns `nil` once the input received so far is read. Handlers have
+/// `drainTimeout` to return; then their tasks are cancelled and their connections aborted.
+/// Cancelling the task of `run` aborts at once.
 public final class ConnectionServer: Sendable {
   /// Serves one connection, on its reactor.
   public typealias Handler = @Sendable (inout Connection) async throws -> Void
@@ -41,11 +43,10 @@ public final class ConnectionServer: Sendable {
     self.logger = logger
   }
 
-  /// Listens on every reactor of the group, on a Unix socket, which cannot be shared, on the first
-  /// one alone. Connections wait in the backlog until `run`.
+  /// Listens on every reactor of the group. A Unix socket cannot be shared, so only the first
+  /// reactor listens on it. Connections wait in the backlog until `run`.
   ///
-  /// Throws `.listenFailed` with the address when it is in use, not permitted or not of this
-  /// machine.
+  /// Throws `.listenFailed` if the address is in use, not permitted or not local.
   public static func bind(
     to address: SocketAddress, on group: ReactorGroup, backlog: Int = 4096, mode: Mode = .stream,
     tls: TLS? = nil, drainTimeout: Duration = .seconds(10), logger: Logger
@@ -73,8 +74,8 @@ public final class ConnectionServer: Sendable {
 
   deinit { for acceptor in acceptors { acceptor.stop() } }
 
-  /// Accepts and serves until `shutDown`, until the calling task is cancelled, or until the reactors
-  /// have ended under it. Runs once.
+  /// Accepts and serves connections until `shutDown` is called, the calling task is cancelled, or
+  /// the reactors stop. A server can run only once.
   public func run(_ handler: @escaping Handler) async throws {
     let isFirst = phase.withLock { phase in
       guard phase == .bound else { return phase == .draining }
@@ -96,7 +97,7 @@ public final class ConnectionServer: Sendable {
     phase.withLock { $0 = .over }
   }
 
-  /// Ends `run` in an orderly way; see above. Does not wait, and further calls do nothing.
+  /// Starts a graceful shutdown of `run` and returns without waiting. Further calls do nothing.
   public func shutDown() {
     let isFirst = phase.withLock { phase in
       guard phase == .bound || phase == .running else { return false }
@@ -108,19 +109,21 @@ public final class ConnectionServer: Sendable {
   }
 }
 
-/// A server's share of one reactor. Unchecked: but for the executor, touched on its thread only.
+/// The part of a server that runs on one reactor. Unchecked: except for the executor, it is
+/// accessed only on that reactor's thread.
 private final class Acceptor: @unchecked Sendable {
   let executor: ReactorExecutor
   private var listener: Listener?
-  /// Owned by the reactor as long as there is something to report, and owns this object in turn.
+  /// The reactor retains the endpoint while it has events to report, and the endpoint retains this
+  /// object.
   private weak var endpoint: TaskEndpoint?
-  private var accepted: [Channel] = []
+  private var accepted: Deque<Channel> = []
   private var waiting: Resumption<Channel?>?
   private var isOver = false
-  /// Connections whose handler has not returned, and whether it still may.
+  /// The number of running handlers, and whether their drain timeout has expired.
   private var servedCount = 0
   private var isOutOfTime = false
-  /// When their time is over: a while after `drain`, or when the reactor ends.
+  /// Fires when the drain timeout expires, and is dropped when the reactor ends.
   private var deadline: Timer?
 
   init(_ executor: ReactorExecutor) { self.executor = executor }
@@ -149,8 +152,8 @@ private final class Acceptor: @unchecked Sendable {
     }
   }
 
-  /// Runs a task for every connection until the end, and cancels those that take too long for it;
-  /// on the executor.
+  /// Runs a task for every connection until shutdown, then cancels the tasks that exceed the drain
+  /// timeout. Runs on the executor.
   func serve(_ handler: @escaping ConnectionServer.Handler, _ logger: Logger) async {
     _ = executor.perform { reactor in
       if self.deadline == nil { self.setDeadline(after: .seconds(Int64.max), reactor) }
@@ -169,8 +172,7 @@ private final class Acceptor: @unchecked Sendable {
     }
   }
 
-  /// The next connection; `nil` when there will be none, and all handlers have returned or had
-  /// their time.
+  /// The next connection; `nil` after shutdown, once all handlers have returned or timed out.
   private func next() async -> Channel? {
     await Resumption.wait { resumption in
       executor.perform { _ in
@@ -252,7 +254,7 @@ private func serveOne(
     logger.debug(
       "a connection's handler failed",
       metadata: [
-        "peer": "\(channel.place)", "error": "\(error)",
+        "peer": "\(channel.peerDescription)", "error": "\(error)",
       ])
     connection.abort()
   }

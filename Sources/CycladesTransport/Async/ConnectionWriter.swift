@@ -1,12 +1,13 @@
-/// Writes to a connection that another task owns, as one of any number of writers: broadcasts,
-/// answers that are worked out elsewhere.
+/// A handle for writing to a connection that another task owns, for example to broadcast or to send
+/// replies computed elsewhere. A connection can have any number of writers.
 ///
-/// What one call writes stays together. A writer does not keep the connection open.
+/// The bytes of one call are never interleaved with others. A writer does not keep the connection
+/// open.
 public struct ConnectionWriter: Sendable {
   let channel: Channel
 
-  /// The number of bytes queued and not yet taken by the kernel; 0 on any thread but the reactor's, as when
-  /// that has stopped.
+  /// The number of bytes queued and not yet taken by the kernel. It is 0 on any thread but the
+  /// reactor's, and after the reactor has stopped.
   package var queuedBytes: Int {
     guard channel.executor.isCurrent else { return 0 }
     return channel.executor.reactor?.queuedBytes(channel.connection) ?? 0
@@ -41,7 +42,7 @@ public struct ConnectionWriter: Sendable {
   ) async throws(TransportError) {
     let channel = channel
     let executor = channel.executor
-    // To a peer that keeps up it would never wait, and so never notice.
+    // With a fast peer a write never suspends, and would otherwise never notice the cancellation.
     if Task.isCancelled {
       output.discard(to: executor)
       throw .cancelled
@@ -56,7 +57,7 @@ public struct ConnectionWriter: Sendable {
     if let failure { throw failure }
   }
 
-  /// Queues what is still to be queued, then waits until the queue is below its watermark.
+  /// Queues `output`, if any, then waits until the queue is below its watermark.
   private nonisolated(nonsending) func awaitRoom(
     _ output: Output?, _ limit: Duration?
   ) async throws(TransportError) {

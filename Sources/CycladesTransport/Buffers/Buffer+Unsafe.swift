@@ -2,8 +2,8 @@ internal import CCycladesBuffer
 
 /// A writable block with one owner.
 ///
-/// Fill it, then `freeze` it: what was written becomes `Bytes` without a copy. A buffer does not
-/// grow; its capacity is at least what was asked for.
+/// Fill it, then `freeze` it to turn the contents into `Bytes` without a copy. A buffer does not
+/// grow; its capacity is at least the one requested.
 @safe public struct Buffer: ~Copyable {
   private let block: UnsafeMutablePointer<cyc_block>
 
@@ -16,14 +16,15 @@ internal import CCycladesBuffer
     byteCount = 0
   }
 
-  /// As `init(minimumCapacity:in:)`, but leaves the last eighth of the pool's budget to those who cannot
-  /// be refused.
+  /// Like `init(minimumCapacity:in:)`, but leaves the last eighth of the pool's budget for
+  /// allocations that must not fail.
   package init(minimumCapacity: Int, sparingReserveOf pool: BufferPool) throws(TransportError) {
     unsafe block = try pool.takeBlock(minimumCapacity: minimumCapacity, .refusable)
     byteCount = 0
   }
 
-  /// As `init(minimumCapacity:in:)`, for what was promised already: beyond the pool's budget, if need be.
+  /// Like `init(minimumCapacity:in:)`, but may exceed the pool's budget. For work that was already
+  /// admitted.
   package init(minimumCapacity: Int, owedBy pool: BufferPool) throws(TransportError) {
     unsafe block = try pool.takeBlock(minimumCapacity: minimumCapacity, .owed)
     byteCount = 0
@@ -72,7 +73,8 @@ internal import CCycladesBuffer
     byteCount += unsafe writeRawSpan(start + byteCount, limit, body)
   }
 
-  /// Appends what `body` says it wrote at the pointer, at most `limit` bytes, for encoders in C.
+  /// Lets a C encoder write at most `limit` bytes at the pointer, and appends as many as `body`
+  /// returns.
   package mutating func appendUnsafe(
     atMost limit: Int, _ body: (UnsafeMutableRawPointer) -> Int
   ) {
@@ -82,7 +84,8 @@ internal import CCycladesBuffer
     byteCount += written
   }
 
-  /// Calls `body` with the bytes written so far, to fill in what was left open (sizes, checksums).
+  /// Calls `body` with the bytes written so far, to fill in placeholders such as sizes and
+  /// checksums.
   package mutating func withUnsafeMutableBytes<R>(
     _ body: (UnsafeMutableRawBufferPointer) throws -> R
   ) rethrows -> R {

@@ -19,7 +19,7 @@ internal import CCycladesBuffer
 
   deinit { unsafe cyc_pool_close(raw) }
 
-  /// What the pool holds now.
+  /// The pool's current statistics.
   public var statistics: Statistics {
     let report = unsafe cyc_pool_report(raw)
     return Statistics(
@@ -28,7 +28,7 @@ internal import CCycladesBuffer
       takes: report.takes, refusals: report.refusals)
   }
 
-  /// Figures of a pool.
+  /// The statistics of a pool.
   public struct Statistics: Sendable, Hashable {
     /// The most bytes the pool may hold.
     public var budgetBytes: Int
@@ -44,12 +44,12 @@ internal import CCycladesBuffer
     public var refusals: UInt64
   }
 
-  /// How much a block is needed.
+  /// The priority of an allocation.
   enum Need {
-    /// It may be refused, and leaves the last eighth of the budget to those that may not.
+    /// May fail, and leaves the last eighth of the budget for allocations that must not.
     case refusable
     case usual
-    /// What it is for was promised already: it is taken beyond the budget, if need be.
+    /// Serves work that was already admitted, and may exceed the budget.
     case owed
   }
 

@@ -6,7 +6,7 @@ package import CCycladesBuffer
 /// the block goes back to its pool with the last view of it. Not `Sendable`: a view lives and dies
 /// on the thread of its pool.
 ///
-/// A small view keeps its whole block. Copy what is small and must live long.
+/// A small view retains its whole block. Copy small data that must live long.
 @safe public final class Bytes {
   /// The view as C sees it; borrowed, valid while `self` lives.
   package let cSlice: cyc_slice
@@ -30,8 +30,7 @@ package import CCycladesBuffer
     try unsafe self.init(copying: bytes.span.bytes, in: pool)
   }
 
-  /// Copies slices one behind the other into a block of its own, which begins with a page of memory and may
-  /// be beyond the pool's budget.
+  /// Concatenates slices into a new page-aligned block, which may exceed the pool's budget.
   ///
   /// - Complexity: O(*n*) for *n* bytes.
   package convenience init(joining slices: [Bytes], owedBy pool: BufferPool) throws(TransportError)
@@ -66,19 +65,20 @@ package import CCycladesBuffer
         length: UInt32(range.count)))
   }
 
-  /// A view with so many more bytes on either side, to write to; `nil` when somebody else looks at the block,
-  /// or it has no room there.
+  /// A writable view extended by so many bytes on each side; `nil` if the block is shared or has no
+  /// room.
   ///
-  /// What was there is lost: of received bytes, what its connection has consumed.
-  package func widened(_ before: Int, _ behind: Int) -> Bytes? {
+  /// The previous contents of those bytes are lost. In a receive block, they are input that the
+  /// connection has consumed.
+  package func widened(_ before: Int, _ after: Int) -> Bytes? {
     let (offset, length) = unsafe (Int(cSlice.offset), Int(cSlice.length))
     guard unsafe cSlice.block.pointee.references == 1, before <= offset,
-      unsafe behind <= Int(cSlice.block.pointee.capacity) - offset - length
+      unsafe after <= Int(cSlice.block.pointee.capacity) - offset - length
     else { return nil }
     return unsafe Bytes(
       adopting: cyc_slice(
         block: cyc_block_retain(cSlice.block), offset: UInt32(offset - before),
-        length: UInt32(before + length + behind)))
+        length: UInt32(before + length + after)))
   }
 
   /// Where the bytes start; valid while `self` lives.

@@ -1,7 +1,7 @@
 import Glibc
 
-// Safe, bounds-checked reading of raw spans. The standard library has it from Swift 6.4 on
-// (SE-0525); until then code without `unsafe` could not look at what it receives.
+// Safe, bounds-checked reads from raw spans. The standard library has them from Swift 6.4 on
+// (SE-0525); before that, safe code could not otherwise read its input.
 
 extension RawSpan {
   /// The byte at an offset.
@@ -10,7 +10,7 @@ extension RawSpan {
     return unsafe unsafeLoad(fromUncheckedByteOffset: offset, as: UInt8.self)
   }
 
-  /// The integer whose bytes, least significant first, start at an offset; need not be aligned.
+  /// Loads a little-endian integer at an offset, which need not be aligned.
   public func load<T: FixedWidthInteger & BitwiseCopyable>(
     littleEndianAt offset: Int, as type: T.Type
   ) -> T {
@@ -20,7 +20,7 @@ extension RawSpan {
       littleEndian: unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: T.self))
   }
 
-  /// The offset of the first byte with a value, at or behind `start`; nil when there is none.
+  /// The offset of the first byte with a value, at or after `start`; nil if there is none.
   ///
   /// - Complexity: O(*n*), at the speed of `memchr`.
   public func firstOffset(of value: UInt8, from start: Int = 0) -> Int? {
@@ -38,7 +38,7 @@ extension RawSpan {
   /// - Complexity: O(*n*) for *n* bytes.
   public var array: [UInt8] { unsafe withUnsafeBytes { unsafe [UInt8]($0) } }
 
-  /// The bytes read as UTF-8; what is not valid becomes U+FFFD.
+  /// The bytes decoded as UTF-8, with invalid sequences replaced by U+FFFD.
   ///
   /// - Complexity: O(*n*) for *n* bytes.
   public var string: String {

@@ -6,7 +6,7 @@ internal import CCycladesBuffer
 /// consumed or goes out of scope, from whatever thread. The counterpart of `Bytes`, which is shared
 /// freely but never leaves its reactor's thread.
 ///
-/// A slice keeps a whole block of memory. Copy what is small and must live long.
+/// A slice retains a whole block of memory. Copy small data that must live long.
 @safe public struct Slice: ~Copyable, Sendable {
   private var reference: SliceReference?
   let executor: ReactorExecutor
@@ -43,12 +43,12 @@ internal import CCycladesBuffer
   /// - Complexity: O(*n*) for *n* bytes.
   public var array: [UInt8] { span.array }
 
-  /// The bytes read as UTF-8; what is not valid becomes U+FFFD.
+  /// The bytes decoded as UTF-8, with invalid sequences replaced by U+FFFD.
   ///
   /// - Complexity: O(*n*) for *n* bytes.
   public var string: String { span.string }
 
-  /// The reference, whose release is the caller's business from here on.
+  /// Transfers the reference to the caller, who must release it.
   consuming func takeReference() -> SliceReference {
     let taken = reference!
     reference = nil
@@ -56,8 +56,8 @@ internal import CCycladesBuffer
   }
 }
 
-/// A C slice and the reference it owns, on its way between threads. Whoever has it releases it,
-/// once, on its reactor's thread.
+/// A C slice with its block reference, which can be passed between threads. Its holder must release
+/// it exactly once, on its reactor's thread.
 @safe struct SliceReference: @unchecked Sendable {
   private(set) var raw: cyc_slice
 
@@ -73,7 +73,7 @@ internal import CCycladesBuffer
   func release() { unsafe cyc_block_release(raw.block) }
   var byteCount: Int { unsafe Int(raw.length) }
 
-  /// The bytes, for as long as somebody holds the reference.
+  /// The bytes; valid while the reference is held.
   var span: RawSpan {
     @_lifetime(borrow self) get {
       let start = unsafe UnsafeRawPointer(raw.block.pointee.bytes + Int(raw.offset))
@@ -102,7 +102,7 @@ internal import CCycladesBuffer
     unsafe raw.length -= UInt32(count)
   }
 
-  /// The memory that it keeps from its pool.
+  /// The size of the block that it retains.
   var heldBytes: Int { unsafe Int(raw.block.pointee.capacity) }
 }
 

@@ -21,7 +21,8 @@ final class ConnectRace: @unchecked Sendable {
   private var failure: TransportError?
   private var resumption: Resumption<Outcome>?
   private var timer: Timer?
-  /// Until the race is over: it holds the race in turn, and the winner's connection holds it.
+  /// A retain cycle that lasts until the race ends. Afterwards the reactor retains the endpoint for
+  /// the winning connection.
   private var endpoint: TaskEndpoint?
 
   enum Outcome: Sendable {
@@ -45,13 +46,13 @@ final class ConnectRace: @unchecked Sendable {
 
   func start() { attempt() }
 
-  /// Gives up; nothing is left behind.
+  /// Cancels the race and closes all attempts.
   func cancel() { end(.failed(.cancelled)) }
 
   private func attempt() {
     if let timer { reactor.cancel(timer) }
     timer = nil
-    guard resumption != nil, let endpoint, !waiting.isEmpty else { return settle() }
+    guard resumption != nil, let endpoint, !waiting.isEmpty else { return failIfExhausted() }
     let address = waiting.removeFirst()
     let connection = reactor.connect(
       to: address, mode: mode, tls: tls, timeout: deadline - reactor.now, endpoint: endpoint)
@@ -71,8 +72,8 @@ final class ConnectRace: @unchecked Sendable {
     attempt()
   }
 
-  /// Ends in failure when nothing is left to wait for.
-  private func settle() {
+  /// Fails the race if no attempt is left.
+  private func failIfExhausted() {
     guard attempts.isEmpty else { return }
     end(.failed(failure ?? TransportError(.addressUnresolved, "there is no address to connect to")))
   }
@@ -89,7 +90,8 @@ final class ConnectRace: @unchecked Sendable {
 }
 
 extension Connection {
-  /// Connects to the first of `addresses` that answers; they race as RFC 8305 has it.
+  /// Connects to the first of `addresses` that answers, racing them as in RFC 8305 (Happy
+  /// Eyeballs).
   ///
   /// Throws `.refused`, `.unreachable`, `.timedOut` and so on, with the address and the error
   /// number of the attempt that failed last; `.cancelled` when the task is cancelled meanwhile.
@@ -116,7 +118,7 @@ extension Connection {
     }
   }
 
-  /// Resolves a name and connects to the first of its addresses that answers; see above.
+  /// Resolves a host name and connects to the first of its addresses that answers.
   public nonisolated(nonsending) static func connect(
     host: String, port: Int, on executor: ReactorExecutor, mode: Mode = .stream,
     tls: TLS? = nil, timeout: Duration = .seconds(5)
@@ -127,8 +129,8 @@ extension Connection {
   }
 }
 
-/// Lets a cancellation find a race that may not have begun. Unchecked: on the reactor's thread
-/// only.
+/// Holds a race, so that it can be cancelled before it starts. Unchecked: accessed only on the
+/// reactor's thread.
 private final class RaceHolder: @unchecked Sendable {
   private var race: ConnectRace?
   private var isCancelled = false

@@ -1,5 +1,7 @@
-/// Connections to one server, kept for reuse: an actor that lives on the reactor of its
-/// connections.
+internal import DequeModule
+
+/// A pool of reusable connections to one server. The pool is an actor that runs on the reactor of
+/// its connections.
 ///
 /// ```swift
 /// let pool = ConnectionPool(host: "db.example", port: 6379, on: group.next())
@@ -9,28 +11,29 @@
 /// }
 /// ```
 ///
-/// A connection serves one user at a time. It is kept when its user returned and nothing was left
-/// unread; the one that was used last is used next, so that a quiet pool shrinks. When all are in
-/// use further users wait in order. A connection that cannot be made is tried again, with growing
-/// and randomly shortened pauses.
+/// A connection serves one caller at a time, and returns to the pool if the caller left no input
+/// unread. The most recently used connection is reused first, so that an underused pool shrinks.
+/// When all are in use, callers wait in FIFO order. Failed connection attempts are retried with
+/// exponential backoff and jitter.
 public actor ConnectionPool {
   /// Limits of a pool.
   public struct Configuration: Sendable {
-    /// Connections at a time, those in use included. Default 8.
+    /// The maximum number of connections, including those in use. Default 8.
     public var connectionsMax = 8
-    /// Users that may wait; more are refused with `.limitExceeded`. Default 1024.
+    /// The maximum number of waiting callers; further ones fail with `.limitExceeded`. Default
+    /// 1024.
     public var waitersMax = 1024
-    /// How long a connection is kept that nobody uses. Default 60 s.
+    /// How long an idle connection is kept. Default 60 s.
     public var idleTimeout = Duration.seconds(60)
     /// How long one attempt to connect may take. Default 5 s.
     public var connectTimeout = Duration.seconds(5)
-    /// Attempts to connect before a user hears of the failure. Default 3.
+    /// The number of attempts to connect before the caller gets the error. Default 3.
     public var attempts = 3
-    /// The pause after the first failed attempt; it doubles with each. Default 50 ms.
+    /// The backoff after the first failed attempt, doubled after each further one. Default 50 ms.
     public var firstPause = Duration.milliseconds(50)
-    /// The longest pause. Default 2 s.
+    /// The maximum backoff. Default 2 s.
     public var longestPause = Duration.seconds(2)
-    /// How connections are encrypted; `nil`, the default, not at all.
+    /// The TLS settings. The default, `nil`, means no encryption.
     public var tls: TLS?
 
     /// Makes a configuration with the defaults.
@@ -54,14 +57,14 @@ public actor ConnectionPool {
   private let server: Server
   private let configuration: Configuration
 
-  private var idle: [(channel: Channel, since: Instant)] = []
+  private var idle: Deque<(channel: Channel, since: Instant)> = []
   private var aliveCount = 0
-  private var waiters: [(ticket: UInt64, resumption: Resumption<Grant>)] = []
+  private var waiters: Deque<(ticket: UInt64, resumption: Resumption<Grant>)> = []
   private var tickets: UInt64 = 0
   private var isClosed = false
   private var isReaping = false
 
-  /// Makes a pool of connections to a name, which is resolved whenever one is made.
+  /// Makes a pool of connections to a host name, which is resolved for each new connection.
   public init(
     host: String, port: Int, on executor: ReactorExecutor,
     configuration: Configuration = Configuration()
@@ -86,29 +89,27 @@ public actor ConnectionPool {
   }
 
   /// The pool runs on the thread of its reactor.
-  public nonisolated var unownedExecutor: UnownedSerialExecutor {
-    unsafe executor.asUnownedSerialExecutor()
-  }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { executor.actorExecutor }
 
   /// The number of connections, idle and in use.
   public var connectionCount: Int { aliveCount }
 
-  /// The number of connections that nobody uses.
+  /// The number of idle connections.
   public var idleCount: Int { idle.count }
 
   /// Lends a connection to `body`; waits for one when all are in use.
   ///
-  /// When `body` throws, its connection is closed: what it left unfinished must not meet the next
-  /// user. Throws what `body` throws, why no connection could be made, `.limitExceeded` when too
-  /// many wait, `.cancelled`, or `.closed` when the pool was shut down.
+  /// If `body` throws, its connection is closed, so that the next caller does not inherit an
+  /// unfinished exchange. Throws the error of `body` or of connecting, `.limitExceeded` if too many
+  /// callers wait, `.cancelled`, or `.closed` if the pool was shut down.
   public nonisolated(nonsending) func withConnection<R>(
     _ body: (inout Connection) async throws -> R
   ) async throws -> R {
     var connection = Connection(try await take())
     do {
       let result = try await body(&connection)
-      let hasRest = connection.hasRest
-      await giveBack(connection.detach(), isClean: !hasRest)
+      let hasLeftover = connection.hasLeftover
+      await giveBack(connection.detach(), isClean: !hasLeftover)
       return result
     } catch {
       connection.abort()
@@ -117,7 +118,7 @@ public actor ConnectionPool {
     }
   }
 
-  /// Closes idle connections now and the others when they come back; users that wait are refused.
+  /// Closes idle connections now and the others when they are returned. Waiting callers fail.
   public func shutDown() {
     isClosed = true
     for (channel, _) in idle { discard(channel) }
@@ -182,14 +183,14 @@ public actor ConnectionPool {
   }
 
   private func connect() async throws -> Channel {
-    var pause = configuration.firstPause
+    var backoff = configuration.firstPause
     for _ in 1..<max(1, configuration.attempts) {
       do {
         return try await connectOnce()
-      } catch let error as TransportError where error.isWorthAnotherAttempt {
-        // Anything from half of the pause on: clients that lost one server do not return as one.
-        try await executor.sleep(for: pause * Double.random(in: 0.5...1))
-        pause = min(pause * 2, configuration.longestPause)
+      } catch let error as TransportError where error.isRetryable {
+        // Add jitter, so that clients that lost the same server do not reconnect together.
+        try await executor.sleep(for: backoff * Double.random(in: 0.5...1))
+        backoff = min(backoff * 2, configuration.longestPause)
       }
     }
     return try await connectOnce()
@@ -224,7 +225,7 @@ public actor ConnectionPool {
     }
   }
 
-  /// A connection is gone; whoever waits may make another one.
+  /// Accounts for a closed connection, which lets a waiting caller open another.
   private func forget() {
     aliveCount -= 1
     grantRoom()
@@ -264,7 +265,7 @@ public actor ConnectionPool {
 }
 
 extension TransportError {
-  fileprivate var isWorthAnotherAttempt: Bool {
+  fileprivate var isRetryable: Bool {
     [.refused, .unreachable, .timedOut, .reset, .connectFailed].contains(code)
   }
 }

@@ -2,11 +2,12 @@ internal import CCycladesReactor
 internal import Glibc
 
 extension SocketAddress {
-  /// All addresses of a name, in the order in which to try them: the system's preference, the two
-  /// families by turns (RFC 8305, section 4).
+  /// Resolves a host to all its addresses, in the order in which to try them: the system's
+  /// preference, alternating between IPv4 and IPv6 (RFC 8305, section 4).
   ///
-  /// A literal is read at once. For a name the system's resolver blocks, so it runs on a thread of its own, for
-  /// which a cancelled task does not wait. Throws `.addressUnresolved` and `.cancelled`.
+  /// An IP literal is parsed at once. The system's resolver blocks, so a name is resolved on a
+  /// separate thread, which a cancelled task does not wait for. Throws `.addressUnresolved` or
+  /// `.cancelled`.
   public static func resolve(host: String, port: Int) async throws -> [SocketAddress] {
     guard let port = UInt16(exactly: port) else {
       throw TransportError(.addressMalformed, "port \(port) of \(host) is not in 0...65535")
@@ -48,7 +49,8 @@ extension SocketAddress {
     return interleaved(found)
   }
 
-  /// The first address's family first, then the families by turns, each in its order.
+  /// Alternates between the address families, starting with that of the first address and keeping
+  /// the order within each.
   static func interleaved(_ addresses: [SocketAddress]) -> [SocketAddress] {
     guard let first = addresses.first else { return [] }
     var rows = [
@@ -62,7 +64,7 @@ extension SocketAddress {
     return order
   }
 
-  /// Reads what the system's resolver returned; nil for a family that is not of the internet.
+  /// Converts a result of the system's resolver; nil unless it is IPv4 or IPv6.
   private init?(_ name: UnsafeMutablePointer<sockaddr>?, port: UInt16) {
     guard let name = unsafe name else { return nil }
     var address = cyc_address()

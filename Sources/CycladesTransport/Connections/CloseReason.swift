@@ -4,7 +4,7 @@ internal import Glibc
 /// Why a connection ended.
 public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   private let code: UInt16
-  /// An error number of the system's, or where TLS failed one of its own.
+  /// A system error number, or a TLS error code if TLS failed.
   private let number: Int32
 
   init(code: UInt16, errno: Int32 = 0) {
@@ -12,29 +12,29 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
     number = errno
   }
 
-  /// The system's error number behind it, or 0.
+  /// The underlying system error number, or 0.
   public var errno: Int32 { self == .tlsFailed ? 0 : number }
 
   private init(_ reason: cyc_close_reason) { self.init(code: UInt16(reason.rawValue)) }
 
   /// This side closed it.
   public static let local = CloseReason(CYC_CLOSE_LOCAL)
-  /// The peer finished sending and this side closed in answer.
+  /// The peer finished sending, and this side closed in response.
   public static let endOfInput = CloseReason(CYC_CLOSE_END_OF_INPUT)
-  /// The peer reset it. Or it ended without a word of TLS, where this side had connected with that:
-  /// then somebody on the way may have cut off what was still to come.
+  /// The peer reset the connection. Also reported if an outgoing TLS connection ends without
+  /// `close_notify`, because an attacker may have truncated the stream.
   public static let reset = CloseReason(CYC_CLOSE_RESET)
-  /// Nobody listens at the address.
+  /// The connection was refused: nothing listens at the address.
   public static let refused = CloseReason(CYC_CLOSE_REFUSED)
-  /// It did not connect, or did not flush, in time; or the peer vanished.
+  /// A timeout expired, such as for connecting or flushing, or the peer stopped responding.
   public static let timedOut = CloseReason(CYC_CLOSE_TIMED_OUT)
-  /// A frame size out of range, or `Reactor.close(_:flush:reason:)` said so.
+  /// A frame size was out of range, or this reason was passed to `Reactor.close(_:flush:reason:)`.
   public static let protocolViolation = CloseReason(CYC_CLOSE_PROTOCOL_VIOLATION)
-  /// The send queue passed `sendCap`: the peer reads too slowly.
+  /// The send queue exceeded `sendCap`: the peer reads too slowly.
   public static let sendOverflow = CloseReason(CYC_CLOSE_SEND_OVERFLOW)
-  /// Unconsumed input, or what the endpoint asked to wait for, passed `inputLimit`.
+  /// The unconsumed input, or the amount that the endpoint asked for, exceeded `inputLimit`.
   public static let inputOverflow = CloseReason(CYC_CLOSE_INPUT_OVERFLOW)
-  /// The buffer pool met its budget, a quarter of which is not for input.
+  /// The buffer pool's budget is exhausted. Input may use only three quarters of it.
   public static let outOfBuffers = CloseReason(CYC_CLOSE_OUT_OF_BUFFERS)
   /// One side did not accept the other's certificate, or does not speak TLS; the description says
   /// which.
@@ -42,18 +42,18 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   /// Another system error; see `errno`.
   public static let failed = CloseReason(CYC_CLOSE_FAILED)
 
-  /// Two reasons are equal when their kinds are, whatever error number lies behind.
+  /// Compares the kinds of two reasons, ignoring their error numbers.
   public static func == (a: CloseReason, b: CloseReason) -> Bool { a.code == b.code }
 
   /// Hashes the kind.
   public func hash(into hasher: inout Hasher) { hasher.combine(code) }
 
-  /// Whether the system knows no way to the peer.
+  /// Whether there is no route to the peer.
   var isUnreachable: Bool { errno == EHOSTUNREACH || errno == ENETUNREACH }
 
   var raw: cyc_close_reason { cyc_close_reason(rawValue: UInt32(code)) }
 
-  /// A few words.
+  /// A short description.
   public var description: String {
     let words =
       switch self {

@@ -1,4 +1,4 @@
-/// The state and the code of one connection, as a value.
+/// The state and logic of one connection, as a value type.
 ///
 /// A `HandlerEndpoint` keeps one handler per connection in place: no class, closure or allocation
 /// per connection or message, and calls are specialised for the handler's type.
@@ -9,17 +9,18 @@ public protocol ConnectionHandler: ~Copyable {
   /// Input of a stream connection, from the first unconsumed byte on; valid during the call.
   mutating func received(_ bytes: RawSpan, _ io: inout ConnectionIO) -> Progress
 
-  /// One frame of a framed connection; valid during the call. `ConnectionIO.share(_:)` keeps a part
-  /// of it without a copy.
+  /// One frame of a framed connection; valid during the call. `ConnectionIO.share(_:)` retains a
+  /// part of it without a copy.
   mutating func received(frame: RawSpan, _ io: inout ConnectionIO)
 
-  /// One frame of a framed connection, to keep; called unless the handler looks at frames in place.
+  /// One frame of a framed connection, which the handler may retain. Called unless the handler
+  /// implements the `RawSpan` variant.
   mutating func received(frame: Bytes, _ io: inout ConnectionIO)
 
-  /// The peer has finished sending; what was left unconsumed will never be completed.
+  /// The peer has finished sending (half-close). Unconsumed input will never be completed.
   mutating func inputEnded(_ io: inout ConnectionIO) -> InputEnd
 
-  /// A send queue that was above the high watermark fell to the low one.
+  /// Backpressure has ended: a send queue that exceeded the high watermark fell to the low one.
   mutating func drained(_ io: inout ConnectionIO)
 
   /// The connection is gone; the handler is destroyed next.
@@ -53,7 +54,7 @@ extension ConnectionHandler where Self: ~Copyable {
   public mutating func closed(_ reason: CloseReason) {}
 }
 
-/// What a handler can do with its connection; valid during the call it is given to.
+/// A handler's access to its connection; valid during the call that receives it.
 public struct ConnectionIO {
   /// The connection's reactor.
   public let reactor: Reactor
@@ -65,7 +66,7 @@ public struct ConnectionIO {
     self.connection = connection
   }
 
-  /// The time of this turn.
+  /// The time of this event loop iteration.
   public var now: Instant { reactor.now }
 
   /// The number of bytes queued and not yet taken by the kernel.
@@ -74,10 +75,10 @@ public struct ConnectionIO {
   /// The peer's address; nil when the connection is gone.
   public var peerAddress: SocketAddress? { reactor.peerAddress(connection) }
 
-  /// Queues bytes by reference; they leave at the end of the turn.
+  /// Queues bytes by reference. They are sent at the end of the event loop iteration.
   public func send(_ bytes: Bytes) { reactor.send(connection, bytes) }
 
-  /// Queues a part of the input being shown, by reference; only inside `received`.
+  /// Queues a part of the current input by reference. Call it only inside `received`.
   public func send(received range: Range<Int>) { reactor.send(connection, received: range) }
 
   /// Queues a copy of bytes.
@@ -94,19 +95,19 @@ public struct ConnectionIO {
     reactor.write(connection, atMost: limit, body)
   }
 
-  /// Keeps a part of the input being shown, without a copy; only inside `received`.
+  /// Retains a part of the current input without a copy. Call it only inside `received`.
   public func share(_ range: Range<Int>) -> Bytes { reactor.share(range) }
 
-  /// Stops input until `resumeReading`.
+  /// Stops input until `resumeReading`, for backpressure.
   public func pauseReading() { reactor.pauseReading(connection) }
 
-  /// Undoes `pauseReading`; unconsumed input is shown again in the next turn.
+  /// Undoes `pauseReading`. Unconsumed input is delivered again in the next event loop iteration.
   public func resumeReading() { reactor.resumeReading(connection) }
 
-  /// Ends this side's direction once the queue is out, and goes on receiving.
+  /// Half-closes the connection once the send queue is flushed, and keeps receiving.
   public func finishSending() { reactor.finishSending(connection) }
 
-  /// Closes the connection, after the send queue is out or at once.
+  /// Closes the connection: with `flush` after the send queue is sent, otherwise at once.
   public func close(flush: Bool, reason: CloseReason = .local) {
     reactor.close(connection, flush: flush, reason: reason)
   }

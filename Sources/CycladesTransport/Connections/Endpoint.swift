@@ -1,7 +1,7 @@
-/// Names a connection of one reactor: a slot and its generation.
+/// Identifies a connection of one reactor by a table slot and its generation.
 ///
-/// A connection's id is never given to another one while anybody could still hold it, and an id
-/// whose connection is gone is harmless: every call with it does nothing.
+/// An id is not reused while it could still be held. The id of a closed connection is harmless:
+/// calls with it do nothing.
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
   /// Slot in the low half, generation in the high half.
   public let rawValue: UInt64
@@ -9,37 +9,36 @@ public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
   /// Makes an id from its raw value, for callers that keep ids in C or in messages.
   public init(rawValue: UInt64) { self.rawValue = rawValue }
 
-  /// Small and dense, reused after the connection is closed: an index for tables of connections.
+  /// A small, dense index for tables of connections. It is reused after the connection closes.
   public var slot: Int { Int(UInt32(truncatingIfNeeded: rawValue)) }
 
   /// `slot.generation`.
   public var description: String { "\(slot).\(rawValue >> 32)" }
 }
 
-/// How a connection's input is cut.
+/// How a connection's input is split into messages.
 public enum Mode: Sendable, Hashable {
   /// A stream of bytes; the endpoint finds the boundaries.
   case stream
-  /// Frames, each with its total size as a little-endian `UInt32` at offset 0, the size's own bytes
-  /// and the rest of the header included; 16...`maximumSize` bytes, at most 1 GiB.
+  /// Length-prefixed frames. Each begins with its total size, header included, as a little-endian
+  /// `UInt32`. A frame has 16...`maximumSize` bytes, and at most 1 GiB.
   ///
-  /// Frames arrive whole and contiguous. When all sizes are multiples of 8, every frame starts at
-  /// an address that is one, too. A size out of range closes the connection with
-  /// `CloseReason.protocolViolation`.
+  /// Frames arrive whole and contiguous. If all sizes are multiples of 8, every frame is 8-byte
+  /// aligned. A size out of range closes the connection with `CloseReason.protocolViolation`.
   case frames(maximumSize: Int)
 }
 
-/// What an endpoint did with the input it was shown.
+/// How much of its input an endpoint consumed, and how much it needs next.
 public struct Progress: Sendable, Hashable {
-  /// How many bytes are done with; the rest is shown again, with more behind it.
+  /// The number of bytes consumed. The rest is delivered again when more has arrived.
   public var consumed: Int
-  /// Do not call again before this many unconsumed bytes are there; 0 means any more.
+  /// The number of unconsumed bytes to wait for before the next call; 0 for any new input.
   ///
-  /// For a value whose size is already known this saves looking at it again and again, and its
-  /// memory is allocated once. More than the reactor's `inputLimit` closes the connection.
+  /// When a message's size is known, this avoids repeated parsing and lets its memory be allocated
+  /// once. A value above the reactor's `inputLimit` closes the connection.
   public var needs: Int
 
-  /// Makes a progress.
+  /// Makes a progress report.
   public init(consumed: Int, needs: Int = 0) {
     self.consumed = consumed
     self.needs = needs
@@ -54,17 +53,17 @@ public enum InputEnd: Sendable {
   case keepSending
 }
 
-/// What a listener or an outgoing connection reports to.
+/// The receiver of events from a listener's connections or from an outgoing connection.
 ///
 /// All calls come on the reactor's thread, one at a time, and never from inside a call to the
-/// reactor: closing a connection is answered by `closed` in a later turn.
+/// reactor. Closing a connection, for example, yields `closed` in a later event loop iteration.
 public protocol Endpoint: AnyObject {
   /// The connection was accepted, or connected.
   func opened(_ connection: ConnectionID)
 
   /// Input of a stream connection, from the first unconsumed byte on.
   ///
-  /// The span is valid during the call. `Reactor.share(_:)` keeps a part of it without a copy.
+  /// The span is valid during the call. `Reactor.share(_:)` retains a part of it without a copy.
   func received(_ connection: ConnectionID, _ bytes: RawSpan) -> Progress
 
   /// One frame of a framed connection.
@@ -72,13 +71,13 @@ public protocol Endpoint: AnyObject {
 
   /// The peer has finished sending (half-close).
   ///
-  /// All its input has been shown, but for bytes left behind that do not make up what was needed.
+  /// All input has been delivered, except for a remainder shorter than `Progress.needs`.
   func inputEnded(_ connection: ConnectionID) -> InputEnd
 
-  /// A send queue that was above the high watermark fell to the low one.
+  /// Backpressure has ended: a send queue that exceeded the high watermark fell to the low one.
   func drained(_ connection: ConnectionID)
 
-  /// The connection is gone; exactly once, also for one that never connected.
+  /// The connection is closed. Called exactly once, even for a connection that never opened.
   func closed(_ connection: ConnectionID, _ reason: CloseReason)
 }
 
@@ -104,7 +103,7 @@ extension Endpoint {
   public func closed(_ connection: ConnectionID, _ reason: CloseReason) {}
 }
 
-/// An endpoint that looks at frames in place; `Reactor.share(_:)` keeps a part of one.
+/// An endpoint that reads frames in place. `Reactor.share(_:)` retains a part of one.
 protocol FrameViewer: AnyObject {
   /// One frame of a framed connection; the span is valid during the call.
   func received(_ connection: ConnectionID, frame: RawSpan)

@@ -1,9 +1,9 @@
 /// An endpoint that gives every connection a handler of its own.
 ///
-/// Handlers live in place in chunks of 64, indexed by the connection's slot, so their addresses
-/// never change and an idle connection costs the size of its handler. Nothing here is counted,
-/// locked or allocated per message: a message costs one call through the endpoint's table, and the
-/// handler's code is compiled into that call, in whatever module the handler is.
+/// Handlers are stored in place in chunks of 64, indexed by the connection's slot, so their
+/// addresses never change and an idle connection costs only the size of its handler. There is no
+/// reference counting, locking or allocation per message. A message costs one call through the
+/// endpoint's witness table, into which the handler's code is specialised, whatever its module.
 @safe public final class HandlerEndpoint<Handler: ConnectionHandler & ~Copyable>: Endpoint {
   @unsafe @usableFromInline struct Chunk {
     @usableFromInline let handlers: UnsafeMutablePointer<Handler>
@@ -18,8 +18,8 @@
 
   @usableFromInline unowned(unsafe) let reactor: Reactor
   private let make: (ConnectionID) -> Handler
-  /// Chunks that were never needed are nil. Grown by hand, as an array would be checked for
-  /// uniqueness and exclusive access at every message.
+  /// The chunks; nil where none was needed yet. This is raw memory because an array would be
+  /// checked for uniqueness and exclusive access on every message.
   @usableFromInline private(set) var chunks: UnsafeMutablePointer<Chunk?>
   @usableFromInline private(set) var chunkCount = 0
 
@@ -45,10 +45,10 @@
     unsafe chunks.deallocate()
   }
 
-  /// Lets the connection's handler work; nil when it has none (never opened, or closed).
+  /// Calls `body` with the connection's handler. Returns nil if the connection is not open.
   ///
-  /// For answers that come later than the call that asked for them; not from inside a call to the
-  /// same handler.
+  /// Use it to send a reply that becomes ready after the call that requested it. Do not call it
+  /// from inside a call to the same handler.
   public func withHandler<R>(
     of connection: ConnectionID, _ body: (inout Handler, inout ConnectionIO) -> R
   ) -> R? {
@@ -99,21 +99,21 @@
     unsafe handler.pointee.received(frame: frame, &io)
   }
 
-  /// Asks the connection's handler.
+  /// Forwards to the connection's handler.
   public func inputEnded(_ connection: ConnectionID) -> InputEnd {
     guard let handler = unsafe handler(connection) else { return .close }
     var io = unsafe ConnectionIO(reactor: reactor, connection: connection)
     return unsafe handler.pointee.inputEnded(&io)
   }
 
-  /// Tells the connection's handler.
+  /// Forwards to the connection's handler.
   public func drained(_ connection: ConnectionID) {
     guard let handler = unsafe handler(connection) else { return }
     var io = unsafe ConnectionIO(reactor: reactor, connection: connection)
     unsafe handler.pointee.drained(&io)
   }
 
-  /// Tells the connection's handler and destroys it.
+  /// Forwards to the connection's handler, then destroys it.
   public func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard let handler = unsafe handler(connection) else { return }
     unsafe handler.pointee.closed(reason)

@@ -1,16 +1,15 @@
 internal import CCycladesReactor
 
-/// Who else may listen on a listener's port.
+/// Whether other listeners may share a listener's port (`SO_REUSEPORT`).
 ///
-/// Where several listeners share a port, the kernel spreads connections over them. It lets a
-/// listener join whoever shares the port, also a server that has nothing to do with this one; so the
-/// first of a group has to find the port free.
+/// The kernel spreads connections over the listeners that share a port. It would also let a
+/// listener join an unrelated server, so the first listener of a group must find the port free.
 public enum PortSharing: Sendable, Hashable {
-  /// Nobody.
+  /// The port is not shared.
   case none
-  /// Nobody when it begins to listen: a port in use is refused. Others may join afterwards.
+  /// The port must be free, and other listeners may join afterwards.
   case first
-  /// Those that share the port already.
+  /// Joins the listeners that already share the port.
   case joined
 
   var raw: cyc_sharing {

@@ -1,12 +1,12 @@
-/// Runs the jobs of a `ReactorExecutor` on the global executor once its reactor has stopped: each exactly once,
-/// in order and one at a time, so that actors keep their isolation.
+/// Runs the jobs of a `ReactorExecutor` on the global executor once its reactor has stopped: each
+/// exactly once, in order and one at a time, so that actors keep their isolation.
 final class FallbackQueue: Sendable {
   private enum Phase {
     /// The reactor's thread still owns the executor, although its mailbox may be closed.
     case held
     case idle
-    /// One task runs the jobs. Only that task ends this phase, in the critical section in which it finds no job:
-    /// an empty queue alone does not mean that the task is gone.
+    /// One task runs the jobs. Only that task ends this phase, in the critical section in which it
+    /// finds no job: an empty queue alone does not mean that the task is gone.
     case draining
   }
 

@@ -1,7 +1,7 @@
 internal import Glibc
 import Synchronization
 
-/// A reactor's thread as an executor: tasks prefer it, actors live on it.
+/// A reactor's thread as an executor for tasks and actors.
 ///
 /// ```swift
 /// let task = Task(executorPreference: group.next()) { ... }   // runs on the reactor's thread
@@ -11,19 +11,20 @@ import Synchronization
 /// }
 /// ```
 ///
-/// What is enqueued from the reactor's own thread costs an append to an array, and runs before the
-/// turn ends; what comes from elsewhere goes through the mailbox and wakes the reactor only when it
-/// is parked. Code on it must not block: everything on the reactor waits for it.
+/// A job enqueued from the reactor's own thread costs an array append, and runs before the event
+/// loop iteration ends. A job from another thread goes through the mailbox, and wakes the reactor
+/// only if it is parked. Jobs must not block, because that stalls the event loop.
 ///
-/// One queue serves as both kinds of executor, so a task that prefers it calls an actor that lives
-/// on it without leaving the thread. A job that is enqueued when the reactor has stopped still
-/// runs, after those before it, on the global executor: a task is never lost.
+/// One queue serves as both task executor and serial executor, so a task that prefers it calls an
+/// actor on it without a thread hop. A job enqueued after the reactor has stopped still runs, in
+/// order, on the global executor, so no task is lost.
 @safe public final class ReactorExecutor: SerialExecutor, TaskExecutor, @unchecked Sendable {
-  /// How many rounds of jobs that make further jobs run before input is looked at again.
+  /// The number of rounds of jobs, each enqueued by the previous round, that run before the reactor
+  /// polls for input again.
   private static let roundsMax = 16
 
   let mailbox: Mailbox
-  /// The memory that slices from this reactor go back to; kept until the last of them is gone.
+  /// The pool that this reactor's slices return to; retained until the last slice is gone.
   let pool: BufferPool
   /// The thread that runs the reactor, 0 while none does.
   private let owner = Atomic<UInt>(0)
@@ -57,6 +58,9 @@ import Synchronization
   public func asUnownedSerialExecutor() -> UnownedSerialExecutor {
     unsafe UnownedSerialExecutor(ordinary: self)
   }
+
+  /// The `unownedExecutor` of an actor that retains this executor, which makes it safe to use.
+  @safe package var actorExecutor: UnownedSerialExecutor { unsafe asUnownedSerialExecutor() }
 
   /// This executor as a task's preference.
   public func asUnownedTaskExecutor() -> UnownedTaskExecutor {

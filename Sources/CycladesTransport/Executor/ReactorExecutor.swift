@@ -1,8 +1,8 @@
 extension ReactorExecutor {
   /// Runs `body` with the reactor on its thread, from any task, and returns what it returned.
   ///
-  /// The way to use a reactor's own API - listen, connect, timers, files - from `async` code.
-  /// Throws `.closed` when the reactor has stopped, and what `body` throws.
+  /// This is how `async` code uses the reactor's own API for listeners, connections, timers and
+  /// files. Throws `.closed` if the reactor has stopped, and the error of `body`.
   public nonisolated(nonsending) func withReactor<R: Sendable>(
     _ body: @escaping @Sendable (Reactor) throws -> R
   ) async throws -> R {
@@ -16,17 +16,16 @@ extension ReactorExecutor {
     }
   }
 
-  /// Waits on the reactor's own clock: the task stays with the reactor, where `Task.sleep` would
-  /// leave it for another thread and come back.
+  /// Sleeps on a timer of the reactor, which avoids the two thread hops of `Task.sleep`.
   ///
   /// Throws `CancellationError` when the task is cancelled, `.closed` when the reactor has stopped.
   /// A reactor that stops meanwhile ends the wait at once, with the same error.
   public nonisolated(nonsending) func sleep(for duration: Duration) async throws {
-    let nap = Nap(self)
+    let sleeper = Sleeper(self)
     let ending = await withTaskCancellationHandler {
-      await Resumption.wait { nap.start(duration, $0) }
+      await Resumption.wait { sleeper.start(duration, $0) }
     } onCancel: {
-      nap.cancel()
+      sleeper.cancel()
     }
     switch ending {
     case .over: return
@@ -35,15 +34,15 @@ extension ReactorExecutor {
     }
   }
 
-  /// Runs `body` on the reactor's thread: now when this is it, else by mail. False when the reactor
-  /// has stopped.
+  /// Runs `body` on the reactor's thread: at once if that is the current thread, otherwise through
+  /// the mailbox. Returns false if the reactor has stopped.
   func perform(_ body: @escaping @Sendable (Reactor) -> Void) -> Bool {
     guard isCurrent, let reactor else { return mailbox.post(body) }
     body(reactor)
     return true
   }
 
-  /// The same, with `dropped` in place of `body` when the reactor has stopped or fails first.
+  /// Like `perform(_:)`, but runs `dropped` instead if the reactor stops or fails first.
   func perform(
     _ body: @escaping @Sendable (Reactor) -> Void, orDropped dropped: @escaping @Sendable () -> Void
   ) {
@@ -52,9 +51,9 @@ extension ReactorExecutor {
   }
 }
 
-/// One wait of one task. Unchecked: but for the executor, touched on the reactor's thread only,
-/// until that has stopped.
-private final class Nap: @unchecked Sendable {
+/// The state of one call of `sleep`. Unchecked: except for the executor, it is accessed only on the
+/// reactor's thread until the reactor has stopped.
+private final class Sleeper: @unchecked Sendable {
   enum Ending: Sendable { case over, cancelled, stopped }
   private let executor: ReactorExecutor
   private var continuation: Resumption<Ending>?

@@ -21,10 +21,11 @@ public struct Frame: ~Copyable, Sendable {
 }
 
 extension Connection {
-  /// The next sealed frame of a connection in the mode `.frames`; `nil` as `next`.
+  /// Returns the next sealed frame of a connection in the mode `.frames`, or `nil` when `next`
+  /// would.
   ///
-  /// Throws `.protocolViolation` when a frame is wrong; the connection is closed then. The payload
-  /// is where the kernel put it. Throws what `next` throws.
+  /// The payload is not copied. An invalid frame closes the connection and throws
+  /// `.protocolViolation`. Also throws the errors of `next`.
   public nonisolated(nonsending) mutating func nextFrame(
     within limit: Duration? = nil
   ) async throws(TransportError) -> Frame? {
@@ -39,7 +40,7 @@ extension Connection {
         channel.close(flush: false, $0)
       }
       throw TransportError(
-        .protocolViolation, "\(error) from \(channel.place)", address: peerAddress)
+        .protocolViolation, "\(error) from \(channel.peerDescription)", address: peerAddress)
     }
     return Frame(kind, slice)
   }

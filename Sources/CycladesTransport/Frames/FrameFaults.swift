@@ -1,11 +1,12 @@
 internal import Logging
 
-/// Counts and logs the wrong frames of one reactor's connections; for its thread only.
+/// Counts and logs the invalid frames on one reactor's connections. Use it only on that reactor's
+/// thread.
 public final class FrameFaults {
   private var counts: [SealedFrame.Fault: Int] = [:]
   private let logger: Logger
 
-  /// Every fault is one line at the info level, for each costs a connection.
+  /// Each fault is logged at info level, because it closes a connection.
   init(logger: Logger) { self.logger = logger }
 
   /// How many connections were closed because of a fault.

@@ -1,7 +1,7 @@
 internal import CCycladesReactor
 
-/// The format of frames that prove they arrived whole; `SealedFrames` and `Connection.nextFrame`
-/// speak it.
+/// The format of checksummed (*sealed*) frames, as used by `SealedFrames` and
+/// `Connection.nextFrame`.
 ///
 /// | offset | size | |
 /// |---|---|---|
@@ -11,21 +11,21 @@ internal import CCycladesReactor
 /// | 8 | 8 | XXH3-64 of the payload, seeded with bytes 0..<8 |
 /// | 16 | | payload |
 ///
-/// All numbers are little-endian. The checksum finds faults, not forgery.
+/// All numbers are little-endian. The checksum detects corruption, not forgery.
 public enum SealedFrame {
   /// The size of the header in bytes.
   public static let headerSize = Int(CYC_SEALED_HEADER)
 
-  /// Why a frame is refused, and with it its connection.
+  /// The reason why a frame is rejected, which closes its connection.
   public enum Fault: Error, Sendable, Hashable, CaseIterable, CustomStringConvertible {
     /// Longer than the connection's maximum, or shorter than a header.
     case size
     /// Of a version this library does not know.
     case version
-    /// The checksum is another: bytes were lost or changed on the way.
+    /// The checksum does not match: bytes were lost or changed in transit.
     case checksum
 
-    /// A few words.
+    /// A short description.
     public var description: String {
       switch self {
       case .size: "frame size out of range"

@@ -1,9 +1,9 @@
-/// The state and the code of one connection that speaks sealed frames, as a value.
+/// The state and logic of one connection that uses sealed frames, as a value type.
 ///
-/// `SealedFrames` verifies every frame before the handler sees it. A payload is shown where the
-/// kernel put it: nothing is copied between the socket and `received`, but for the one frame per
-/// 256 KiB block that began in the block before. `ConnectionIO.share(_:)` keeps a part of a
-/// *frame*, whose payload starts at `SealedFrame.headerSize`.
+/// `SealedFrames` verifies every frame before the handler sees it. Payloads are read in place:
+/// nothing is copied between the socket and `received`, except a frame that straddles two 256 KiB
+/// blocks. `ConnectionIO.share(_:)` retains a part of the *frame*, in which the payload starts at
+/// `SealedFrame.headerSize`.
 public protocol FrameHandler: ~Copyable {
   /// The connection was accepted, or connected.
   mutating func opened(_ io: inout ConnectionIO)
@@ -14,10 +14,11 @@ public protocol FrameHandler: ~Copyable {
   /// The peer has finished sending.
   mutating func inputEnded(_ io: inout ConnectionIO) -> InputEnd
 
-  /// A send queue that was above the high watermark fell to the low one.
+  /// Backpressure has ended: a send queue that exceeded the high watermark fell to the low one.
   mutating func drained(_ io: inout ConnectionIO)
 
-  /// The connection is gone; `fault` says what was wrong with the frame that it was closed for.
+  /// The connection is closed. If an invalid frame was the cause, `fault` says what was wrong with
+  /// it.
   mutating func closed(_ reason: CloseReason, fault: SealedFrame.Fault?)
 }
 
@@ -35,8 +36,8 @@ extension FrameHandler where Self: ~Copyable {
   public mutating func closed(_ reason: CloseReason, fault: SealedFrame.Fault?) {}
 }
 
-/// A connection of sealed frames: verifies what comes, and closes the connection on the first frame
-/// that is wrong, with a counted and logged reason.
+/// A connection handler for sealed frames. It verifies each frame, and on the first invalid one
+/// closes the connection, counting and logging the fault.
 ///
 /// ```swift
 /// let endpoint = HandlerEndpoint(on: reactor) { _ in SealedFrames(Shuffle()) }
@@ -52,14 +53,14 @@ public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler
   /// Wraps a handler.
   public init(_ handler: consuming Handler) { self.handler = handler }
 
-  /// Tells the handler.
+  /// Forwards to the handler.
   public mutating func opened(_ io: inout ConnectionIO) {
     peer = io.peerAddress
     faults = io.reactor.frameFaults
     handler.opened(&io)
   }
 
-  /// Verifies the frame and shows it to the handler.
+  /// Verifies the frame and passes it to the handler.
   @inlinable
   public mutating func received(frame: RawSpan, _ io: inout ConnectionIO) {
     guard let kind = try? SealedFrame.check(frame) else { return refuse(frame, &io) }
@@ -76,15 +77,15 @@ public struct SealedFrames<Handler: FrameHandler & ~Copyable>: ConnectionHandler
     }
   }
 
-  /// Asks the handler.
+  /// Forwards to the handler.
   public mutating func inputEnded(_ io: inout ConnectionIO) -> InputEnd { handler.inputEnded(&io) }
 
-  /// Tells the handler.
+  /// Forwards to the handler.
   public mutating func drained(_ io: inout ConnectionIO) { handler.drained(&io) }
 
-  /// Counts and logs a wrong frame, then tells the handler.
+  /// Counts and logs an invalid frame, then forwards to the handler.
   public mutating func closed(_ reason: CloseReason) {
-    // What is out of range in size is found before a frame is made of it.
+    // The reactor rejects a size out of range before it delivers a frame.
     if reason == .protocolViolation, fault == nil { fault = .size }
     if let fault { faults?.note(fault, from: peer) }
     handler.closed(reason, fault: fault)

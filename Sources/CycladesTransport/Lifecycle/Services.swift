@@ -6,8 +6,8 @@
   extension ReactorGroup: Service {
     /// Runs until a graceful shutdown or a cancellation, then stops the reactors.
     ///
-    /// Give it to a service group before everything that uses it: services are shut down last
-    /// first.
+    /// List the group in a service group before the services that use it, because services shut
+    /// down in reverse order.
     public func run() async throws {
       try? await gracefulShutdown()
       await shutdown()

@@ -2,8 +2,8 @@
   import ServiceLifecycle
 #endif
 
-/// Waits for something that runs on threads of its own, and calls `onStop`, perhaps more than once, when that is to
-/// end: when the task is cancelled, or its service group shuts down.
+/// Waits for work that runs on its own threads. Calls `onStop`, possibly more than once, when the
+/// task is cancelled or its service group shuts down.
 package func untilOver(_ wait: () async -> Void, onStop: @escaping @Sendable () -> Void) async {
   await withTaskCancellationHandler {
     #if ServiceLifecycle

@@ -3,7 +3,7 @@
 
   // Only with the package trait "Metrics".
 
-  /// Exports what reactors count to swift-metrics, once per interval.
+  /// Exports the statistics of reactors to swift-metrics, once per interval.
   ///
   /// Counting happens in C, in the reactors; a message never touches swift-metrics. Every metric
   /// has the dimension `reactor`, the number of the reactor in its group.

@@ -1,19 +1,20 @@
-/// Limits of time for an open connection; one that passes a limit is closed as `timedOut`.
+/// Timeouts for an open connection. A connection that exceeds one is closed as `timedOut`.
 ///
-/// A connection is looked at when a limit could be up at the earliest, so limits cost nothing per
-/// message, and hold within the turn in which they are passed. The limits for connecting and for
-/// flushing are given with `connect` and in `ReactorConfiguration`.
+/// A connection is checked only when a timeout could have expired, so timeouts cost nothing per
+/// message, and are enforced in the event loop iteration in which they expire. The connect timeout
+/// is a parameter of `connect`, and the flush timeout is in `ReactorConfiguration`.
 public struct Deadlines: Sendable, Hashable {
-  /// Without a byte in either direction.
+  /// The longest time without a byte in either direction.
   public var idle: Duration?
-  /// From being accepted, or from the first byte of a message, until the endpoint consumed it or
-  /// said how many bytes it needs: the defence against requests that dribble in. A framed
-  /// connection must bring its first frame within it. While reading is paused nothing is measured.
+  /// The longest time from accepting a connection, or from the first byte of a message, until the
+  /// endpoint consumes the message or says how many bytes it needs. This defends against
+  /// slow-request (Slowloris) attacks. A framed connection must deliver its first frame within it.
+  /// Time with reading paused does not count.
   public var header: Duration?
-  /// With bytes queued of which the peer's machine takes none.
+  /// The longest time for which the peer may accept none of the queued bytes.
   public var writeStall: Duration?
 
-  /// Makes limits; `nil` is none.
+  /// Makes deadlines; `nil` means no timeout.
   public init(idle: Duration? = nil, header: Duration? = nil, writeStall: Duration? = nil) {
     self.idle = idle
     self.header = header

@@ -1,6 +1,6 @@
 extension Reactor {
-  /// Queues what `body` says it wrote at the pointer, at most `limit` bytes, for encoders in C; not
-  /// called when the connection is gone.
+  /// Lets a C encoder write at most `limit` bytes at the pointer, and queues as many as `body`
+  /// returns. `body` is not called if the connection is closed.
   package func writeUnsafe(
     _ connection: ConnectionID, atMost limit: Int, _ body: (UnsafeMutableRawPointer) -> Int
   ) {

@@ -1,41 +1,41 @@
 internal import CCycladesReactor
 public import Logging
 
-/// One thread's share of the network, the disk and the clock: an io_uring, or epoll where the kernel
-/// refuses one, with everything on it.
+/// An event loop: one thread's connections, file operations and timers, on io_uring, or on epoll
+/// where the kernel refuses io_uring.
 ///
-/// A reactor runs in *turns*. A turn delivers everything that happened - input, completions, timers,
-/// mail from other threads - to endpoints and closures, one after the other, and then lets the
-/// kernel start everything these asked for: all that was queued for a connection during a turn
-/// leaves in one gathering send. So code on a reactor never blocks, never locks, and is never called
-/// re-entrantly.
+/// Each iteration of the event loop, called a *turn* in this API, first delivers all events to
+/// endpoints and closures, one at a time: input, completions, timers and posts from other threads.
+/// It then submits all the I/O that they requested, so everything queued for a connection in one
+/// iteration leaves in one gathering send. Code on a reactor must not block, needs no locks, and is
+/// never called re-entrantly.
 ///
-/// A reactor belongs to one thread: the one that calls `run`. `ReactorThread` makes both. From other
-/// threads use `mailbox`. It keeps endpoints, observers and timers alive until `run` returns, so they
-/// may hold it in turn.
+/// A reactor belongs to the thread that calls `run`; `ReactorThread` creates both. Other threads
+/// must use `mailbox`. The reactor keeps endpoints, observers and timers alive until `run` returns
+/// and then releases them, so they may hold strong references to it.
 public final class Reactor {
-  /// The memory that everything on this reactor shares.
+  /// The buffer pool that everything on this reactor shares.
   public let pool: BufferPool
-  /// The way onto the reactor from other threads.
+  /// The mailbox through which other threads run code on the reactor.
   public let mailbox: Mailbox
   /// The reactor's thread as an executor of tasks and actors.
   public let executor: ReactorExecutor
-  /// Where the reactor reports what an operator may want to know.
+  /// The logger for the reactor's own messages.
   public let logger: Logger
-  /// The wrong frames that connections of sealed frames were closed for.
+  /// The counts of invalid sealed frames, each of which closed its connection.
   public let frameFaults: FrameFaults
 
   let configuration: ReactorConfiguration
   let core: ReactorCore
-  /// The frame that a viewer is looking at.
+  /// The frame that is being shown to a `FrameViewer`.
   private var shownFrame: SliceReference?
-  /// Whose frames are being delivered, when they are the last event of the turn.
+  /// The connection whose frames are being delivered, if they are the iteration's last event.
   private var lastFramed: ConnectionID?
   var endpoints = EndpointTable()
   private var files = FileTable()
   private var timers: [(fire: () -> Void, dropped: (() -> Void)?)?] = []
   private var observers: [any TurnObserver] = []
-  /// Calls that would otherwise come from inside a call to the reactor.
+  /// Callbacks postponed to avoid re-entrancy.
   private var deferred: [() -> Void] = []
   private var refusedConnects: UInt64 = 0
   private(set) var isStopping = false
@@ -64,31 +64,31 @@ public final class Reactor {
     mailbox.end()
   }
 
-  /// The time of this turn: read once, when its events were collected.
+  /// The time of this event loop iteration, read once when its events were collected.
   public var now: Instant { Instant(nanoseconds: core.now) }
 
-  /// The clock of `now`, read at this moment: for who must know how long a turn has taken.
+  /// A fresh reading of the clock of `now`, for measuring time within an iteration.
   package var clock: Instant { Instant(nanoseconds: core.clock) }
 
   /// Milliseconds since 1970 by this host's clock: may be wrong, and may jump.
   package var wallClockMilliseconds: UInt64 { core.wallClock / 1_000_000 }
 
-  /// A random number; in a simulation one that its seed decides.
+  /// A random number, which in a simulation is determined by the seed.
   package func random() -> UInt64 { core.random() }
 
-  /// How the reactor reaches the kernel, `.uring` or `.epoll`: final once it runs.
+  /// The I/O backend, `.uring` or `.epoll`. It is final once the reactor runs.
   public var io: ReactorConfiguration.IO { core.backend.io }
 
-  /// What happened so far, and what is alive.
+  /// The reactor's counters and gauges.
   public var statistics: ReactorStatistics { core.statistics(pool: pool) }
 
-  // MARK: The loop
+  // MARK: The event loop
 
-  /// Runs turns on the calling thread until `stop`, then closes everything and releases it.
+  /// Runs the event loop on the calling thread until `stop`, then closes and releases everything.
   ///
-  /// The stop is orderly: listeners close first, connections send what is queued (at most
-  /// `flushTimeout`), every endpoint hears `closed`, every file operation completes. Timers still
-  /// pending are dropped. A reactor runs once.
+  /// The shutdown is graceful: listeners close first, connections flush their queues (for at most
+  /// `flushTimeout`), every endpoint receives `closed`, and every file operation completes. Pending
+  /// timers are dropped. A reactor can run only once.
   public func run() throws(TransportError) {
     do { try prepare() } catch {
       release()
@@ -97,7 +97,7 @@ public final class Reactor {
     try runTurns()
   }
 
-  /// What `run` does once the reactor is prepared.
+  /// Runs the event loop of a prepared reactor.
   func runTurns() throws(TransportError) {
     defer { release() }
     while true {
@@ -107,14 +107,14 @@ public final class Reactor {
     }
   }
 
-  /// Before the first turn, on the thread of all turns.
+  /// Prepares the reactor. Call it on the event loop's thread, before the first iteration.
   func prepare() throws(TransportError) {
     try core.enable()
     executor.adopt(self)
     logBackend()
   }
 
-  /// Whether there is something to run that no event tells of.
+  /// Whether there is work to run that no event will announce.
   var hasWork: Bool { !deferred.isEmpty || !executor.isIdle }
 
   func turn(park: Bool) throws(TransportError) {
@@ -128,7 +128,7 @@ public final class Reactor {
     endpoints.releaseUnused()
   }
 
-  /// The one line that says how this reactor reaches the kernel, and why not as usual.
+  /// Logs the I/O backend, and the reason if it is not io_uring.
   private func logBackend() {
     guard configuration.residence == nil else { return }
     let backend = core.backend
@@ -143,8 +143,8 @@ public final class Reactor {
     }
   }
 
-  /// Lets go of everything at once. Endpoints, observers and timers usually hold the reactor, so one
-  /// that will never run has to be told.
+  /// Releases everything at once. Endpoints, observers and timers usually retain the reactor, so
+  /// this must also be called for a reactor that never runs.
   func release() {
     core.shutDown()
     while !mailbox.close() { executor.append(mailbox.discard()) }
@@ -159,7 +159,7 @@ public final class Reactor {
     mailbox.end()
   }
 
-  /// Ends `run` in an orderly way; see there. Further calls do nothing.
+  /// Shuts the reactor down gracefully, as described for `run`. Further calls do nothing.
   public func stop() {
     guard !isStopping else { return }
     isStopping = true
@@ -172,17 +172,18 @@ public final class Reactor {
       && deferred.isEmpty && executor.isIdle
   }
 
-  /// Adds an observer of turns. It is kept alive until `run` returns.
+  /// Adds an observer of event loop iterations. It is kept alive until `run` returns.
   public func addTurnObserver(_ observer: any TurnObserver) { observers.append(observer) }
 
-  /// Keeps the thread from sleeping for so long, as something is expected at any moment: nobody has to wake it then.
+  /// Busy-polls for this long instead of sleeping, which saves a wake-up when input is expected
+  /// soon.
   package func poll(nanoseconds: UInt64) { core.poll(nanoseconds: nanoseconds) }
 
-  /// Has the sends and writes that are queued begin before the turn ends, where that can be done: with io_uring,
-  /// and without TLS.
+  /// Submits the queued sends and writes before the iteration ends. Works only with io_uring and
+  /// without TLS.
   package func submit() { core.submit() }
 
-  /// Whether an endpoint is being given a frame, behind which this turn has brought nothing.
+  /// Whether the frame being delivered is the last input of this iteration.
   package var isAtLastFrame: Bool { lastFramed.map { !core.framesFollow($0) } ?? false }
 
   private func deliver(_ events: ReactorCore.Events) {
@@ -258,9 +259,9 @@ public final class Reactor {
 
   /// Listens on an address and reports accepted connections to `endpoint`.
   ///
-  /// Port 0 lets the system choose; `Listener.address` tells. Several reactors listen on one port
-  /// when the first one does so as `.first` and the others join; see `PortSharing`. Throws
-  /// `.listenFailed`.
+  /// Port 0 lets the system choose a port, which `Listener.address` reports. To listen on one port
+  /// from several reactors, use `.first` on the first and `.joined` on the others; see
+  /// `PortSharing`. Throws `.listenFailed`.
   public func listen(
     on address: SocketAddress, backlog: Int = 4096, sharing: PortSharing = .none,
     mode: Mode = .stream, tls: TLS? = nil, deadlines: Deadlines = Deadlines(),
@@ -283,7 +284,7 @@ public final class Reactor {
 
   func close(_ listener: Listener) { core.closeListener(listener.id) }
 
-  /// Starts to connect; `endpoint` hears `opened`, or `closed` with the reason.
+  /// Starts connecting. `endpoint` receives `opened`, or `closed` with the reason.
   public func connect(
     to address: SocketAddress, mode: Mode = .stream, tls: TLS? = nil,
     timeout: Duration = .seconds(5), deadlines: Deadlines = Deadlines(), endpoint: any Endpoint
@@ -304,19 +305,19 @@ public final class Reactor {
     return connection
   }
 
-  /// Queues bytes by reference; they leave at the end of the turn.
+  /// Queues bytes by reference. They are sent at the end of the event loop iteration.
   public func send(_ connection: ConnectionID, _ bytes: Bytes) { core.send(connection, bytes) }
 
-  /// Queues a part of the input that `received` is being shown, without a copy and without an object
-  /// for it. Only inside `received`; the range counts from the start of its span.
+  /// Queues a part of the current input without a copy or an allocation. Call it only inside
+  /// `received`; the range is relative to that call's span.
   ///
-  /// The part keeps its whole block until it is sent: one of `receiveBlockSize`, or as large as the messages that
-  /// come on the connection.
+  /// The part retains its whole block until it is sent. A block has `receiveBlockSize` bytes, or
+  /// the size of the connection's messages if they are larger.
   public func send(_ connection: ConnectionID, received range: Range<Int>) {
     core.send(connection, shareReference(range))
   }
 
-  /// Queues a copy of bytes, made next to what else was copied for this connection.
+  /// Queues a copy of bytes, coalesced with earlier copies for this connection.
   public func send(_ connection: ConnectionID, copying bytes: RawSpan) {
     core.send(connection, copying: bytes)
   }
@@ -333,8 +334,8 @@ public final class Reactor {
 
   /// Queues what `body` writes in place, at most `limit` bytes.
   ///
-  /// `body` must not queue anything on the connection itself. It is not called when the connection
-  /// is gone.
+  /// `body` must not queue anything on the connection itself. It is not called if the connection is
+  /// closed.
   public func write(
     _ connection: ConnectionID, atMost limit: Int, _ body: (inout OutputRawSpan) -> Void
   ) {
@@ -344,47 +345,48 @@ public final class Reactor {
   /// The number of bytes queued and not yet taken by the kernel.
   public func queuedBytes(_ connection: ConnectionID) -> Int { core.queuedBytes(connection) }
 
-  /// Reports `drained` once when the queue is empty, whether it was above the high watermark or not;
-  /// never when it is empty now.
+  /// Reports `drained` once when the send queue becomes empty, even if it never exceeded the high
+  /// watermark. Does nothing if the queue is already empty.
   public func reportWhenEmpty(_ connection: ConnectionID) { core.awaitEmpty(connection) }
 
-  /// Whether the connection takes input and output.
+  /// Whether the connection is open for input and output.
   public func isOpen(_ connection: ConnectionID) -> Bool { core.isOpen(connection) }
 
-  /// Stops input events until `resumeReading`. What arrives meanwhile is kept, and once the buffers
-  /// of the reactor and the system are full, the peer has to wait.
+  /// Stops input events until `resumeReading`, for backpressure. Arriving data is buffered, and the
+  /// peer blocks once the reactor's and the system's buffers are full.
   public func pauseReading(_ connection: ConnectionID) { core.pause(connection) }
 
-  /// Undoes `pauseReading`; unconsumed input is shown again in the next turn.
+  /// Undoes `pauseReading`. Unconsumed input is delivered again in the next event loop iteration.
   public func resumeReading(_ connection: ConnectionID) { core.resume(connection) }
 
-  /// Ends this side's direction once the send queue is out, and goes on receiving: what is queued
-  /// after this is dropped, and the peer sees the end of its input.
+  /// Half-closes the connection once the send queue is flushed: the peer sees end of input, and
+  /// this side keeps receiving. Bytes queued afterwards are dropped.
   ///
-  /// The connection closes as `endOfInput` when the peer's end has come, too, and `inputEnded` has
-  /// been answered.
+  /// The connection closes as `endOfInput` once the peer has finished too and `inputEnded` has
+  /// returned.
   public func finishSending(_ connection: ConnectionID) { core.finishOutput(connection) }
 
-  /// Closes a connection: after the send queue is out, at most `flushTimeout` later, or at once.
+  /// Closes a connection: with `flush` after the send queue is sent or `flushTimeout` expires,
+  /// otherwise at once.
   ///
-  /// Nothing is shown to the endpoint any more but `closed`, in a later turn, with `reason`.
+  /// The endpoint receives no more events except `closed`, with `reason`, in a later iteration.
   public func close(_ connection: ConnectionID, flush: Bool, reason: CloseReason = .local) {
     core.close(connection, flush: flush, reason: reason)
   }
 
-  /// Whether the peer has finished sending, or is gone, also where input from before that is still to be shown.
-  /// Costs a system call.
+  /// Whether the peer has finished sending or disconnected, even if earlier input is still
+  /// undelivered. Costs a system call.
   package func hasEnded(_ connection: ConnectionID) -> Bool { core.hasEnded(connection) }
 
   /// The peer's address; nil when the connection is gone.
   public func peerAddress(_ connection: ConnectionID) -> SocketAddress? { core.peer(connection) }
 
-  /// Keeps a part of the input that `received` is being shown, without a copy. Only inside
-  /// `received`; the range counts from the start of its span.
+  /// Retains a part of the current input without a copy. Call it only inside `received`; the range
+  /// is relative to that call's span.
   public func share(_ range: Range<Int>) -> Bytes { Bytes(shareReference(range)) }
 
-  /// Keeps bytes that are a large part of the input that `received` is being shown, without a copy; `nil` for
-  /// all others, and for so few that they would keep too much memory.
+  /// Retains `bytes` without a copy if they are a large part of the current input. Returns `nil`
+  /// for other bytes, and for a part so small that it would pin too much memory.
   package func keep(_ bytes: RawSpan) -> Bytes? { core.keepInput(bytes).map { Bytes($0) } }
 
   func shareReference(_ range: Range<Int>) -> SliceReference {
@@ -393,11 +395,11 @@ public final class Reactor {
 
   // MARK: Files
 
-  /// Writes slices one after the other into a file at `offset`, as one vectored write.
+  /// Writes slices consecutively to a file at `offset`, as one vectored write.
   ///
-  /// With `durable` the bytes, and what is needed to read them back, are on stable storage when the
-  /// completion says so (`RWF_DSYNC`). Operations on a file are not ordered among each other: wait
-  /// for one before starting what must come after it. The descriptor must stay open meanwhile.
+  /// With `durable`, the bytes and the metadata needed to read them are on stable storage when the
+  /// write completes (`RWF_DSYNC`). File operations are not ordered: wait for one to complete
+  /// before starting another that depends on it. The descriptor must stay open until then.
   public func write(
     _ slices: [Bytes], to file: Int32, at offset: Int64, durable: Bool,
     completion: any FileCompletion, token: UInt64
@@ -409,8 +411,8 @@ public final class Reactor {
 
   /// Reads up to `byteCount` bytes at `offset` into one block, fewer only at the end of the file.
   ///
-  /// The completion hears `completed(_:bytes:)`, or `completed(_:result:)` with an error number;
-  /// `-ENOBUFS` when the pool has no block of that size.
+  /// The completion receives `completed(_:bytes:)`, or `completed(_:result:)` with a negative error
+  /// number, which is `-ENOBUFS` if the pool has no block of that size.
   public func read(
     _ byteCount: Int, from file: Int32, at offset: Int64, completion: any FileCompletion,
     token: UInt64
@@ -436,7 +438,8 @@ public final class Reactor {
 
   // MARK: Timers
 
-  /// Calls `body` once, in the first turn after `delay`; earlier deadlines first.
+  /// Calls `body` once, in the first event loop iteration after `delay`. Timers fire in order of
+  /// deadline.
   ///
   /// - Complexity: O(log *n*) for *n* pending timers.
   @discardableResult
@@ -455,7 +458,7 @@ public final class Reactor {
     return Timer(id: id)
   }
 
-  /// Takes a scheduled call back; does nothing when it was made or taken back already.
+  /// Cancels a timer. Does nothing if it has already fired or been cancelled.
   public func cancel(_ timer: Timer) {
     guard core.cancelTimer(timer.id) else { return }
     timers[ConnectionID(rawValue: timer.id).slot] = nil
@@ -483,8 +486,8 @@ public final class Listener {
     self.address = address
   }
 
-  /// Stops accepting. Accepted connections stay, but for those of which the endpoint has not heard
-  /// yet since they are in the handshake of TLS. On the reactor's thread.
+  /// Stops accepting. Accepted connections stay open, except those still in their TLS handshake,
+  /// which the endpoint has not seen. Call it on the reactor's thread.
   public func close() {
     guard isOpen else { return }
     isOpen = false

@@ -1,6 +1,6 @@
-/// Limits of one reactor, and how it reaches the kernel. Sizes are in bytes.
+/// The limits and the I/O backend of one reactor. Sizes are in bytes.
 public struct ReactorConfiguration: Sendable {
-  /// A way to reach the kernel.
+  /// An I/O backend.
   public enum IO: String, Sendable, CaseIterable {
     /// io_uring, or epoll where the kernel refuses it, as Docker's default profile does.
     case auto
@@ -10,35 +10,37 @@ public struct ReactorConfiguration: Sendable {
     case epoll
   }
 
-  /// How to reach the kernel. `.auto`, the default, lets the environment variable `CYCLADES_IO`
-  /// decide when it is set to the name of a case.
+  /// The I/O backend. With `.auto`, the default, the environment variable `CYCLADES_IO` can select
+  /// one by name.
   public var io = IO.auto
-  /// Memory for all buffers of the reactor. A quarter is left to others than the input of streams:
-  /// when that needs more, its connection is closed as `outOfBuffers`. Default 1 GiB.
+  /// The memory budget for all of the reactor's buffers. Stream input may use three quarters of it;
+  /// a connection that needs more is closed as `outOfBuffers`. Default 1 GiB.
   public var poolBudgetBytes = 1 << 30
-  /// Blocks that may be lent to the kernel for stream input, shared by all connections; no more
-  /// are than the busiest turns take. Default 1024.
+  /// The maximum number of receive blocks provided to the kernel for stream input, shared by all
+  /// connections. Only as many are provided as the busiest iterations use. Default 1024.
   public var receiveBlocks = 1024
-  /// Size of one of these, at most 256 KiB. Default 64 KiB: a large message that arrives in one
-  /// receive costs an eighth less than in four, and a small one touches the first lines only.
+  /// The size of a receive block, at most 256 KiB. Default 64 KiB: a large message costs an eighth
+  /// less in one receive than in four, and a small one touches only the first cache lines.
   public var receiveBlockSize = 64 << 10
-  /// Accepted connections at a time; more are closed at once. Default 65,536.
+  /// The maximum number of accepted connections; further ones are closed at once. Default 65,536.
   public var connectionsMax = 65_536
-  /// Unconsumed input of one stream connection. Default 512 MiB + 64 KiB.
+  /// The maximum unconsumed input of one stream connection. Default 512 MiB + 64 KiB.
   public var inputLimit = (512 << 20) + (64 << 10)
-  /// A send queue above this ... Default 1 MiB.
+  /// The send queue size above which a connection is under backpressure. Default 1 MiB.
   public var sendHighWatermark = 1 << 20
-  /// ... is reported `drained` when it has fallen to this. Default 256 KiB.
+  /// The size at which a send queue that exceeded the high watermark is reported `drained`. Default
+  /// 256 KiB.
   public var sendLowWatermark = 256 << 10
   /// A send queue above this closes the connection. Default 768 MiB.
   public var sendCap = 768 << 20
   /// How long a flushing close may take before it becomes an abort. Default 5 s.
   public var flushTimeout = Duration.seconds(5)
 
-  /// What framed connections use that are given no TLS of their own, to connect and to listen.
+  /// The TLS settings of framed connections and listeners that are given none of their own.
   ///
-  /// Frames are what the processes of one system say to each other. With roots of its own, and
-  /// `.any` of their certificates, a process lets in, and talks to, those alone. Default `nil`: no TLS.
+  /// Framed connections link the processes of one system. With a private CA as the roots and `.any`
+  /// as the server, a process talks only to that system's processes. The default, `nil`, means no
+  /// TLS.
   public var frameTLS: TLS?
 
   /// The system's send buffer of every connection; `nil`, the default, lets the system tune it.
@@ -46,28 +48,29 @@ public struct ReactorConfiguration: Sendable {
   /// The system's receive buffer of every connection; `nil`, the default, lets the system tune it.
   public var socketReceiveBufferBytes: Int?
 
-  /// A connection that was idle for this long is probed, three times in as long again, and then
-  /// closed; `nil`: never. Whole seconds. Default 30 s.
+  /// The idle time after which TCP keepalive probes start, in whole seconds; `nil` turns them off.
+  /// A connection that answers none of three probes within the same time again is closed. Default
+  /// 30 s.
   public var keepalive: Duration? = .seconds(30)
   /// A connection whose sent bytes stay unacknowledged for this long is closed; `nil` leaves it to
   /// the system (`TCP_USER_TIMEOUT`). Default 60 s.
   public var userTimeout: Duration? = .seconds(60)
 
-  /// Where the reactor lives in a simulation; `nil`, the default: in this world.
+  /// The simulated host that the reactor runs on. The default, `nil`, means the real machine.
   package var residence: Residence?
 
   /// Makes a configuration with the defaults.
   public init() {}
 
-  /// What `io` means here: the environment's wish where it leaves the choice open.
+  /// The backend to use: `io`, or the one that `CYCLADES_IO` names if `io` is `.auto`.
   func resolvedIO() throws(TransportError) -> IO {
-    guard io == .auto, let wish = environmentVariable("CYCLADES_IO") else {
+    guard io == .auto, let name = environmentVariable("CYCLADES_IO") else {
       return io
     }
-    guard let choice = IO(rawValue: wish) else {
+    guard let choice = IO(rawValue: name) else {
       throw TransportError(
         .invalidConfiguration,
-        "CYCLADES_IO is \"\(wish)\": it must be one of auto, uring, epoll")
+        "CYCLADES_IO is \"\(name)\": it must be one of auto, uring, epoll")
     }
     return choice
   }

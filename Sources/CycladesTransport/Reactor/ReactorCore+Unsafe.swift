@@ -1,7 +1,7 @@
 internal import CCycladesBuffer
 internal import CCycladesReactor
 
-/// The C reactor behind a safe face: the only file of the module that calls it.
+/// A safe wrapper of the C reactor, and the module's only caller of it.
 ///
 /// Each method forwards to the C function of the same name; CCycladesReactor.h says what it does.
 @safe struct ReactorCore {
@@ -34,7 +34,7 @@ internal import CCycladesReactor
     unsafe self.raw = raw
   }
 
-  /// Says which of the usual causes keeps a ring from being set up.
+  /// Makes the error for a failed io_uring setup, naming its usual cause.
   static func refusal(_ errno: Int32) -> TransportError {
     let likely =
       switch errno {
@@ -67,7 +67,7 @@ internal import CCycladesReactor
   }
   var waker: Waker { Waker(descriptor: unsafe cyc_reactor_waker(raw)) }
 
-  /// What drives the reactor, the ring's set-up flags, and why a ring was refused, if one was.
+  /// The I/O backend, the ring's setup flags, and the reason if io_uring was refused.
   var backend: (io: ReactorConfiguration.IO, ringFlags: UInt32, refusal: TransportError?) {
     let backend = unsafe cyc_reactor_backend(raw)
     return (
@@ -76,7 +76,7 @@ internal import CCycladesReactor
     )
   }
 
-  // MARK: Turns
+  // MARK: Event loop iterations
 
   func turn(park: Bool) throws(TransportError) -> Events {
     var first: UnsafePointer<cyc_event>?
@@ -91,7 +91,7 @@ internal import CCycladesReactor
 
   func submit() { unsafe cyc_reactor_submit(raw) }
 
-  /// One turn's events; valid until the next turn.
+  /// The events of one iteration; valid until the next.
   @safe struct Events {
     fileprivate let first: UnsafePointer<cyc_event>?
     let count: Int
@@ -101,7 +101,7 @@ internal import CCycladesReactor
     }
   }
 
-  /// One event; valid until the next turn.
+  /// One event; valid until the next iteration.
   @safe struct Event {
     fileprivate let raw: UnsafePointer<cyc_event>
 
@@ -110,7 +110,7 @@ internal import CCycladesReactor
     var id: UInt64 { unsafe raw.pointee.id }
     var user: UInt64 { unsafe raw.pointee.user }
     var result: Int { unsafe Int(raw.pointee.result) }
-    /// What a file read brought, with the event's reference; to be taken once.
+    /// The bytes of a file read. The getter takes over the event's reference, so read it only once.
     var takenBytes: Bytes? {
       guard let block = unsafe raw.pointee.block else { return nil }
       return unsafe Bytes(
@@ -123,7 +123,7 @@ internal import CCycladesReactor
 
   // MARK: Input
 
-  /// Shows the input of a readable event to an endpoint and settles what it consumed.
+  /// Delivers the input of a readable event to an endpoint, and discards what it consumed.
   ///
   /// C returns the address rather than setting a variable: a span made from a pointer in a `var`
   /// makes Swift 6.3 put that variable into a box, one allocation per event.
@@ -139,15 +139,15 @@ internal import CCycladesReactor
       raw, event.raw, UInt32(progress.consumed), UInt32(clamping: progress.needs))
   }
 
-  /// A part of the input being shown, with a reference for the caller.
+  /// A part of the current input, with a reference that the caller owns.
   func shareInput(_ range: Range<Int>) -> SliceReference {
     precondition(range.lowerBound >= 0, "range out of bounds")
     return unsafe SliceReference(
       raw: cyc_stream_share(raw, UInt32(range.lowerBound), UInt32(range.count)))
   }
 
-  /// As `shareInput`, for bytes wherever they come from; `nil` when they are not a large part of the input
-  /// being shown.
+  /// Like `shareInput`, for arbitrary bytes; `nil` unless they are a large part of the current
+  /// input.
   func keepInput(_ bytes: RawSpan) -> SliceReference? {
     unsafe bytes.withUnsafeBytes { bytes in
       guard let start = bytes.baseAddress else { return nil }
@@ -333,7 +333,7 @@ internal import CCycladesReactor
 
   func settleTimer(_ id: UInt64) -> Bool { unsafe cyc_timer_settle(raw, id) }
 
-  // MARK: Figures
+  // MARK: Statistics
 
   func statistics(pool: BufferPool) -> ReactorStatistics {
     let report = unsafe cyc_reactor_report(raw)

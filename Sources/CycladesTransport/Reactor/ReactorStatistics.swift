@@ -1,10 +1,10 @@
 internal import CCycladesReactor
 
-/// What a reactor did since it was made, and what is alive now.
+/// A reactor's counters since it was created, and its current gauges.
 public struct ReactorStatistics: Sendable, Hashable {
-  /// Turns of the loop.
+  /// Event loop iterations.
   public var turns: UInt64 = 0
-  /// System calls into the ring, or with epoll for everything it does but connecting and files.
+  /// Calls of `io_uring_enter`; with epoll, all system calls except those for connecting and files.
   public var enters: UInt64 = 0
   /// Events handed to endpoints, timers and completions.
   public var events: UInt64 = 0
@@ -37,55 +37,56 @@ public struct ReactorStatistics: Sendable, Hashable {
 
   /// Receives that found no free block and waited for one.
   public var starved: UInt64 = 0
-  /// Receives stopped for a while because others starved and this one had taken most blocks.
+  /// Receives paused because their connection held most of the blocks while others had none.
   public var capped: UInt64 = 0
-  /// Send queues that passed `sendHighWatermark`.
+  /// Send queues that exceeded `sendHighWatermark` (backpressure).
   public var heldBack: UInt64 = 0
-  /// Turns in which the kernel's queue could not take everything.
+  /// Iterations in which the kernel's submission queue was full.
   public var queueFull: UInt64 = 0
-  /// Times a listener rested for want of descriptors or memory.
+  /// Times a listener paused for lack of file descriptors or memory.
   public var acceptRests: UInt64 = 0
-  /// Ends of connections that the kernel told of only when it was asked.
+  /// Disconnects that the kernel did not report until it was asked.
   public var missedEnds: UInt64 = 0
 
   // Reasons to close that are not the application's.
 
-  /// Connections closed for passing `sendCap`.
+  /// Connections closed for exceeding `sendCap`.
   public var sendOverflows: UInt64 = 0
-  /// Connections closed for passing `inputLimit`.
+  /// Connections closed for exceeding `inputLimit`.
   public var inputOverflows: UInt64 = 0
-  /// Connections closed for a frame size out of range, or as `protocolViolation` by the application.
+  /// Connections closed for a frame size out of range, or as `protocolViolation` by the
+  /// application.
   public var protocolViolations: UInt64 = 0
-  /// Connections closed because the pool met its budget.
+  /// Connections closed because the pool's budget was exhausted.
   public var outOfBuffers: UInt64 = 0
   /// Connections that the peer reset.
   public var resets: UInt64 = 0
   /// Connections closed because TLS failed: a certificate that was not accepted, or no TLS at all.
   public var tlsFailures: UInt64 = 0
-  /// Connections given up while connecting.
+  /// Connection attempts that timed out.
   public var connectTimeouts: UInt64 = 0
-  /// Connections closed for passing `Deadlines.idle`.
+  /// Connections closed for exceeding `Deadlines.idle`.
   public var idleTimeouts: UInt64 = 0
-  /// Connections closed for passing `Deadlines.header`.
+  /// Connections closed for exceeding `Deadlines.header`.
   public var headerTimeouts: UInt64 = 0
-  /// Connections closed for passing `Deadlines.writeStall`.
+  /// Connections closed for exceeding `Deadlines.writeStall`.
   public var stallTimeouts: UInt64 = 0
-  /// Connections whose queue was not out when `flushTimeout` was up.
+  /// Connections whose send queue was not flushed within `flushTimeout`.
   public var flushTimeouts: UInt64 = 0
 
-  /// File writes submitted, continued ones counted again.
+  /// File writes submitted, including continuations of short writes.
   public var fileWrites: UInt64 = 0
   /// Bytes written to files.
   public var fileBytes: UInt64 = 0
-  /// File reads submitted, continued ones counted again.
+  /// File reads submitted, including continuations of short reads.
   public var fileReads: UInt64 = 0
   /// File syncs submitted.
   public var fileSyncs: UInt64 = 0
   /// Times another thread woke the parked reactor.
   public var wakes: UInt64 = 0
-  /// Connections alive.
+  /// Open connections.
   public var connections = 0
-  /// Listeners alive.
+  /// Open listeners.
   public var listeners = 0
   /// Timers pending.
   public var timers = 0

@@ -1,7 +1,7 @@
 /// The endpoints of a reactor by the number that the C core carries with its events.
 ///
-/// An entry is used by its listener and by each of its connections. One that is not used any more
-/// is freed only when the turn is over: events of the same turn may still name it.
+/// An entry is retained by its listener and by each of its connections. An unused entry is freed
+/// only at the end of the iteration, because later events of that iteration may still refer to it.
 struct EndpointTable {
   private struct Entry {
     var endpoint: (any Endpoint)?
@@ -15,14 +15,14 @@ struct EndpointTable {
 
   subscript(user: UInt64) -> any Endpoint { entries[Int(user)].endpoint! }
 
-  /// The endpoint as one that looks at frames in place, when it is one.
+  /// The endpoint as a `FrameViewer`, if it is one.
   func viewer(_ user: UInt64) -> (any FrameViewer)? { entries[Int(user)].viewer }
 
   func forEach(_ body: (any Endpoint) -> Void) {
     for entry in entries { entry.endpoint.map(body) }
   }
 
-  /// Counts one more use of an endpoint, entered when it is new.
+  /// Retains an endpoint, adding it to the table if it is new.
   mutating func insert(_ endpoint: any Endpoint) -> UInt64 {
     if let known = numbers[ObjectIdentifier(endpoint)] {
       entries[known].uses += 1
@@ -42,7 +42,7 @@ struct EndpointTable {
     if entries[Int(user)].uses == 0 { unused.append(Int(user)) }
   }
 
-  /// Lets go of endpoints without uses, at the end of a turn.
+  /// Frees the unused endpoints. Called at the end of an iteration.
   mutating func releaseUnused() {
     guard !unused.isEmpty else { return }
     for number in unused where entries[number].uses == 0 {

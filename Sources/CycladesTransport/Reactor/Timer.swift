@@ -1,4 +1,4 @@
-/// A point on the clock of this machine that never goes back, nor stops when the machine sleeps.
+/// A point in time on this machine's monotonic clock, which keeps running during suspend.
 public struct Instant: Hashable, Comparable, Sendable {
   /// Nanoseconds since an arbitrary start, usually that of the machine.
   public var nanoseconds: UInt64
@@ -9,7 +9,7 @@ public struct Instant: Hashable, Comparable, Sendable {
   /// Reads the clock. On a reactor's thread prefer `Reactor.now`, which costs nothing.
   public static func current() -> Instant { Instant(nanoseconds: monotonicNanoseconds()) }
 
-  /// Earlier is less.
+  /// Orders instants by time.
   public static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
 
   /// A later (or earlier) instant.
@@ -23,30 +23,31 @@ public struct Instant: Hashable, Comparable, Sendable {
   }
 }
 
-/// Names a scheduled call; see `Reactor.schedule(after:_:)`. Stale ones are harmless.
+/// A handle to a scheduled call; see `Reactor.schedule(after:_:)`. A stale handle is harmless.
 public struct Timer: Hashable, Sendable {
   let id: UInt64
 }
 
-/// Told the result of a file operation.
+/// Receives the results of file operations.
 public protocol FileCompletion: AnyObject {
-  /// The operation with this token ended.
+  /// The operation with this token completed.
   ///
   /// `result` is the number of bytes written (0 for a sync), or a negative error number. After an
   /// error any part of a write may be in the file.
   func completed(_ token: UInt64, result: Int)
 
-  /// The read with this token ended with these bytes. Does nothing by default.
+  /// The read with this token completed with these bytes.
   func completed(_ token: UInt64, bytes: Bytes)
 }
 
 extension FileCompletion {
-  /// For who only writes.
+  /// Does nothing, which suits types that only write.
   public func completed(_ token: UInt64, bytes: Bytes) {}
 }
 
-/// Told when a turn's events have all been delivered.
+/// An observer that is called at the end of each event loop iteration, after all events are
+/// delivered.
 public protocol TurnObserver: AnyObject {
-  /// Called once per turn, before queued sends and file operations are submitted.
+  /// Called once per iteration, before queued sends and file operations are submitted.
   func turnEnding()
 }

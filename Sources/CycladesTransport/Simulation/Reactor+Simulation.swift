@@ -1,26 +1,26 @@
-/// Turns, one at a time, for a reactor that lives in a `World`: nothing else runs it.
+/// Single-stepping the event loop of a reactor in a simulated `World`.
 extension Reactor {
-  /// Whether clock, network and disk are a world's.
+  /// Whether the clock, network and disk are simulated.
   package var isSimulated: Bool { configuration.residence != nil }
 
-  /// Makes ready for turns.
+  /// Prepares the reactor for calls of `turn()`.
   package func begin() throws(TransportError) {
     precondition(isSimulated, "only a world's reactors are run turn by turn")
     try prepare()
   }
 
-  /// Whether a turn would find something to do at this instant of the world.
+  /// Whether an iteration would find work at the current simulated time.
   package var isDue: Bool { hasWork || core.isDue }
 
   /// When the world's clock reaches the earliest timer; `nil` when there is none.
   package var nextTimer: Instant? { core.nextTimer.map(Instant.init(nanoseconds:)) }
 
-  /// Takes one turn, which never waits.
+  /// Runs one event loop iteration without waiting.
   package func turn() throws(TransportError) { try turn(park: false) }
 
-  /// True when an orderly `stop` has come to its end.
+  /// Whether a graceful `stop` has completed.
   package var isStopped: Bool { isStopping && hasNothingLeft }
 
-  /// Lets go of everything.
+  /// Releases everything.
   package func end() { release() }
 }

@@ -1,9 +1,10 @@
 internal import CCycladesReactor
 
-/// A world in memory for whole nodes: one clock, a network and disks that can fail, all on one thread.
+/// A simulated environment for whole nodes: a virtual clock, a network and disks that can fail, all
+/// on one thread.
 ///
-/// Reactors that are made with a `Residence` in it run unchanged, but nothing runs them by itself:
-/// whoever owns the world takes turns with them.
+/// Reactors created with a `Residence` in it run unchanged, but the world's owner must step their
+/// event loops:
 ///
 /// ```swift
 /// repeat {
@@ -12,21 +13,22 @@ internal import CCycladesReactor
 /// world.advance(until: earliest of reactors.map(\.nextTimer))
 /// ```
 ///
-/// One seed makes all its choices; see `CCycladesWorld.h` for what is modelled, and what is not.
+/// One seed determines all random choices. `CCycladesWorld.h` says what is modelled and what is
+/// not.
 @safe package final class World {
-  /// How fast and how faulty the world is at its best.
+  /// The latencies and background faults of a world.
   package struct Options {
-    /// Makes every choice.
+    /// The seed of all random choices.
     package var seed: UInt64
     /// How many hosts there are, numbered from 0, at 10.0.0.0 and on.
     package var hosts: Int
-    /// One way through the network: at least, and how much more.
+    /// The one-way network latency: its minimum, and the largest random addition.
     package var latency = (least: Duration.microseconds(50), spread: Duration.microseconds(200))
-    /// One operation of a disk: at least, and how much more.
+    /// The latency of a disk operation: its minimum, and the largest random addition.
     package var disk = (least: Duration.microseconds(50), spread: Duration.microseconds(150))
-    /// The share of sends that are taken in part only.
+    /// The fraction of sends that are short.
     package var shortSends = 0.0
-    /// Whether disks call durable what is not: a simulation must find that.
+    /// A planted bug: disks report writes as durable that are not. A simulation must detect it.
     package var disksLie = false
     /// Whether a crash may also destroy one 4 KiB sector of the last durable write.
     package var losesSectors = false
@@ -37,10 +39,10 @@ internal import CCycladesReactor
     }
   }
 
-  /// What a disk does.
+  /// The condition of a disk.
   package enum Disk: UInt32, CaseIterable { case well, full, failing, stalled }
 
-  /// What happened so far.
+  /// The counters of a world.
   package struct Statistics {
     package var events, segments, bytes, resets, refusals, retransmissions: UInt64
     package var diskOperations, tornWrites, lostSectors: UInt64
@@ -71,10 +73,11 @@ internal import CCycladesReactor
 
   deinit { unsafe cyc_world_destroy(raw) }
 
-  /// The world's own time.
+  /// The current virtual time.
   package var now: Instant { Instant(nanoseconds: unsafe cyc_world_now(raw)) }
 
-  /// Moves the clock to the next event, at the latest to `until`; false when nothing happened.
+  /// Advances the clock to the next event, but not beyond `until`. Returns whether an event
+  /// occurred.
   package func advance(until: Instant) -> Bool {
     unsafe cyc_world_advance(raw, until.nanoseconds)
   }
@@ -102,7 +105,7 @@ internal import CCycladesReactor
       lostSectors: report.lost_sectors)
   }
 
-  // MARK: Accidents
+  // MARK: Faults
 
   /// Holds back what one host sends to another, or lets it through.
   package func block(from: Int, to: Int, _ isBlocked: Bool) {
@@ -116,21 +119,22 @@ internal import CCycladesReactor
     unsafe cyc_world_set_disk(raw, checked(host), cyc_disk_state(disk.rawValue))
   }
 
-  /// Makes a host's wall clock wrong by `offset`, and both its clocks fast by `drift` millionths.
+  /// Offsets a host's wall clock by `offset`, and speeds up both its clocks by `drift` parts per
+  /// million.
   package func setClock(of host: Int, offset: Duration, drift: Int32) {
     let (seconds, attoseconds) = offset.components
     unsafe cyc_world_set_clock(
       raw, checked(host), seconds * 1_000_000_000 + attoseconds / 1_000_000_000, drift)
   }
 
-  /// Ends a host's processes, and with `isSilent` its machine: what was on its way to the disk is torn.
+  /// Kills a host's processes or, with `isSilent`, its machine. Disk writes in flight are torn.
   ///
-  /// Its reactor can only be released after this.
+  /// After this, the only valid operation on the host's reactor is to release it.
   package func crash(_ host: Int, isSilent: Bool) {
     unsafe cyc_world_crash(raw, checked(host), isSilent)
   }
 
-  /// Lets a host that crashed have a new reactor; the old one must be gone.
+  /// Lets a crashed host run a new reactor. The old one must have been released.
   package func revive(_ host: Int) { unsafe cyc_world_revive(raw, checked(host)) }
 
   private func checked(_ host: Int) -> UInt32 {
@@ -139,7 +143,8 @@ internal import CCycladesReactor
   }
 }
 
-/// A reactor's place in a world. Unchecked: a world and its reactors stay on one thread.
+/// The simulated host that a reactor runs on. Unchecked: a world and its reactors stay on one
+/// thread.
 package struct Residence: @unchecked Sendable {
   package var world: World
   package var host: Int

@@ -34,10 +34,10 @@ import Glibc
   }
 }
 
-/// A value behind a lock of the thread library.
+/// A value protected by a pthread mutex.
 ///
-/// Not `Synchronization.Mutex`: when that is contended, the kernel hands it over, which thread
-/// sanitizer cannot see, and it reports races that are none.
+/// `Synchronization.Mutex` is not used because the kernel hands it over under contention.
+/// ThreadSanitizer cannot see that, and reports false races.
 @safe final class Lock<Value>: @unchecked Sendable {
   private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
   private var value: Value

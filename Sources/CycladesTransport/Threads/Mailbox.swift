@@ -1,9 +1,9 @@
 import Synchronization
 
-/// The way onto a reactor from other threads.
+/// A thread-safe queue through which other threads run code on a reactor.
 ///
-/// Posting appends to a list; a reactor that is awake finds it at the end of its turn, a parked one
-/// is woken, once for any number of posts.
+/// Posting appends to a list. A running reactor drains it at the end of each event loop iteration;
+/// a parked one is woken once for any number of posts.
 public final class Mailbox: Sendable {
   private struct Message {
     let run: @Sendable (Reactor) -> Void
@@ -15,7 +15,7 @@ public final class Mailbox: Sendable {
     var jobs: [UnownedJob] = []
     /// References to blocks that other threads are done with.
     var slices: [SliceReference] = []
-    /// Nothing that is to be run is taken any more.
+    /// Whether further messages and jobs are refused.
     var closed = false
     /// The reactor's thread is done with its blocks.
     var hasEnded = false
@@ -49,8 +49,8 @@ public final class Mailbox: Sendable {
   @discardableResult
   public func post(_ body: @escaping @Sendable () -> Void) -> Bool { post { _ in body() } }
 
-  /// Runs `body` on the reactor's thread; or `dropped`, on any, when the reactor has stopped, or fails
-  /// before it comes to this.
+  /// Runs `body` on the reactor's thread. If the reactor stops or fails first, runs `dropped`
+  /// instead, on any thread.
   func post(
     _ body: @escaping @Sendable (Reactor) -> Void, orDropped dropped: @escaping @Sendable () -> Void
   ) {
@@ -58,14 +58,15 @@ public final class Mailbox: Sendable {
     if !isPosted { dropped() }
   }
 
-  /// Has a job run on the reactor's executor; false when the reactor has stopped.
+  /// Enqueues a job on the reactor's executor. Returns false if the reactor has stopped.
   func post(_ job: UnownedJob) -> Bool { deliver { $0.jobs.append(job) } }
 
-  /// Gives up a reference from another thread than the reactor's.
+  /// Releases a block reference from a thread other than the reactor's.
   func giveBack(_ slice: SliceReference) {
     if deliver({ $0.slices.append(slice) }) { return }
     state.withLock { state in
-      // A stopped reactor leaves its blocks to whoever still has some, one thread at a time.
+      // After the reactor has ended, other threads release its blocks themselves, serialised by
+      // this lock.
       if state.hasEnded { slice.release() } else { state.slices.append(slice) }
     }
   }
@@ -81,7 +82,7 @@ public final class Mailbox: Sendable {
     }
   }
 
-  /// Runs what was posted; the reactor calls it once per turn.
+  /// Runs everything that was posted. The reactor calls it once per iteration.
   func drain(_ reactor: Reactor) {
     guard hasMail.load(ordering: .acquiring) else { return }
     let mail = state.withLock { state in
@@ -101,7 +102,7 @@ public final class Mailbox: Sendable {
     return mail.jobs
   }
 
-  /// The reactor's thread is done, and will touch none of its blocks again.
+  /// Records that the reactor's thread will not touch its blocks again.
   func end() {
     state.withLock { state in
       for slice in state.take().slices { slice.release() }

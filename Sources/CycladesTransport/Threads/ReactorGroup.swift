@@ -1,13 +1,13 @@
 public import Logging
 import Synchronization
 
-/// Several reactors, each on a thread of its own, sharing nothing.
+/// A group of reactors (event loops), each on its own thread, that share no state.
 ///
 /// One reactor per core is what the transport is built for. A server listens on all of them with
 /// `SO_REUSEPORT`, and the kernel spreads connections over them; a connection stays on its reactor.
 public final class ReactorGroup: Sendable {
   private let threads: [ReactorThread]
-  private let turn = Atomic<Int>(0)
+  private let roundRobin = Atomic<Int>(0)
 
   /// The executors of the reactors.
   public let executors: [ReactorExecutor]
@@ -37,21 +37,21 @@ public final class ReactorGroup: Sendable {
     executors = threads.map(\.executor)
   }
 
-  /// The next executor in turn, to spread work over the reactors.
+  /// Returns the next executor, round-robin, to spread work over the reactors.
   public func next() -> ReactorExecutor {
-    let number = turn.add(1, ordering: .relaxed).oldValue
+    let number = roundRobin.add(1, ordering: .relaxed).oldValue
     return executors[Int(UInt(bitPattern: number) % UInt(executors.count))]
   }
 
-  /// Stops all reactors in an orderly way (see `Reactor.run`) and waits until they have.
+  /// Stops all reactors gracefully (see `Reactor.run`) and waits for them.
   ///
-  /// Stop what runs on them before: a server's `run`, a pool.
+  /// Stop their users first, such as a server's `run` or a connection pool.
   public func shutdown() async {
     for thread in threads { thread.stop() }
     for thread in threads { await thread.finished() }
   }
 
-  /// What the reactors did, now or, when they have stopped, at the end.
+  /// The statistics of each reactor: the current ones, or the final ones if it has stopped.
   public func statistics() async -> [ReactorStatistics] {
     var all: [ReactorStatistics] = []
     for (thread, executor) in zip(threads, executors) {
@@ -61,7 +61,7 @@ public final class ReactorGroup: Sendable {
     return all
   }
 
-  /// What ended a reactor, when it was not `shutdown`.
+  /// The error that ended a reactor, if one failed.
   public var failure: (any Error)? { threads.lazy.compactMap(\.failure).first }
 }
 

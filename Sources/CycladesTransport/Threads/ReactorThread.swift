@@ -2,7 +2,7 @@ internal import CCycladesReactor
 public import Logging
 import Synchronization
 
-/// A thread with a reactor of its own.
+/// A thread that runs one reactor (event loop).
 public final class ReactorThread: Sendable {
   private enum Phase {
     case running(waiters: [CheckedContinuation<Void, Never>])
@@ -13,7 +13,7 @@ public final class ReactorThread: Sendable {
 
   /// The thread's name.
   public let name: String
-  /// The way onto the reactor.
+  /// The mailbox through which other threads run code on the reactor.
   public let mailbox: Mailbox
   /// The thread as an executor of tasks and actors.
   public let executor: ReactorExecutor
@@ -26,8 +26,8 @@ public final class ReactorThread: Sendable {
 
   /// Starts a named thread, makes a reactor on it, runs `setUp` there, then the reactor.
   ///
-  /// Returns when `setUp` is done and the reactor is about to run; throws what the reactor or `setUp`
-  /// threw, and then nothing is left running.
+  /// Returns when `setUp` is done and the reactor is about to run. Rethrows an error of the reactor
+  /// or of `setUp`, in which case nothing is left running.
   public static func start(
     name: String, configuration: ReactorConfiguration = ReactorConfiguration(), logger: Logger,
     setUp: @escaping @Sendable (Reactor) throws -> Void
@@ -56,7 +56,7 @@ public final class ReactorThread: Sendable {
     return try outcome.wait()
   }
 
-  /// Runs `body` on the reactor's thread; the outcome can be waited for on any other.
+  /// Runs `body` on the reactor's thread. Any other thread can wait for the result.
   package func call<Value: Sendable>(
     _ body: @escaping @Sendable (Reactor) throws -> Value
   ) -> ThreadOutcome<Value> {
@@ -71,8 +71,8 @@ public final class ReactorThread: Sendable {
 
   private func run(_ reactor: Reactor) {
     var failure: (any Error)?
-    // Where threads outnumber processors, a turn then serves more connections: measured as 10 to 20 %
-    // less processor time for three replicas and their clients on two cores.
+    // When threads outnumber processors, this lets an iteration serve more connections. It saved 10
+    // to 20 % of the processor time of three replicas and their clients on two cores.
     cyc_thread_gather()
     do {
       try reactor.runTurns()
@@ -89,7 +89,7 @@ public final class ReactorThread: Sendable {
     for waiter in waiters { waiter.resume() }
   }
 
-  /// Asks the reactor to stop in an orderly way; see `Reactor.run`. Does not wait.
+  /// Asks the reactor to stop gracefully (see `Reactor.run`), and returns without waiting.
   public func stop() { mailbox.post { $0.stop() } }
 
   /// Blocks until the reactor has stopped.
@@ -107,7 +107,7 @@ public final class ReactorThread: Sendable {
     }
   }
 
-  /// What ended the reactor, when it was not `stop`.
+  /// The error that ended the reactor, if it failed.
   public var failure: (any Error)? {
     phase.withLock { phase in
       guard case .ended(let failure, _) = phase else { return nil }
@@ -115,7 +115,7 @@ public final class ReactorThread: Sendable {
     }
   }
 
-  /// What the reactor did, once it has stopped; its gauges are zero when nothing leaked.
+  /// The reactor's statistics once it has stopped. The gauges are zero unless something leaked.
   public var finalStatistics: ReactorStatistics? {
     phase.withLock { phase in
       guard case .ended(_, let statistics) = phase else { return nil }
@@ -124,18 +124,18 @@ public final class ReactorThread: Sendable {
   }
 }
 
-/// Carries what came of a call from the thread that makes it to the one that waits for it.
+/// A one-shot future that passes the result of a call to a waiting thread.
 package final class ThreadOutcome<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
   private let isKnown = Latch()
 
-  /// The first outcome counts.
+  /// Sets the result. Only the first call has an effect.
   func set(_ result: Result<Value, any Error>) {
     outcome.withLock { $0 = $0 ?? result }
     isKnown.open()
   }
 
-  /// Blocks until the call has ended; returns or throws what it did.
+  /// Blocks until the call has completed, and returns or throws its result.
   package func wait() throws -> Value {
     isKnown.wait()
     return try outcome.withLock { $0! }.get()

@@ -1,5 +1,5 @@
-/// What is to be called on the thread where it was made. Unchecked: it passes through other threads, but
-/// is called and let go of on that one.
+/// A callback that must be called on the thread that created it. Unchecked: it passes through other
+/// threads, but is called and released only on that one.
 package final class Receiver<Answer>: @unchecked Sendable {
   private var body: ((Answer) -> Void)?
 
