@@ -1,24 +1,24 @@
-/// One command from the moment the user asks for it until the user has an answer.
+/// One command, from its submission until the caller has a result.
 ///
-/// A call may be sent several times. Whether it was carried out is known from what became of the
-/// attempts: a refusal (MOVED, CLUSTERDOWN, TRYAGAIN ...) is a promise that this attempt had no
-/// effect; a lost connection and `UNKNOWNOUTCOME` leave it open. A call with a number is then sent
-/// again under that number; one that only reads, too; any other ends as unknown.
+/// A call may be sent several times. A refusal (MOVED, CLUSTERDOWN, TRYAGAIN ...) guarantees that
+/// the attempt had no effect; a lost connection or `UNKNOWNOUTCOME` leaves that open. After such an
+/// attempt, a call with a sequence number is retried under the same number, which the shard
+/// deduplicates, and a read is simply retried. Any other call fails with an unknown outcome.
 ///
-/// Belongs to its client's actor.
+/// Isolated to its client's actor.
 final class Call {
-  /// What a call may do, which decides how it is sent.
+  /// The effect of a call, which determines whether it can be retried.
   enum Effect {
-    /// Reads only: may be repeated at will.
+    /// Read-only: can always be retried.
     case none
-    /// Changes keys of one slot: goes with a number, and may be repeated under it.
+    /// Writes keys of one slot. It carries a sequence number, which makes retries idempotent.
     case numbered
-    /// Anything else: is not repeated once it may have been carried out.
+    /// Anything else: not retried once it may have run.
     case other
   }
 
   let id: UInt64
-  /// The words of the command, encoded, and their number.
+  /// The encoded words of the command, and their count.
   let body: [UInt8]
   let wordCount: Int
   /// The slot of its keys; `nil` when any node will do.
@@ -27,23 +27,23 @@ final class Call {
   let deadline: ContinuousClock.Instant
   let name: String
 
-  /// Its place in a session; kept from the first attempt on.
+  /// Its session and sequence number, which all attempts share.
   var number: SessionNumber?
-  /// An attempt was made whose end is not known.
+  /// Whether an attempt had an unknown outcome.
   var mayHaveRun = false
-  /// The connection it is on, since when.
+  /// The connection that it is in flight on, and when it was sent.
   weak var link: NodeLink?
   var sentAt: ContinuousClock.Instant?
-  /// Where its request ends in all that was ever to be written on that connection.
+  /// The offset in that connection's output stream at which its request ends.
   var requestEnd = 0
-  /// Attempts in turn that were sent elsewhere by the server.
+  /// The number of times it was redirected by MOVED.
   var redirections = 0
-  /// Not before then is it sent again.
+  /// When to send it again.
   var retryAt: ContinuousClock.Instant?
   private var completion: ((Result<StoreReply, StoreClientError>) -> Void)?
 
-  /// Stands before a command that is to be answered for all shards. A node answers other clients of a cluster
-  /// for those that it leads.
+  /// The prefix of a command that should cover all shards. Without it, a node answers a cluster
+  /// client only for the shards that it leads.
   static let toAllShards = ["CYCLADES", "ALL"].map { Array($0.utf8) }
 
   init(
@@ -62,20 +62,20 @@ final class Call {
     self.completion = completion
   }
 
-  var isOver: Bool { completion == nil }
+  var isComplete: Bool { completion == nil }
 
-  /// Whether it runs a script that may write: what that wrote stays when it ends in an error.
+  /// Whether it runs a script that may write. A script's writes persist even if it then fails.
   var runsScript: Bool { ["EVAL", "EVALSHA", "FCALL"].contains(name.uppercased()) }
 
   /// Whether it may be sent again, given what is known about earlier attempts.
-  var mayRepeat: Bool { !mayHaveRun || effect != .other }
+  var mayRetry: Bool { !mayHaveRun || effect != .other }
 
-  func end(_ result: Result<StoreReply, StoreClientError>) {
+  func complete(_ result: Result<StoreReply, StoreClientError>) {
     completion?(result)
     completion = nil
   }
 
-  /// Appends the request as it is to be sent now.
+  /// Appends the encoded request for the next attempt.
   func append(to bytes: inout [UInt8]) {
     guard let number else {
       RequestEncoding.appendHead(wordCount, to: &bytes)
@@ -87,18 +87,19 @@ final class Call {
     RequestEncoding.append("ONCE", to: &bytes)
     RequestEncoding.append(String(number.session), to: &bytes)
     RequestEncoding.append(String(number.sequence), to: &bytes)
-    // The floor is that of the shard's present session: of an earlier one nothing more is known.
+    // The floor belongs to the shard's current session. For an earlier session, acknowledge
+    // nothing.
     let floor = number.session == number.shard.session ? number.shard.floor : number.first
     RequestEncoding.append(String(floor), to: &bytes)
     bytes += body
   }
 }
 
-/// A call's place in a session.
+/// A call's sequence number within a session.
 struct SessionNumber {
   let shard: ShardView
   let session: UInt64
-  /// The number of the session's first command.
+  /// The sequence number of the session's first command.
   let first: UInt64
   let sequence: UInt64
 }

@@ -1,4 +1,4 @@
-/// What the cluster says about its commands: which of them change data, and where their keys are.
+/// The cluster's command table: which commands write, and where their keys are.
 struct CommandTable {
   struct Entry: Equatable {
     var isReadOnly = false
@@ -8,11 +8,11 @@ struct CommandTable {
     var first = 0
     var last = 0
     var step = 0
-    /// The word that says how many keys follow behind it.
+    /// The position of the word that gives the number of keys that follow it.
     var count: Int?
-    /// Why the command cannot be sent over a connection that is shared with others.
-    var reservation: String?
-    /// Whether the reply is made of what all shards have.
+    /// Why the command cannot be sent over a shared connection; `nil` if it can.
+    var unsupportedReason: String?
+    /// Whether the reply combines the results of all shards.
     var concernsAllShards = false
 
     /// The positions of the keys among a command's words.
@@ -34,19 +34,20 @@ struct CommandTable {
 
   private var entries: [String: Entry] = [:]
 
-  /// Commands that change what their connection is, or would hold up what others sent behind them.
-  private static let reserved: Set<String> = [
+  /// Commands that change the state of their connection, or would block the commands pipelined
+  /// after them.
+  private static let connectionCommands: Set<String> = [
     "multi", "exec", "discard", "watch", "unwatch", "select", "hello", "auth", "reset", "quit",
     "client", "readonly", "readwrite", "asking", "subscribe", "unsubscribe", "psubscribe",
     "punsubscribe", "ssubscribe", "sunsubscribe", "monitor",
   ]
 
-  /// How COMMAND says that a command concerns all shards.
+  /// The tips with which COMMAND marks a command that covers all shards.
   private static let policiesForAll: Set<String> = [
     "request_policy:all_shards", "request_policy:special",
   ]
 
-  /// Reads the reply to COMMAND.
+  /// Parses the reply to COMMAND.
   init(_ reply: StoreReply) {
     for element in reply.array ?? [] {
       guard let fields = element.array, fields.count >= 6, let name = fields[0].string else {
@@ -55,15 +56,15 @@ struct CommandTable {
       let flags = Set((fields[2].array ?? []).compactMap(\.string))
       var entry = Entry()
       entry.isReadOnly = flags.contains("readonly")
-      // Of a script nobody says beforehand what it does.
+      // A script may write, although COMMAND does not flag it.
       entry.isWrite = flags.contains("write") || name == "eval"
       entry.first = fields[3].integer ?? 0
       entry.last = fields[4].integer ?? 0
       entry.step = fields[5].integer ?? 0
       if flags.contains("blocking") {
-        entry.reservation = "it may wait, and everything behind it with it"
-      } else if Self.reserved.contains(name) {
-        entry.reservation = "it concerns a connection, which here is shared"
+        entry.unsupportedReason = "it may wait, and everything behind it with it"
+      } else if Self.connectionCommands.contains(name) {
+        entry.unsupportedReason = "it concerns a connection, which here is shared"
       }
       let tips = fields.count > 7 ? (fields[7].array ?? []).compactMap(\.string) : []
       entry.concernsAllShards = !Self.policiesForAll.isDisjoint(with: tips)
@@ -72,7 +73,7 @@ struct CommandTable {
     }
   }
 
-  /// Where the number of keys stands, by the key specifications.
+  /// The position of the key count, according to the key specifications.
   private static func count(_ specifications: StoreReply) -> Int? {
     for specification in specifications.array ?? [] {
       guard specification["find_keys"]?["type"]?.string == "keynum",
@@ -85,7 +86,7 @@ struct CommandTable {
 
   var isEmpty: Bool { entries.isEmpty }
 
-  /// A command by its name in any case.
+  /// Looks up a command by name, ignoring case.
   subscript(_ name: [UInt8]) -> Entry? {
     entries[String(decoding: name, as: UTF8.self).lowercased()]
   }

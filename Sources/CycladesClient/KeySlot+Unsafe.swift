@@ -1,6 +1,7 @@
 internal import CCycladesRESP
 
-/// The cluster slot of a key: CRC16 of it or of its `{tag}`, as the Redis cluster specification says.
+/// The hash slot of a key: the CRC16 of the key or its `{tag}`, as in the Redis cluster
+/// specification.
 enum KeySlot {
   static let count = 16384
 

@@ -1,13 +1,14 @@
 import CycladesTransport
+internal import DequeModule
 
 /// The one connection to a node, over which all calls to it are pipelined.
 ///
-/// Belongs to its client's actor.
+/// Isolated to its client's actor.
 final class NodeLink {
   enum State {
     case connecting
     case ready
-    /// Nothing is tried before then.
+    /// Backing off: no reconnect before this time.
     case failed(until: ContinuousClock.Instant)
   }
 
@@ -16,23 +17,22 @@ final class NodeLink {
   var task: Task<Void, Never>?
   var writer: ConnectionWriter?
   var parser = ReplyParser()
-  /// What is to be written, in pieces of whole requests, and who is about to. All at once may be more
-  /// than a connection holds.
-  private var outgoing: [[UInt8]] = []
+  /// The bytes to write, in chunks of whole requests, and the task that writes them. A single write
+  /// of everything could exceed the connection's send limit.
+  private var outgoing: Deque<[UInt8]> = []
   var writing: Task<Void, Never>?
-  private static let pieceBytes = 1 << 20
-  /// All bytes that were ever to be written, and how many of them had left at the last look.
+  private static let chunkBytes = 1 << 20
+  /// The total bytes ever queued, and how many of them had been sent at the last check.
   private var requestedBytes = 0
-  private var leftBytes = 0
-  /// When a byte last moved that somebody waits for.
-  var movedAt = ContinuousClock.now
-  /// Failures in turn.
+  private var sentBytes = 0
+  /// When the connection last made progress on a pending call.
+  var progressAt = ContinuousClock.now
+  /// The number of consecutive failures.
   var failures = 0
 
-  /// Calls that were sent, in the order in which they will be answered; those before `head` were.
-  private var sent: [Call?] = []
-  private var head = 0
-  /// Calls for when the connection is there.
+  /// The calls that were sent, in the order of their replies.
+  private var sent: Deque<Call> = []
+  /// The calls that wait for the connection to open.
   private(set) var backlog: [Call] = []
 
   init(_ address: NodeAddress) { self.address = address }
@@ -41,15 +41,15 @@ final class NodeLink {
 
   var isReady: Bool { if case .ready = state { true } else { false } }
 
-  /// Whether it failed so lately that it is not tried again yet.
-  var isResting: Bool { if case .failed(let until) = state { until > .now } else { false } }
+  /// Whether the connection failed and its backoff has not expired.
+  var isBackingOff: Bool { if case .failed(let until) = state { until > .now } else { false } }
 
   /// The first call without a reply.
-  var oldest: Call? { head < sent.count ? sent[head] : nil }
+  var oldest: Call? { sent.first }
 
-  /// Adds a call, whose request `append` writes, to those that were sent.
+  /// Queues a call, whose request `append` encodes.
   func send(_ call: Call, _ append: (inout [UInt8]) -> Void) {
-    if outgoing.last.map({ $0.count >= Self.pieceBytes }) ?? true { outgoing.append([]) }
+    if outgoing.last.map({ $0.count >= Self.chunkBytes }) ?? true { outgoing.append([]) }
     let last = outgoing.count - 1
     let before = outgoing[last].count
     append(&outgoing[last])
@@ -59,51 +59,35 @@ final class NodeLink {
     sent.append(call)
   }
 
-  /// The next piece to be written.
-  func takeOutgoing() -> [UInt8]? { outgoing.isEmpty ? nil : outgoing.removeFirst() }
+  /// Removes and returns the next chunk to write.
+  func takeOutgoing() -> [UInt8]? { outgoing.popFirst() }
 
   func dropOutgoing() { outgoing = [] }
 
-  /// Since when nothing has moved that the oldest call waits for; `nil` when none does. To be asked
-  /// often: that its request is on its way shows in what is left of it.
-  func stillSince(_ now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-    let left = requestedBytes - outgoing.reduce(0) { $0 + $1.count } - (writer?.queuedBytes ?? 0)
-    defer { leftBytes = left }
+  /// Since when the oldest call has made no progress; `nil` if no call is pending. Call this often:
+  /// it detects progress in sending by comparing with the previous call.
+  func stalledSince(_ now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
+    let sentNow = requestedBytes - outgoing.reduce(0) { $0 + $1.count } - (writer?.queuedBytes ?? 0)
+    defer { sentBytes = sentNow }
     guard let call = oldest, let sentAt = call.sentAt else { return nil }
-    // What others send behind it goes into the system's buffers, whether or not the server lives.
-    if leftBytes < call.requestEnd, left > leftBytes { movedAt = now }
-    return max(sentAt, movedAt)
+    // Later requests do not count: the kernel buffers them whether or not the server is alive.
+    if sentBytes < call.requestEnd, sentNow > sentBytes { progressAt = now }
+    return max(sentAt, progressAt)
   }
 
-  func keep(_ call: Call) { backlog.append(call) }
+  func addToBacklog(_ call: Call) { backlog.append(call) }
 
   func takeBacklog() -> [Call] {
     defer { backlog = [] }
     return backlog
   }
 
-  /// The call that the next reply is for.
-  func takeOldest() -> Call? {
-    guard head < sent.count else { return nil }
-    let call = sent[head]
-    sent[head] = nil
-    head += 1
-    if head == sent.count {
-      sent.removeAll(keepingCapacity: true)
-      head = 0
-    } else if head > 4096, head > sent.count / 2 {
-      sent.removeSubrange(..<head)
-      head = 0
-    }
-    return call
-  }
+  /// Removes and returns the call that the next reply belongs to.
+  func takeOldest() -> Call? { sent.popFirst() }
 
-  /// All calls without a reply; the link has none afterwards.
+  /// Removes and returns all calls that have no reply.
   func takeAll() -> [Call] {
-    defer {
-      sent = []
-      head = 0
-    }
-    return sent[head...].compactMap { $0 }
+    defer { sent = [] }
+    return Array(sent)
   }
 }

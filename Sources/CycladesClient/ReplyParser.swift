@@ -1,18 +1,17 @@
 import CycladesTransport
 
-/// Cuts what a server sends into replies. It keeps what is incomplete, so every byte is looked at
-/// once, however the bytes come.
+/// An incremental RESP parser for replies. It keeps its state between reads, so it scans each byte
+/// once however the input is split.
 ///
-/// Aggregates that are open lie on a stack, so nesting costs no recursion:
+/// Unfinished aggregates are kept on a stack, so nesting needs no recursion:
 ///
 /// ```
 ///  *2  :1  *2  $1 a   ->  open: array(2, [1])  array(2, [a])        one element is still to come
 /// ```
 ///
-/// A server is not trusted further than a client must: bulk lengths, nesting and line lengths are
-/// bounded, and a violation ends the connection.
+/// Bulk lengths, nesting depth and line lengths are limited. A violation closes the connection.
 package struct ReplyParser {
-  /// What arrives outside of the order of requests is marked.
+  /// A parsed value. Pushes are kept apart because they answer no request.
   package enum Item: Equatable {
     case reply(StoreReply)
     case failure(StoreServerError)
@@ -33,28 +32,29 @@ package struct ReplyParser {
 
   static let bulkBytesMax = 1 << 30
   static let elementsMax = 1 << 26
-  /// What scripts may answer.
+  /// The nesting depth that a script's reply can reach.
   static let depthMax = 1000
   static let lineBytesMax = 64 << 10
 
   private var pending: [UInt8] = []
   private var position = 0
-  /// Nothing is looked at before so many bytes are pending.
+  /// Parsing resumes when this many bytes are pending.
   private var needed = 0
-  /// How far from the position no line ends.
+  /// The number of bytes after `position` already searched for a line ending.
   private var searched = 1
   private var open: [Open] = []
 
   package init() {}
 
-  /// Takes in bytes; returns the replies that they complete.
+  /// Consumes bytes and returns the replies that they complete.
   package mutating func take(_ bytes: RawSpan) throws(Violation) -> [Item] {
     var items: [Item] = []
     try take(bytes, into: &items)
     return items
   }
 
-  /// The same; before a violation `items` has the replies that came before it.
+  /// Consumes bytes and appends the replies that they complete, including those that precede a
+  /// violation.
   mutating func take(_ bytes: RawSpan, into items: inout [Item]) throws(Violation) {
     pending += bytes.array
     while pending.count - position >= max(needed, 3) {
@@ -70,7 +70,7 @@ package struct ReplyParser {
     }
   }
 
-  /// Reads one value or the head of an aggregate; false when it is not all there.
+  /// Parses one value or the header of an aggregate. Returns false if it is incomplete.
   private mutating func step(_ items: inout [Item]) throws(Violation) -> Bool {
     guard let end = try lineEnd() else { return false }
     let mark = pending[position]
@@ -163,7 +163,7 @@ package struct ReplyParser {
     if count == 0 { try close(&items) }
   }
 
-  /// Adds a value to the aggregate that is open; without one it is a reply.
+  /// Adds a value to the innermost unfinished aggregate, or emits it as a reply if there is none.
   private mutating func add(_ value: StoreReply, _ items: inout [Item]) throws(Violation) {
     guard !open.isEmpty else {
       if case .error(let error) = value {
@@ -189,7 +189,7 @@ package struct ReplyParser {
     case .push:
       guard open.isEmpty else { throw Violation(description: "a push inside of a reply") }
       items.append(.push(.array(ended.elements)))
-    // What describes the value behind it.
+    // Attributes annotate the next value, and are dropped.
     case .attribute: return
     }
   }
@@ -199,7 +199,7 @@ package struct ReplyParser {
     searched = 1
   }
 
-  /// Where the line at the position ends; `nil` when its end is not there.
+  /// The end of the line at `position`; `nil` if the line is incomplete.
   private mutating func lineEnd() throws(Violation) -> Int? {
     var index = position + searched
     while index + 1 < pending.count {

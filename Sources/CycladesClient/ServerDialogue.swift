@@ -1,12 +1,13 @@
 package import CycladesTransport
+internal import DequeModule
 
-/// One connection to one server, for those who ask one question after the other: tools.
+/// A simple request-reply connection to one server, for command-line tools.
 package struct ServerDialogue: ~Copyable {
   private var connection: Connection
   private var parser = ReplyParser()
-  private var items: [ReplyParser.Item] = []
+  private var items: Deque<ReplyParser.Item> = []
 
-  /// Connects, and chooses RESP3. Password and TLS are those of the environment.
+  /// Connects and selects RESP3. The password and TLS settings come from the environment.
   package static func begin(
     with address: SocketAddress, on executor: ReactorExecutor, timeout: Duration
   ) async throws -> ServerDialogue {
@@ -22,17 +23,17 @@ package struct ServerDialogue: ~Copyable {
 
   /// Sends a command and waits for its reply.
   ///
-  /// - Throws: `StoreServerError` when that is an error, `TransportError` when there is none in time.
+  /// - Throws: `StoreServerError` for an error reply, `TransportError` on a timeout.
   package mutating func ask(_ words: [String], within limit: Duration) async throws -> StoreReply {
     try await ask(words.map { Array($0.utf8) }, within: limit)
   }
 
-  /// The same for words of any bytes.
+  /// Sends a command with binary arguments and waits for its reply.
   package mutating func ask(_ words: [[UInt8]], within limit: Duration) async throws -> StoreReply {
     try await askAll([words], within: limit)[0].get()
   }
 
-  /// Sends commands at once, which take effect in their order, and returns what became of each.
+  /// Pipelines commands, which run in order, and returns the result of each.
   package mutating func askAll(
     _ requests: [[[UInt8]]], within limit: Duration
   ) async throws -> [Result<StoreReply, StoreServerError>] {
@@ -40,12 +41,13 @@ package struct ServerDialogue: ~Copyable {
     return try await replies(requests.count, within: limit)
   }
 
-  /// Sends a command, so that several servers can be asked at the same time; `reply` waits for what became of it.
+  /// Sends a command without waiting, so that several servers can be queried concurrently. Call
+  /// `reply` for the result.
   package mutating func send(_ words: [String]) async throws {
     try await connection.write(RequestEncoding.request(words.map { Array($0.utf8) }))
   }
 
-  /// The reply to what was sent; throws as `ask` does.
+  /// Waits for the reply to the command that was sent. Throws as `ask` does.
   package mutating func reply(within limit: Duration) async throws -> StoreReply {
     try await replies(1, within: limit)[0].get()
   }

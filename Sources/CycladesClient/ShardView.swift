@@ -1,21 +1,23 @@
-/// What a client knows about one shard: its slots, who leads it, and the session it has there.
+internal import DequeModule
+
+/// The client's view of one shard: its slots, its leader, and the client's session with it.
 ///
-/// Belongs to its client's actor.
+/// Isolated to its client's actor.
 final class ShardView {
   let slots: ClosedRange<Int>
   var leader: NodeAddress
 
-  /// The session, once the shard has given its number out.
+  /// The session ID, once the shard has assigned one.
   private(set) var session: UInt64?
   var isOpening = false
   /// Calls that wait for the session, or for room in its window.
-  var waiting: [Call] = []
-  /// The numbers of the session's first command, and of the next one.
+  var waiting: Deque<Call> = []
+  /// The sequence numbers of the session's first command and of its next one.
   private var (first, next): (UInt64, UInt64) = (1, 1)
-  /// Commands of the session without an answer, in order: a sequence is added at the end.
+  /// The sequence numbers that have no reply yet, in ascending order.
   private var outstanding: [UInt64] = []
 
-  /// How many commands of a session may be without acknowledgement; half of what a shard allows.
+  /// The maximum number of unacknowledged commands in a session: half of what a shard allows.
   static let windowMax: UInt64 = 512
 
   init(slots: ClosedRange<Int>, leader: NodeAddress) {
@@ -23,27 +25,27 @@ final class ShardView {
     self.leader = leader
   }
 
-  /// Every sequence below it is answered or given up.
+  /// Every sequence number below this one has completed or was abandoned.
   var floor: UInt64 { outstanding.first ?? next }
 
-  /// Whether one more command may be numbered.
+  /// Whether the session can take another command.
   var hasRoom: Bool { session != nil && next - floor < Self.windowMax }
 
   func begin(_ session: UInt64) {
     self.session = session
     isOpening = false
-    // Who does not know where it began cannot send a command in the place of one of these.
+    // A random start keeps other clients from guessing this session's sequence numbers.
     first = .random(in: 1..<1 << 62)
     next = first
     outstanding = []
   }
 
-  /// Forgets a session that the shard does not know any more.
+  /// Forgets a session that the shard has expired.
   func lose(_ session: UInt64) {
     if self.session == session { self.session = nil }
   }
 
-  /// Gives out the next number.
+  /// Assigns the next sequence number.
   func number() -> SessionNumber? {
     guard hasRoom, let session else { return nil }
     defer { next += 1 }
@@ -51,14 +53,14 @@ final class ShardView {
     return SessionNumber(shard: self, session: session, first: first, sequence: next)
   }
 
-  /// A command was answered, or given up.
+  /// Marks a command as completed or abandoned.
   func complete(_ number: SessionNumber) {
     guard number.session == session else { return }
     if let index = outstanding.firstIndex(of: number.sequence) { outstanding.remove(at: index) }
   }
 }
 
-/// Where a node listens for clients.
+/// The client address of a node.
 struct NodeAddress: Hashable, CustomStringConvertible {
   var host: String
   var port: Int
@@ -70,7 +72,7 @@ struct NodeAddress: Hashable, CustomStringConvertible {
     self.port = port
   }
 
-  /// Reads `host:port`; `nil` when it is not that.
+  /// Parses `host:port`; `nil` for anything else.
   init?(_ text: Substring) {
     guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
       (1...65_535).contains(port)
@@ -82,10 +84,10 @@ struct NodeAddress: Hashable, CustomStringConvertible {
   }
 }
 
-/// Which shard has a slot, as the nodes tell.
+/// The slot map: which shard owns each hash slot, as reported by the nodes.
 struct Topology {
   private(set) var shards: [ShardView] = []
-  /// By slot, the index into `shards`.
+  /// The index into `shards` for each slot.
   private var owners: [Int32] = []
   private(set) var nodes: [NodeAddress] = []
 
@@ -94,8 +96,8 @@ struct Topology {
     return shards[Int(owners[slot])]
   }
 
-  /// Takes in a reply to CLUSTER SLOTS; shards that there were before keep their sessions. False when
-  /// it is none.
+  /// Applies a reply to CLUSTER SLOTS. Unchanged shards keep their sessions. Returns false if the
+  /// reply is malformed.
   mutating func update(_ reply: StoreReply) -> Bool {
     guard let ranges = reply.array, !ranges.isEmpty else { return false }
     var updated: [ShardView] = []
@@ -122,7 +124,7 @@ struct Topology {
     return true
   }
 
-  /// Notes a node that was heard of.
+  /// Adds a node to the known nodes.
   mutating func learn(_ node: NodeAddress) {
     if !nodes.contains(node) { nodes.append(node) }
   }

@@ -1,16 +1,16 @@
-/// What may be an argument of a command: a text, bytes, or a number, which is sent as decimals.
+/// An argument of a command: a string, bytes, or a number, which is sent in decimal.
 public protocol StoreArgument: Sendable {
   /// Appends the argument's bytes.
   func append(to bytes: inout [UInt8])
 }
 
 extension String: StoreArgument {
-  /// Appends the text as UTF-8.
+  /// Appends the string as UTF-8.
   public func append(to bytes: inout [UInt8]) { bytes.append(contentsOf: utf8) }
 }
 
 extension Substring: StoreArgument {
-  /// Appends the text as UTF-8.
+  /// Appends the string as UTF-8.
   public func append(to bytes: inout [UInt8]) { bytes.append(contentsOf: utf8) }
 }
 
@@ -20,7 +20,7 @@ extension [UInt8]: StoreArgument {
 }
 
 extension StoreArgument where Self: BinaryInteger {
-  /// Appends the number in decimals.
+  /// Appends the number in decimal.
   public func append(to bytes: inout [UInt8]) { bytes.append(contentsOf: String(self).utf8) }
 }
 
@@ -36,7 +36,7 @@ extension UInt32: StoreArgument {}
 extension UInt64: StoreArgument {}
 
 extension Double: StoreArgument {
-  /// Appends the number as Swift prints it, which reads back to the same.
+  /// Appends the number as Swift prints it, which parses back to the same value.
   public func append(to bytes: inout [UInt8]) { bytes.append(contentsOf: String(self).utf8) }
 }
 
@@ -45,12 +45,13 @@ extension Double: StoreArgument {
 public struct StoreCommand: Sendable {
   let words: [[UInt8]]
 
-  /// Makes a command of its name and arguments, keys among them, in the order of the Redis command.
+  /// Makes a command from its name and arguments, including keys, in the order of the Redis
+  /// command.
   public init(_ name: String, _ arguments: any StoreArgument...) {
     self.init(name, arguments: arguments)
   }
 
-  /// Makes a command of its name and a list of arguments.
+  /// Makes a command from its name and an array of arguments.
   public init(_ name: String, arguments: [any StoreArgument]) {
     var words = [Array(name.utf8)]
     words.reserveCapacity(arguments.count + 1)
@@ -66,16 +67,16 @@ public struct StoreCommand: Sendable {
   public var name: String { String(decoding: words[0], as: UTF8.self) }
 }
 
-/// Writes requests as RESP arrays of bulk strings.
+/// Encodes requests as RESP arrays of bulk strings.
 package enum RequestEncoding {
-  /// A whole request.
+  /// Encodes a whole request.
   package static func request(_ words: [[UInt8]]) -> [UInt8] {
     var bytes: [UInt8] = []
     appendHead(words.count, to: &bytes)
     return bytes + self.words(words)
   }
 
-  /// The words of a request, without the head that says how many they are.
+  /// Encodes the words of a request, without the array header.
   static func words(_ words: [[UInt8]]) -> [UInt8] {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(words.reduce(0) { $0 + $1.count + 16 })

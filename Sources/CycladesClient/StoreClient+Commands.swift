@@ -1,22 +1,21 @@
 import CycladesTransport
 
-/// The commands that most programs need, with typed replies. Everything else goes through
-/// ``StoreClient/send(_:_:)``.
+/// Common commands, with typed replies. Use ``StoreClient/send(_:_:)`` for all others.
 extension StoreClient {
-  /// The value of a key; `nil` when there is none.
+  /// Returns the value of a key; `nil` if the key does not exist.
   public func get(_ key: some StoreArgument) async throws(StoreClientError) -> [UInt8]? {
     let reply = try await send("GET", key)
-    return reply.isNull ? nil : try demand(reply, reply.bytes, "GET")
+    return reply.isNull ? nil : try unwrap(reply, reply.bytes, "GET")
   }
 
-  /// The value of a key as text; `nil` when there is none.
+  /// Returns the value of a key as a string; `nil` if the key does not exist.
   public func getString(_ key: some StoreArgument) async throws(StoreClientError) -> String? {
     try await get(key).map { String(decoding: $0, as: UTF8.self) }
   }
 
   /// Sets the value of a key.
   ///
-  /// - Parameter lifetime: after which the key ends, rounded up to whole milliseconds; `nil` is never.
+  /// `lifetime` is the key's TTL, rounded up to whole milliseconds; `nil` for no expiry.
   public func set(
     _ key: some StoreArgument, _ value: some StoreArgument, lifetime: Duration? = nil
   ) async throws(StoreClientError) {
@@ -27,50 +26,50 @@ extension StoreClient {
     }
   }
 
-  /// Sets the value of a key that there is not; returns whether it was set.
+  /// Sets the value of a key if the key does not exist. Returns whether it was set.
   public func setIfAbsent(
     _ key: some StoreArgument, _ value: some StoreArgument
   ) async throws(StoreClientError) -> Bool {
     try await !send("SET", key, value, "NX").isNull
   }
 
-  /// Deletes a key; returns whether there was one.
+  /// Deletes a key. Returns whether it existed.
   @discardableResult
   public func delete(_ key: some StoreArgument) async throws(StoreClientError) -> Bool {
     let reply = try await send("DEL", key)
-    return try demand(reply, reply.integer, "DEL") > 0
+    return try unwrap(reply, reply.integer, "DEL") > 0
   }
 
-  /// Whether there is a key.
+  /// Returns whether a key exists.
   public func exists(_ key: some StoreArgument) async throws(StoreClientError) -> Bool {
     let reply = try await send("EXISTS", key)
-    return try demand(reply, reply.integer, "EXISTS") > 0
+    return try unwrap(reply, reply.integer, "EXISTS") > 0
   }
 
-  /// Adds to the integer value of a key, 0 when there is none; returns the sum.
+  /// Adds to the integer value of a key, treating a missing key as 0. Returns the new value.
   @discardableResult
   public func increment(
     _ key: some StoreArgument, by amount: Int = 1
   ) async throws(StoreClientError) -> Int {
     let reply = try await send("INCRBY", key, amount)
-    return try demand(reply, reply.integer, "INCRBY")
+    return try unwrap(reply, reply.integer, "INCRBY")
   }
 
-  /// Lets a key end after a time, rounded up to whole milliseconds; returns whether there was one.
+  /// Sets the TTL of a key, rounded up to whole milliseconds. Returns whether the key exists.
   @discardableResult
   public func expire(
     _ key: some StoreArgument, after lifetime: Duration
   ) async throws(StoreClientError) -> Bool {
     let reply = try await send("PEXPIRE", key, Self.milliseconds(lifetime))
-    return try demand(reply, reply.integer, "PEXPIRE") > 0
+    return try unwrap(reply, reply.integer, "PEXPIRE") > 0
   }
 
-  /// Rounded up, as a key must not end before its time. Beyond 292 years it is all the same.
+  /// Rounds up, because a key must not expire early. Clamps at 292 years.
   private static func milliseconds(_ lifetime: Duration) -> Int {
     Int((lifetime.nanosecondsClamped + 999_999) / 1_000_000)
   }
 
-  private func demand<T>(
+  private func unwrap<T>(
     _ reply: StoreReply, _ value: T?, _ command: String
   ) throws(StoreClientError) -> T {
     guard let value else {

@@ -1,15 +1,15 @@
 import CycladesTransport
 import Logging
 
-/// The connections of a client: made when they are needed, and again after a pause when they fail.
+/// Connection management: connections open on demand, and reconnect with exponential backoff.
 extension StoreClient {
-  private static let firstPause = Duration.milliseconds(50)
-  private static let pausesMax = 5
+  private static let initialBackoff = Duration.milliseconds(50)
+  private static let backoffDoublingsMax = 5
 
-  /// The connection to a node; made when there is none, and when it is time to try again.
+  /// The connection to a node. Opens it if there is none, or if its backoff has expired.
   func link(to address: NodeAddress) -> NodeLink {
     if let link = links[address] {
-      if case .failed = link.state, !link.isResting { start(link) }
+      if case .failed = link.state, !link.isBackingOff { start(link) }
       return link
     }
     let link = NodeLink(address)
@@ -18,10 +18,10 @@ extension StoreClient {
     return link
   }
 
-  /// Has a task connect, then read replies until the connection ends.
+  /// Starts a task that connects and then reads replies until the connection closes.
   ///
-  /// The task holds the client only while it tells it something: a client that nobody else holds is
-  /// gone, and its connections with it.
+  /// The task holds the client weakly, so that an unreferenced client is deallocated and its
+  /// connections close.
   private func start(_ link: NodeLink) {
     link.state = .connecting
     link.parser = ReplyParser()
@@ -45,23 +45,24 @@ extension StoreClient {
     }
   }
 
-  /// The link that the calling task reads for; `nil` when it was given up from outside, and perhaps
-  /// begun anew.
+  /// The link that the calling task reads for; `nil` if the task was cancelled, in which case the
+  /// link may already have a new task.
   private func ownLink(to address: NodeAddress) -> NodeLink? {
     Task.isCancelled ? nil : links[address]
   }
 
   private func received(_ bytes: consuming Slice, from address: NodeAddress) throws {
     guard let link = ownLink(to: address) else { return }
-    link.movedAt = .now
+    link.progressAt = .now
     var items: [ReplyParser.Item] = []
     do throws(ReplyParser.Violation) {
       try link.parser.take(bytes.span, into: &items)
     } catch {
       for item in items { received(item, on: link) }
-      // Sent again, its call would have the same answer, and cut off all others again.
-      if let call = link.takeOldest(), !call.isOver {
-        end(
+      // Do not retry this call: it would get the same reply and break the connection for the others
+      // again.
+      if let call = link.takeOldest(), !call.isComplete {
+        complete(
           call,
           .failure(
             StoreClientError(.badReply, .done, "\(call.name): the reply is unreadable: \(error)")))
@@ -73,7 +74,7 @@ extension StoreClient {
   }
 
   private func ended(_ address: NodeAddress) {
-    if let link = ownLink(to: address) { lose(link) }
+    if let link = ownLink(to: address) { connectionLost(link) }
   }
 
   private func opened(_ address: NodeAddress, _ writer: ConnectionWriter) {
@@ -99,40 +100,42 @@ extension StoreClient {
     for call in link.takeBacklog() { dispatchAgain(call) }
   }
 
-  /// A call that waited for a connection goes on: perhaps elsewhere by now.
+  /// Routes a call that waited for a connection again, because its leader may have changed.
   private func dispatchAgain(_ call: Call) {
-    guard !call.isOver else { return }
+    guard !call.isComplete else { return }
     dispatch(call)
   }
 
-  /// Writes what calls have added by then, in one go.
+  /// Schedules one write for all requests that are queued by the time it runs.
   func writeSoon(_ link: NodeLink) {
     guard link.writing == nil, let writer = link.writer else { return }
     link.writing = Task { await self.write(link, writer) }
   }
 
   private func write(_ link: NodeLink, _ writer: ConnectionWriter) async {
-    // Cancelled when its connection is lost: what waits by then is for the next one.
+    // The task is cancelled when its connection is lost. Bytes queued after that belong to the next
+    // connection.
     while !Task.isCancelled, let bytes = link.takeOutgoing() {
       do {
         try await writer.write(bytes)
       } catch {
-        // Its reader learns the same, and ends the link.
+        // The reader gets the same error and closes the link.
         break
       }
     }
     if !Task.isCancelled { link.writing = nil }
   }
 
-  /// A connection is gone: what was on it may or may not have been carried out, and is asked for
-  /// again.
+  /// Handles a lost connection. The calls in flight may or may not have run, and are retried where
+  /// that is safe.
   ///
-  /// - Parameter isUnread: the server has said that it reads no further, so nothing of that was carried out.
-  func lose(_ link: NodeLink, isUnread: Bool = false) {
+  /// - Parameter isUnread: The server has reported that it stopped reading, so none of those calls
+  ///   ran.
+  func connectionLost(_ link: NodeLink, isUnread: Bool = false) {
     if case .failed = link.state { return }
-    let pause = Self.firstPause * (1 << min(link.failures, Self.pausesMax))
-    // Anything from half of the pause on: clients that lost one server do not return as one.
-    link.state = .failed(until: .now + pause * Double.random(in: 0.5...1))
+    let backoff = Self.initialBackoff * (1 << min(link.failures, Self.backoffDoublingsMax))
+    // Add jitter, so that clients that lost the same server do not reconnect together.
+    link.state = .failed(until: .now + backoff * Double.random(in: 0.5...1))
     link.failures += 1
     statistics.lostConnections += 1
     link.writer = nil
@@ -142,12 +145,12 @@ extension StoreClient {
     let kept = link.takeBacklog()
     guard !isClosed else { return }
     refresh()
-    for call in sent where !call.isOver && call.id != 0 {
+    for call in sent where !call.isComplete && call.id != 0 {
       call.link = nil
       call.sentAt = nil
       if !isUnread { call.mayHaveRun = true }
-      if call.mayRepeat { dispatch(call) } else { retryLater(call) }
+      if call.mayRetry { dispatch(call) } else { retryLater(call) }
     }
-    for call in kept where !call.isOver { dispatch(call) }
+    for call in kept where !call.isComplete { dispatch(call) }
   }
 }

@@ -1,21 +1,23 @@
 import CycladesTransport
+internal import DequeModule
 import Logging
 
-/// How calls find their node, and what replies do to them.
+/// Routing, retries, and the handling of replies.
 extension StoreClient {
-  /// How long a call waits that was refused because there is no leader yet, or too much to do.
-  private static let pause = Duration.milliseconds(20)
+  /// The delay before retrying a call that was refused because a shard has no leader or is
+  /// overloaded.
+  private static let retryDelay = Duration.milliseconds(20)
 
-  /// Sends a call on its way: to its session first when it needs a number.
+  /// Routes a call to its node, first assigning a sequence number if it needs one.
   func dispatch(_ call: Call) {
-    guard !call.isOver else { return }
+    guard !call.isComplete else { return }
     guard let slot = call.slot else { return send(call, to: anyNode()) }
     guard let shard = topology.shard(of: slot) else {
       refresh()
       return retryLater(call)
     }
     if call.effect == .numbered, call.number == nil {
-      // Behind those that wait already.
+      // Queue after the calls that are already waiting.
       guard shard.waiting.isEmpty, let number = shard.number() else {
         shard.waiting.append(call)
         if shard.session == nil { openSession(shard) }
@@ -26,28 +28,28 @@ extension StoreClient {
     send(call, to: node(for: shard))
   }
 
-  /// The leader of a shard, or while it cannot be reached some other node, which knows the next. One
-  /// that failed is tried again when its pause is over, however many others can be reached: nobody
-  /// else would.
+  /// The leader of a shard or, while the leader is unreachable, another node, which can redirect to
+  /// its successor. The leader is tried again when its backoff expires even if other nodes are
+  /// reachable, because nothing else would reconnect to it.
   private func node(for shard: ShardView) -> NodeAddress {
-    links[shard.leader]?.isResting == true ? anyNode() : shard.leader
+    links[shard.leader]?.isBackingOff == true ? anyNode() : shard.leader
   }
 
-  /// A node that can be reached, in turn; else one that may be tried again.
+  /// A connected node, chosen round-robin; otherwise one that is not backing off, if any.
   private func anyNode() -> NodeAddress {
-    turn += 1
+    roundRobin += 1
     let nodes = topology.nodes
     let ready = nodes.filter { links[$0]?.isReady == true }
-    if !ready.isEmpty { return ready[turn % ready.count] }
-    let open = nodes.filter { links[$0]?.isResting != true }
-    return open.isEmpty ? nodes[turn % nodes.count] : open[turn % open.count]
+    if !ready.isEmpty { return ready[roundRobin % ready.count] }
+    let open = nodes.filter { links[$0]?.isBackingOff != true }
+    return open.isEmpty ? nodes[roundRobin % nodes.count] : open[roundRobin % open.count]
   }
 
   private func send(_ call: Call, to address: NodeAddress) {
     let link = link(to: address)
     switch link.state {
     case .ready: put(call, on: link)
-    case .connecting: link.keep(call)
+    case .connecting: link.addToBacklog(call)
     case .failed: retryLater(call)
     }
   }
@@ -59,12 +61,12 @@ extension StoreClient {
     writeSoon(link)
   }
 
-  /// Sends a call again after a pause; ends it when it must not be repeated.
+  /// Retries a call after a delay, or fails it if a retry is not safe.
   func retryLater(_ call: Call) {
-    guard call.mayRepeat else {
+    guard call.mayRetry else {
       return fail(call, .timedOut, "the connection was lost before the answer")
     }
-    call.retryAt = .now + Self.pause
+    call.retryAt = .now + Self.retryDelay
   }
 
   // MARK: - Sessions
@@ -74,8 +76,8 @@ extension StoreClient {
     shard.isOpening = true
     let slot = shard.slots.lowerBound
     let words = ["CYCLADES", "SESSION", String(slot)].map { Array($0.utf8) }
-    // One that was begun in vain is forgotten by the shard in time, so it may be repeated.
-    begin(words, slot: slot, .none, by: .now + configuration.patience) { result in
+    // This is safe to retry, because the shard eventually expires unused sessions.
+    begin(words, slot: slot, .none, by: .now + configuration.timeout) { result in
       shard.isOpening = false
       let waiting = shard.waiting
       switch result {
@@ -89,9 +91,9 @@ extension StoreClient {
         for call in waiting { self.fail(call, .badReply, "the shard gave out no session") }
       case .failure(let error):
         shard.waiting = []
-        for call in waiting where !call.isOver {
+        for call in waiting where !call.isComplete {
           if error.code == .server {
-            self.end(call, .failure(error))
+            self.complete(call, .failure(error))
           } else {
             self.retryLater(call)
           }
@@ -100,26 +102,23 @@ extension StoreClient {
     }
   }
 
-  /// Sends those calls that waited for a number and may have one now.
+  /// Sends the waiting calls for which the session now has room.
   func admitWaiting(_ shard: ShardView) {
     guard !isClosed, !shard.waiting.isEmpty else { return }
-    var admitted = 0
-    while admitted < shard.waiting.count {
-      let call = shard.waiting[admitted]
-      if !call.isOver {
+    while let call = shard.waiting.first {
+      if !call.isComplete {
         guard let number = shard.number() else { break }
         call.number = number
         send(call, to: node(for: shard))
       }
-      admitted += 1
+      shard.waiting.removeFirst()
     }
-    shard.waiting.removeFirst(admitted)
     if !shard.waiting.isEmpty, shard.session == nil { openSession(shard) }
   }
 
   // MARK: - Replies
 
-  /// Takes in the reply to the oldest call of a link.
+  /// Handles the reply to the oldest call of a link.
   func received(_ item: ReplyParser.Item, on link: NodeLink) {
     if case .push = item { return }
     guard let call = link.takeOldest() else {
@@ -128,75 +127,77 @@ extension StoreClient {
     }
     call.link = nil
     call.sentAt = nil
-    // As for a value that is too large. That is nothing against the calls of others behind it. A script may say
-    // the same, and the server go on.
+    // After a protocol error, such as an oversized value, the server stops reading, so the calls
+    // pipelined after this one did not run. A script can return the same text without that effect.
     if case .failure(let error) = item, error.description.hasPrefix("ERR Protocol error"),
       !call.runsScript
     {
-      if !call.isOver { fail(call, .server, error.description, error) }
+      if !call.isComplete { fail(call, .server, error.description, error) }
       link.task?.cancel()
-      return lose(link, isUnread: true)
+      return connectionLost(link, isUnread: true)
     }
-    guard !call.isOver else { return }
+    guard !call.isComplete else { return }
     switch item {
-    case .reply(let reply): end(call, .success(reply))
-    case .failure(let error): refused(call, error)
+    case .reply(let reply): complete(call, .success(reply))
+    case .failure(let error): handleError(call, error)
     case .push: break
     }
   }
 
-  private func refused(_ call: Call, _ error: StoreServerError) {
+  private func handleError(_ call: Call, _ error: StoreServerError) {
     switch error.kind {
     case "MOVED":
-      follow(error, call)
+      followRedirect(error, call)
     case "CLUSTERDOWN", "TRYAGAIN", "LOADING":
       refresh()
-      call.retryAt = .now + Self.pause
+      call.retryAt = .now + Self.retryDelay
     case "UNKNOWNOUTCOME":
       call.mayHaveRun = true
       refresh()
       retryLater(call)
-    // A session of which the shard takes no more numbers is of no more use than one that it has forgotten.
+    // A session whose sequence numbers the shard rejects is as useless as an expired one.
     case "NOSESSION", "STALESEQUENCE":
-      guard let number = call.number else { return endAsRefused(call, error) }
+      guard let number = call.number else { return completeWithServerError(call, error) }
       number.shard.lose(number.session)
-      // Those that wait for a number of this session may be for another shard by now.
+      // The calls waiting for this session may belong to another shard by now.
       let waiting = number.shard.waiting
       number.shard.waiting = []
-      for call in waiting where !call.isOver { retryLater(call) }
+      for call in waiting where !call.isComplete { retryLater(call) }
       if call.mayHaveRun {
         return fail(call, .timedOut, "the shard has given up the session")
       }
       call.number = nil
-      // Or the shard was split before the session began, and another one has the key.
+      // The shard may also have been split before the session began, so that another shard owns the
+      // key.
       refresh()
-      call.retryAt = .now + Self.pause
+      call.retryAt = .now + Self.retryDelay
     case "OOM", "NOAUTH", "NOPERM":
-      // A node says so before anybody looks at the session: of an earlier attempt it tells nothing.
-      guard call.number != nil, call.mayHaveRun else { return endAsRefused(call, error) }
+      // A node returns these before it checks the session, so they say nothing about an earlier
+      // attempt.
+      guard call.number != nil, call.mayHaveRun else { return completeWithServerError(call, error) }
       retryLater(call)
     case "REPLYLOST":
-      end(
+      complete(
         call,
         .failure(StoreClientError(.replyLost, .done, "\(call.name): \(error.description)", error)))
     default:
-      endAsRefused(call, error)
+      completeWithServerError(call, error)
     }
   }
 
-  private func endAsRefused(_ call: Call, _ error: StoreServerError) {
+  private func completeWithServerError(_ call: Call, _ error: StoreServerError) {
     let mayHaveWritten = call.runsScript && error.kind != "NOSCRIPT"
     let outcome = mayHaveWritten ? StoreClientError.Outcome.unknown : .notDone
-    end(
+    complete(
       call,
       .failure(StoreClientError(.server, outcome, "\(call.name): \(error.description)", error)))
   }
 
-  /// Goes where a node says that a slot is.
-  private func follow(_ error: StoreServerError, _ call: Call) {
+  /// Follows a MOVED redirection.
+  private func followRedirect(_ error: StoreServerError, _ call: Call) {
     let words = error.description.split(separator: " ")
     guard words.count == 3, let slot = Int(words[1]), let address = NodeAddress(words[2]) else {
-      return endAsRefused(call, error)
+      return completeWithServerError(call, error)
     }
     topology.learn(address)
     topology.shard(of: slot)?.leader = address
@@ -204,24 +205,24 @@ extension StoreClient {
     statistics.redirections += 1
     // Other slots may have moved with this one: after a split, half of a shard's.
     refresh()
-    // Two nodes may each take the other for the leader until the election is over.
+    // During an election, two nodes may each redirect to the other.
     if call.redirections % 4 == 0 {
-      call.retryAt = .now + Self.pause
-    } else if links[address]?.isResting == true {
-      call.retryAt = .now + Self.pause
+      call.retryAt = .now + Self.retryDelay
+    } else if links[address]?.isBackingOff == true {
+      call.retryAt = .now + Self.retryDelay
     } else {
       send(call, to: address)
     }
   }
 
-  /// Asks some node which nodes lead which shards.
+  /// Refreshes the slot map from any node.
   func refresh() {
     guard !isRefreshing, !isClosed else { return }
     isRefreshing = true
     let words = ["CLUSTER", "SLOTS"].map { Array($0.utf8) }
     begin(words, slot: nil, .none, by: .now + .seconds(2)) { result in
       if case .success(let reply) = result { _ = self.topology.update(reply) }
-      // Not again at once: many calls find out at the same time.
+      // Rate-limit refreshes: many calls discover a stale map at the same time.
       Task { [weak self, executor = self.executor] in
         try? await executor.sleep(for: .milliseconds(50))
         await self?.endRefreshing()

@@ -6,8 +6,8 @@
   extension StoreClient: Service {
     /// Runs until a graceful shutdown or a cancellation, then closes the client.
     ///
-    /// Give it to a service group before everything that uses it: services are shut down last
-    /// first.
+    /// List the client in a service group before the services that use it, because services shut
+    /// down in reverse order.
     public nonisolated func run() async throws {
       try? await gracefulShutdown()
       await close()

@@ -1,14 +1,14 @@
-/// Many commands at a time, for those who fill a store.
+/// Batching of commands, for bulk loads.
 extension StoreClient {
-  /// Commands that are carried out together, all of them on keys of one shard.
+  /// Commands for one shard that run together as one request.
   private struct Step {
     let slot: Int
-    /// Their places among all.
+    /// The commands' positions in the caller's array.
     var indices: [Int] = []
     var words: [[UInt8]] = []
     var byteCount = 0
 
-    /// Few enough that others on the shard need not wait.
+    /// The limits are small enough not to delay other clients of the shard.
     static let (commandsMax, bytesMax) = (64, 64 << 10)
     var isFull: Bool { indices.count == Self.commandsMax || byteCount > Self.bytesMax }
 
@@ -22,16 +22,16 @@ extension StoreClient {
     var request: [[UInt8]] { [Array("EXEC".utf8), Array(String(indices.count).utf8)] + words }
   }
 
-  /// Does what ``sendAll(_:)`` does, several commands in one request: a session counts requests, a shard writes each
-  /// into its log, and both cost more than a small command does.
+  /// Like ``sendAll(_:)``, but with several commands per request. Each request costs a sequence
+  /// number and a log record, and both are more expensive than a small command.
   package func sendInSteps(
     _ commands: [StoreCommand]
   ) async -> [Result<StoreReply, StoreClientError>] {
     var (steps, open, single) = ([Step](), [Int: Step](), [Int]())
     for (index, command) in commands.enumerated() {
       let size = command.words.reduce(0) { $0 + $1.count }
-      // What cannot be placed is refused where it is sent alone.
-      guard size < Step.bytesMax, let slot = try? place(command).slot,
+      // A command that cannot be routed is sent alone, and gets its error that way.
+      guard size < Step.bytesMax, let slot = try? route(command).slot,
         let shard = topology.shard(of: slot)
       else {
         single.append(index)
@@ -44,11 +44,11 @@ extension StoreClient {
     }
     steps += open.values
     var results = [Result<StoreReply, StoreClientError>?](repeating: nil, count: commands.count)
-    let deadline = ContinuousClock.now + configuration.patience
+    let deadline = ContinuousClock.now + configuration.timeout
     let replies = steps.map { step in
       let reply = PendingReply(of: self)
       reply.call =
-        begin(step.request, slot: step.slot, .numbered, by: deadline) { reply.resolve($0) }?.id
+        begin(step.request, slot: step.slot, .numbered, by: deadline) { reply.complete($0) }?.id
       return reply
     }
     for (step, reply) in zip(steps, replies) {
@@ -57,7 +57,7 @@ extension StoreClient {
         for (index, reply) in zip(step.indices, reply.array ?? []) {
           if case .error = reply { single.append(index) } else { results[index] = .success(reply) }
         }
-      // The shard was split meanwhile, or one of the commands is not to be carried out.
+      // The shard was split meanwhile, or the server rejected one of the commands.
       case .failure(let error) where error.code == .server: single += step.indices
       case .failure(let error): for index in step.indices { results[index] = .failure(error) }
       }

@@ -1,7 +1,7 @@
 public import CycladesTransport
 public import Logging
 
-/// A client of a Cyclades cluster that keeps the promises of the store across failures.
+/// A client for a Cyclades cluster that applies writes exactly once across failovers.
 ///
 /// ```swift
 /// let client = try await StoreClient.connect(to: ["10.0.0.1:7001", "10.0.0.2:7001"], logger: logger)
@@ -11,23 +11,24 @@ public import Logging
 /// await client.close()
 /// ```
 ///
-/// It learns which node leads which shard, follows it through failures, moves and membership changes,
-/// and pipelines the commands of all tasks over one connection to each node. Every command that
-/// changes keys is numbered within a session; so it can be repeated after a lost connection or a dead
-/// leader, and is carried out exactly once. Only when ``StoreClientConfiguration/patience`` is over
-/// before an answer came is the outcome unknown, and the error says so.
+/// The client learns which node leads each shard, follows leaders through failovers, shard moves
+/// and membership changes, and pipelines the commands of all tasks over one connection per node.
+/// Every command that writes keys has a sequence number in a session, which the shard uses to
+/// deduplicate it. A write can therefore be retried after a lost connection or a failed leader, and
+/// still runs exactly once. Its outcome is unknown only if ``StoreClientConfiguration/timeout``
+/// expires before a reply arrives, and the error says so.
 ///
-/// Commands of one task that awaits each of them take effect in that order; those under way at the
-/// same time in any. An error's ``StoreClientError/outcome`` tells *done*, *not done* and *unknown*
-/// apart. Commands that belong to a connection (MULTI, SUBSCRIBE, SELECT) or may wait (BLPOP) are
-/// refused; ``transaction(_:)`` does what MULTI does.
+/// Commands that a task awaits one by one take effect in that order; concurrent commands take
+/// effect in any order. An error's ``StoreClientError/outcome`` distinguishes *done*, *not done*
+/// and *unknown*. Commands that depend on connection state (MULTI, SUBSCRIBE, SELECT) or may block
+/// (BLPOP) are refused. Use ``transaction(_:)`` instead of MULTI.
 ///
-/// The client is an actor that lives on the reactor of its connections: give it one of yours, or it
-/// starts a thread of its own. Usable from any task.
+/// The client is an actor that runs on the reactor (event loop) of its connections. Pass one of
+/// yours, or it starts its own thread. Any task may use it.
 public actor StoreClient {
   /// The executor of the client and its connections.
   public nonisolated let executor: ReactorExecutor
-  /// The thread that is the client's own.
+  /// The reactor thread that the client started itself, if any.
   let ownThread: ReactorGroup?
   let configuration: StoreClientConfiguration
   let logger: Logger
@@ -35,17 +36,17 @@ public actor StoreClient {
   var topology = Topology()
   var commands = CommandTable(.null)
   var links: [NodeAddress: NodeLink] = [:]
-  /// All calls that are not over, by number.
+  /// All pending calls, by ID.
   var calls: [UInt64: Call] = [:]
   private var lastID: UInt64 = 0
   var isRefreshing = false
   private var isTicking = false
   var isClosed = false
   let seeds: [NodeAddress]
-  /// What the client did so far.
+  /// The client's counters.
   public internal(set) var statistics = StoreClientStatistics()
-  /// Turns through the nodes for calls that any will do for.
-  var turn = 0
+  /// The round-robin counter for calls that can go to any node.
+  var roundRobin = 0
 
   private init(
     _ seeds: [NodeAddress], on executor: ReactorExecutor, owning thread: ReactorGroup?,
@@ -63,18 +64,18 @@ public actor StoreClient {
   }
 
   /// The client runs on the thread of its reactor.
-  public nonisolated var unownedExecutor: UnownedSerialExecutor {
-    unsafe executor.asUnownedSerialExecutor()
-  }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { executor.actorExecutor }
 
-  /// Connects to a cluster through any of its nodes that answers.
+  /// Connects to a cluster through the first of its nodes that answers.
   ///
   /// - Parameters:
-  ///   - servers: client addresses of some nodes as `host:port`, better the cluster ports: through a
-  ///     plain port everything works, but is forwarded.
-  ///   - executor: the reactor to live on; without one the client starts a thread of its own.
-  /// - Throws: ``StoreClientError`` with code `unreachable` when no server answers within
-  ///   ``StoreClientConfiguration/patience``.
+  ///   - servers: The client addresses of some nodes, as `host:port`. Prefer the cluster ports: a
+  ///     plain port works too, but forwards commands.
+  ///   - executor: The reactor to run on. Without one, the client starts its own thread.
+  ///   - configuration: The timeouts, credentials and limits.
+  ///   - logger: The logger for connection events.
+  /// - Throws:
+  ///   ``StoreClientError`` with code `unreachable` if no server answers within ``StoreClientConfiguration/timeout``.
   public static func connect(
     to servers: [String], on executor: ReactorExecutor? = nil,
     configuration: StoreClientConfiguration = StoreClientConfiguration(),
@@ -112,7 +113,7 @@ public actor StoreClient {
 
   private func learn() async throws(StoreClientError) {
     for seed in seeds { topology.learn(seed) }
-    let deadline = ContinuousClock.now + configuration.patience
+    let deadline = ContinuousClock.now + configuration.timeout
     let slots = try await ask([Array("CLUSTER".utf8), Array("SLOTS".utf8)], by: deadline)
     guard topology.update(slots) else {
       throw StoreClientError(
@@ -137,7 +138,7 @@ public actor StoreClient {
     }
   }
 
-  /// Ends all connections; calls without a reply fail with `closed`. Safe to call more than once.
+  /// Closes all connections. Pending calls fail with `closed`. Safe to call more than once.
   public func close() async { await close(because: "the client was closed") }
 
   private func close(because reason: String) async {
@@ -156,10 +157,10 @@ public actor StoreClient {
 
   /// Sends a command with its arguments and returns the reply.
   ///
-  /// The cluster itself tells where the keys of a command are and whether it changes them, so every
-  /// command of the store can be sent.
+  /// The client gets each command's key positions and flags from the cluster, so it needs no
+  /// built-in knowledge of the command.
   ///
-  /// - Throws: ``StoreClientError``; of an error that the server answered the code is `server`.
+  /// - Throws: ``StoreClientError``, with code `server` for an error reply.
   public func send(
     _ name: String, _ arguments: any StoreArgument...
   ) async throws(StoreClientError) -> StoreReply {
@@ -168,24 +169,24 @@ public actor StoreClient {
 
   /// Sends a command; see ``send(_:_:)``.
   public func send(_ command: StoreCommand) async throws(StoreClientError) -> StoreReply {
-    let (words, slot, effect) = try place(command)
-    let deadline = ContinuousClock.now + configuration.patience
+    let (words, slot, effect) = try route(command)
+    let deadline = ContinuousClock.now + configuration.timeout
     return try await perform(words, slot: slot, effect, by: deadline).get()
   }
 
-  /// Sends commands all at once and returns what became of each, in their order. They may take
-  /// effect in any order, and do not depend on each other's success.
+  /// Pipelines commands and returns their results in the same order. The commands may take effect
+  /// in any order, and each succeeds or fails on its own.
   public func sendAll(
     _ commands: [StoreCommand]
   ) async -> [Result<StoreReply, StoreClientError>] {
-    let deadline = ContinuousClock.now + configuration.patience
+    let deadline = ContinuousClock.now + configuration.timeout
     var results = [Result<StoreReply, StoreClientError>?](repeating: nil, count: commands.count)
     var started: [(index: Int, reply: PendingReply)] = []
     for (index, command) in commands.enumerated() {
       do throws(StoreClientError) {
-        let (words, slot, effect) = try place(command)
+        let (words, slot, effect) = try route(command)
         let reply = PendingReply(of: self)
-        let call = begin(words, slot: slot, effect, by: deadline) { reply.resolve($0) }
+        let call = begin(words, slot: slot, effect, by: deadline) { reply.complete($0) }
         reply.call = call?.id
         started.append((index, reply))
       } catch {
@@ -196,11 +197,10 @@ public actor StoreClient {
     return results.map { $0! }
   }
 
-  /// Carries commands out as one step, all of them or none: what MULTI and EXEC do, in one request,
-  /// exactly once.
+  /// Runs commands atomically and exactly once, like MULTI and EXEC in a single request.
   ///
-  /// All keys must belong to one slot: give them the same `{tag}`. An error of one command is in its
-  /// place, as ``StoreReply/error(_:)``; the others are carried out all the same, as in Redis.
+  /// All keys must belong to one hash slot: give them the same `{tag}`. As in Redis, a command that
+  /// fails yields ``StoreReply/error(_:)`` at its position, and the other commands still run.
   ///
   /// - Throws: ``StoreClientError``; `crossSlot` when the keys do not belong to one slot.
   public func transaction(
@@ -209,7 +209,7 @@ public actor StoreClient {
     var common: Int?
     var words = [Array("EXEC".utf8), Array(String(commands.count).utf8)]
     for command in commands {
-      guard let slot = try place(command).slot else {
+      guard let slot = try route(command).slot else {
         throw StoreClientError(
           .unsupported, .notDone, "\(command.name) has no key, and cannot be in a transaction")
       }
@@ -219,7 +219,7 @@ public actor StoreClient {
       words += command.words
     }
     guard let common else { return [] }
-    let deadline = ContinuousClock.now + configuration.patience
+    let deadline = ContinuousClock.now + configuration.timeout
     let reply = try await perform(words, slot: common, .numbered, by: deadline).get()
     guard let replies = reply.array, replies.count == commands.count else {
       throw StoreClientError(.badReply, .done, "the reply to a transaction is \(reply)")
@@ -227,20 +227,22 @@ public actor StoreClient {
     return replies
   }
 
-  /// What is sent for a command, and where to, and what it may do; throws when it is not to be sent.
-  func place(
+  /// The words to send for a command, its hash slot and its effect. Throws if the command must not
+  /// be sent.
+  func route(
     _ command: StoreCommand
   ) throws(StoreClientError) -> (words: [[UInt8]], slot: Int?, effect: Call.Effect) {
     if Task.isCancelled {
       throw StoreClientError(.cancelled, .notDone, "\(command.name): the task was cancelled")
     }
     guard let entry = commands[command.words[0]] else {
-      // The server has the words for it.
+      // Send an unknown command anyway, so that the caller gets the server's error.
       return (command.words, nil, .other)
     }
-    if let reservation = entry.reservation {
+    if let unsupportedReason = entry.unsupportedReason {
       throw StoreClientError(
-        .unsupported, .notDone, "\(command.name) cannot be sent by this client: \(reservation)")
+        .unsupported, .notDone,
+        "\(command.name) cannot be sent by this client: \(unsupportedReason)")
     }
     var slot: Int?
     for position in entry.keys(command.words) where position < command.words.count {
@@ -261,7 +263,7 @@ public actor StoreClient {
 
   // MARK: - Calls
 
-  /// A call whose result somebody will ask for; only to be touched as part of the actor.
+  /// The future result of a call. Isolated to the client's actor.
   final class PendingReply {
     private unowned let client: StoreClient
     var call: UInt64?
@@ -270,7 +272,7 @@ public actor StoreClient {
 
     init(of client: StoreClient) { self.client = client }
 
-    func resolve(_ result: Result<StoreReply, StoreClientError>) {
+    func complete(_ result: Result<StoreReply, StoreClientError>) {
       client.preconditionIsolated()
       if let waiter {
         waiter.resume(returning: result)
@@ -293,7 +295,7 @@ public actor StoreClient {
     _ words: [[UInt8]], slot: Int?, _ effect: Call.Effect, by deadline: ContinuousClock.Instant
   ) async -> Result<StoreReply, StoreClientError> {
     let reply = PendingReply(of: self)
-    reply.call = begin(words, slot: slot, effect, by: deadline) { reply.resolve($0) }?.id
+    reply.call = begin(words, slot: slot, effect, by: deadline) { reply.complete($0) }?.id
     return await result(of: reply)
   }
 
@@ -306,8 +308,8 @@ public actor StoreClient {
     }
   }
 
-  /// Waits as part of the actor. A closure that does not mention the actor would leave it for another thread,
-  /// where a reply that comes at the same moment is missed, and its caller waits forever.
+  /// Waits while isolated to the actor. A closure that does not capture the actor would run on
+  /// another thread, where it could miss a concurrent reply and leave its caller waiting forever.
   private func resolution(
     of reply: PendingReply
   ) async -> Result<StoreReply, StoreClientError> {
@@ -318,7 +320,7 @@ public actor StoreClient {
     if let call = calls[id] { fail(call, .cancelled, "the task was cancelled") }
   }
 
-  /// Starts a call; `nil` when it is over already.
+  /// Starts a call. Returns `nil` if it was refused at once.
   @discardableResult
   func begin(
     _ words: [[UInt8]], slot: Int?, _ effect: Call.Effect, by deadline: ContinuousClock.Instant,
@@ -345,33 +347,35 @@ public actor StoreClient {
     return call
   }
 
-  /// Ends a call with an error that says what is known of it.
+  /// Fails a call with an error that carries its outcome.
   func fail(
-    _ call: Call, _ code: StoreClientError.Code, _ reason: String, _ said: StoreServerError? = nil
+    _ call: Call, _ code: StoreClientError.Code, _ reason: String,
+    _ serverError: StoreServerError? = nil
   ) {
     let mayHaveRun = call.mayHaveRun || call.link != nil
     let outcome: StoreClientError.Outcome =
       mayHaveRun && call.effect != .none ? .unknown : .notDone
-    end(call, .failure(StoreClientError(code, outcome, "\(call.name): \(reason)", said)))
+    complete(
+      call, .failure(StoreClientError(code, outcome, "\(call.name): \(reason)", serverError)))
   }
 
-  func end(_ call: Call, _ result: Result<StoreReply, StoreClientError>) {
+  func complete(_ call: Call, _ result: Result<StoreReply, StoreClientError>) {
     calls[call.id] = nil
     statistics.commands += 1
-    call.end(result)
+    call.complete(result)
     guard let number = call.number else { return }
     number.shard.complete(number)
     admitWaiting(number.shard)
   }
 
-  /// Looks at the clock for as long as calls are under way.
+  /// Runs the timer for retries and timeouts while calls are pending.
   private func tickWhileBusy() {
     guard !isTicking else { return }
     isTicking = true
     Task { [weak self, executor] in
       while await self?.tick() == true {
         guard (try? await executor.sleep(for: .milliseconds(10))) != nil else {
-          // Nobody would look at the clock any more, nor at a connection.
+          // Without the reactor no timer fires and no connection is served.
           await self?.close(because: "the client's reactor has stopped")
           return
         }
@@ -379,24 +383,25 @@ public actor StoreClient {
     }
   }
 
-  /// Repeats what is due and gives up what is late; false when there is nothing left to look after.
+  /// Retries the calls that are due, and times out late calls and stalled connections. Returns
+  /// false when no call is pending.
   private func tick() -> Bool {
     let now = ContinuousClock.now
     for call in calls.values {
       if call.deadline <= now {
-        fail(call, .timedOut, "no answer within \(configuration.patience)")
+        fail(call, .timedOut, "no answer within \(configuration.timeout)")
       } else if let due = call.retryAt, due <= now {
         call.retryAt = nil
         dispatch(call)
       }
     }
     for link in links.values {
-      guard let since = link.stillSince(now), now - since > configuration.replyTimeout else {
+      guard let since = link.stalledSince(now), now - since > configuration.replyTimeout else {
         continue
       }
       logger.debug("a server does not answer", metadata: ["server": "\(link.address)"])
       link.task?.cancel()
-      lose(link)
+      connectionLost(link)
     }
     isTicking = !calls.isEmpty && !isClosed
     return isTicking

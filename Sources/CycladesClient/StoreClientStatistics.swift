@@ -1,18 +1,18 @@
-/// What a client did since it was made.
+/// The counters of a client since it was created.
 public struct StoreClientStatistics: Sendable, Hashable {
-  /// Commands that came to an end, whatever end.
+  /// Commands that completed, successfully or not.
   public internal(set) var commands: UInt64 = 0
-  /// Times that a command was sent again after an attempt of unknown outcome.
+  /// Retries after an attempt with an unknown outcome.
   public internal(set) var repetitions: UInt64 = 0
-  /// Times that a node sent a command to another one.
+  /// MOVED redirections.
   public internal(set) var redirections: UInt64 = 0
   /// Connections that were lost, or could not be made.
   public internal(set) var lostConnections: UInt64 = 0
 
-  /// Makes statistics of nothing.
+  /// Makes statistics with all counters at zero.
   public init() {}
 
-  /// The sums over two clients.
+  /// Adds the counters of two clients.
   public static func + (a: Self, b: Self) -> Self {
     var sum = a
     sum.commands += b.commands

@@ -1,22 +1,22 @@
-/// What a server answers, in the types of RESP3.
+/// A server's reply, in the types of RESP3.
 public enum StoreReply: Sendable, Hashable {
-  /// Nothing: no such key, no such member.
+  /// Null, as for a missing key or member.
   case null
-  /// A short text such as OK.
+  /// A simple string such as OK.
   case status(String)
-  /// A whole number.
+  /// An integer.
   case integer(Int64)
   /// A floating point number.
   case double(Double)
   /// True or false.
   case boolean(Bool)
-  /// A string of bytes.
+  /// A bulk string.
   case bytes([UInt8])
-  /// Several replies.
+  /// An array or a set.
   case array([StoreReply])
-  /// Pairs, in the order in which they were sent.
+  /// A map, with its pairs in the order in which they were sent.
   case map([Pair])
-  /// An error inside of an array: of one command of a transaction.
+  /// An error inside an array, such as that of one command of a transaction.
   case error(StoreServerError)
 
   /// A key of a map and its value.
@@ -36,7 +36,7 @@ public enum StoreReply: Sendable, Hashable {
     }
   }
 
-  /// A string or status as UTF-8, repaired where it is not; `nil` for anything else.
+  /// A string or status decoded as UTF-8, with invalid bytes replaced; `nil` for anything else.
   public var string: String? {
     switch self {
     case .bytes(let bytes): String(decoding: bytes, as: UTF8.self)
@@ -45,7 +45,7 @@ public enum StoreReply: Sendable, Hashable {
     }
   }
 
-  /// An integer, also one sent as a string; `nil` for anything else.
+  /// An integer, or a string that holds one; `nil` for anything else.
   public var integer: Int? {
     switch self {
     case .integer(let number): Int(exactly: number)
@@ -54,7 +54,7 @@ public enum StoreReply: Sendable, Hashable {
     }
   }
 
-  /// A number, also one sent as a string; `nil` for anything else.
+  /// A number, or a string that holds one; `nil` for anything else.
   public var double: Double? {
     switch self {
     case .double(let number): number
@@ -69,10 +69,10 @@ public enum StoreReply: Sendable, Hashable {
     if case .array(let elements) = self { elements } else { nil }
   }
 
-  /// Whether there is nothing.
+  /// Whether the reply is null.
   public var isNull: Bool { self == .null }
 
-  /// The value of a map's key, given as text; also of an array that holds keys and values by turns.
+  /// The value for a string key in a map, or in an array of alternating keys and values.
   public subscript(_ key: String) -> StoreReply? {
     switch self {
     case .map(let pairs):
@@ -89,11 +89,11 @@ public enum StoreReply: Sendable, Hashable {
   }
 }
 
-/// An error that a server answered, such as `WRONGTYPE Operation against a key ...`.
+/// An error reply from a server, such as `WRONGTYPE Operation against a key ...`.
 public struct StoreServerError: Error, Sendable, Hashable, CustomStringConvertible {
-  /// The first word of the text, such as `WRONGTYPE`; by it errors are told apart.
+  /// The error code: the first word of the reply, such as `WRONGTYPE`.
   public let kind: String
-  /// The whole text.
+  /// The whole error reply.
   public let description: String
 
   package init(_ text: String) {
