@@ -1,9 +1,9 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// What goes wrong, as the seed draws it.
+/// Fault injection, driven by the seed.
 extension NodeCluster {
-  /// Lets something go wrong after a while, and again.
+  /// Injects faults at random intervals.
   func scheduleFault() {
     schedule(after: .milliseconds(Int64(random.uniform(50...800)))) { [unowned self] in
       fault()
@@ -30,16 +30,18 @@ extension NodeCluster {
     case 11:
       if options.isSteady { return }
       note("the clients rest for \(outage)")
-      lullEnd = world.now + outage
+      clientsIdleUntil = world.now + outage
     default:
-      // Of one node only: most clocks are to be right, and with two nodes the later one counts for nothing.
+      // Only one node's clock goes wrong: cluster time needs most clocks to be right, and of two
+      // clocks it ignores the later.
       guard options.nodes > 1 else { return }
       let index = badClock ?? index
       badClock = index
       statistics.clockFaults += 1
       var offset = Int64(random.uniform(0...20_000_000)) - 10_000_000
-      // Two nodes that are alone believe the earlier clock, unless their log is later. What they write then ends
-      // early by as much when the third is back: that is not promised otherwise, so here it is to be too little.
+      // Two nodes without the third trust the earlier clock, unless their log time is later. Keys
+      // that they write then expire early by that offset once the third is back. The store allows
+      // that, so keep the offset too small to expire a key.
       if !history.hasWrites(toKeys: options.keys) {
         offset = max(offset, -RegisterClient.lifetime / 2)
       }
@@ -48,13 +50,13 @@ extension NodeCluster {
     }
   }
 
-  /// A process dies, or with `isSilent` its machine, and comes back after the outage.
+  /// Kills a process, or with `isSilent` its machine, and restarts it after the outage.
   func crash(_ index: Int, isSilent: Bool, outage: Duration) {
     guard nodes[index].isUp else { return }
     statistics.crashes += 1
     note("node \(index + 1) crashes\(isSilent ? " with its machine" : "") for \(outage)")
     world.crash(index, isSilent: isSilent)
-    bury(index)
+    releaseCrashed(index)
     let wakesAt = world.now + outage
     nodes[index].wakesAt = wakesAt
     schedule(after: outage) { [unowned self] in
@@ -86,7 +88,7 @@ extension NodeCluster {
     }
   }
 
-  /// Cuts a node off from the other nodes; clients reach it still, or not.
+  /// Partitions a node from the other nodes, and sometimes from the clients too.
   private func isolate(_ index: Int, _ outage: Duration) {
     statistics.partitions += 1
     let others = nodes.indices.filter { $0 != index } + (random.chance(300) ? [nodes.count] : [])
@@ -116,7 +118,7 @@ extension NodeCluster {
     schedule(after: outage) { [unowned self] in world.setDisk(of: index, .well) }
   }
 
-  /// Nothing is wrong any more.
+  /// Ends all faults.
   func healAll() {
     for from in 0..<world.hostCount {
       for to in 0..<world.hostCount { world.block(from: from, to: to, false) }

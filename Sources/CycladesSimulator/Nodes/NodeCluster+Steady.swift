@@ -6,9 +6,9 @@ import CycladesTransport
 /// What a healed cluster must do while its clients never pause.
 extension NodeCluster {
   func checkUnderLoad() {
-    demand("under load the shards do not move to where the plan wants them", isPlaced)
-    demandCatchUp()
-    demandCompaction()
+    expectEventually("under load the shards do not move to where the plan wants them", isPlaced)
+    expectCatchUp()
+    expectCompaction()
     plantDivergence()
   }
 
@@ -20,17 +20,17 @@ extension NodeCluster {
     return all.first?.indices.map { group in all.map { $0[group].commit }.max() ?? 0 } ?? []
   }
 
-  private func demandCatchUp() {
+  private func expectCatchUp() {
     let goals = commits
-    demand("under load a replica does not catch up") {
+    expectEventually("under load a replica does not catch up") {
       stores.allSatisfy { store in
         zip(store.groups, goals).allSatisfy { $0.role == nil || $0.applied >= $1 }
       }
     }
   }
 
-  private func demandCompaction() {
-    demand("under load a log is not compacted") {
+  private func expectCompaction() {
+    expectEventually("under load a log is not compacted") {
       stores.compactMap(\.logStatus).allSatisfy {
         $0.byteCount <= 2 * max(Self.logBytesTarget, 2 * $0.snapshotBytes)
       }
@@ -58,9 +58,9 @@ extension NodeCluster {
       return fail(.agreement, "the divergence of node \(index + 1) is not found in five heartbeats")
     }
     statistics.detection = world.now.nanoseconds - plantedAt.nanoseconds
-    demand("under load an outvoted replica is not rebuilt") {
+    expectEventually("under load an outvoted replica is not rebuilt") {
       victim.groups[shard].role != nil && !victim.isCorrupt(shard: UInt32(shard))
     }
-    demandCatchUp()
+    expectCatchUp()
   }
 }

@@ -6,15 +6,16 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// The cluster of one run: the world, the nodes in it, the clients, and the loop that drives them.
+/// The cluster of one run: the simulated world, its nodes, the clients, and the loop that drives
+/// them.
 ///
-/// Hosts 0 and on are the nodes, the founders first; the last one is where the clients are.
+/// The hosts from 0 on are the nodes, founders first. The clients run on the last host.
 final class NodeCluster {
-  /// One node, through all its lives.
+  /// One node, across restarts.
   struct Node {
-    /// Whether it has a machine: not before it joins, and not when that is gone for good.
+    /// Whether it has a machine: false before it joins and after it is decommissioned.
     var exists = false
-    /// The nodes that it is told of at each start, if it has joined the cluster.
+    /// The seed nodes that it is given at each start; nil for a founder.
     var peers: [Int]?
     var reactor: Reactor?
     var store: HostedStore?
@@ -24,8 +25,8 @@ final class NodeCluster {
     var isPaused: Bool { isUp && wakesAt != nil }
   }
 
-  /// What is due at some time, besides what the world itself does.
-  private struct Doing {
+  /// An action scheduled by the simulation itself, apart from the world's events.
+  private struct ScheduledAction {
     var at: Instant
     var number: Int
     var body: () -> Void
@@ -38,30 +39,30 @@ final class NodeCluster {
   var nodes: [Node]
   var history = History()
   var statistics = NodeSimulationReport.Statistics()
-  /// Set by the first promise that is broken.
+  /// The first violated invariant.
   private(set) var failure: SimulationFailure?
   private(set) var isHealed = false
-  /// Until then clients begin nothing new, so that shards fall quiet.
-  var lullEnd: Instant
+  /// Until this time clients start no operations, so that shards quiesce.
+  var clientsIdleUntil: Instant
   /// The node whose clock jumps.
   var badClock: Int?
   /// Splits that were cancelled when their slots were frozen.
-  var ambushed: [SlotTable.Split] = []
+  var frozenSplits: [SlotTable.Split] = []
   /// The node on which a divergence was planted.
   var corrupted: Int?
   private var clients: [RegisterClient] = []
   let admin: AdminClient
-  /// Who lets nodes come and go; `nil` in runs where none does.
-  private(set) var steward: Steward?
+  /// Adds and removes nodes; `nil` in runs with a fixed set of nodes.
+  private(set) var simulatedOperator: SimulatedOperator?
   private let clientReactor: Reactor
   private let start: Instant
   private let folder: String
-  private var doings: [Doing] = []
-  private var doingCount = 0
-  /// What happened; with a key where it is an operation on that.
+  private var actions: [ScheduledAction] = []
+  private var actionCount = 0
+  /// The trace. Lines about a client operation carry its key.
   private var trace: [(key: Int?, line: String)] = []
   private let lines = TraceLog.Lines()
-  /// The key whose answers fit no order.
+  /// The key whose history is not linearizable.
   private var brokenKey: Int?
 
   static let logBytesTarget = 1 << 20
@@ -74,34 +75,34 @@ final class NodeCluster {
     self.seed = seed
     self.options = options
     random = SplitMix(seed: seed)
-    // Faults meet each other more often where there are only the founders: so it is in every third run.
+    // Every third run has only the founders, because faults overlap more often in a small cluster.
     let nodeCount = options.nodes + (seed % 3 == 0 ? 0 : options.newcomers)
-    var weather = World.Options(seed: seed, hosts: nodeCount + 1)
+    var worldOptions = World.Options(seed: seed, hosts: nodeCount + 1)
     if options.hasFaults {
-      weather.latency.spread = .microseconds(Int64(random.uniform(50...5_000)))
-      weather.disk.spread = .microseconds(Int64(random.uniform(50...10_000)))
-      weather.shortSends = Double(random.uniform(0...200)) / 1000
+      worldOptions.latency.spread = .microseconds(Int64(random.uniform(50...5_000)))
+      worldOptions.disk.spread = .microseconds(Int64(random.uniform(50...10_000)))
+      worldOptions.shortSends = Double(random.uniform(0...200)) / 1000
     }
-    weather.disksLie = options.disksLie
-    weather.losesSectors = options.hasFaults
-    world = World(weather)
+    worldOptions.disksLie = options.disksLie
+    worldOptions.losesSectors = options.hasFaults
+    world = World(worldOptions)
     start = world.now
-    lullEnd = start
+    clientsIdleUntil = start
     folder = "\(options.folder)/cyclades-simulation-\(getpid())-\(seed)"
     nodes = Array(repeating: Node(), count: nodeCount)
-    clientReactor = try Reactor(Self.limits(world, host: nodeCount), logger: Self.silence)
+    clientReactor = try Reactor(Self.limits(world, host: nodeCount), logger: Self.silentLogger)
     admin = AdminClient(clientReactor)
     try clientReactor.begin()
     for index in 0..<options.nodes { add(index) }
-    if nodeCount > options.nodes { steward = Steward(self) }
+    if nodeCount > options.nodes { simulatedOperator = SimulatedOperator(self) }
     for index in 0..<options.clients { clients.append(RegisterClient(index, self, clientReactor)) }
   }
 
-  private static let silence = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
+  private static let silentLogger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
 
-  /// What a node logs is part of the trace, where one was asked for.
+  /// A node's logger, which writes into the trace if tracing is on.
   private func logger(of node: NodeID) -> Logger {
-    guard options.isTracing else { return Self.silence }
+    guard options.isTracing else { return Self.silentLogger }
     return Logger(label: "node \(node)") { [lines] in TraceLog(label: $0, lines: lines) }
   }
 
@@ -127,21 +128,21 @@ final class NodeCluster {
     return existing[random.index(below: existing.count)]
   }
 
-  /// Starts a node with an empty disk; one that is told of no peers founds the cluster.
+  /// Starts a node with an empty disk. A node without `peers` is a founder.
   func add(_ index: Int, peers: [Int]? = nil) {
     nodes[index] = Node(exists: true, peers: peers)
     boot(index)
   }
 
-  /// Switches a node's machine off; its disk is never seen again.
-  func scrap(_ index: Int) {
+  /// Switches a node's machine off for good, and deletes its disk.
+  func decommission(_ index: Int) {
     if nodes[index].isUp { world.crash(index, isSilent: true) }
-    bury(index)
+    releaseCrashed(index)
     nodes[index] = Node()
     FolderRemoval.remove("\(folder)/\(index + 1)")
   }
 
-  /// Starts a node on what its disk holds.
+  /// Starts a node from the contents of its disk.
   func boot(_ index: Int) {
     let node = NodeID(UInt32(index + 1))
     var peers: [NodeID: SocketAddress] = [:]
@@ -152,7 +153,7 @@ final class NodeCluster {
       node: node, peers: peers, directory: "\(folder)/\(index + 1)")
     configuration.founders = (1...options.nodes).map { NodeID(UInt32($0)) }
     configuration.isJoining = nodes[index].peers != nil
-    // Shorter than many outages, so that nodes are given up, and come back.
+    // Shorter than many outages, so that nodes are evicted and then return.
     configuration.evictionGrace = .milliseconds(1500)
     configuration.clusterListen = World.address(of: index, port: Self.clusterPort)
     configuration.plainListen = plainAddress(index)
@@ -162,7 +163,7 @@ final class NodeCluster {
     configuration.hostLimits.segmentBytes = 512 << 10
     configuration.hostLimits.logBytesTarget = Self.logBytesTarget
     do {
-      let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silence)
+      let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silentLogger)
       try reactor.begin()
       nodes[index].reactor = reactor
       nodes[index].store = try HostedStore(configuration, on: reactor, logger: logger(of: node))
@@ -174,12 +175,12 @@ final class NodeCluster {
     note("node \(node) starts")
   }
 
-  /// Takes down what ran on a host that has crashed.
-  func bury(_ index: Int) {
+  /// Releases the store and the reactor of a crashed host.
+  func releaseCrashed(_ index: Int) {
     guard let reactor = nodes[index].reactor else { return }
     nodes[index].store?.abandon()
-    // What it waited for ends as cancelled, and lets go of files.
-    for _ in 0..<100 where reactor.isDue { take(reactor) }
+    // Let its pending operations complete as cancelled, which closes their files.
+    for _ in 0..<100 where reactor.isDue { runIteration(reactor) }
     reactor.end()
     nodes[index].store = nil
     nodes[index].reactor = nil
@@ -188,7 +189,7 @@ final class NodeCluster {
   func tearDown() {
     for index in nodes.indices {
       world.crash(index, isSilent: true)
-      bury(index)
+      releaseCrashed(index)
     }
     for client in clients { client.stop() }
     clientReactor.end()
@@ -199,11 +200,11 @@ final class NodeCluster {
 
   /// Runs something later.
   func schedule(after delay: Duration, _ body: @escaping () -> Void) {
-    doingCount += 1
-    doings.append(Doing(at: world.now + delay, number: doingCount, body: body))
+    actionCount += 1
+    actions.append(ScheduledAction(at: world.now + delay, number: actionCount, body: body))
   }
 
-  private func take(_ reactor: Reactor) {
+  private func runIteration(_ reactor: Reactor) {
     statistics.turns += 1
     do {
       try reactor.turn()
@@ -213,19 +214,19 @@ final class NodeCluster {
     for line in lines.take() { note(line) }
   }
 
-  /// Lets everybody do what is due at this instant.
-  private func settle() {
+  /// Runs all reactors until none has work at the current instant.
+  private func runUntilIdle() {
     var turns = 0
     var isIdle = false
     while !isIdle {
       isIdle = true
       for node in nodes where !node.isPaused {
         guard let reactor = node.reactor, reactor.isDue else { continue }
-        take(reactor)
+        runIteration(reactor)
         isIdle = false
       }
       if clientReactor.isDue {
-        take(clientReactor)
+        runIteration(clientReactor)
         isIdle = false
       }
       turns += 1
@@ -233,31 +234,32 @@ final class NodeCluster {
     }
   }
 
-  /// Drives everything until `end`, a broken promise, or when `isDone` says so.
+  /// Runs the simulation until `end`, a violated invariant, or `isDone` returns true.
   func drive(until end: Instant, _ isDone: () -> Bool = { false }) {
     while failure == nil, world.now < end, !isDone() {
-      settle()
+      runUntilIdle()
       var next = end
       for node in nodes where !node.isPaused {
         if let timer = node.reactor?.nextTimer { next = min(next, timer) }
       }
       if let timer = clientReactor.nextTimer { next = min(next, timer) }
-      for doing in doings { next = min(next, doing.at) }
+      for action in actions { next = min(next, action.at) }
       if world.advance(until: next) { statistics.events += 1 }
-      runDoings()
+      runDueActions()
       observe()
     }
   }
 
-  private func runDoings() {
-    let due = doings.filter { $0.at <= world.now }
+  private func runDueActions() {
+    let due = actions.filter { $0.at <= world.now }
     guard !due.isEmpty else { return }
-    doings.removeAll { $0.at <= world.now }
+    actions.removeAll { $0.at <= world.now }
     let order = due.sorted { ($0.at, $0.number) < ($1.at, $1.number) }
-    for doing in order { doing.body() }
+    for action in order { action.body() }
   }
 
-  /// Nodes that stopped by themselves, as they must when a disk fails, are started anew later.
+  /// Checks for unexpected divergence, and restarts nodes that stopped themselves, as they must
+  /// when a disk fails.
   private func observe() {
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
@@ -277,7 +279,7 @@ final class NodeCluster {
     for client in clients { client.start() }
     if options.hasFaults { scheduleFault() }
     if options.splitsShards { scheduleSplit() }
-    steward?.start()
+    simulatedOperator?.start()
     drive(until: start + options.duration)
     if failure == nil { heal() }
     if failure == nil { check() }
@@ -286,33 +288,33 @@ final class NodeCluster {
 
   private func heal() {
     isHealed = true
-    lullEnd = start
-    doings = []
+    clientsIdleUntil = start
+    actions = []
     healAll()
     note("everything is healed")
     let healedAt = world.now
-    steward?.finish()
+    simulatedOperator?.finish()
     let goals = clients.map { $0.answered + 5 }
-    drive(until: world.now + options.patience) {
+    drive(until: world.now + options.timeout) {
       zip(clients, goals).allSatisfy { $0.answered >= $1 }
     }
     guard failure == nil else { return }
     for (index, goal) in goals.enumerated() where clients[index].answered < goal {
       return fail(.liveness, "client \(index) is not answered: \(state())")
     }
-    demand("a node does not come or go in time") { steward?.isDone ?? true }
-    demand("a shard is not split in time", areSplitsOver)
+    expectEventually("a node does not come or go in time") { simulatedOperator?.isDone ?? true }
+    expectEventually("a shard is not split in time", areSplitsOver)
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
-    demand("the nodes do not become what the plan says, and equal", isSettled)
+    expectEventually("the nodes do not become what the plan says, and equal", hasConverged)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
   }
 
-  /// Goes on until something holds; the run fails when that takes too long.
-  func demand(_ complaint: String, _ isSo: () -> Bool) {
-    let deadline = world.now + options.patience
-    while failure == nil, !isSo() {
-      if world.now >= deadline { return fail(.liveness, "\(complaint): \(state())") }
+  /// Runs until a condition holds, and fails the run if the timeout expires first.
+  func expectEventually(_ message: String, _ isDone: () -> Bool) {
+    let deadline = world.now + options.timeout
+    while failure == nil, !isDone() {
+      if world.now >= deadline { return fail(.liveness, "\(message): \(state())") }
       drive(until: world.now + .milliseconds(10))
     }
   }
@@ -335,8 +337,9 @@ final class NodeCluster {
     return true
   }
 
-  /// Whether all groups are placed, and the copies of each stand at the same slot, with the same content.
-  private func isSettled() -> Bool {
+  /// Whether all groups are placed, and the replicas of each have the same applied slot and
+  /// contents.
+  private func hasConverged() -> Bool {
     guard isPlaced() else { return false }
     let stores = nodes.compactMap(\.store)
     return stores[0].groups.indices.allSatisfy { group in
@@ -384,7 +387,7 @@ final class NodeCluster {
       kind: kind, message: message, time: world.now.nanoseconds - start.nanoseconds)
   }
 
-  /// Adds to the trace; what is about a key is shown only if that one fails.
+  /// Adds a line to the trace. A line about a key is shown only if that key fails.
   func note(_ line: String, about key: Int? = nil) {
     let time = (world.now.nanoseconds - start.nanoseconds) / 1000
     trace.append((key, "\(time) us  \(line)"))
@@ -395,7 +398,7 @@ final class NodeCluster {
     statistics.acknowledged = history.acknowledged
     statistics.tornWrites = Int(counted.tornWrites)
     statistics.lostSectors = Int(counted.lostSectors)
-    // Where the folders are differs from run to run, and is no part of the trace.
+    // The data folder's path differs between runs, so it is removed from the trace.
     let lines = trace.filter { $0.key == nil || $0.key == brokenKey }.map {
       $0.line.replacing(folder, with: "")
     }

@@ -1,41 +1,49 @@
-/// Runs a cluster of whole nodes - network, disks, log, replication, store, Redis protocol - in one
-/// thread under virtual time, with faults; the seed decides everything.
+/// A deterministic simulation of a cluster of whole nodes: network, disks, log, replication, store
+/// and Redis protocol, in one thread under virtual time, with faults. The seed determines the whole
+/// run.
 ///
-/// Where `Simulation` attacks the protocol's core alone, thousands of times faster than it happens,
-/// this one attacks all that surrounds it as well: the very code that `cyclades serve` runs, from the
-/// bytes of a client to the sectors of a disk. Clients speak RESP over simulated connections and keep
-/// a history, which must be linearizable.
+/// `Simulation` tests the Paxos core alone, thousands of times faster than real time. This one also
+/// tests everything around it: the same code that `cyclades serve` runs, from a client's bytes to a
+/// disk's sectors. Clients speak RESP over simulated connections and record a history, which must
+/// be linearizable.
 ///
-/// A run has two parts. In the first, faults come as the seed draws them: crashes of processes and of
-/// machines that tear writes, pauses, cut and one-way links, resets, slow, stalled and failing disks,
-/// a clock that jumps by hours. Meanwhile shards are split, and nodes join, leave, get other weights or
-/// lose their disks. In the second part everything is healed, and in time the cluster must answer every
-/// client, have each shard where the plan wants it, and all its copies equal.
+/// A run has two phases. The first injects random faults: crashes of processes and machines with
+/// torn writes, pauses, partitions and one-way links, connection resets, slow, stalled and failing
+/// disks, and a clock that jumps by hours. Meanwhile shards are split, and nodes join, leave,
+/// change weight or lose their disks. The second phase heals everything. Within the timeout, the
+/// cluster must then answer every client, place each shard according to the plan, and have equal
+/// replicas.
 public struct NodeSimulation {
-  /// What a run may choose, besides its seed.
+  /// The options of a run, apart from its seed.
   public struct Options: Sendable {
     /// How many nodes the cluster begins with.
     public var nodes = 3
-    /// How many more may join, in two runs of three; nodes also leave then, and shards move.
+    /// How many more nodes may join, in two of three runs. Nodes then also leave, and shards move.
     public var newcomers = 3
     /// How many clients work at a time, each on one operation.
     public var clients = 4
-    /// Different keys; few, so that clients meet.
+    /// The number of keys. It is small so that clients contend.
     public var keys = 6
     /// How long faults go on.
     public var duration = Duration.seconds(8)
-    /// How long the healed cluster may take.
-    public var patience = Duration.seconds(30)
+    /// How long the healed cluster may take to pass each check.
+    public var timeout = Duration.seconds(30)
+    /// The same value as ``timeout``.
+    public var patience: Duration {
+      get { timeout }
+      set { timeout = newValue }
+    }
     /// Whether there are faults at all.
     public var hasFaults = true
-    /// Whether shards are split in the middle of it.
+    /// Whether shards are split during the run.
     public var splitsShards = true
-    /// Whether clients never pause. Shards must then move, replicas catch up and logs be compacted under
-    /// load, and a divergence is planted, which must be found within five heartbeats.
+    /// Whether clients never pause. Shards must then move, replicas catch up and logs be compacted
+    /// under load, and a divergence is planted, which must be found within five heartbeats.
     public var isSteady = false
-    /// Whether the report has a trace even when nothing failed, and in it what the nodes log.
+    /// Whether the report has a trace even if nothing failed. The trace then includes the nodes'
+    /// logs.
     public var isTracing = false
-    /// Whether disks call durable what is not: then a run is to fail.
+    /// A planted bug: disks report writes as durable that are not. The run should fail.
     package var disksLie = false
     /// Where the nodes' data folders are made, and removed again; a folder in memory is fastest.
     public var folder: String
@@ -44,12 +52,12 @@ public struct NodeSimulation {
     public init(folder: String) { self.folder = folder }
   }
 
-  /// Decides the run.
+  /// The seed, which determines the whole run.
   public let seed: UInt64
-  /// What the run may do.
+  /// The options of the run.
   public let options: Options
 
-  /// Describes a run; `run` makes it.
+  /// Makes a simulation without running it.
   public init(seed: UInt64, options: Options) {
     precondition((1...9).contains(options.nodes) && (0...9).contains(options.newcomers))
     precondition(options.clients > 0 && options.keys > 0)
@@ -57,11 +65,11 @@ public struct NodeSimulation {
     self.options = options
   }
 
-  /// Makes the run.
+  /// Runs the simulation.
   ///
-  /// Equal seeds and options make equal runs, as the report's hash shows, when the environment
-  /// variable `SWIFT_DETERMINISTIC_HASHING` is set: the order of Swift's dictionaries is random
-  /// otherwise. Throws when a data folder cannot be made.
+  /// Equal seeds and options give equal runs, with equal trace hashes, provided that the
+  /// environment variable `SWIFT_DETERMINISTIC_HASHING` is set; otherwise the order of Swift's
+  /// dictionaries is random. Throws if a data folder cannot be created.
   public func run() throws -> NodeSimulationReport {
     let cluster = try NodeCluster(seed: seed, options: options)
     defer { cluster.tearDown() }
@@ -69,44 +77,45 @@ public struct NodeSimulation {
   }
 }
 
-/// What a run of whole nodes found.
+/// The result of a simulation of whole nodes.
 public struct NodeSimulationReport: Sendable, CustomStringConvertible {
   /// The seed.
   public var seed: UInt64
-  /// The broken promise; nil when all held.
+  /// The violated invariant; nil if the run passed.
   public var failure: SimulationFailure?
   /// A hash over every byte sent and every event, in order.
   public var traceHash: UInt64
-  /// What happened, line by line, if asked for or failed.
+  /// The trace, if it was requested or the run failed.
   public var trace: [String]
   /// The virtual time that went by, in nanoseconds.
   public var virtualTime: UInt64
-  /// What was counted.
+  /// The counters of the run.
   public var statistics = Statistics()
 
-  /// What was counted in a run.
+  /// The counters of a run.
   public struct Statistics: Sendable {
-    /// Events of the world, and turns that reactors took.
+    /// Events of the simulated world, and event loop iterations.
     public var events = 0, turns = 0
-    /// Operations that were answered, refused for certain, and left open.
+    /// Operations that succeeded, that were certainly refused, and whose outcome is unknown.
     public var acknowledged = 0, refused = 0, unknown = 0
     /// Faults of each kind.
     public var crashes = 0, pauses = 0, partitions = 0, resets = 0, diskFaults = 0, clockFaults = 0
-    /// Shards that were split; and splits that were taken back, of those whose slots were seen frozen.
+    /// Completed splits, and splits that were cancelled after their slots were seen frozen.
     public var splits = 0, thawed = 0
-    /// Nodes that joined, that were switched off when they held nothing, and that lost what they held.
+    /// Nodes that joined, that were switched off after draining, and that lost their data.
     public var joins = 0, leaves = 0, losses = 0
-    /// Copies of shards that were seen to come to another node.
+    /// Shard replicas that were seen to move to another node.
     public var moves = 0
-    /// Nodes that stopped by themselves since their disk failed.
+    /// Nodes that stopped themselves because their disk failed.
     public var stopped = 0
-    /// Writes that a crash caught on their way, and unsynced sectors it undid.
+    /// Writes torn by a crash, and unsynced sectors that a crash lost.
     public var tornWrites = 0, lostSectors = 0
     /// How long the healed cluster took, in nanoseconds of virtual time.
     public var recovery: UInt64 = 0
-    /// How long the divergence that a steady run plants took to be found, in nanoseconds of virtual time.
+    /// How long the divergence that a steady run plants took to be found, in nanoseconds of virtual
+    /// time.
     public var detection: UInt64?
-    /// True when the history was too hard to check.
+    /// Whether the linearizability check reached its step limit.
     public var isUndecided = false
   }
 

@@ -4,8 +4,8 @@ import CycladesTransport
 /// A client with one connection and one operation at a time: `GET`, or `SET ... GET`, which answers
 /// with the value that was there before.
 ///
-/// It believes what it is told: an error that says *not done* makes an operation void, and any other
-/// end without an answer leaves open whether it was done.
+/// It trusts the server's replies: an error that means *not done* voids an operation, and any other
+/// failure leaves its outcome unknown.
 final class RegisterClient: Endpoint {
   private let index: Int
   private unowned let cluster: NodeCluster
@@ -20,8 +20,8 @@ final class RegisterClient: Endpoint {
   private(set) var answered = 0
 
   private static let timeout = Duration.seconds(3)
-  /// In milliseconds: longer than a run, and shorter than clocks are wrong. So a value that ends by such a clock is
-  /// missed.
+  /// The TTL of the keys, in milliseconds. It is longer than a run and shorter than the clock
+  /// errors, so a key that a wrong clock expires shows up as a lost write.
   static let lifetime: Int64 = 600_000
 
   init(_ index: Int, _ cluster: NodeCluster, _ reactor: Reactor) {
@@ -42,8 +42,8 @@ final class RegisterClient: Endpoint {
 
   private func later(_ body: @escaping (RegisterClient) -> Void) {
     let delay = Duration.microseconds(Int64(cluster.random.uniform(100...4_000)))
-    let lull = max(.zero, cluster.lullEnd - cluster.world.now)
-    reactor.schedule(after: delay + lull) { [weak self] in
+    let idleTime = max(.zero, cluster.clientsIdleUntil - cluster.world.now)
+    reactor.schedule(after: delay + idleTime) { [weak self] in
       if let self { body(self) }
     }
   }
@@ -73,7 +73,8 @@ final class RegisterClient: Endpoint {
     }
   }
 
-  /// A value as it is written: some with so many zeros before it that it takes the way of large ones.
+  /// Encodes a value. Every sixteenth is padded with leading zeros to exercise the path for large
+  /// values.
   private static func digits(_ value: Int) -> String {
     let digits = String(value)
     return value % 16 == 0 ? String(repeating: "0", count: 40_000) + digits : digits

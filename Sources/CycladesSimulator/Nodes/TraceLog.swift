@@ -1,7 +1,7 @@
 import Logging
 import Synchronization
 
-/// Keeps what simulated nodes log, until their cluster puts it into its trace.
+/// Collects the log lines of simulated nodes until their cluster adds them to its trace.
 struct TraceLog: LogHandler {
   /// Shared by all nodes of a cluster.
   final class Lines: Sendable {

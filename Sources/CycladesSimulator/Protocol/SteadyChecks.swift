@@ -1,7 +1,7 @@
 import CycladesPaxos
 
-/// The part of a steady run in which all faults have ended and the load goes on: every background duty
-/// must finish, and a planted divergence must be found.
+/// The part of a steady run in which all faults have ended and the load goes on: every background
+/// duty must finish, and a planted divergence must be found.
 struct SteadyChecks {
   private let cluster: Cluster
 
@@ -9,15 +9,15 @@ struct SteadyChecks {
 
   func run() {
     cluster.healAll()
-    demandCatchUp()
-    demand("a learner is not promoted") { !hasLearner && cluster.schedule.next == nil }
-    demand("a diverged replica is not replaced") {
-      members.allSatisfy { !cluster.nodes[$0].isWrong && cluster.nodes[$0].outvotedAt == nil }
+    expectCatchUp()
+    expectEventually("a learner is not promoted") { !hasLearner && cluster.schedule.next == nil }
+    expectEventually("a diverged replica is not replaced") {
+      members.allSatisfy { !cluster.nodes[$0].isCorrupt && cluster.nodes[$0].outvotedAt == nil }
     }
-    demandCatchUp()
-    demandMembershipChange()
-    demandCompaction()
-    demand("the leadership does not return to the preferred voter", isLedByPreferred)
+    expectCatchUp()
+    expectMembershipChange()
+    expectCompaction()
+    expectEventually("the leadership does not return to the preferred voter", isLedByPreferred)
     guard cluster.failure == nil else { return }
     cluster.checkHistory()
     plantDivergence()
@@ -37,28 +37,28 @@ struct SteadyChecks {
     guard let leader = cluster.leader else { return false }
     let voters = cluster.schedule.newest.members.filter { $0.kind == .voter }
       .map { Int($0.id.rawValue) - 1 }.filter(members.contains)
-    return cluster.swarm.returnPatience == 0 ? voters.contains(leader) : voters.first == leader
+    return cluster.swarm.returnDelay == 0 ? voters.contains(leader) : voters.first == leader
   }
 
   /// The second lap shows that a member has closed the gap, not only reached an old goal.
-  private func demandCatchUp() {
+  private func expectCatchUp() {
     for _ in 0..<2 {
       let goal = Slot(cluster.decided.count) + 1
-      demand("a member does not catch up with slot \(goal)") {
+      expectEventually("a member does not catch up with slot \(goal)") {
         members.allSatisfy { cluster.nodes[$0].applied >= goal }
       }
     }
   }
 
-  /// Asks again and again, as the rebalancer does, while the window is always full. Only small windows
-  /// are filled, to keep runs short.
-  private func demandMembershipChange() {
+  /// Asks again and again, as the rebalancer does, while the window is always full. Only small
+  /// windows are filled, to keep runs short.
+  private func expectMembershipChange() {
     guard (2...8).contains(cluster.swarm.window) else { return }
     cluster.steady?.isSaturating = true
     defer { cluster.steady?.isSaturating = false }
     cluster.run(until: cluster.now + Cluster.tick)
     let before = cluster.schedule.newest
-    demand("the members cannot be changed") {
+    expectEventually("the members cannot be changed") {
       guard cluster.schedule.newest.number == before.number else {
         return cluster.schedule.next == nil
       }
@@ -67,18 +67,19 @@ struct SteadyChecks {
     }
   }
 
-  private func demandCompaction() {
+  private func expectCompaction() {
     guard cluster.swarm.compaction > 0 else { return }
     let bases = cluster.nodes.map(\.disk.base)
-    demand("a log is not compacted") {
+    expectEventually("a log is not compacted") {
       members.allSatisfy { cluster.nodes[$0].disk.base > bases[$0] }
     }
   }
 
   private func plantDivergence() {
-    // Every fourth seed decides more slots between two messages of an audit than the digest ring holds.
+    // Every fourth seed decides more slots between two messages of an audit than the digest ring
+    // holds.
     if cluster.seed % 4 == 1 { cluster.steady?.interval = 100_000 }
-    demandCatchUp()
+    expectCatchUp()
     let candidates = members.filter {
       cluster.soundVoters(without: $0).count >= cluster.schedule.newest.quorum
     }
@@ -94,14 +95,16 @@ struct SteadyChecks {
         .agreement, "the divergence of node \(node) is not found in five heartbeats")
     }
     cluster.statistics.detection = cluster.now - plantedAt
-    demand("the outvoted replica is not dropped") { cluster.statistics.begunAnew > rebuilt }
-    demandCatchUp()
+    expectEventually("the outvoted replica is not dropped") {
+      cluster.statistics.begunAnew > rebuilt
+    }
+    expectCatchUp()
   }
 
-  private func demand(_ complaint: @autoclosure () -> String, _ isDone: () -> Bool) {
-    let deadline = cluster.now + 3 * cluster.options.patience
+  private func expectEventually(_ message: @autoclosure () -> String, _ isDone: () -> Bool) {
+    let deadline = cluster.now + 3 * cluster.options.timeout
     while cluster.failure == nil, !isDone() {
-      if cluster.now >= deadline { return cluster.fail(.liveness, "under load \(complaint())") }
+      if cluster.now >= deadline { return cluster.fail(.liveness, "under load \(message())") }
       cluster.run(until: cluster.now + Cluster.tick)
     }
   }

@@ -1,6 +1,6 @@
 package import CycladesPaxos
 
-/// One client: one operation at a time, wherever it hopes to find the leader.
+/// A client that runs one operation at a time, against the node that it believes to be the leader.
 struct Client {
   var attempt: Attempt?
   /// An operation to try again.
@@ -10,10 +10,10 @@ struct Client {
 }
 
 extension Cluster {
-  private var think: UInt64 {
+  private var thinkTime: UInt64 {
     random.uniform(options.isSteady ? 1_000_000...4_000_000 : 1_000_000...40_000_000)
   }
-  private var hop: UInt64 { random.uniform(100_000...1_000_000) }
+  private var clientLatency: UInt64 { random.uniform(100_000...1_000_000) }
 
   /// A client begins its next operation, or tries again the one that was refused.
   func wake(_ index: Int) {
@@ -44,7 +44,7 @@ extension Cluster {
     clients[index].attempt = attempt
     let node = clients[index].hint ?? random.index(below: nodes.count)
     clients[index].hint = nil
-    schedule(.request(attempt: attempt, to: node), after: hop)
+    schedule(.request(attempt: attempt, to: node), after: clientLatency)
     schedule(.timeout(attempt: attempt), after: 2_000_000_000)
   }
 
@@ -79,15 +79,9 @@ extension Cluster {
     perform(index)
   }
 
-  private func refuse(_ attempt: Attempt, leader: NodeID?) {
+  func refuse(_ attempt: Attempt, leader: NodeID?) {
     refused.insert(attempt.number)
     answer(attempt, .notDone(leader: leader))
-  }
-
-  /// Calls not done what may still be decided: a planted bug.
-  func refuseProposals(of index: Int) {
-    for (_, command) in nodes[index].proposals { refuse(command.attempt!, leader: nil) }
-    nodes[index].proposals = []
   }
 
   /// Proposes without a client, as a test does; nil when the node does not lead.
@@ -110,19 +104,20 @@ extension Cluster {
   }
 
   func answer(_ attempt: Attempt, _ answer: Answer) {
-    schedule(.reply(attempt: attempt, answer), after: hop)
+    schedule(.reply(attempt: attempt, answer), after: clientLatency)
   }
 
-  /// Answers whoever waits for what this slot holds, or held before it lost the slot.
-  func settle(_ entry: Entry, found: Int?, on index: Int) {
+  /// Completes the proposal that this node made in the entry's slot, whether or not it won the
+  /// slot.
+  func completeProposal(_ entry: Entry, found: Int?, on index: Int) {
     let node = nodes[index]
     guard let place = node.proposals.firstIndex(where: { $0.slot == entry.slot }) else { return }
     let command = node.proposals.remove(at: place).command
     if command === entry.payload {
-      // Whoever came too late has given up waiting already.
+      // Without a result, the client has already given up on this operation.
       if let found { answer(command.attempt!, .done(found: found)) }
     } else {
-      // It was proposed in this slot alone, and another value has it.
+      // The command was proposed only in this slot, and another value won it.
       refuse(command.attempt!, leader: node.core?.leader)
     }
   }
@@ -156,25 +151,26 @@ extension Cluster {
     case .done(let found):
       trace.mix(UInt64(found))
       history.finish(attempt.operation, found: found)
-      schedule(.wake(client: attempt.client), after: think)
+      schedule(.wake(client: attempt.client), after: thinkTime)
     case .notDone(let leader):
       clients[attempt.client].hint = leader.map { Int($0.rawValue) - 1 }
       clients[attempt.client].refused = attempt.operation
-      schedule(.wake(client: attempt.client), after: think)
-    case .unknown: persist(attempt)
+      schedule(.wake(client: attempt.client), after: thinkTime)
+    case .unknown: retryOrAbandon(attempt)
     }
   }
 
-  /// The client gives up waiting: the attempt may or may not have done the operation.
+  /// The client times out. The attempt may or may not have taken effect.
   func timeout(_ attempt: Attempt) {
     guard clients[attempt.client].attempt?.number == attempt.number else { return }
     clients[attempt.client].attempt = nil
-    persist(attempt)
+    retryOrAbandon(attempt)
   }
 
-  /// Tries an operation again that may be done already, which its session makes harmless; or not.
-  private func persist(_ attempt: Attempt) {
+  /// After an unknown outcome, randomly retries the operation, which its session deduplicates, or
+  /// abandons it.
+  private func retryOrAbandon(_ attempt: Attempt) {
     if random.chance(700) { clients[attempt.client].refused = attempt.operation }
-    schedule(.wake(client: attempt.client), after: think)
+    schedule(.wake(client: attempt.client), after: thinkTime)
   }
 }

@@ -1,68 +1,7 @@
 import CycladesPaxos
 
-/// A kind of weather: which faults a simulation may meet.
-public struct Scenario: RawRepresentable, Hashable, Sendable, CaseIterable {
-  /// The name, as on the command line.
-  public let rawValue: String
-
-  /// Finds a scenario by its name.
-  public init?(rawValue: String) {
-    guard Scenario.allCases.contains(where: { $0.rawValue == rawValue }) else { return nil }
-    self.rawValue = rawValue
-  }
-
-  private init(_ name: String) { rawValue = name }
-
-  /// Every seed draws its own mix of all faults; some draw none of a kind.
-  public static let swarm = Scenario("swarm")
-  /// No faults at all.
-  public static let calm = Scenario("calm")
-  /// Messages are lost, repeated, delayed and reordered.
-  public static let lossy = Scenario("lossy")
-  /// Links are cut: halves, single nodes, one-way, chains, stars.
-  public static let partitions = Scenario("partitions")
-  /// Processes crash between any two effects, and pause.
-  public static let crashes = Scenario("crashes")
-  /// Disks are slow and stall, and processes crash with writes under way.
-  public static let disks = Scenario("disks")
-
-  /// The operator adds, removes and replaces members, and moves the leadership.
-  public static let membership = Scenario("membership")
-
-  /// Leases on drifting clocks, and reads at all nodes, while leaders come and go.
-  public static let reads = Scenario("reads")
-  /// All voters are replaced at once, and those who leave are cut off from those who come.
-  public static let replacement = Scenario("replacement")
-  /// Leases that outlast the patience of those who would lead: leaders are cut off, or can be heard and
-  /// do not hear, just when they hand over, while clients still ask them.
-  public static let leases = Scenario("leases")
-  /// Snapshots all the time, and leaders that fall just when somebody has installed one.
-  public static let snapshots = Scenario("snapshots")
-  /// Records on disks rot.
-  public static let damage = Scenario("damage")
-
-  /// All members are replaced at once, again and again, while links fail.
-  public static let turnover = Scenario("turnover")
-
-  /// Decisions take more or fewer acceptances than a majority, and elections as many promises as that
-  /// leaves, while nodes crash and links fail.
-  public static let quorums = Scenario("quorums")
-
-  /// Values so large that a link takes long over each of them, while leaders come and go.
-  public static let large = Scenario("large")
-
-  /// States go wrong in memory, and the replicas find that out; what clients were told until then is
-  /// not judged.
-  public static let divergence = Scenario("divergence")
-
-  /// All scenarios, the default first.
-  public static let allCases: [Scenario] = [
-    swarm, calm, lossy, partitions, crashes, disks, membership, turnover, replacement, reads,
-    leases, snapshots, damage, divergence, quorums, large,
-  ]
-}
-
-/// The faults that one seed draws. Times are in nanoseconds of virtual time, chances in thousandths.
+/// The parameters that one seed draws (swarm testing). Times are in nanoseconds of virtual time,
+/// probabilities in thousandths.
 struct Swarm {
   var nodes = 3
   var clients = 4
@@ -73,10 +12,10 @@ struct Swarm {
   var duplication: UInt64 = 0
   var delayMinimum: UInt64 = 100_000
   var delaySpread: UInt64 = 400_000
-  /// How long a link is busy with each byte of an entry; those of clients have one.
+  /// The transmission time of one byte of an entry. A client's entry has one byte.
   var byteTime: UInt64 = 0
   var diskSpread: UInt64 = 1_000_000
-  /// How often something goes wrong, on average; zero for never.
+  /// The average time between faults; zero for no faults.
   var faultInterval: UInt64 = 0
   var crashWeight: UInt64 = 0
   var pauseWeight: UInt64 = 0
@@ -91,44 +30,43 @@ struct Swarm {
   var learnChunk = 64
   /// How many slots are applied between two snapshots; zero for none at all.
   var compaction = 0
-  /// How many slots behind a snapshot a log keeps at most.
+  /// The maximum number of slots before a snapshot that a log retains.
   var retention = 64
   var lease: Lease?
-  /// How many reads, in thousandths, any node may answer.
+  /// The fraction of reads, in thousandths, that are follower reads.
   var readsHere: UInt64 = 0
-  /// Nodes that are no members at first.
+  /// The number of nodes that start as non-members.
   var spares = 0
   /// How many of them are observers from the beginning.
   var observers = 0
-  /// How many of the operator's changes, in thousandths, turn voters into observers and these into
-  /// voters.
+  /// The fraction of the operator's changes, in thousandths, that swap voters and observers.
   var turnover: UInt64 = 100
-  /// Whether the nodes differ in how long they wait for a silent leader.
-  var variesPatience = false
+  /// Whether the nodes have different election timeouts.
+  var variesElectionTimeout = false
   /// How often, in thousandths, links are cut just when a leader learns of new members.
   var cutsAtChange: UInt64 = 0
-  /// How often, in thousandths, whoever learns of new members has those who leave cut off from the
-  /// leader and those who come.
+  /// The probability that, when a node learns of a membership change, the leaving members are
+  /// partitioned from the leader and the new ones.
   var splitsAtChange: UInt64 = 0
-  /// How often, in thousandths, a leader that tells somebody to stand hears nothing any more.
+  /// The probability that a leader stops receiving messages when it sends TimeoutNow.
   var deafensAtTransfer: UInt64 = 0
   /// How often, in thousandths, the leader is lost when a snapshot was installed.
   var losesLeaderAtInstall: UInt64 = 0
   /// How often the leader alone is cut off from all others.
   var isolationWeight: UInt64 = 0
-  /// How many operations the clients begin at most, in hundredths of what was asked for.
+  /// The maximum number of client operations, as a percentage of the configured one.
   var operations = 100
-  /// How often the operator does something, on average; zero for never.
+  /// The average time between operator actions; zero for none.
   var operatorInterval: UInt64 = 0
-  /// Whether the first members are known by their disks from the beginning.
+  /// Whether the initial members start pinned to their incarnations.
   var isPinned = true
-  var returnPatience: UInt64 = 3_000_000_000
-  /// How long a group that has nothing to do stays awake; zero for ever.
+  var returnDelay: UInt64 = 3_000_000_000
+  /// How long a group must be idle before it quiesces; zero for never.
   var quiescence: UInt64 = 0
-  /// How many voters decide, where that is no majority.
+  /// The size of a decision quorum; nil for a majority.
   var acceptances: Int?
   var wipeWeight: UInt64 = 0
-  /// How often a state goes wrong.
+  /// The weight of faults that corrupt a state.
   var divergeWeight: UInt64 = 0
   /// How often, in thousandths, a crash comes with damaged records.
   var rot: UInt64 = 0
@@ -164,7 +102,7 @@ struct Swarm {
       delaySpread = random.uniform(1...60) * ms
       clogWeight = random.uniform(0...10)
     }
-    variesPatience = scenario == .reads || scenario == .turnover
+    variesElectionTimeout = scenario == .reads || scenario == .turnover
     if scenario == .reads {
       isOrdered = chance(500)
       delaySpread = random.uniform(1...40) * ms
@@ -191,7 +129,7 @@ struct Swarm {
       spares = 3
       observers = 3
       window = chance(700) ? 1 : Int(random.uniform(2...3))
-      variesPatience = true
+      variesElectionTimeout = true
       delaySpread = random.uniform(1...5) * ms
       diskSpread = random.uniform(1...5) * ms
       operatorInterval = random.uniform(100...400) * ms
@@ -204,7 +142,7 @@ struct Swarm {
     }
     if scenario == .leases {
       nodes = max(3, nodes)
-      variesPatience = true
+      variesElectionTimeout = true
       operations = 400
       keys = Int(random.uniform(1...2))
       clients = Int(random.uniform(6...12))
@@ -236,7 +174,7 @@ struct Swarm {
       acceptances = Int(random.uniform(1...UInt64(nodes)))
       partitionWeight = random.uniform(1...10)
       crashWeight = random.uniform(0...5)
-      variesPatience = true
+      variesElectionTimeout = true
     }
     if scenario == .large {
       nodes = max(3, nodes)
@@ -277,13 +215,13 @@ struct Swarm {
     if scenario == .reads || scenario != .leases && chance(500) {
       readsHere = random.uniform(0...1_000)
     }
-    returnPatience = random.uniform(0...3) * 500 * ms
+    returnDelay = random.uniform(0...3) * 500 * ms
     if chance(600) { quiescence = random.uniform(1...(chance(700) ? 60 : 600)) * ms }
     if scenario == .membership || everything && chance(300) {
       spares = Int(random.uniform(0...3))
       operatorInterval = random.uniform(20...(chance(500) ? 200 : 1_000)) * ms
       if chance(600) { window = Int(random.uniform(1...4)) }
-      // Every change costs a window of no-ops, which nobody can fetch one by one in time.
+      // Every change costs a window of no-ops, too many to fetch one by one in time.
       learnChunk = max(learnChunk, 8)
       isPinned = chance(500)
       wipeWeight = random.uniform(0...5)
@@ -309,14 +247,4 @@ extension Swarm {
     // So that the time to find a divergence is checked between the faults, too.
     if divergeWeight > 0 { delaySpread = min(delaySpread, SteadyLoad.delaySpreadMax) }
   }
-}
-
-extension SplitMix {
-  mutating func uniform(_ range: ClosedRange<UInt64>) -> UInt64 {
-    range.lowerBound + next() % (range.upperBound - range.lowerBound + 1)
-  }
-
-  mutating func index(below count: Int) -> Int { Int(next() % UInt64(count)) }
-
-  mutating func chance(_ thousandths: UInt64) -> Bool { next() % 1000 < thousandths }
 }

@@ -1,16 +1,17 @@
 import CycladesPaxos
 
-/// The links between the nodes: each direction of each pair for itself.
+/// The simulated network, with a separate link for each direction of each pair of nodes.
 struct Network {
   private let count: Int
   private var isCut: [Bool]
   private var lastArrival: [UInt64]
   /// Nothing arrives over a clogged link before this time.
   private var cloggedUntil: [UInt64]
-  /// Until then a link is busy with what was sent before.
+  /// Until when each link is busy transmitting earlier messages.
   private var busyUntil: [UInt64]
   private var byteTime: UInt64
-  /// Counts the connections over each link, where what is sent may wait for long: it goes with its connection.
+  /// The connection number of each link. On slow links, where messages queue for long, a reconnect
+  /// drops them.
   private var connections: [Int]
   var isOrdered: Bool
   var loss: UInt64
@@ -35,14 +36,14 @@ struct Network {
 
   func isOpen(from: Int, to: Int) -> Bool { !isCut[from * count + to] }
 
-  /// As `isOpen`, for what was sent over some connection.
+  /// Like `isOpen(from:to:)`, for a message sent over a particular connection.
   func isOpen(from: Int, to: Int, _ connection: Int) -> Bool {
     isOpen(from: from, to: to) && self.connection(from: from, to: to) == connection
   }
 
   func connection(from: Int, to: Int) -> Int { connections[from * count + to] }
 
-  /// Connects two nodes anew.
+  /// Replaces the connection between two nodes.
   mutating func renew(_ a: Int, _ b: Int) {
     guard byteTime > 0 else { return }
     for link in [a * count + b, b * count + a] {
@@ -53,15 +54,16 @@ struct Network {
 
   mutating func setCut(_ cut: Bool, from: Int, to: Int) { isCut[from * count + to] = cut }
 
-  /// When copies of a message sent now arrive: mostly one, perhaps none or two.
+  /// The arrival times of a message sent now: usually one, none if it is lost, two if it is
+  /// duplicated.
   ///
-  /// Loss is drawn when it is sent; a link that is cut meanwhile loses it as well.
+  /// Loss is decided at sending. A message is also lost if its link is cut before it arrives.
   mutating func arrivals(
     of byteCount: Int = 0, from: Int, to: Int, now: UInt64, random: inout SplitMix
   ) -> (UInt64?, UInt64?) {
     guard isOpen(from: from, to: to), !random.chance(loss) else { return (nil, nil) }
     let link = from * count + to
-    // What is large takes its time, and holds up what is sent behind it.
+    // A large message takes time to transmit, and delays later ones.
     let sent = max(now, busyUntil[link]) + UInt64(byteCount) * byteTime
     busyUntil[link] = sent
     let first = arrival(link, sent: sent, random: &random)
@@ -81,7 +83,7 @@ struct Network {
     return time
   }
 
-  /// Holds up what is sent over the links to, or from, a node.
+  /// Delays all messages to, or from, a node.
   mutating func clog(_ node: Int, until time: UInt64, isInbound: Bool) {
     for other in 0..<count {
       cloggedUntil[isInbound ? other * count + node : node * count + other] = time
@@ -93,7 +95,7 @@ struct Network {
     for from in nodes { for to in nodes { setCut(false, from: from, to: to) } }
   }
 
-  /// Ends all clogs; what is sent from now on overtakes what they hold up, as on a new connection.
+  /// Ends all clogs. New messages overtake the delayed ones, as on a new connection.
   mutating func unclog() {
     for link in cloggedUntil.indices {
       cloggedUntil[link] = 0

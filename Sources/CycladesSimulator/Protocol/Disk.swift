@@ -1,20 +1,20 @@
 import CycladesPaxos
 
-/// A log on a disk that forgets, in a crash, what it had not reported as durable.
+/// A simulated log on disk. A crash may lose any write that was not reported durable.
 ///
-/// Writes are one sequence and become durable in groups, as with one sync at a time. A crash keeps
-/// any subset of the writes under way; recovery reads up to the first one that is missing.
+/// Writes form one sequence and become durable in batches, one sync at a time. A crash keeps any
+/// subset of the pending writes, and recovery reads up to the first missing one.
 struct Disk {
   private enum Record {
     case promise(Ballot)
     case entry(Entry)
   }
 
-  /// What a restart would read.
+  /// The promised ballot that a restart would recover.
   private(set) var promised = Ballot.zero
-  /// The highest ballot promised in so many words: learned entries may be of higher ones. Kept for
-  /// the checks alone.
-  private(set) var vow = Ballot.zero
+  /// The highest ballot in an explicit promise record; learned entries may have higher ones. Used
+  /// only by the checks.
+  private(set) var highestPromise = Ballot.zero
   /// The log has nothing up to this slot.
   private(set) var base: Slot = 0
   private(set) var entries: [Entry] = []
@@ -32,7 +32,7 @@ struct Disk {
 
   var isSyncing: Bool { syncing > 0 }
 
-  /// Whether a write waits for a sync that nobody has started.
+  /// Whether there are pending writes and no sync in progress.
   var needsSync: Bool { syncing == 0 && !pending.isEmpty }
 
   /// The last slot of the log.
@@ -45,8 +45,8 @@ struct Disk {
     return isDamaged ? whole.prefix { !damage.contains($0.slot) } : whole
   }
 
-  /// What a replica that has a snapshot of the state after a slot finds behind it.
-  func recovered(behind slot: Slot, schedule: MembershipSchedule?) -> Recovered {
+  /// The state that a replica recovers on top of a snapshot of this slot.
+  func recovered(after slot: Slot, schedule: MembershipSchedule?) -> Recovered {
     let readable = entries.filter { $0.slot > slot && !damage.contains($0.slot) }
     return Recovered(
       promised: promised, commit: max(commit, slot), applied: slot, entries: readable,
@@ -76,12 +76,12 @@ struct Disk {
       switch record {
       case .promise(let ballot):
         promised = max(promised, ballot)
-        vow = max(vow, ballot)
+        highestPromise = max(highestPromise, ballot)
       case .entry(let entry):
         promised = max(promised, entry.ballot)
         commit = max(commit, entry.commit)
         damage.remove(entry.slot)
-        // What a snapshot overtook on its way here has no place any more.
+        // A snapshot installed while the write was pending has made the entry obsolete.
         guard entry.slot > base else { continue }
         if entry.slot <= last {
           entries[Int(entry.slot - base) - 1] = entry
@@ -94,7 +94,7 @@ struct Disk {
     pending.removeFirst(count)
   }
 
-  /// Takes a snapshot for the newest one, in one atomic step, unless there is a newer one.
+  /// Atomically replaces the snapshot, unless the current one is newer.
   mutating func replace(by snapshot: Snapshot) {
     guard snapshot.slot > self.snapshot?.slot ?? 0 else { return }
     self.snapshot = snapshot
@@ -103,22 +103,22 @@ struct Disk {
 
   /// Forgets the entries up to a slot.
   mutating func compact(through slot: Slot, forgettingPromises: Bool) {
-    begin(behind: slot)
+    begin(after: slot)
     if forgettingPromises { promised = entries.reduce(.zero) { max($0, $1.ballot) } }
   }
 
-  /// Lets the log begin behind a slot, which may be beyond its last.
-  mutating func begin(behind slot: Slot) {
+  /// Makes the log begin after a slot, which may be beyond its last.
+  mutating func begin(after slot: Slot) {
     guard slot > base else { return }
     entries.removeFirst(min(entries.count, Int(slot - base)))
     base = slot
     damage = damage.filter { $0 > slot }
   }
 
-  /// Gives up all but the promises, the last of which was under way perhaps.
-  mutating func giveUp(promising ballot: Ballot) {
+  /// Drops everything except the promises, the last of which may still have been pending.
+  mutating func dropLog(promising ballot: Ballot) {
     promised = max(promised, ballot)
-    vow = max(vow, ballot)
+    highestPromise = max(highestPromise, ballot)
     entries = []
     base = 0
     commit = 0
@@ -128,12 +128,12 @@ struct Disk {
     damage = []
   }
 
-  /// Reads what there is after a start: of a log that ends, or is damaged, before the snapshot the
-  /// part up to there is of no use.
+  /// Recovers after a start. If the log ends or is damaged before the snapshot's slot, the part up
+  /// to that point is dropped.
   mutating func recover() {
     guard let snapshot else { return }
-    if last < snapshot.slot { begin(behind: snapshot.slot) }
-    if let damaged = damage.filter({ $0 <= snapshot.slot }).max() { begin(behind: damaged) }
+    if last < snapshot.slot { begin(after: snapshot.slot) }
+    if let damaged = damage.filter({ $0 <= snapshot.slot }).max() { begin(after: damaged) }
   }
 
   mutating func crash(random: inout SplitMix) {
@@ -146,13 +146,13 @@ struct Disk {
     syncing = 0
   }
 
-  /// Whether it holds a slot, readable, and the word that it is decided.
-  func vouches(for slot: Slot) -> Bool {
+  /// Whether the disk holds a readable entry for a slot, and a record that the slot is decided.
+  func canRepair(slot: Slot) -> Bool {
     slot <= snapshot?.slot ?? 0
       || slot > base && slot <= min(last, commit) && !damage.contains(slot)
   }
 
-  /// Whether the value of a slot is durable here: itself, in whatever ballot, or its effect.
+  /// Whether the value of a slot is durable here, as an entry of any ballot or within a snapshot.
   func holds(_ payload: Payload, in slot: Slot) -> Bool {
     slot <= snapshot?.slot ?? 0
       || slot > base && slot <= last && entries[Int(slot - base) - 1].payload === payload

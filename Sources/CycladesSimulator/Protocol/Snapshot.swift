@@ -4,7 +4,7 @@ import CycladesPaxos
 struct Snapshot {
   var slot: Slot
   var words: [Int]
-  /// Who governs behind the slot.
+  /// The membership schedule after the slot.
   var schedule: MembershipSchedule
   var hash: UInt64
 
@@ -28,7 +28,7 @@ struct Snapshot {
   }
 }
 
-/// What nodes say to each other about a snapshot, beside the messages of the protocol.
+/// The messages of a snapshot transfer, which are separate from those of the protocol.
 enum Transfer {
   /// "I have this one": the answer to a fetch from before the beginning of the log.
   case offer(slot: Slot, hash: UInt64, words: Int, schedule: MembershipSchedule)
@@ -37,7 +37,7 @@ enum Transfer {
   case part(slot: Slot, hash: UInt64, part: Int, words: [Int])
 }
 
-/// A snapshot on its way: its parts come in order, from whoever has the same one.
+/// A snapshot being received. Its parts arrive in order, from any peer that has the same snapshot.
 struct Download {
   var slot: Slot
   var hash: UInt64

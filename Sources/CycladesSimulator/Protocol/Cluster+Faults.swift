@@ -3,21 +3,21 @@ import CycladesPaxos
 extension Cluster {
   private var averageOutage: UInt64 { random.uniform(swarm.outage / 4...2 * swarm.outage) }
 
-  /// Runs a fault, unless it is one that is left out.
+  /// Injects a fault, unless the schedule skips it, and schedules the next one.
   ///
-  /// What comes with a fault depends on its number alone, and when the next one comes as well, so that
-  /// leaving one out changes none of the others.
-  func draw(_ fault: () -> Void, again occurrence: Occurrence, interval: UInt64) {
+  /// A fault's random choices, including the time of the next fault, depend only on its number.
+  /// Skipping one therefore changes none of the others.
+  func draw(_ fault: () -> Void, again event: SimulationEvent, interval: UInt64) {
     guard !isHealed else { return }
     statistics.faults += 1
     var own = SplitMix(seed: seed ^ UInt64(statistics.faults) &* 0x9E37_79B9_7F4A_7C15)
     swap(&own, &random)
     defer { swap(&own, &random) }
-    schedule(occurrence, after: random.uniform(1_000_000...2 * interval))
+    schedule(event, after: random.uniform(1_000_000...2 * interval))
     if !options.skippedFaults.contains(statistics.faults) { fault() }
   }
 
-  /// Something goes wrong, or something that went wrong is repaired.
+  /// Injects a random fault, or heals the network.
   func causeFault() {
     let total =
       swarm.crashWeight + swarm.pauseWeight + swarm.partitionWeight + swarm.stallWeight
@@ -54,7 +54,7 @@ extension Cluster {
     }
   }
 
-  /// Whom a fault hits: half of the time the leader, where it hurts most.
+  /// The target of a fault: the leader half of the time, otherwise any node.
   private var victim: Int {
     if random.chance(500), let leader = nodes.firstIndex(where: { $0.core?.role == .leader }) {
       return leader
@@ -76,7 +76,7 @@ extension Cluster {
     }
   }
 
-  /// Cuts a node off from all others, or lets it be heard and hear nothing.
+  /// Cuts the links to a node and, unless `isHeard`, those from it too.
   func isolate(_ index: Int, isHeard: Bool) {
     for other in nodes.indices where other != index {
       network.setCut(true, from: other, to: index)
@@ -85,7 +85,8 @@ extension Cluster {
     trace.note(at: now, "\(nodes[index].id) \(isHeard ? "hears nobody" : "is alone")")
   }
 
-  /// Cuts those whom a membership leaves out off from the leader and from those whom it names.
+  /// Partitions the network: the leader and the membership's voters on one side, all other nodes on
+  /// the other.
   func split(leaving membership: Membership) {
     guard let leader else { return }
     func stays(_ index: Int) -> Bool {
@@ -100,7 +101,7 @@ extension Cluster {
     trace.note(at: now, "\(membership) and \(nodes[leader].id) are cut off from the others")
   }
 
-  /// Takes the leader away, when there is one.
+  /// Isolates or crashes the leader, if there is one.
   func loseLeader() {
     guard !isHealed, let leader else { return }
     if random.chance(500) {
@@ -137,12 +138,13 @@ extension Cluster {
 
   /// Ends all faults for a quorum, and freezes the others as they are.
   ///
-  /// Returns the quorum, which from now on must agree and go on.
+  /// Returns the quorum, which from now on must agree and make progress.
   func healQuorum() -> [Int] {
     isHealed = true
     var core = Array(nodes.indices)
     core.shuffle(using: &random)
-    // Who may count on what the others hold is another question where disks and members come and go.
+    // With damaged disks, membership changes or divergence, a quorum may need data that only the
+    // other nodes hold, so all are healed.
     if swarm.rot == 0, swarm.operatorInterval == 0, swarm.divergeWeight == 0 {
       core = Array(core.prefix(max(nodes.count / 2 + 1, schedule.newest.quorum))).sorted()
     }
@@ -153,7 +155,7 @@ extension Cluster {
     network.delaySpread = min(network.delaySpread, 10_000_000)
     // Followers drop entries that were overtaken, so over such links they could never keep up.
     if options.isSteady { network.makePrompt() }
-    // The others stay as they are, half connected perhaps, or are gone.
+    // The other nodes either crash or stay as they are, possibly half connected.
     let areGone = random.chance(500)
     for index in nodes.indices {
       nodes[index].crashCountdown = nil

@@ -1,26 +1,27 @@
-/// One run of a whole group under one seed.
+/// A deterministic simulation of one Paxos group under one seed.
 ///
-/// First *safety*: clients work while the faults of the scenario come and go. Then *liveness*: a
-/// random quorum is healed for good, and must agree, and decide something new, in bounded time.
-/// Nothing that was promised may be broken at any instant of either.
+/// The first phase checks *safety*: clients work while the scenario's faults come and go. The
+/// second checks *liveness*: a random quorum is healed for good, and must converge and decide new
+/// values within a timeout. The safety invariants are checked throughout both.
 ///
 /// ```swift
 /// let report = Simulation(seed: 7).run()
 /// if report.failure != nil { print(report) }
 /// ```
 public struct Simulation {
-  /// The seed, which decides everything.
+  /// The seed, which determines the whole run.
   public let seed: UInt64
-  /// What else was chosen.
+  /// The options of the run.
   public let options: SimulationOptions
 
-  /// Makes a run; nothing happens yet.
+  /// Makes a simulation without running it.
   public init(seed: UInt64, options: SimulationOptions = SimulationOptions()) {
     self.seed = seed
     self.options = options
   }
 
-  /// Runs to the end or to the first broken promise; after a failure once more, for the trace.
+  /// Runs to the end or to the first violated invariant. A failed run is repeated to record its
+  /// trace.
   public func run() -> SimulationReport {
     let report = runOnce(options)
     guard report.failure != nil, !options.isTracing else { return report }
@@ -32,7 +33,7 @@ public struct Simulation {
   private func runOnce(_ options: SimulationOptions) -> SimulationReport {
     let cluster = Cluster(seed: seed, options: options)
     cluster.run(until: options.duration)
-    if cluster.failure == nil { demandLiveness(of: cluster) }
+    if cluster.failure == nil { expectLiveness(of: cluster) }
     if cluster.failure == nil { cluster.checkEnd() }
     cluster.statistics.acknowledged = cluster.history.acknowledged
     cluster.statistics.deliveredKinds = cluster.trace.kinds
@@ -41,22 +42,22 @@ public struct Simulation {
       trace: cluster.trace.lines, virtualTime: cluster.now, statistics: cluster.statistics)
   }
 
-  private func demandLiveness(of cluster: Cluster) {
+  private func expectLiveness(of cluster: Cluster) {
     var core = cluster.healQuorum()
     for client in cluster.clients.indices {
       cluster.schedule(.wake(client: client), after: 1_000_000)
     }
     let healed = cluster.now
     let goal = cluster.history.acknowledged + 10
-    // Where messages go on overtaking each other, as on no connection, followers keep little of what comes: a slot or
-    // two for each heartbeat.
-    let patience = cluster.swarm.isOrdered ? options.patience : 2 * options.patience
-    cluster.run(until: healed + patience) { cluster.history.acknowledged >= goal }
+    // On links that keep reordering messages, which no real connection does, followers drop most
+    // entries and advance only a slot or two per heartbeat.
+    let timeout = cluster.swarm.isOrdered ? options.timeout : 2 * options.timeout
+    cluster.run(until: healed + timeout) { cluster.history.acknowledged >= goal }
     guard cluster.failure == nil else { return }
     guard cluster.history.acknowledged >= goal else {
       cluster.fail(
         .liveness,
-        "\(cluster.history.acknowledged + 10 - goal) of 10 operations done \(patience / 1_000_000) ms "
+        "\(cluster.history.acknowledged + 10 - goal) of 10 operations done \(timeout / 1_000_000) ms "
           + "after a quorum was healed")
       return
     }
@@ -66,13 +67,14 @@ public struct Simulation {
       core = Array(cluster.nodes.indices)
     }
     cluster.acceptsWork = false
-    // Who lacks much may be given it entry by entry: as long as that goes on, patience begins anew.
+    // A lagging replica may catch up entry by entry, so the timeout restarts while there is
+    // progress.
     var applied: UInt64 = 0
     for _ in 0..<10 where cluster.failure == nil {
       let sum = core.reduce(0) { $0 + cluster.nodes[$1].applied }
       if sum == applied { break }
       applied = sum
-      cluster.run(until: cluster.now + options.patience) {
+      cluster.run(until: cluster.now + options.timeout) {
         cluster.haveConverged(cluster.members(of: core))
       }
     }

@@ -1,6 +1,6 @@
 package import CycladesPaxos
 
-/// One node: a core, its disk, and the shell between them, as small as it can be.
+/// One node: a Paxos core, its disk, and a minimal shell between them.
 package final class SimulatedNode {
   struct Held {
     var message: Message
@@ -12,44 +12,45 @@ package final class SimulatedNode {
   /// The core; nil while the process is down.
   package internal(set) var core: Paxos?
   var disk = Disk()
-  /// Names the disk: one that was emptied has another number.
+  /// The ID of the disk, which changes when the disk is wiped.
   var incarnation: UInt64
-  /// The disks that it lost, by their numbers: votes that left in time still count.
+  /// Wiped disks, by incarnation. Votes that were sent before the wipe still count.
   var lostDisks: [UInt64: Disk] = [:]
-  /// What it accepted up to this slot it gave up, with its state: so far it has no vote.
+  /// The last slot of the log that it dropped with its state. It has no vote until it has decided
+  /// that far.
   var forgotten: Slot = 0
   var promisedAtStart = Ballot.zero
-  /// Its state went wrong.
-  var isWrong = false
-  /// When it heard that a quorum has another state, by the clock of the simulation. Survives a restart.
+  /// Whether its state was corrupted.
+  var isCorrupt = false
+  /// The simulation time at which it was outvoted. Survives a restart.
   var outvotedAt: UInt64?
-  /// Counts the lives of the process, so that what was meant for an earlier one is known.
-  var life = 0
-  /// Numbers the syncs, so that one that was put forward is not done twice.
+  /// Incremented on every start and crash, so that events for an earlier process are ignored.
+  var generation = 0
+  /// Numbers the syncs, so that one that was rescheduled completes only once.
   var sync = 0
   var machine: Machine
   package internal(set) var applied: Slot = 0
   var held: [Held] = []
   var isWritingSnapshot = false
-  /// The snapshot that it gets from a peer.
+  /// The snapshot that it is receiving from a peer.
   var download: Download?
-  /// Operations proposed in this life, by slot, and reads that wait.
+  /// The operations that this process proposed, by slot, and its pending reads.
   var proposals: [(slot: Slot, command: Command)] = []
   var readers: [Attempt] = []
   var pausedUntil: UInt64 = 0
-  /// What came to the process while it was paused.
-  var postponed: [Occurrence] = []
-  /// The process crashes after this many effects more.
+  /// The events that arrived while the process was paused.
+  var postponed: [SimulationEvent] = []
+  /// The number of effects after which the process crashes.
   var crashCountdown: Int?
   let clockOffset: UInt64
   /// How fast the clock runs, in thousandths.
   let clockRate: UInt64
-  /// How long it waits for a silent leader.
-  var patience: UInt64 = 500_000_000
+  /// The node's election timeout.
+  var electionTimeout: UInt64 = 500_000_000
   var effects: [Effect] = []
-  /// Which other nodes it hears of, and when it shows next that it lives.
-  var presence = Presence(Timing())
-  var pulseAt: UInt64 = 0
+  /// Its failure detector, and the time of its next node heartbeat.
+  var failureDetector = Presence(Timing())
+  var nodeHeartbeatAt: UInt64 = 0
 
   init(id: NodeID, machine: Machine, clockOffset: UInt64, clockRate: UInt64) {
     self.id = id

@@ -1,6 +1,6 @@
 package import CycladesPaxos
 
-/// What happened in a run: always as a hash, on demand also as text.
+/// The trace of a run: always as a hash, and on request also as text.
 struct Trace {
   /// Equal hashes mean equal runs.
   private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
@@ -17,7 +17,7 @@ struct Trace {
     hash ^= hash >> 29
   }
 
-  /// Adds a line; it is made only when somebody wants to read it.
+  /// Adds a line. The text is built only while recording.
   mutating func note(at time: UInt64, _ text: @autoclosure () -> String) {
     guard isRecording else { return }
     if lines.count == 2 * limit { lines.removeFirst(limit) }
@@ -70,7 +70,7 @@ struct Trace {
   }
 }
 
-/// A message in the words of a trace.
+/// Formats a message for a trace.
 package func describe(_ message: Message) -> String {
   func list(_ entries: [Entry]) -> String {
     entries.map { "\($0.slot)@\($0.ballot)" }.joined(separator: " ")

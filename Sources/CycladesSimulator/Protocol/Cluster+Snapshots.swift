@@ -1,53 +1,50 @@
 import CycladesPaxos
 
-// The shell's part in compaction: snapshots of the machine, how they get to the disk and to laggards,
-// and when the log forgets what they hold. Every step is an occurrence of its own, so a node may crash
-// between any two.
+// The shell's part in compaction: taking snapshots, writing them to disk, sending them to lagging
+// replicas, and truncating the log. Every step is a separate event, so a node may crash between any
+// two.
 
 extension Cluster {
-  private static let patience: UInt64 = 100_000_000
-  private static let despair: UInt64 = 500_000_000
+  private static let pullTimeout: UInt64 = 100_000_000
+  private static let downloadStallTimeout: UInt64 = 500_000_000
 
   // MARK: Taking
 
   /// Begins to write a snapshot when enough was applied since the last one.
   func takeSnapshotIfDue(on index: Int) {
     let node = nodes[index]
-    // A wrong state in a snapshot may reach as many as have the right one, and then nobody can say any
-    // more which is right.
-    guard swarm.compaction > 0, !node.isWritingSnapshot, !node.isWrong,
+    // A corrupt state must not be snapshotted: it could spread to as many replicas as have the
+    // correct state, and then no quorum could tell which is right.
+    guard swarm.compaction > 0, !node.isWritingSnapshot, !node.isCorrupt,
       node.applied >= (node.disk.snapshot?.slot ?? 0) + Slot(swarm.compaction)
     else { return }
     node.isWritingSnapshot = true
-    var machine = node.machine
-    if has(.dropSessions) {
-      machine = Machine(
-        keys: swarm.keys, clients: clients.count,
-        words: machine.values + Array(repeating: 0, count: 2 * clients.count))!
-    }
+    let machine = has(.dropSessions) ? withoutSessions(node.machine) : node.machine
     let snapshot = Snapshot(
       slot: node.applied, words: machine.words,
       schedule: has(.forgetMembers) ? schedules[0] : schedules[Int(node.applied)])
-    if has(.compactEarly) { compact(index, behind: snapshot) }
+    if has(.compactEarly) { compact(index, after: snapshot) }
     schedule(
-      .snapshotWritten(node: index, life: node.life, snapshot), after: diskDelay(of: index))
+      .snapshotWritten(node: index, generation: node.generation, snapshot),
+      after: diskDelay(of: index))
   }
 
-  /// The snapshot is durable: now, or later, the log may forget what is in it.
+  /// Handles a snapshot that became durable, and schedules the log's compaction.
   func snapshotWritten(_ snapshot: Snapshot, on index: Int) {
     let node = nodes[index]
     node.isWritingSnapshot = false
     node.disk.replace(by: snapshot)
     trace.note(at: now, "\(node.id) has a snapshot of \(snapshot.slot)")
-    schedule(.compact(node: index, life: node.life), after: random.uniform(0...20_000_000))
+    schedule(
+      .compact(node: index, generation: node.generation), after: random.uniform(0...20_000_000))
   }
 
   func compact(_ index: Int) {
     guard let snapshot = nodes[index].disk.snapshot else { return }
-    compact(index, behind: snapshot)
+    compact(index, after: snapshot)
   }
 
-  private func compact(_ index: Int, behind snapshot: Snapshot) {
+  private func compact(_ index: Int, after snapshot: Snapshot) {
     let node = nodes[index]
     let retained = Slot(random.index(below: swarm.retention + 1))
     let end = min(
@@ -59,7 +56,7 @@ extension Cluster {
     step(index, .compacted(through: end))
   }
 
-  // MARK: Giving
+  // MARK: Sending
 
   func provideSnapshot(to peer: Int, from index: Int) {
     guard let snapshot = sharedSnapshot(of: index) else { return }
@@ -81,7 +78,7 @@ extension Cluster {
     if let second { queue.insert(.transfer(transfer, from: from, to: to), at: second) }
   }
 
-  // MARK: Getting
+  // MARK: Receiving
 
   func receive(_ transfer: Transfer, from source: Int, on index: Int) {
     let node = nodes[index]
@@ -117,13 +114,15 @@ extension Cluster {
     if let download = node.download {
       guard !download.isBeingStored else { return }
       if download.slot == slot, download.hash == hash {
-        // The same state from somebody else, who may be in better reach.
+        // Another peer offers the same snapshot, and may be easier to reach.
         if download.source != source { statistics.sourceChanges += 1 }
         node.download!.source = source
         pull(index)
         return
       }
-      guard slot > download.slot || now - download.progressAt > Cluster.despair else { return }
+      guard slot > download.slot || now - download.progressAt > Cluster.downloadStallTimeout else {
+        return
+      }
     }
     node.download = Download(
       slot: slot, hash: hash, total: words, schedule: schedule, source: source, progressAt: now)
@@ -139,15 +138,15 @@ extension Cluster {
       to: download.source)
   }
 
-  /// Asks again for a part that did not come.
+  /// Requests a part again if it has not arrived in time.
   func tickDownload(_ index: Int) {
     guard let download = nodes[index].download, !download.isBeingStored,
-      now - download.pulledAt > Cluster.patience
+      now - download.pulledAt > Cluster.pullTimeout
     else { return }
     pull(index)
   }
 
-  /// All parts are here: to the disk with them, if they are what was offered.
+  /// Writes a completely received snapshot to disk, if its hash matches the offer.
   private func store(_ index: Int) {
     let node = nodes[index]
     let download = node.download!
@@ -158,14 +157,16 @@ extension Cluster {
       return
     }
     node.download!.isBeingStored = true
-    if has(.truncateEarly) { node.disk.begin(behind: snapshot.slot) }
-    schedule(.snapshotStored(node: index, life: node.life, snapshot), after: diskDelay(of: index))
+    if has(.truncateEarly) { node.disk.begin(after: snapshot.slot) }
+    schedule(
+      .snapshotStored(node: index, generation: node.generation, snapshot),
+      after: diskDelay(of: index))
   }
 
   func snapshotStored(_ snapshot: Snapshot, on index: Int) {
     nodes[index].disk.replace(by: snapshot)
     schedule(
-      .install(node: index, life: nodes[index].life, snapshot),
+      .install(node: index, generation: nodes[index].generation, snapshot),
       after: random.uniform(0...5_000_000))
   }
 
@@ -176,18 +177,18 @@ extension Cluster {
     statistics.installs += 1
     trace.note(at: now, "\(node.id) installs a snapshot of \(snapshot.slot)")
     restore(snapshot, on: index)
-    node.disk.begin(behind: snapshot.slot)
-    // Nobody here will see what became of these.
+    node.disk.begin(after: snapshot.slot)
+    // This node will never apply these slots, so the outcomes are unknown.
     for (slot, command) in node.proposals where slot <= snapshot.slot {
       answer(command.attempt!, .unknown)
     }
     node.proposals.removeAll { $0.slot <= snapshot.slot }
-    let life = node.life
+    let generation = node.generation
     node.core!.step(
       .installed(through: snapshot.slot, schedule: snapshot.schedule), into: &node.effects)
     noteState(of: index)
     perform(index)
-    guard node.life == life else { return }
+    guard node.generation == generation else { return }
     if swarm.losesLeaderAtInstall > 0, random.chance(swarm.losesLeaderAtInstall) { loseLeader() }
   }
 
@@ -204,7 +205,7 @@ extension Cluster {
       return
     }
     node.machine = machine
-    node.isWrong = false
+    node.isCorrupt = false
     node.applied = snapshot.slot
   }
 }

@@ -1,6 +1,7 @@
 import CycladesPaxos
 
-// What must be true, checked where it could first become false. The checks see all nodes at once.
+// The invariants, each checked at the point where it could first be violated. The checks see all
+// nodes at once.
 
 extension Cluster {
   func fail(_ kind: SimulationFailure.Kind, _ message: String) {
@@ -9,9 +10,9 @@ extension Cluster {
     trace.note(at: now, "FAILED, \(kind.rawValue): \(message)")
   }
 
-  /// Applies an entry to a node's machine, and checks that it is the one.
+  /// Applies an entry to a node's state machine, and checks order and agreement.
   ///
-  /// Returns what the command found; nil when it came too late to be done.
+  /// Returns the value that the command found; nil if its client has moved on to a later operation.
   func execute(_ entry: Entry, on index: Int) -> Int? {
     let node = nodes[index]
     guard entry.slot == node.applied + 1 else {
@@ -37,7 +38,7 @@ extension Cluster {
       }
     }
     let found = node.machine.apply(command)
-    if has(.applyDifferently), index == 1, entry.slot % 16 == 0 { node.machine.goWrong(on: index) }
+    if has(.applyDifferently), index == 1, entry.slot % 16 == 0 { node.machine.corrupt(on: index) }
     noteState(of: index)
     return found
   }
@@ -45,7 +46,7 @@ extension Cluster {
   func apply(_ entry: Entry, on index: Int) {
     if entry.slot > Slot(decided.count) {
       let holders = holders(of: entry)
-      guard holders >= governors(of: entry.slot).decisionQuorum else {
+      guard holders >= governingMembership(of: entry.slot).decisionQuorum else {
         fail(
           .durability,
           "node \(nodes[index].id) applies slot \(entry.slot), which \(holders) disks hold")
@@ -58,11 +59,11 @@ extension Cluster {
       at: now,
       "\(nodes[index].id) applies \(entry.slot)@\(entry.ballot)\(entry.payload.isNoop ? " no-op" : "")"
     )
-    settle(entry, found: found, on: index)
+    completeProposal(entry, found: found, on: index)
     takeSnapshotIfDue(on: index)
   }
 
-  func checkOffice(_ ballot: Ballot, of index: Int) {
+  func checkSingleLeader(_ ballot: Ballot, of index: Int) {
     let id = nodes[index].id
     statistics.leaders += 1
     if nodes[index].outvotedAt != nil { fail(.leadership, "node \(id) is outvoted and leads") }
@@ -72,20 +73,22 @@ extension Cluster {
     }
   }
 
-  /// What is said in a ballot is decided upon while that ballot is the highest promised, though it may
-  /// leave later.
+  /// Checks that a message's ballot is the sender's highest promised one when the message is
+  /// created. It may be sent later.
   func checkPromise(of message: Message, from index: Int) {
     switch message {
     case .prepare(let ballot, _, _, _), .promise(let ballot, _, _, _, _), .accepted(let ballot, _),
       .heartbeat(let ballot, _, _, _), .heartbeatReply(let ballot, _, _), .quiesce(let ballot, _):
-      let vow = nodes[index].disk.vow
-      guard ballot < vow else { return }
-      fail(.promise, "node \(nodes[index].id) says \(describe(message)) and promised \(vow)")
+      let highestPromise = nodes[index].disk.highestPromise
+      guard ballot < highestPromise else { return }
+      fail(
+        .promise, "node \(nodes[index].id) says \(describe(message)) and promised \(highestPromise)"
+      )
     default: break
     }
   }
 
-  /// What must be on the sender's disk before it says this.
+  /// Checks that everything a message asserts is durable on the sender's disk.
   func checkDurability(of message: Message, from index: Int) {
     let disk = nodes[index].disk
     func require(_ ballot: Ballot) {
@@ -121,7 +124,7 @@ extension Cluster {
     }
   }
 
-  /// Whether these nodes are up and have applied the same.
+  /// Whether these nodes are up and have applied all decided slots.
   package func haveConverged(_ indices: [Int]) -> Bool {
     guard let first = indices.first else { return true }
     return indices.allSatisfy {
@@ -131,7 +134,7 @@ extension Cluster {
     }
   }
 
-  /// What can be judged only at the end.
+  /// Runs the checks that need the whole run.
   package func checkEnd() {
     for a in nodes where a.isUp {
       for b in nodes where b.isUp && b.applied == a.applied && b.machine != a.machine {
@@ -141,7 +144,7 @@ extension Cluster {
     checkHistory()
   }
 
-  /// Checks once that what clients were told is linearizable.
+  /// Checks, once per run, that the clients' history is linearizable.
   func checkHistory() {
     if swarm.divergeWeight > 0 || isHistoryClosed { return }
     isHistoryClosed = true

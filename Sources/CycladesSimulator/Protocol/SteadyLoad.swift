@@ -20,7 +20,7 @@ struct SteadyLoad {
 }
 
 extension Cluster {
-  /// Proposes a write wherever somebody leads, and checks that divergences are found in time.
+  /// Proposes a write on every leader, and checks that divergences are found in time.
   func addLoad() {
     guard acceptsWork, let interval = steady?.interval else { return }
     schedule(.load, after: interval)
@@ -45,7 +45,7 @@ extension Cluster {
   }
 
   private func checkDetection() {
-    guard let wrong = nodes.firstIndex(where: { $0.isWrong && $0.outvotedAt == nil }),
+    guard let wrong = nodes.firstIndex(where: { $0.isCorrupt && $0.outvotedAt == nil }),
       let leader, isQuorumInReach(of: wrong, ledBy: leader)
     else {
       steady?.inReachSince = nil
@@ -60,7 +60,8 @@ extension Cluster {
     fail(.agreement, "the divergence of node \(nodes[wrong].id) is not found in five heartbeats")
   }
 
-  /// Whether writes are decided, and both the diverged replica and a quorum of others keep up with them.
+  /// Whether writes are decided, and both the diverged replica and a quorum of others keep up with
+  /// them.
   private func isQuorumInReach(of wrong: Int, ledBy leader: Int) -> Bool {
     let heartbeat = Timing().heartbeat
     guard let decidedAt = steady?.decidedAt, let last = decidedAt.last, now - last <= heartbeat

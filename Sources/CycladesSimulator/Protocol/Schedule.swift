@@ -1,6 +1,6 @@
-/// A run that can be repeated: its seed, its scenario, and which of its faults are left out.
+/// A reproducible run: its seed, its scenario, and the faults that it skips.
 ///
-/// As text, one line each, it is what `cyclades simulate --shrink` writes and `--replay` reads:
+/// Its text form is what `cyclades simulate --shrink` writes and `--replay` reads:
 ///
 /// ```
 /// seed 202
@@ -13,11 +13,11 @@
 public struct Schedule: Sendable, Hashable, CustomStringConvertible {
   /// The seed.
   public var seed: UInt64
-  /// Which faults there are.
+  /// The scenario, which selects the kinds of faults.
   public var scenario: Scenario
   /// How many operations the clients begin at most.
   public var operations: Int
-  /// The faults that are left out, by the order in which they come, from 1.
+  /// The numbers of the skipped faults, counted from 1 in order of occurrence.
   public var skipped: Set<Int>
   /// Whether clients never pause.
   public var isSteady: Bool
@@ -31,7 +31,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
     isSteady = options.isSteady
   }
 
-  /// Reads the text of a schedule; nil when it is none.
+  /// Parses the text form of a schedule; nil if it is malformed.
   public init?(_ text: String) {
     var lines: [String: [Substring]] = [:]
     for line in text.split(separator: "\n") {
@@ -60,7 +60,7 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
       + (isSteady ? "steady\n" : "")
   }
 
-  /// The run that it stands for.
+  /// The simulation that the schedule describes.
   public func simulation(_ options: SimulationOptions = SimulationOptions()) -> Simulation {
     var options = options
     options.scenario = scenario
@@ -72,10 +72,11 @@ public struct Schedule: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension Simulation {
-  /// Leaves out of a failing run whatever it does not need in order to fail in the same way.
+  /// Shrinks a failing run by removing everything that it does not need in order to fail the same
+  /// way.
   ///
-  /// Faults are left out in halves, quarters and so on down to single ones, and operations by halves,
-  /// until nothing more can go. Returns nil when the run does not fail.
+  /// Faults are removed in halves, then quarters, and so on down to single faults. The number of
+  /// operations is then halved while the run still fails. Returns nil if the run does not fail.
   public func shrink() -> (schedule: Schedule, report: SimulationReport)? {
     var schedule = Schedule(seed: seed, options: options)
     let first = schedule.simulation(options).run()

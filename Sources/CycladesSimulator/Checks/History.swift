@@ -1,13 +1,13 @@
-/// What the clients asked and were answered.
+/// The history of the clients' operations and their results.
 struct History {
   struct Operation {
     var key: Int
     var action: Action
     var call: UInt64
-    /// When the answer came; nil while, and if, there is none.
+    /// When the reply arrived; nil if there is none.
     var end: UInt64?
     var found: Int?
-    /// Certainly never done: as if it had never been asked.
+    /// Whether the operation certainly had no effect, and is left out of the check.
     var isVoid = false
   }
 
@@ -31,16 +31,17 @@ struct History {
 
   mutating func abandon(_ operation: Int) { operations[operation].isVoid = true }
 
-  /// Whether a write to each of so many keys was acknowledged.
+  /// Whether a write was acknowledged for each of `count` keys.
   func hasWrites(toKeys count: Int) -> Bool {
     Set(operations.filter { $0.end != nil && $0.action.written != nil }.map(\.key)).count == count
   }
 
-  /// The key whose operations have no linearization; nil when there is none such.
+  /// Returns a key whose operations are not linearizable, or else one whose check was abandoned;
+  /// nil if all pass.
   ///
-  /// Operations that may or may not have been done make the search costly, so those that left no
-  /// mark are set aside: all values written are different, and a value that nobody found cannot
-  /// explain anything that anybody was answered.
+  /// Operations with an unknown outcome make the search expensive, so those that left no trace are
+  /// omitted. All written values are distinct, so a value that no client saw cannot explain any
+  /// result.
   func check(keys: Int) -> (key: Int, verdict: Verdict)? {
     var undecided: Int?
     for key in 0..<keys {
@@ -66,8 +67,8 @@ struct History {
 }
 
 extension History {
-  /// The values of a key that an answer shows to have been there: those that somebody found, and
-  /// those that a compare-and-set must have found to write another one of them.
+  /// The values that a key provably held: those that a client saw, and those that a compare-and-set
+  /// must have found in order to write one of them.
   private func valuesFound(_ key: Int) -> Set<Int> {
     var found: Set<Int> = []
     for operation in operations where operation.key == key {
@@ -85,15 +86,5 @@ extension History {
       }
     }
     return found
-  }
-}
-
-extension Action {
-  /// The value that the action leaves behind if it takes effect.
-  var written: Int? {
-    switch self {
-    case .read: nil
-    case .write(let value), .compareAndSet(_, let value): value
-    }
   }
 }

@@ -1,20 +1,20 @@
 package import CycladesPaxos
 
-// The operator of the cluster, who adds, removes and replaces nodes, hands the leadership around, and
-// loses disks; and the model of who governs which slot.
+// The simulated operator, who adds, removes and replaces nodes, transfers the leadership and loses
+// disks; and the reference model of each slot's membership.
 
 extension Cluster {
-  /// Who governs a slot, by what is decided.
-  func governors(of slot: Slot) -> Membership {
+  /// The membership that governs a slot, according to the decided entries.
+  func governingMembership(of slot: Slot) -> Membership {
     eras.last { $0.from <= slot }!.membership
   }
 
-  /// Whether a node is a member by its present disk.
+  /// Whether a node is a member with its current incarnation.
   func isMember(_ index: Int, of membership: Membership) -> Bool {
     membership.members.contains { isBacked($0, by: index) }
   }
 
-  /// Those of some nodes that are members for good.
+  /// Those of the given nodes that belong to the newest membership.
   func members(of indices: [Int]) -> [Int] {
     indices.filter { isMember($0, of: schedule.newest) }
   }
@@ -24,7 +24,7 @@ extension Cluster {
       && (member.incarnation == 0 || member.incarnation == nodes[index].incarnation)
   }
 
-  /// The first members, half of the time with their disks.
+  /// The initial members, pinned to their incarnations if the swarm says so.
   func initialMembership() -> Membership {
     Membership(
       number: 0,
@@ -36,7 +36,7 @@ extension Cluster {
       }, acceptances: swarm.acceptances)
   }
 
-  /// Takes note of what a decided slot says about members.
+  /// Updates the reference schedule with a decided slot.
   func noteMembership(_ command: Command, in slot: Slot) {
     if let membership = command.membership,
       schedule.decide(membership, in: slot, window: swarm.window)
@@ -48,9 +48,10 @@ extension Cluster {
     _ = schedule.advance(behind: slot)
   }
 
-  /// How many members that vote on a slot have, or had, its value on the disk they vote with.
+  /// The number of the slot's voters that hold its value, or once held it, on the disk they vote
+  /// with.
   func holders(of entry: Entry) -> Int {
-    governors(of: entry.slot).members.count { member in
+    governingMembership(of: entry.slot).members.count { member in
       let node = nodes[Int(member.id.rawValue) - 1]
       return member.kind.votes
         && (node.forgotten >= entry.slot
@@ -60,7 +61,7 @@ extension Cluster {
 
   // MARK: The operator
 
-  /// Asks the leader for some change that makes sense, or for nothing.
+  /// Asks a leader, if there is one, for a leadership transfer or a membership change.
   func operate() {
     guard
       let leader = nodes.indices.filter({ nodes[$0].core?.role == .leader }).randomElement(
@@ -94,7 +95,7 @@ extension Cluster {
     if let lost = members.indices.first(where: {
       !isBacked(members[$0], by: Int(members[$0].id.rawValue) - 1)
     }) {
-      // The member lost its disk: what is behind its name now must begin as a learner.
+      // The member lost its disk, so its new incarnation must start as a learner.
       let index = Int(members[lost].id.rawValue) - 1
       members[lost].incarnation = nodes[index].incarnation
       members[lost].kind = .learner
@@ -111,7 +112,7 @@ extension Cluster {
   }
 
   private func change(_ members: inout [Member]) {
-    let strangers = nodes.filter { node in !members.contains { $0.id == node.id } }
+    let nonMembers = nodes.filter { node in !members.contains { $0.id == node.id } }
     if random.chance(swarm.turnover) {
       for index in members.indices {
         members[index].kind = members[index].kind == .voter ? .observer : .voter
@@ -120,14 +121,14 @@ extension Cluster {
     }
     switch random.next() % 7 {
     case 0, 1, 2:
-      guard let stranger = strangers.randomElement(using: &random) else { return }
+      guard let nonMember = nonMembers.randomElement(using: &random) else { return }
       let kind: Member.Kind =
         random.chance(700) ? .learner : random.chance(500) ? .observer : .witness
-      members.append(Member(id: stranger.id, incarnation: stranger.incarnation, kind: kind))
+      members.append(Member(id: nonMember.id, incarnation: nonMember.incarnation, kind: kind))
     case 3: if members.count > 1 { members.remove(at: random.index(below: members.count)) }
     case 4: members.shuffle(using: &random)
     case 5:
-      // Whatever the operator likes, as long as someone can lead.
+      // An arbitrary membership; the leader refuses it if no member can lead.
       members = nodes.filter { _ in random.chance(600) }.map {
         Member(id: $0.id, incarnation: $0.incarnation, kind: random.chance(800) ? .voter : .learner)
       }
@@ -154,8 +155,8 @@ extension Cluster {
 
   // MARK: Lost disks and damaged records
 
-  /// Empties the disk of a node, if the group can afford it: all others of all memberships in
-  /// question must have theirs, and know of whom they may take a vote.
+  /// Wipes a node's disk if the group can survive that: all other members of the relevant
+  /// memberships must have their disks, and know which incarnations may vote.
   func wipe(_ index: Int) {
     let lost = eras.contains { era in
       era.membership.members.contains { member in
@@ -185,7 +186,7 @@ extension Cluster {
 
   private func isNewest(_ from: Slot) -> Bool { eras.last!.from == from }
 
-  /// Lets a stretch of the log of a stopped node rot, where enough others have theirs.
+  /// Corrupts a range of a stopped node's log, if enough other nodes hold those slots.
   func rot(_ index: Int) {
     let disk = nodes[index].disk
     guard !nodes[index].isUp, !disk.isDamaged, disk.last > disk.base, eras.count == 1,
@@ -201,13 +202,14 @@ extension Cluster {
     let voters = nodes.prefix(swarm.nodes)
     for slot in from...end {
       if isDeep {
-        // One other that has it, and knows that it is decided, is enough to repair all.
-        guard voters.contains(where: { $0 !== nodes[index] && $0.disk.vouches(for: slot) }) else {
+        // One other node that holds the slot, and knows that it is decided, can repair all others.
+        guard voters.contains(where: { $0 !== nodes[index] && $0.disk.canRepair(slot: slot) })
+        else {
           return
         }
       } else {
         let damaged = voters.count { $0.disk.damage.contains(slot) }
-        guard damaged + 1 <= voters.count - governors(of: slot).quorum else { return }
+        guard damaged + 1 <= voters.count - governingMembership(of: slot).quorum else { return }
       }
     }
     nodes[index].disk.damage = Set(from...end)

@@ -1,17 +1,18 @@
 package import CycladesPaxos
 
-/// A mistake that somebody could make in the protocol or its shell, made on purpose.
+/// A deliberate bug in the protocol or its shell.
 ///
-/// What the simulator does not find when it is there, it cannot be trusted to find the absence of.
+/// Planted bugs test the simulator: it can only be trusted to rule out the kinds of bugs that it
+/// finds when they are present.
 package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
-  /// The mistake in words.
+  /// A description of the bug.
   package let description: String
-  /// Mistakes of the core.
+  /// The bugs to switch on in the core.
   package var core: Mutation = []
-  /// Mistakes of the simulated shell.
+  /// The bugs to switch on in the simulated shell.
   var shell: ShellMutation = []
 
-  /// Where it shows the soonest.
+  /// The scenario that finds it soonest.
   package let scenario: Scenario
 
   /// Whether it shows only when clients never pause.
@@ -19,8 +20,8 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
     !core.isDisjoint(with: [.auditBeforeVerdict, .starveMembership])
   }
 
-  /// Whether it takes more than a hundred seeds, as other rules cover up for the broken one: most of
-  /// them mistakes that only matter while two leaders are in office at once.
+  /// Whether finding it takes more than a hundred seeds, because other rules mask it. Most of these
+  /// bugs matter only while there are two leaders at once.
   package var isRare: Bool {
     let rare: Mutation = [
       .ignoreNextQuorum, .skipPreparation, .ignoreLease, .ignoreDrift, .reuseReadToken,
@@ -42,7 +43,7 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
     self.scenario = scenario
   }
 
-  /// All of them.
+  /// All planted bugs.
   package static let all = [
     PlantedBug("acknowledge before durable", core: .acknowledgeBeforeDurable),
     PlantedBug("promise not written", core: .forgetPromise),
@@ -84,7 +85,7 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
   ]
 }
 
-/// Planted mistakes of the simulated shell.
+/// The planted bugs of the simulated shell.
 struct ShellMutation: OptionSet, Hashable, Sendable {
   let rawValue: Int
 
@@ -102,5 +103,18 @@ struct ShellMutation: OptionSet, Hashable, Sendable {
 extension Cluster {
   func has(_ mistake: ShellMutation) -> Bool {
     options.bug?.shell.contains(mistake) ?? false
+  }
+
+  /// For `dropSessions`.
+  func withoutSessions(_ machine: Machine) -> Machine {
+    Machine(
+      keys: swarm.keys, clients: clients.count,
+      words: machine.values + Array(repeating: 0, count: 2 * clients.count))!
+  }
+
+  /// For `refuseWhenDeposed`: reports proposals as not done that may still be decided.
+  func refuseProposals(of index: Int) {
+    for (_, command) in nodes[index].proposals { refuse(command.attempt!, leader: nil) }
+    nodes[index].proposals = []
   }
 }

@@ -1,30 +1,32 @@
-/// What an object would do if its operations came one at a time.
+/// A sequential specification: how an object behaves when its operations run one at a time.
 public protocol Specification {
   /// A state of the object.
   associatedtype State: Hashable
-  /// What an operation asks.
+  /// The input of an operation.
   associatedtype Input
-  /// What an operation answers.
+  /// The output of an operation.
   associatedtype Output
 
   /// The state before the first operation.
   var initial: State { get }
 
-  /// The state after an operation, or nil when it cannot answer this in this state.
+  /// Returns the state after an operation, or nil if the operation cannot produce this output in
+  /// this state.
   ///
-  /// A nil output is one that nobody saw: any answer is possible.
+  /// A nil output was not observed, and matches any result.
   func step(_ state: State, _ input: Input, _ output: Output?) -> State?
 }
 
 /// One operation as its caller saw it.
 public struct Observation<Input, Output> {
-  /// What was asked.
+  /// The operation's input.
   public var input: Input
-  /// What was answered; nil when no answer came.
+  /// The operation's output; nil if no reply arrived.
   public var output: Output?
-  /// When it was asked, on a clock that orders all calls and returns.
+  /// The time of the call, on a clock that orders all calls and returns.
   public var call: UInt64
-  /// When the answer came; `UInt64.max` when none did, and then it may take effect at any later time.
+  /// The time of the return; `UInt64.max` if there was none, in which case the operation may take
+  /// effect at any time after the call.
   public var end: UInt64
 
   /// Makes an observation.
@@ -37,34 +39,34 @@ public struct Observation<Input, Output> {
   }
 }
 
-/// What a search for a linearization found.
+/// The result of a linearizability check.
 public enum Verdict: Hashable, Sendable {
-  /// There is an order in which all answers are right.
+  /// An order of the operations explains all results.
   case linearizable
-  /// There is none.
+  /// No order does.
   case violation
-  /// The search was given up after as many steps as it was allowed.
+  /// The search reached its step limit.
   case undecided
 }
 
-/// Decides whether a history is linearizable, by Wing and Gong's search with Lowe's memory.
+/// Checks whether a history is linearizable, using Wing and Gong's search with Lowe's memoization.
 ///
-/// The search takes operations in an order that respects real time, as far as their answers fit the
-/// specification, and turns back at the first return whose operation could not be taken. It never
-/// visits a pair (set of taken operations, state) twice. (Wing and Gong, "Testing and verifying
-/// concurrent objects", 1993; Lowe, "Testing for linearizability", 2017.)
+/// The search applies operations in an order that respects real time, for as long as their results
+/// match the specification, and backtracks at the first return whose operation it could not apply.
+/// It never visits a pair (set of applied operations, state) twice. (Wing and Gong, "Testing and
+/// verifying concurrent objects", 1993; Lowe, "Testing for linearizability", 2017.)
 ///
-/// Check keys that do not influence each other apart: the cost is exponential in the number of
-/// operations that overlap, in the worst case.
+/// Check independent keys separately: in the worst case, the cost is exponential in the number of
+/// overlapping operations.
 public struct LinearizabilityChecker<S: Specification> {
   private struct Visited: Hashable {
     var taken: [UInt64]
     var state: S.State
   }
 
-  /// What the object should do.
+  /// The object's sequential specification.
   public let specification: S
-  /// How many operations the search may try to take before it gives up.
+  /// The number of operations that the search may try before it gives up.
   public var maximumSteps: Int
 
   /// Makes a checker.
@@ -112,10 +114,10 @@ public struct LinearizabilityChecker<S: Specification> {
   }
 }
 
-/// The calls and returns of a history in order of time, as a doubly linked list that gives up an
-/// operation and takes it back in O(1).
+/// The calls and returns of a history in time order, as a doubly linked list that removes and
+/// restores an operation in O(1).
 private struct EventList {
-  // Event 0 is the head; `order` holds the operation of each event, calls and returns alike.
+  // Event 0 is the head; `operations` holds the operation of each event, calls and returns alike.
   private var next: [Int]
   private var previous: [Int]
   private var operations: [Int]
@@ -128,7 +130,7 @@ private struct EventList {
       times.append((observation.call, false, operation))
       times.append((observation.end, true, operation))
     }
-    // Calls first among equals: what touches may overlap.
+    // At equal times calls come first, so that operations that touch count as overlapping.
     times.sort {
       if $0.time != $1.time { return $0.time < $1.time }
       if $0.isReturn != $1.isReturn { return !$0.isReturn }
@@ -186,7 +188,7 @@ public struct RegisterSpecification: Specification {
   /// Makes the specification of a register that starts at zero.
   public init() {}
 
-  /// A read or a compare-and-set answers the value it found; a write answers nothing of note.
+  /// A read or a compare-and-set returns the value that it found. The output of a write is ignored.
   public func step(_ state: Int, _ input: Action, _ output: Int?) -> Int? {
     switch input {
     case .read: return output ?? state == state ? state : nil

@@ -2,8 +2,8 @@ import CycladesPaxos
 
 /// A whole group in one thread: nodes, disks, links and clients under virtual time.
 ///
-/// Everything that happens is an occurrence in one queue, and all chance comes from one generator,
-/// so the seed decides the run.
+/// Everything that happens is an event in one queue, and all randomness comes from one generator,
+/// so the seed determines the run.
 package final class Cluster {
   let seed: UInt64
   var random: SplitMix
@@ -21,18 +21,20 @@ package final class Cluster {
 
   /// The payload decided in each slot, from slot 1.
   var decided: [Payload] = []
-  /// The machine that the decided slots make, and the hash of its state after each of them.
+  /// The reference state machine, to which all decided slots are applied, and its hash after each
+  /// slot.
   var model: Machine
   var hashes: [UInt64] = []
-  /// Who governs behind the decided slots, the same behind each of them, and from where on who did.
+  /// The reference membership schedule: the current one, the one after each decided slot, and the
+  /// first slot of each membership.
   var schedule = MembershipSchedule(current: Membership(number: 0, members: []))
   var schedules: [MembershipSchedule] = []
   var eras: [(from: Slot, membership: Membership)] = []
-  /// Who led in which ballot; found by key, never iterated.
+  /// The leader of each ballot. Never iterated, because the order would not be deterministic.
   var leaders: [Ballot: NodeID] = [:]
-  /// The highest number of a membership that anybody proposed.
+  /// The highest membership number that any node has proposed.
   var newestProposed: UInt32 = 0
-  /// The attempts that were called certainly not done.
+  /// The attempts that were reported as certainly not done.
   var refused: Set<UInt64> = []
   var attempts: UInt64 = 0
   var noops: UInt64 = 0
@@ -73,16 +75,17 @@ package final class Cluster {
     schedule = MembershipSchedule(current: members)
     schedules = [schedule]
     eras = [(1, members)]
-    if swarm.variesPatience {
+    if swarm.variesElectionTimeout {
       let isSplit = options.scenario == .leases
       let isShort = options.scenario == .replacement
       for node in nodes {
-        // Impatient ones elect another leader while a patient one still believes in itself.
-        let isPatient = self.random.chance(400)
+        // Nodes with short timeouts elect a new leader while one with a long timeout still believes
+        // that it leads.
+        let isLong = self.random.chance(400)
         let range: ClosedRange<UInt64> =
           isSplit
-          ? (isPatient ? 900...1_500 : 120...250) : isShort ? 120...500 : 150...1_500
-        node.patience = self.random.uniform(range) * 1_000_000
+          ? (isLong ? 900...1_500 : 120...250) : isShort ? 120...500 : 150...1_500
+        node.electionTimeout = self.random.uniform(range) * 1_000_000
       }
     }
     for index in nodes.indices { start(index) }
@@ -106,60 +109,61 @@ package final class Cluster {
     return leaders.count == 1 ? leaders[0] : nil
   }
 
-  func schedule(_ occurrence: Occurrence, after delay: UInt64) {
-    queue.insert(occurrence, at: now + delay)
+  func schedule(_ event: SimulationEvent, after delay: UInt64) {
+    queue.insert(event, at: now + delay)
   }
 
-  /// Lets everything happen that happens before an instant, or until something fails.
+  /// Runs all events up to a time, stopping early on a failure or when `isDone` returns true.
   package func run(until end: UInt64, orWhen isDone: () -> Bool = { false }) {
     while failure == nil, !isDone(), let time = queue.nextTime, time <= end {
-      let (time, occurrence) = queue.removeFirst()!
+      let (time, event) = queue.removeFirst()!
       now = time
       statistics.events += 1
       trace.mix(time)
-      handle(occurrence)
+      handle(event)
     }
     if failure == nil, !isDone() { now = max(now, end) }
   }
 
-  private func handle(_ occurrence: Occurrence) {
-    switch occurrence {
-    case .tick(let node, let life):
-      guard nodes[node].life == life, !postpone(occurrence, for: node) else { return }
+  private func handle(_ event: SimulationEvent) {
+    switch event {
+    case .tick(let node, let generation):
+      guard nodes[node].generation == generation, !postpone(event, for: node) else { return }
       tickDownload(node)
-      keepPresence(node)
-      guard nodes[node].life == life else { return }
+      tickFailureDetector(node)
+      guard nodes[node].generation == generation else { return }
       if !nodes[node].core!.isQuiet { tick(node) }
-      if nodes[node].life == life, mustBeginAnew(node) {
-        beginAnew(node)
+      if nodes[node].generation == generation, mustRebuild(node) {
+        rebuild(node)
         return
       }
-      if nodes[node].life == life { schedule(occurrence, after: Cluster.tick) }
+      if nodes[node].generation == generation { schedule(event, after: Cluster.tick) }
     case .deliver(let message, let from, let incarnation, let to, let connection):
       guard nodes[to].isUp, network.isOpen(from: from, to: to, connection),
-        !postpone(occurrence, for: to)
+        !postpone(event, for: to)
       else { return }
       guard !nodes[to].isMuted || !message.asksForVote else { return }
       unmute(to, message)
       trace.mix(message)
       trace.note(at: now, "\(nodes[from].id) -> \(nodes[to].id)  \(describe(message))")
       step(to, .received(message, from: nodes[from].id, incarnation: incarnation))
-    case .pulse(let from, let to):
-      guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(occurrence, for: to)
+    case .nodeHeartbeat(let from, let to):
+      guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(event, for: to)
       else { return }
-      hear(from, on: to)
+      receiveNodeHeartbeat(from, on: to)
     case .connected(let node, let peer):
-      guard nodes[node].isUp, !postpone(occurrence, for: node) else { return }
+      guard nodes[node].isUp, !postpone(event, for: node) else { return }
       step(node, .connected(nodes[peer].id, incarnation: nodes[peer].incarnation))
     case .ended(let node, let peer):
-      guard nodes[node].isUp, !postpone(occurrence, for: node) else { return }
+      guard nodes[node].isUp, !postpone(event, for: node) else { return }
       step(node, .ended(nodes[peer].id, now: nodes[node].clock(now)))
-    case .synced(let node, let life, let sync):
-      guard nodes[node].life == life, nodes[node].sync == sync, !postpone(occurrence, for: node)
+    case .synced(let node, let generation, let sync):
+      guard nodes[node].generation == generation, nodes[node].sync == sync,
+        !postpone(event, for: node)
       else { return }
       synced(node)
     case .request(let attempt, let node):
-      guard !postpone(occurrence, for: node) else { return }
+      guard !postpone(event, for: node) else { return }
       request(attempt, to: node)
     case .reply(let attempt, let answer): reply(attempt, answer)
     case .wake(let client): wake(client)
@@ -167,33 +171,35 @@ package final class Cluster {
     case .restart(let node): if !nodes[node].isUp { start(node) }
     case .resume(let node): resume(node)
     case .load: addLoad()
-    case .nemesis: draw(causeFault, again: occurrence, interval: swarm.faultInterval)
-    case .operate: draw(operate, again: occurrence, interval: swarm.operatorInterval)
+    case .nemesis: draw(causeFault, again: event, interval: swarm.faultInterval)
+    case .operate: draw(operate, again: event, interval: swarm.operatorInterval)
     case .transfer(let transfer, let from, let to):
-      guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(occurrence, for: to)
+      guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(event, for: to)
       else { return }
       receive(transfer, from: from, on: to)
-    case .snapshotWritten(let node, let life, let snapshot):
-      guard isLive(node, life), !postpone(occurrence, for: node) else { return }
+    case .snapshotWritten(let node, let generation, let snapshot):
+      guard isCurrent(node, generation), !postpone(event, for: node) else { return }
       snapshotWritten(snapshot, on: node)
-    case .compact(let node, let life):
-      guard isLive(node, life), !postpone(occurrence, for: node) else { return }
+    case .compact(let node, let generation):
+      guard isCurrent(node, generation), !postpone(event, for: node) else { return }
       compact(node)
-    case .snapshotStored(let node, let life, let snapshot):
-      guard isLive(node, life), !postpone(occurrence, for: node) else { return }
+    case .snapshotStored(let node, let generation, let snapshot):
+      guard isCurrent(node, generation), !postpone(event, for: node) else { return }
       snapshotStored(snapshot, on: node)
-    case .install(let node, let life, let snapshot):
-      guard isLive(node, life), !postpone(occurrence, for: node) else { return }
+    case .install(let node, let generation, let snapshot):
+      guard isCurrent(node, generation), !postpone(event, for: node) else { return }
       install(snapshot, on: node)
     }
   }
 
-  private func isLive(_ node: Int, _ life: Int) -> Bool { nodes[node].life == life }
+  private func isCurrent(_ node: Int, _ generation: Int) -> Bool {
+    nodes[node].generation == generation
+  }
 
-  /// Puts off what comes to a paused process until it goes on.
-  private func postpone(_ occurrence: Occurrence, for node: Int) -> Bool {
+  /// Holds an event for a paused process until it resumes.
+  private func postpone(_ event: SimulationEvent, for node: Int) -> Bool {
     guard nodes[node].isUp, nodes[node].pausedUntil > now else { return false }
-    nodes[node].postponed.append(occurrence)
+    nodes[node].postponed.append(event)
     return true
   }
 
@@ -202,25 +208,25 @@ package final class Cluster {
     nodes[index].pausedUntil = max(nodes[index].pausedUntil, now + time)
     trace.note(at: now, "\(nodes[index].id) pauses")
     schedule(.resume(node: index), after: time)
-    if seed % 4 == 2 { tellEnd(of: index) }
+    if seed % 4 == 2 { reportExit(of: index) }
   }
 
-  /// Lets the others find that a process has ended, which may not be true any more, or never was.
-  private func tellEnd(of index: Int) {
+  /// Reports to the other nodes that a process has exited, which may be outdated or false.
+  private func reportExit(of index: Int) {
     for other in nodes.indices where other != index {
       let isOpen = network.isOpen(from: index, to: other) && network.isOpen(from: other, to: index)
       guard isOpen else { continue }
-      // Not drawn: the runs of other seeds stay what they were.
+      // The delay is not random, so that it consumes no numbers of the generator.
       let delay = swarm.delayMinimum + UInt64(other) * 3_000_000
       schedule(.ended(node: other, peer: index), after: delay)
     }
   }
 
-  /// Lets a process go on, with all at once that came meanwhile.
+  /// Resumes a paused process, which gets all its postponed events at once.
   private func resume(_ index: Int) {
     let node = nodes[index]
     guard node.pausedUntil <= now else { return }
-    for occurrence in node.postponed { queue.insert(occurrence, at: now) }
+    for event in node.postponed { queue.insert(event, at: now) }
     node.postponed = []
   }
 
@@ -231,25 +237,25 @@ package final class Cluster {
 
   // MARK: Processes
 
-  /// Every fourth seed has a bound of 1 to 16 bytes, of which an entry has one. It is not drawn: the others'
-  /// runs stay what they were.
+  /// Every fourth seed limits the window to 1 to 16 bytes, where an entry has one byte. The limit
+  /// is derived from the seed, so that it consumes no numbers of the generator.
   private var windowBytes: Int { seed % 4 == 3 ? 1 + Int(seed / 4 % 16) : 64 << 20 }
 
-  /// Starts a process: what its disk holds, part of it applied by the shell itself.
+  /// Starts a process from its disk. The shell restores the snapshot, and the core replays the log.
   package func start(_ index: Int) {
     let node = nodes[index]
     let configuration = Configuration(
       node: node.id, incarnation: node.incarnation, membership: eras[0].membership,
       timing: Timing(
-        electionTimeout: node.patience, returnPatience: swarm.returnPatience,
+        electionTimeout: node.electionTimeout, returnPatience: swarm.returnDelay,
         quiescence: swarm.quiescence),
       window: swarm.window, windowBytes: windowBytes, lease: swarm.lease)
-    node.presence = Presence(configuration.timing)
-    node.life += 1
+    node.failureDetector = Presence(configuration.timing)
+    node.generation += 1
     node.machine = Machine(keys: swarm.keys, clients: swarm.clients)
     node.applied = 0
     node.promisedAtStart = node.disk.promised
-    node.isWrong = false
+    node.isCorrupt = false
     node.disk.recover()
     if let snapshot = node.disk.snapshot { restore(snapshot, on: index) }
     let base = node.applied
@@ -260,7 +266,7 @@ package final class Cluster {
       return
     }
     guard failure == nil else { return }
-    let recovered = node.disk.recovered(behind: base, schedule: node.disk.snapshot?.schedule)
+    let recovered = node.disk.recovered(after: base, schedule: node.disk.snapshot?.schedule)
     do {
       var core = try Paxos(
         configuration, recovered: recovered, seed: random.next(),
@@ -285,15 +291,15 @@ package final class Cluster {
     node.core!.start(now: node.clock(now), into: &node.effects)
     if node.outvotedAt != nil { node.core!.restoreOutvoted(into: &node.effects) }
     perform(index)
-    let life = node.life
+    let generation = node.generation
     if node.isUp, node.applied > 0 { noteState(of: index) }
     if node.isUp, node.disk.base > 0 { step(index, .compacted(through: node.disk.base)) }
-    guard node.life == life else { return }
-    schedule(.tick(node: index, life: life), after: random.uniform(0...Cluster.tick))
+    guard node.generation == generation else { return }
+    schedule(.tick(node: index, generation: generation), after: random.uniform(0...Cluster.tick))
     for peer in nodes.indices where peer != index && nodes[peer].isUp { reconnect(index, peer) }
   }
 
-  /// Stops a process at once. Its disk forgets some of what it had not reported.
+  /// Kills a process. Its disk loses some of the writes that it had not reported durable.
   package func crash(_ index: Int) {
     let node = nodes[index]
     guard node.isUp else { return }
@@ -301,7 +307,7 @@ package final class Cluster {
     statistics.crashes += 1
     for other in nodes.indices { network.renew(index, other) }
     node.core = nil
-    node.life += 1
+    node.generation += 1
     node.disk.crash(random: &random)
     node.effects = []
     node.held = []
@@ -314,8 +320,8 @@ package final class Cluster {
     for attempt in node.readers { answer(attempt, .unknown) }
     node.proposals = []
     node.readers = []
-    // Where a machine goes down with its processes, nobody is told.
-    if seed % 2 == 0 { tellEnd(of: index) }
+    // With odd seeds the whole machine fails, so its peers get no notification.
+    if seed % 2 == 0 { reportExit(of: index) }
   }
 
   /// Tells both ends of a pair of links that they are connected, if they are.
@@ -344,15 +350,15 @@ package final class Cluster {
     let node = nodes[index]
     var effects: [Effect] = []
     swap(&effects, &node.effects)
-    let life = node.life
+    let generation = node.generation
     for effect in effects {
       if let countdown = node.crashCountdown {
         if countdown == 0 { crash(index) } else { node.crashCountdown = countdown - 1 }
       }
-      guard node.life == life, failure == nil else { return }
+      guard node.generation == generation, failure == nil else { return }
       perform(effect, of: index)
     }
-    // Telling the core of a state may have had effects of its own.
+    // Reporting a state digest to the core may have produced more effects.
     guard node.effects.isEmpty else {
       perform(index)
       return
@@ -398,7 +404,7 @@ package final class Cluster {
     case .provideSnapshot(let peer):
       provideSnapshot(to: Int(peer.rawValue) - 1, from: index)
     case .stateDiffers(let slot, let isOutvoted):
-      stateDiffers(behind: slot, isOutvoted: isOutvoted, on: index)
+      stateDiffers(after: slot, isOutvoted: isOutvoted, on: index)
     case .readReady(let id):
       // As the real shell does: the verdict may have come after the core confirmed the read.
       if node.core!.isOutvoted { readRefused(id, on: index) } else { readReady(id, on: index) }
@@ -407,7 +413,7 @@ package final class Cluster {
       trace.note(
         at: now,
         "\(node.id) is \(role) in \(ballot), leader \(leader.map(\.description) ?? "unknown")")
-      if role == .leader { checkOffice(ballot, of: index) }
+      if role == .leader { checkSingleLeader(ballot, of: index) }
       if has(.refuseWhenDeposed), role != .leader { refuseProposals(of: index) }
     }
   }
@@ -423,7 +429,7 @@ package final class Cluster {
     statistics.messages += 1
     let (first, second) = network.arrivals(
       of: message.byteCount, from: from, to: to, now: now, random: &random)
-    let delivery = Occurrence.deliver(
+    let delivery = SimulationEvent.deliver(
       message, from: from, incarnation: nodes[from].incarnation, to: to,
       connection: network.connection(from: from, to: to))
     for arrival in [first, second] {
@@ -437,15 +443,16 @@ package final class Cluster {
     scheduleSync(index)
   }
 
-  /// Lets the sync under way end after as long as the disk takes now.
+  /// Schedules the completion of the current sync, at the disk's present speed.
   func scheduleSync(_ index: Int) {
     let node = nodes[index]
     node.sync += 1
     schedule(
-      .synced(node: index, life: node.life, sync: node.sync), after: diskDelay(of: index))
+      .synced(node: index, generation: node.generation, sync: node.sync),
+      after: diskDelay(of: index))
   }
 
-  /// How long the disk of a node takes for something that begins now.
+  /// The latency of a disk operation that starts now.
   func diskDelay(of index: Int) -> UInt64 {
     let begin = max(now, nodes[index].disk.stalledUntil)
     let spread = isHealed ? min(swarm.diskSpread, 10_000_000) : swarm.diskSpread

@@ -1,20 +1,10 @@
 import CycladesPaxos
 
-/// What a client asks of one key.
-public enum Action: Hashable, Sendable {
-  /// Returns the value.
-  case read
-  /// Sets the value.
-  case write(Int)
-  /// Sets the value to `new` if it is `expected`, and returns the value that was found.
-  case compareAndSet(expected: Int, new: Int)
-}
-
-/// The replicated state machine of the simulation: a few registers, all zero at first, and for every
-/// client the last operation done, so that one that is asked again is not done again.
+/// The replicated state machine of the simulation: a few registers that start at zero, and a
+/// session per client that deduplicates retries.
 struct Machine: Equatable {
   private(set) var values: [Int]
-  /// Of each client: its newest operation, counted from 1, and what that one found.
+  /// For each client, its newest operation, counted from 1, and that operation's result.
   private var sessions: [(operation: Int, found: Int)]
 
   init(keys: Int, clients: Int) {
@@ -22,7 +12,7 @@ struct Machine: Equatable {
     sessions = Array(repeating: (0, 0), count: clients)
   }
 
-  /// Restores what `words` wrote down; nil when it is not from a machine of this size.
+  /// Restores a state from its `words`; nil if they are from a machine of another size.
   init?(keys: Int, clients: Int, words: [Int]) {
     guard words.count == keys + 2 * clients else { return nil }
     values = Array(words.prefix(keys))
@@ -32,9 +22,9 @@ struct Machine: Equatable {
   /// The whole state.
   var words: [Int] { values + sessions.flatMap { [$0.operation, $0.found] } }
 
-  /// Applies a command once, however often it comes, and returns the value that was there before.
+  /// Applies a command, unless it is a duplicate, and returns the value that it found.
   ///
-  /// Nil when the client has gone on to a later operation: this one is not done any more.
+  /// Returns nil, without applying the command, if the client has moved on to a later operation.
   mutating func apply(_ command: Command) -> Int? {
     guard let attempt = command.attempt else { return 0 }
     let operation = attempt.operation + 1
@@ -52,13 +42,13 @@ struct Machine: Equatable {
     return found
   }
 
-  /// Changes without a command, as memory may: in a way of its own for each node.
-  mutating func goWrong(on node: Int) { values[values.count - 1] ^= 1 << (20 + node) }
+  /// Flips a bit, as faulty memory might. Each node flips a different one.
+  mutating func corrupt(on node: Int) { values[values.count - 1] ^= 1 << (20 + node) }
 
   static func == (a: Machine, b: Machine) -> Bool { a.words == b.words }
 }
 
-/// One try of a client to get an operation done.
+/// One attempt of a client to run an operation.
 struct Attempt {
   var operation: Int
   var client: Int
@@ -66,7 +56,7 @@ struct Attempt {
   var number: UInt64
 }
 
-/// What a node answers to an attempt.
+/// A node's reply to an attempt.
 enum Answer {
   case done(found: Int)
   /// Certainly not done, and never will be.
