@@ -4,7 +4,8 @@ public import Logging
 /// A client for a Cyclades cluster that applies writes exactly once across failovers.
 ///
 /// ```swift
-/// let client = try await StoreClient.connect(to: ["10.0.0.1:7001", "10.0.0.2:7001"], logger: logger)
+/// let client = try await StoreClient.connect(
+///   to: ["10.0.0.1:7001", "10.0.0.2:7001"], logger: logger)
 /// try await client.set("greeting", "hello")
 /// let visits = try await client.increment("visits")
 /// let fields = try await client.send("HGETALL", "user:1000")
@@ -74,8 +75,8 @@ public actor StoreClient {
   ///   - executor: The reactor to run on. Without one, the client starts its own thread.
   ///   - configuration: The timeouts, credentials and limits.
   ///   - logger: The logger for connection events.
-  /// - Throws:
-  ///   ``StoreClientError`` with code `unreachable` if no server answers within ``StoreClientConfiguration/timeout``.
+  /// - Throws: ``StoreClientError`` with code `unreachable` if no server answers in time; see
+  ///   ``StoreClientConfiguration/timeout``.
   public static func connect(
     to servers: [String], on executor: ReactorExecutor? = nil,
     configuration: StoreClientConfiguration = StoreClientConfiguration(),

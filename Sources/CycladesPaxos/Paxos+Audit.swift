@@ -30,8 +30,8 @@ struct Audit {
   /// The replica once dropped its state, perhaps for a fault that recurs when it replays the log.
   var wasRebuilt = false
 
-  /// Set in the token of a pre-vote whose sender doubts its state. A receiver that does not know
-  /// the flag only echoes the token.
+  /// Set in the token of a pre-vote whose sender doubts its state. Release f7f63ae only echoes the
+  /// token.
   static let doubtFlag: UInt64 = 1 << 63
 }
 

@@ -5,7 +5,8 @@ internal import CCycladesReactor
 ///
 /// ```swift
 /// let tls = try TLS(certificate: "node.pem", key: "node.key", roots: "roots.pem")
-/// let connection = try await Connection.connect(host: "db.example", port: 6380, on: reactor, tls: tls)
+/// let connection = try await Connection.connect(
+///   host: "db.example", port: 6380, on: reactor, tls: tls)
 /// ```
 ///
 /// The files are in PEM format. When they change they are reloaded for new connections; while they

@@ -105,8 +105,8 @@ struct ShardViewTests {
     #expect(table[Array("zunion".utf8)]?.keys(words("zunion 2 a b WEIGHTS 1 2")) == [2, 3])
     #expect(table[Array("zunion".utf8)]?.keys(words("zunion 9 a b")) == [2, 3])
     #expect(table[Array("zunion".utf8)]?.keys(words("zunion x a b")) == [])
-    #expect(table[Array("blpop".utf8)]?.reservation != nil)
-    #expect(table[Array("multi".utf8)]?.reservation != nil)
+    #expect(table[Array("blpop".utf8)]?.unsupportedReason != nil)
+    #expect(table[Array("multi".utf8)]?.unsupportedReason != nil)
     #expect(table[Array("nosuch".utf8)] == nil)
     #expect(CommandTable(.null).isEmpty)
   }
