@@ -1,17 +1,18 @@
 internal import CycladesMapReduce
 
-/// The words of a command line, sorted into options and the rest.
+/// A command line, parsed into options and positional arguments.
 ///
-/// Written `--name VALUE`; an option that takes several takes all words up to the next option.
+/// Options are written `--name VALUE`. One with several values takes all arguments up to the next
+/// option.
 struct CommandWords {
-  /// How many words an option takes.
+  /// The number of values that an option takes.
   enum Arity { case flag, one, several }
 
-  /// The words that belong to no option, in order.
+  /// The positional arguments, in order.
   private(set) var rest: [String] = []
   private var options: [String: [String]] = [:]
 
-  /// Sorts words; throws when an option is unknown or lacks its value.
+  /// Parses arguments. Throws if an option is unknown or lacks its value.
   init(_ words: some Sequence<String>, _ known: [String: Arity]) throws {
     var open: (name: String, arity: Arity)?
     for word in words {
@@ -56,7 +57,7 @@ struct CommandWords {
     return value
   }
 
-  /// A number, or what it is without the option.
+  /// The value of an option as a non-negative integer, or `fallback` if it is absent.
   func number(_ name: String, or fallback: Int) throws -> Int {
     guard let text = value(name) else { return fallback }
     guard let number = Int(text), number >= 0 else {

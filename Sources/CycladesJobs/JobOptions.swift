@@ -3,27 +3,27 @@ internal import CycladesPaxos
 internal import CycladesReplication
 internal import CycladesTransport
 
-/// What the options of a program of jobs mean.
+/// The command-line options of `MapReduceMain`.
 enum JobOptions {
-  /// Of a job.
+  /// The options for running a job.
   static let run: [String: CommandWords.Arity] = [
     "input": .several, "output": .one, "workers": .one, "threads": .one, "partitions": .one,
     "split": .one, "bad-records": .one, "memory": .one, "format": .one, "compress": .one,
     "rounds": .one, "overwrite": .flag, "no-sync": .flag, "trace": .one, "cluster": .one,
     "home": .one, "compress-shuffle": .flag,
   ]
-  /// Of a node.
+  /// The options of `node`.
   static let node: [String: CommandWords.Arity] = [
     "ledger": .one, "node": .one, "peers": .one, "listen": .one,
   ]
-  /// Of a worker.
+  /// The options of `worker`.
   static let worker: [String: CommandWords.Arity] = [
     "cluster": .one, "listen": .one, "memory": .one, "spill": .one,
   ]
-  /// Of a question to a cluster.
+  /// The options of `list` and `cancel`.
   static let question: [String: CommandWords.Arity] = ["cluster": .one]
 
-  /// The job that is asked for, its name and arguments in front.
+  /// Builds a job's configuration. The positional arguments are the job's name and arguments.
   static func configuration(_ words: CommandWords) throws -> JobConfiguration {
     guard let job = words.rest.first else { throw MapReduceError(.usage, "no job is named") }
     var configuration = JobConfiguration(
@@ -69,7 +69,7 @@ enum JobOptions {
     return choice
   }
 
-  /// The nodes of the cluster that is named; none without one.
+  /// The addresses given with `--cluster`, if any.
   static func addresses(_ words: CommandWords) throws -> [SocketAddress] {
     try (words.value("cluster") ?? "").split(separator: ",").map {
       try address(String($0), "cluster")
@@ -83,7 +83,7 @@ enum JobOptions {
     }
   }
 
-  /// A node's replica of the ledger.
+  /// Builds the configuration of a node's job log replica.
   static func replica(_ words: CommandWords) throws -> ReplicaConfiguration {
     guard let node = UInt32(exactly: try words.number("node", or: 1)) else {
       throw MapReduceError(.usage, "--node is a small number, one of those in --peers")

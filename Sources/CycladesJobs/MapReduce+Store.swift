@@ -4,8 +4,9 @@ internal import Foundation
 public import Logging
 
 extension JobRegistry {
-  /// The same jobs, for a program whose output may go into a store: those who ask for jobs and workers
-  /// alike need it. `MapReduceMain` does this by itself.
+  /// A copy of this registry whose jobs can write to a store.
+  ///
+  /// Drivers and workers both need it. `MapReduceMain` applies it automatically.
   public var withStores: JobRegistry {
     var jobs = self
     jobs.openStore = { try StoreParts($0) }
@@ -26,24 +27,25 @@ extension MapReduce {
   /// }
   /// ```
   ///
-  /// Input: every string below the prefix is a record, `key TAB value` without the prefix, or for jobs
-  /// whose records are length-prefixed a pair. Each shard is read as it is at one index of its log,
-  /// with every write that was acknowledged before; `Emitter.path` ends in `.cyclades-store` for such
-  /// records, in a folder that is called after the prefix.
+  /// Input: every string key with the prefix becomes a record, with the prefix removed. The record
+  /// is `key TAB value`, or a pair if the job reads length-prefixed records. Each shard is read at
+  /// a single log index that includes all previously acknowledged writes. For these records,
+  /// `Emitter.path` ends in `.cyclades-store` and its folder is named after the prefix.
   ///
-  /// Output: the text of each key behind the prefix, set to the text of its value; then the key
-  /// `_SUCCESS` behind the prefix. Unless it may overwrite, the job is refused when any key has the
-  /// prefix, which in a large store takes a moment to find out. Every shard is one part of the output,
-  /// whatever `partitions` and the job's own partitioner say, and the workers that made the parts write
-  /// them, all at once, as soon as the last is done. A job that fails before writes nothing. Every
-  /// record is written once, also when workers or the coordinator are lost; when this process dies or the job
-  /// is cancelled meanwhile, the same job run again ends with the same keys and values.
+  /// Output: each record sets the prefix plus the key's text to the value's text, and the prefix
+  /// plus `_SUCCESS` is set last. Unless it may overwrite, the job fails if any key has the prefix;
+  /// in a large store that check takes a moment. Each shard is one output part, regardless of
+  /// `partitions` and the job's partitioner. The workers write their parts in parallel once all are
+  /// finished, so a job that fails earlier writes nothing.
   ///
-  /// - Parameters:
-  ///   - cancellation: Ends what is done before the job; the job itself is up to `run`.
-  ///   - run: Runs the configuration that it is given, in which inputs from stores are files; locally,
-  ///     with workers or on a cluster.
-  /// - Throws: `MapReduceError`: of the job, or because a store does not answer.
+  /// Every record is written exactly once, even if workers or the coordinator are lost. If this
+  /// process dies or is cancelled during the write, running the job again gives the same keys and
+  /// values.
+  ///
+  /// The `run` closure runs the job locally or on a cluster, with store inputs replaced by files,
+  /// and is responsible for cancelling it. `cancellation` only interrupts the preparation.
+  ///
+  /// - Throws: `MapReduceError` if the job fails or a store is unreachable.
   public static func withStore(
     _ configuration: JobConfiguration, jobs: JobRegistry, logger: Logger,
     cancellation: JobCancellation = JobCancellation(),
@@ -63,7 +65,7 @@ extension MapReduce {
         inputs.append(input)
         continue
       }
-      // Part of `Emitter.path`, by which a job can tell places apart.
+      // The name appears in `Emitter.path`, by which a job can tell its inputs apart.
       let name = String(decoding: place.prefix.utf8.prefix(200), as: UTF8.self)
         .replacing("/", with: "_")
       let folder = staging.url.appending(path: "\(index)-\(name)")
@@ -92,7 +94,7 @@ extension MapReduce {
       defer { pulse.cancel() }
       do {
         var configuration = configuration
-        // For what a job's home keeps besides the parts.
+        // The driver still needs a folder for the manifest and markers.
         configuration.output = staging.url.appending(path: "output").path
         configuration.format = .textPairs
         configuration.partitions = output.writing.shards.count

@@ -5,7 +5,7 @@ internal import CycladesTransport
 internal import Glibc
 public import Logging
 
-/// A program of jobs, in every role: it asks for jobs, works on them, and is a node of a cluster.
+/// The entry point of a job program, which can act as driver, worker or cluster node.
 ///
 /// ```swift
 /// import CycladesJobs
@@ -16,7 +16,7 @@ public import Logging
 /// await MapReduceMain.run(jobs: jobs)
 /// ```
 ///
-/// This is all of a `main.swift`. The program is then used like this:
+/// That is a complete `main.swift`. Run the program like this:
 ///
 /// ```sh
 /// words words --input books --output counts                    # threads of this process
@@ -27,18 +27,20 @@ public import Logging
 /// words list --cluster HOST:PORT                               # also: cancel NUMBER
 /// ```
 ///
-/// All roles are one build of one program. Who connects says which by a digest of its executable, and
-/// another build is refused in one clear line, as is another version of a job.
+/// All roles must be the same build of one program. Peers compare digests of their executables, and
+/// reject another build or another version of a job.
 public enum MapReduceMain {
-  /// Does what the command line says, and ends the process: with 0 when that is done, 64 when the
-  /// command line makes no sense, 1 otherwise, with one line on standard error.
+  /// Runs the command line and exits the process.
+  ///
+  /// The exit code is 0 on success, 64 for a usage error and 1 otherwise. An error is printed as
+  /// one line on standard error.
   public static func run(
     jobs: JobRegistry, logger: Logger = Logger(label: "cyclades.jobs")
   ) async -> Never {
     signal(SIGPIPE, SIG_IGN)
     let jobs = jobs.withStores
     do {
-      // Workers that a job of this program starts are told so by their environment.
+      // An environment variable tells a local worker that it is one.
       if try MapReduceWorker.runIfAsked(jobs: jobs, logger: logger) { exit(EXIT_SUCCESS) }
       try await run(Array(CommandLine.arguments.dropFirst()), jobs: jobs, logger: logger)
       exit(EXIT_SUCCESS)
@@ -176,12 +178,12 @@ public enum MapReduceMain {
   }
 }
 
-/// Ctrl-C, and the polite signals of the system, as the cancellation of what is running.
+/// Turns SIGINT, SIGTERM and SIGHUP into a cancellation.
 private enum Interruption {
   private static let cancellation = JobCancellation()
 
   static func watch() -> JobCancellation {
-    // Made here, so that the handler stores one flag and does nothing else.
+    // Initialise the lazy static here, so that the signal handler only stores a flag.
     let cancellation = cancellation
     for number in [SIGINT, SIGTERM, SIGHUP] {
       signal(number) { _ in Interruption.cancellation.cancel() }

@@ -2,42 +2,43 @@ internal import CycladesClient
 internal import CycladesServer
 package import CycladesTransport
 
-/// All shards as of one moment: a consistent cut.
+/// Exports all shards as of one moment: a consistent cut.
 ///
 /// ```
 ///   all nodes      HOLD ......................... RELEASE     no client's write begins in between
 ///   all leaders          EXPORT: a copy is begun              NEXT, NEXT, ... while commands go on
 /// ```
 ///
-/// Take the moment at which the last node holds. What was acknowledged before it is in its shard's copy, as that is
-/// begun later, behind a linearizable read. What is in any copy was begun before it, as nothing is until all copies
-/// are. So no write is in the cut without all that were acknowledged before it began: the cluster could have been in
-/// this state. No clock is relied on: each node says whether its hold lasted.
+/// Consider the moment at which the last node starts to hold writes. Every write acknowledged
+/// before it is in its shard's copy, because the copy starts later, after a linearizable read.
+/// Every write in any copy began before it, because no write begins until all copies have started.
+/// So the cut contains a write only if it contains all writes acknowledged before that one began,
+/// and is a state that the cluster could have been in. No synchronised clocks are needed: each node
+/// reports whether its hold lasted.
 extension ShardExport {
-  /// A shard's copy, as far as it was read.
+  /// The copy of one shard.
   package struct Copy<Sink> {
     package var sink: Sink
-    /// How many keys it has in all.
+    /// The total number of keys in the copy.
     package let keys: Int
   }
 
-  /// Reads all shards part by part, each into a sink; begins anew, with other sinks, when a copy breaks off.
+  /// Reads every shard, part by part, into its own sink. If any copy is interrupted, all start over
+  /// with new sinks.
   ///
-  /// - Parameters:
-  ///   - makeSink: Is told the number of the shard.
-  ///   - wait: Hears why there is no copy yet, before each new try.
+  /// `makeSink` gets the shard's ID. `wait` is called with the error before each retry.
   package func copyAll<Sink>(
     on executor: ReactorExecutor, into makeSink: (UInt32) throws -> Sink,
     waiting wait: (any Error) -> Void, _ add: (inout Sink, [UInt8]) throws -> Void
   ) async throws -> [Copy<Sink>] {
-    // Seldom: every try has clients wait.
+    // Retry slowly, because every attempt pauses clients' writes.
     try await patiently("the cluster", every: .seconds(1), waiting: wait) { patience in
       let report = try await StatusReport.survey(from: address)
       let cut = try await Cut(report, asked: address, on: executor)
       var copies = try zip(report.shards, try await cut.take()).map { shard, keys in
         Copy(sink: try SinkFailure.wrapping { try makeSink(shard.id) }, keys: keys)
       }
-      // In turns: a node lets go of a copy that nobody asks for.
+      // Read round-robin, because a node drops a copy that is left idle.
       var unread = ArraySlice(copies.indices)
       while let index = unread.popFirst() {
         guard let part = try await cut.nextPart(of: index) else { continue }
@@ -51,7 +52,7 @@ extension ShardExport {
   }
 }
 
-/// The connections of one try: one to each node, and one for each shard to its leader.
+/// The connections of one attempt: one to each node, and one to each shard's leader.
 private struct Cut {
   private final class Line {
     var dialogue: ServerDialogue
@@ -65,7 +66,8 @@ private struct Cut {
   private var nodes: [UInt32: Line] = [:]
   private var shards: [Line] = []
 
-  /// Connects; a node that does not answer is left out, if all others have lost it, too.
+  /// Connects to the cluster. An unreachable node is left out if the cluster also reports it as
+  /// disconnected.
   init(_ report: StatusReport, asked: SocketAddress, on executor: ReactorExecutor) async throws {
     self.report = report
     for node in report.nodes {
@@ -90,7 +92,7 @@ private struct Cut {
       _ = try await export(holders.map { ($0, "HOLD") })
       keys = .success(try await export(zip(shards, report.shards).map { ($0, "\($1.id)") }))
     } catch let error as StoreServerError where error.kind == "ERR" {
-      // A node of an earlier version, which will not know it later either.
+      // A build before the first release does not know HOLD, so a retry would not help.
       let failure = CopyUnavailable(subject: "the cluster", cause: error)
       keys = .failure(ShardExport.SinkFailure(cause: failure))
     } catch {
@@ -105,12 +107,12 @@ private struct Cut {
     return counts
   }
 
-  /// The next part of a shard, by its place in the report; `nil` behind the last one.
+  /// Returns the next part of the shard at `index` in the report, or nil after the last.
   func nextPart(of index: Int) async throws -> [UInt8]? {
     try await shards[index].dialogue.ask(["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)).bytes
   }
 
-  /// Throws when a shard has given slots away, which then may be in no copy.
+  /// Throws if a shard was split, because the slots that moved may be in no copy.
   func checkSlots() async throws {
     for now in try await reports() {
       for (shard, before) in zip(now.shards, report.shards) where shard.lastSlot != before.lastSlot
@@ -120,7 +122,7 @@ private struct Cut {
     }
   }
 
-  /// Throws when clients might write through a node that does not hold.
+  /// Throws if clients could write through a node that is not part of the hold.
   private func checkNodes() async throws {
     for node in try await reports().flatMap(\.nodes) where node.isConnected && nodes[node.id] == nil
     {
@@ -137,7 +139,7 @@ private struct Cut {
     return reports
   }
 
-  /// Sends CYCLADES EXPORT with a word on several connections at once, and returns the numbers that are answered.
+  /// Sends CYCLADES EXPORT on several connections at once, and returns the integer replies.
   private func export(_ requests: [(line: Line, word: String)]) async throws -> [Int] {
     for (line, word) in requests { try await line.dialogue.send(["CYCLADES", "EXPORT", word]) }
     var numbers: [Int] = []

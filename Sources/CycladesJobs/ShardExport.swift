@@ -2,20 +2,20 @@ internal import CycladesClient
 package import CycladesServer
 package import CycladesTransport
 
-/// Copies the shards of a running cluster, each as it is at one moment: with every write that was
-/// acknowledged before, while commands go on.
+/// Copies the shards of a running cluster without stopping it. Each copy is a point-in-time
+/// snapshot that includes all previously acknowledged writes.
 package struct ShardExport {
-  /// What the asked node says of its cluster.
+  /// The cluster's status, as reported by the node that was contacted.
   package let report: StatusReport
   let address: SocketAddress
 
-  /// Asks a node, at either of its client ports.
+  /// Fetches the status from a node, at either of its client ports.
   package init(through address: SocketAddress) async throws {
     self.address = address
     report = try await StatusReport.fetch(from: address)
   }
 
-  /// The libraries of functions, as FUNCTION DUMP answers them; `nil` when there are none.
+  /// Returns the output of FUNCTION DUMP, or nil if there are no function libraries.
   package func functions(on executor: ReactorExecutor) async throws -> [UInt8]? {
     var dialogue = try await ServerDialogue.begin(with: address, on: executor, timeout: .seconds(5))
     do {
@@ -26,17 +26,17 @@ package struct ShardExport {
       else { return nil }
       return try await dialogue.ask(["FUNCTION", "DUMP"], within: .seconds(30)).bytes
     } catch let error as StoreServerError where error.description.hasPrefix("ERR unknown command") {
-      // A cluster of an earlier version has none.
+      // A build before the first release, which has no functions.
       return nil
     }
   }
 
-  /// Reads a shard's snapshot part by part into a sink; begins anew, with another sink, when its leader
-  /// changes or needs a snapshot for itself.
+  /// Reads a shard's snapshot, part by part, into a sink.
   ///
-  /// - Parameters:
-  ///   - shard: One of those in the report.
-  ///   - wait: Hears why the shard cannot be copied yet, before each new try; what it throws ends the copy.
+  /// The copy starts over with a new sink if the leader changes or needs a snapshot of its own.
+  /// `shard` must be from `report`. `wait` is called with the error before each retry, and may
+  /// throw to give up.
+  ///
   /// - Returns: The sink, and the number of keys in the copy.
   package func copy<Sink>(
     _ shard: StatusReport.Shard, on executor: ReactorExecutor, into makeSink: () throws -> Sink,
@@ -67,7 +67,7 @@ package struct ShardExport {
     }
   }
 
-  /// Tries to copy something until that succeeds, or there is no hope.
+  /// Retries `attempt` until it succeeds, fails permanently or exhausts its `RetryBudget`.
   func patiently<Copy>(
     _ subject: String, every interval: Duration, waiting wait: (any Error) throws -> Void,
     _ attempt: (Patience) async throws -> Copy
@@ -96,12 +96,12 @@ package struct ShardExport {
       .leader(ofSlot: shard.firstSlot, asked: address)
   }
 
-  /// How long to wait for one copy. (A class: with variables in their place, the debugging build of Swift 6.3
-  /// does not end.)
+  /// Decides how long to retry one copy. It is a class because, with local variables instead, a
+  /// debug build with Swift 6.3 never finishes.
   final class Patience {
-    /// For a leader that gives out something.
+    /// The longest time without receiving a part.
     private static let time = Duration.seconds(120)
-    /// How often a copy may break off that had begun, when that time is over.
+    /// The number of interrupted copies allowed once `time` has passed since the start.
     private static let setbacksMax = 10
 
     private let start = ContinuousClock.now
@@ -115,23 +115,23 @@ package struct ShardExport {
       return now < deadline && (setbacks <= Self.setbacksMax || now < start + Self.time)
     }
 
-    /// A copy begins, perhaps anew.
+    /// Records the start of an attempt.
     func begin() {
       if hasPart { setbacks += 1 }
       hasPart = false
     }
 
-    /// A part has come.
+    /// Records progress: a part has arrived.
     func renew() {
       hasPart = true
       deadline = ContinuousClock.now + Self.time
     }
   }
 
-  /// Errors that say that the user may not do what was asked for, now or later.
+  /// Authentication and permission errors, which are not retried.
   private static let finalKinds: Set = ["NOPERM", "NOAUTH", "WRONGPASS"]
 
-  /// What the sink throws, and not the cluster.
+  /// An error of the sink, as opposed to the cluster. It is not retried.
   struct SinkFailure: Error {
     let cause: any Error
 
@@ -142,10 +142,10 @@ package struct ShardExport {
 }
 
 extension StatusReport {
-  /// Where any client reaches the node that leads the shard of a slot.
+  /// Returns the client address of the leader of a slot's shard.
   ///
-  /// - Parameter asked: Where the report is from. A node that is alone leads all shards, and may not know by
-  ///   which name others reach it.
+  /// `asked` is the address that gave the report. It is returned for a single-node cluster, whose
+  /// node may not know its external address.
   func leader(ofSlot slot: Int, asked: SocketAddress) throws -> SocketAddress {
     let shard = shards.first { ($0.firstSlot...$0.lastSlot).contains(slot) }
     guard let leader = shard?.leader, let node = nodes.first(where: { $0.id == leader }),
@@ -156,7 +156,7 @@ extension StatusReport {
   }
 }
 
-/// A shard that has given slots to another one since the report was made: not all keys were copied.
+/// A shard was split during the export, so some keys may be missing from the copy.
 package struct ShardWasSplit: Error, CustomStringConvertible {
   let shard: UInt32
 

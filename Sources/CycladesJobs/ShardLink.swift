@@ -3,10 +3,10 @@ internal import CycladesMapReduce
 internal import CycladesServer
 internal import CycladesTransport
 
-/// A connection to whichever node leads a shard: found again when it is lost, or leads no more.
+/// A connection to a shard's leader, which reconnects after a failure or a failover.
 ///
-/// What is asked may be sent several times, so it must be a command that may be repeated, or one with a
-/// number in a session.
+/// Commands may be sent more than once, so they must be idempotent or carry a session's sequence
+/// number.
 struct ShardLink: ~Copyable {
   private let slot: Int
   private let nodes: [String]
@@ -15,19 +15,20 @@ struct ShardLink: ~Copyable {
   private var dialogue: ServerDialogue?
 
   private let patience: Duration
-  /// How long one answer may take.
+  /// The timeout for one reply.
   private static let answerTime = Duration.seconds(5)
 
-  /// Errors that another node, or the same one a little later, does not give.
+  /// Transient errors, which are retried.
   private static let passing: Set = [
     "MOVED", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "UNKNOWNOUTCOME", "CLOSED",
   ]
 
   /// - Parameters:
-  ///   - slot: Any of the shard's.
-  ///   - nodes: Client addresses of some nodes; one that answers is enough.
-  ///   - patience: How long a shard may have no leader.
-  ///   - cancellation: Ends the wait for a shard that does not answer.
+  ///   - slot: Any slot of the shard.
+  ///   - nodes: Client addresses of some nodes. One reachable node is enough.
+  ///   - executor: Runs the connection.
+  ///   - timeout: How long to retry while the shard has no leader.
+  ///   - cancellation: Stops the retries.
   init(
     toShardOf slot: Int, through nodes: [String], on executor: ReactorExecutor,
     patience: Duration = .seconds(30), cancellation: JobCancellation = JobCancellation()
@@ -39,10 +40,10 @@ struct ShardLink: ~Copyable {
     self.cancellation = cancellation
   }
 
-  /// Sends a command until it is answered.
+  /// Sends a command, retrying until it gets a reply.
   ///
-  /// - Throws: `StoreServerError` when it is refused for good; else the last of what went wrong, when
-  ///   patience is over.
+  /// Throws `StoreServerError` for a permanent error, or the last transient error after the
+  /// timeout.
   mutating func ask(_ words: [[UInt8]]) async throws -> StoreReply {
     let deadline = ContinuousClock.now + patience
     while true {

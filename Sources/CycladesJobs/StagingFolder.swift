@@ -2,10 +2,10 @@ internal import CycladesMapReduce
 internal import Foundation
 internal import Glibc
 
-/// A folder for copies of a store's keys.
+/// A temporary folder for copies of a store's keys.
 ///
-/// A process that is killed leaves its folder behind, and the next one removes it: the lock on a file in it is
-/// free then.
+/// The owner holds a lock on a file in it. If the owner is killed, the next process finds the lock
+/// free and removes the folder.
 struct StagingFolder {
   let url: URL
   private let lock: FileHandle
@@ -17,14 +17,14 @@ struct StagingFolder {
     StagingFolder.removeAbandoned(in: parent)
     while true {
       let url = parent.appending(path: StagingFolder.prefix + UUID().uuidString)
-      // What is in the store is for its users alone.
+      // Other users must not be able to read the store's data.
       try FileManager.default.createDirectory(
         at: url, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
       let file = url.appending(path: StagingFolder.lockName).path
       guard FileManager.default.createFile(atPath: file, contents: nil),
         let lock = FileHandle(forUpdatingAtPath: file), flock(lock.fileDescriptor, LOCK_EX) == 0
       else { throw MapReduceError(.input, "cannot write '\(file)'") }
-      // Somebody may have taken it for abandoned before it was locked.
+      // Another process may have removed it as abandoned before it was locked.
       guard FileManager.default.fileExists(atPath: file) else { continue }
       (self.url, self.lock) = (url, lock)
       return

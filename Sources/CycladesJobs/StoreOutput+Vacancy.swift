@@ -2,18 +2,19 @@ internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesTransport
 
-/// Whether a job may write to a place without replacing what others have there.
+/// Checks that a job can write to a prefix without replacing other data.
 ///
-/// The note of a job that writes expires a long time after the job last said that it goes on. So how long the note
-/// still has says, by the store's own clock, whether that was just now.
+/// A writing job keeps renewing the long TTL of its marker key, `_JOB`. The remaining TTL thus
+/// gives the time since its last heartbeat, by the store's own clock.
 extension StoreOutput {
-  /// Milliseconds that a note lasts.
+  /// The TTL of the job marker, in milliseconds.
   static let noteLife = 30 * 24 * 3_600_000
-  /// Milliseconds of silence after which a job is gone; it speaks three times as often.
+  /// The milliseconds without a heartbeat after which a job is presumed dead: three heartbeat
+  /// intervals.
   static let silence = 15_000
 
-  /// Throws when anything is below the prefix, but for what a job has left that did not end: who asks
-  /// for that once more goes on.
+  /// Throws if any key has the prefix, unless the keys were left by an unfinished job, which may be
+  /// run again.
   static func checkVacancy(
     of place: StorePlace, _ link: inout ShardLink, on executor: ReactorExecutor,
     _ cancellation: JobCancellation
@@ -31,16 +32,16 @@ extension StoreOutput {
     }
   }
 
-  /// Waits until the job that was noted at a place has been silent for so long that it must be gone; throws when it
-  /// speaks.
+  /// Waits until the job whose marker is at the prefix has timed out. Throws if it sends a
+  /// heartbeat.
   ///
-  /// - Returns: Whether there was one that had found the place empty.
+  /// - Returns: Whether there is a marker of a job that had found the prefix empty.
   private static func awaitEnd(
     at place: StorePlace, _ link: inout ShardLink, on executor: ReactorExecutor,
     _ cancellation: JobCancellation
   ) async throws -> Bool {
     var before = Int.max
-    // Negative without a note, and for one that does not expire.
+    // PTTL is negative if the marker is missing or has no TTL.
     while let left = try await link.ask(words("PTTL", place.jobKey)).integer,
       left > noteLife - silence
     {
@@ -55,7 +56,7 @@ extension StoreOutput {
     return job(in: try await link.ask(words("GET", place.jobKey)))?.wasVacant == true
   }
 
-  /// Any key below the prefix, but for the note of a job.
+  /// Returns any key with the prefix, other than the job marker.
   static func firstKey(
     at place: StorePlace, _ link: inout ShardLink, _ cancellation: JobCancellation
   ) async throws -> [UInt8]? {

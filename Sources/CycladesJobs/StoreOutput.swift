@@ -4,20 +4,21 @@ internal import CycladesServer
 internal import CycladesTransport
 internal import Foundation
 
-/// The output of a job in a store, as the job's home sees it: it begins and ends what the workers write.
+/// The driver's side of a job's output to a store: it opens and closes the sessions through which
+/// workers write.
 ///
-/// A store has no lock for a folder to be taken with. Who begins ends the sessions of the job that was
-/// there before and did not end, so that nothing of it can come late; when it runs still, and this one may
-/// overwrite, it fails at its end instead of saying that its output is there.
+/// A prefix cannot be locked like a folder. Instead, a new job fences an unfinished predecessor by
+/// ending its sessions, so that none of its writes can arrive late. If the predecessor is still
+/// running, which requires `overwrites`, it fails at the end instead of reporting success.
 struct StoreOutput {
   let writing: StoreWriting
   private let place: StorePlace
   private let executor: ReactorExecutor
 
-  /// How often the store is told that the job goes on.
+  /// The interval at which the job marker and the sessions are renewed.
   private static let pulse = Duration.seconds(5)
 
-  /// Takes a place for a job; refuses one that has anything, unless that may be replaced.
+  /// Claims a prefix for a job. Throws if it has keys, unless `overwrites` is set.
   static func begin(
     at place: StorePlace, overwrites: Bool, on executor: ReactorExecutor,
     cancellation: JobCancellation = JobCancellation()
@@ -57,14 +58,14 @@ struct StoreOutput {
     [Array(name.utf8)] + rest
   }
 
-  /// What the workers are told.
+  /// The encoded `StoreWriting`, which is sent to the workers and stored in the job marker.
   var description: [UInt8] {
     get throws { Array(try JSONEncoder().encode(writing)) }
   }
 
-  /// Notes the job in the store, and ends the one that was noted there.
+  /// Sets the job marker, and fences the job that held it.
   private func takeOver() async throws {
-    // Not to be cancelled midway, which would leave a note and nobody to remove it.
+    // No cancellation here: stopping midway would leave a marker that nobody removes.
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let key = place.jobKey
     let note = StoreOutput.words(
@@ -74,17 +75,17 @@ struct StoreOutput {
       StoreWriting.Number.begin, in: shard, [note + [Array("GET".utf8)]])
     guard let other = StoreOutput.job(in: replies?.first) else { return }
     try await StoreOutput.end(other, &link)
-    // It may have removed the note when it ended just now.
+    // Set the marker again, because ending the other job removed it.
     _ = try await link.once(StoreWriting.Number.noted, in: shard, [note])
   }
 
-  /// The job that a note is about.
+  /// Decodes a job marker.
   static func job(in note: StoreReply?) -> StoreWriting? {
     note?.bytes.flatMap { try? JSONDecoder().decode(StoreWriting.self, from: Data($0)) }
   }
 
-  /// Ends all sessions of a job: whatever comes of it later is not carried out. Its note goes, or tells the next
-  /// job whose the keys are.
+  /// Ends all sessions of a job, so that its later writes are rejected. The marker is deleted, or
+  /// left to tell the next job whose keys these are.
   private static func end(
     _ writing: StoreWriting, _ link: inout ShardLink, leavingNote: Bool = false
   ) async throws {
@@ -97,7 +98,7 @@ struct StoreOutput {
     }
   }
 
-  /// Tells the store, until it is cancelled, that the job goes on.
+  /// Renews the job marker and the sessions until the task is cancelled.
   func keepAlive() async {
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let renewal = StoreOutput.words(
@@ -111,7 +112,7 @@ struct StoreOutput {
     }
   }
 
-  /// Says that everything is there; throws when another job has taken the place over.
+  /// Sets the success marker. Throws if another job has taken over the prefix.
   func complete(job: String) async throws {
     do {
       var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
@@ -132,9 +133,10 @@ struct StoreOutput {
     }
   }
 
-  /// Ends a job that failed. When the store cannot be reached, whoever writes there next does so.
+  /// Ends a failed job's sessions. If the store is unreachable, the next job at this prefix does
+  /// so.
   ///
-  /// - Returns: Whether some of its keys are left in a place that was empty.
+  /// - Returns: Whether the job left keys under a prefix that was empty before.
   @discardableResult func abandon() async -> Bool {
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let wasVacant = writing.wasVacant == true
@@ -142,7 +144,7 @@ struct StoreOutput {
     return wasVacant ? (try? await removeNote(&link)) ?? false : false
   }
 
-  /// Removes the note where it is all that the job has left; returns whether there is more.
+  /// Removes the marker if the job left nothing else. Returns whether it left other keys.
   private func removeNote(_ link: inout ShardLink) async throws -> Bool {
     let isEmpty = try await StoreOutput.firstKey(at: place, &link, JobCancellation()) == nil
     guard
@@ -154,7 +156,7 @@ struct StoreOutput {
 }
 
 extension StatusReport {
-  /// The report of the first of some servers that gives one.
+  /// Fetches the report from the first server that answers.
   static func fetch(fromAnyOf servers: [String]) async throws -> StatusReport {
     var failure: (any Error)?
     for server in servers {
@@ -165,7 +167,8 @@ extension StatusReport {
     throw failure ?? MapReduceError(.usage, "no server is named")
   }
 
-  /// Client addresses of all nodes; those that its user knows for a node that is alone, see `leader`.
+  /// Returns the client addresses of all nodes, or `servers` for a single-node cluster; see
+  /// `leader`.
   func addresses(asked servers: [String]) -> [String] {
     nodes.count == 1 ? servers : nodes.compactMap(\.plainAddress)
   }

@@ -6,7 +6,7 @@ internal import Foundation
 internal import Logging
 internal import Synchronization
 
-/// A store as the workers of a job see it: they send each part to the shard that it is.
+/// The workers' side of a job's output to a store: it writes each part to its shard.
 final class StoreParts: PartStore {
   private let writing: StoreWriting
   private let prefix: [UInt8]
@@ -14,7 +14,7 @@ final class StoreParts: PartStore {
   /// Started when the first part is written.
   private let reactors = Mutex<ReactorGroup?>(nil)
 
-  /// Bytes of records that a shard is sent at a time.
+  /// The size of one batch of records.
   private static let batchBytes = 128 << 10
 
   init(_ description: [UInt8]) throws {
@@ -30,7 +30,7 @@ final class StoreParts: PartStore {
 
   deinit {
     let reactors = reactors.withLock { $0 }
-    // Nobody may wait for a thread that it may run on.
+    // Shut down asynchronously, because this may run on one of the group's own threads.
     if let reactors { Task.detached { await reactors.shutdown() } }
   }
 
@@ -96,7 +96,7 @@ final class StoreParts: PartStore {
   ) async throws {
     var link = ShardLink(toShardOf: shard.firstSlot, through: writing.nodes, on: executor)
     let success = writing.place.successKey
-    // Or somebody else has begun, which is as good.
+    // A stale sequence number is fine: another worker has already started.
     _ = try await link.once(
       StoreWriting.Number.started, in: writing.shard(of: success), [[Array("DEL".utf8), success]])
     let set = Array("SET".utf8)
@@ -107,7 +107,8 @@ final class StoreParts: PartStore {
       let commands = records.map { [set, prefix + $0.key, $0.value] }
       try await link.divide(shard) { link, heir in
         let own = commands.filter { heir.has($0[1]) }
-        // Too late is as good: somebody else has written it. Or the job is over, as its home will hear.
+        // A stale sequence number is fine: another worker wrote this batch, or the job was ended,
+        // which the driver will find out.
         if !own.isEmpty { _ = try await link.once(number, in: heir, own) }
       }
       number += 1

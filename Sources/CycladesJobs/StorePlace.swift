@@ -1,20 +1,20 @@
-/// Keys of a running store: `redis://HOST:PORT[,HOST:PORT…]/PREFIX`.
+/// A key prefix in a running store: `redis://HOST:PORT[,HOST:PORT…]/PREFIX`.
 ///
-/// As an input it stands for all keys that begin with the prefix; as an output, the prefix is put before
-/// every key.
+/// As an input, it selects all keys with the prefix. As an output, the prefix is prepended to every
+/// key.
 public struct StorePlace: Hashable, Sendable, CustomStringConvertible {
-  /// Client addresses of some nodes, as `host:port`; one is enough, it tells of the others.
+  /// The client addresses of some nodes, as `host:port`. One is enough; the rest are discovered.
   public var servers: [String]
-  /// What the keys begin with; may be empty.
+  /// The key prefix, which may be empty.
   public var prefix: String
 
-  /// Names keys of a store.
+  /// Creates a location from servers and a prefix.
   public init(servers: [String], prefix: String) {
     self.servers = servers
     self.prefix = prefix
   }
 
-  /// Reads a place as it is written among the inputs of a job; nil for what is no such place.
+  /// Parses a `redis://` URL. Returns nil for any other string.
   public init?(_ text: String) {
     guard text.hasPrefix(StorePlace.scheme) else { return nil }
     let rest = text.dropFirst(StorePlace.scheme.count)
@@ -25,18 +25,18 @@ public struct StorePlace: Hashable, Sendable, CustomStringConvertible {
 
   private static let scheme = "redis://"
 
-  /// As it is written.
+  /// The `redis://` URL.
   public var description: String {
     "\(StorePlace.scheme)\(servers.joined(separator: ","))/\(prefix)"
   }
 
-  /// The key, of an output, that says that everything was written.
+  /// The success marker, which is set when the output is complete.
   var successKey: [UInt8] { Array((prefix + Self.success).utf8) }
-  /// The key that says which job is writing, from its begin to its end.
+  /// The job marker, which identifies the job that is writing.
   var jobKey: [UInt8] { Array((prefix + Self.job).utf8) }
 
   private static let success = "_SUCCESS"
   private static let job = "_JOB"
-  /// What follows the prefix in the keys above: no record may be called so.
+  /// The names of the markers, which no output key may use.
   static let markers = [success, job]
 }

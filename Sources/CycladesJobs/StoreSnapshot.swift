@@ -9,12 +9,12 @@ internal import Logging
 
 /// Keys of a store as input files of a job: one file per shard.
 ///
-/// Every shard is copied as it is at one index of its log. The copy, and not the store, is what tasks
-/// read: a task that is done again sees the same bytes, as it must, while the store goes on. Records
-/// are those strings whose keys begin with the prefix, without the prefix, in byte order of their keys:
+/// Each shard is copied at a single log index. Tasks read the copy, so a repeated task sees the
+/// same bytes while the store keeps changing. The records are the string keys with the prefix, with
+/// the prefix removed, in byte order:
 ///
-///   formats of text      key TAB value newline
-///   length-prefixed      what `RawSpan.withPair` takes apart, with whatever bytes
+///   text formats         key TAB value newline
+///   length-prefixed      the layout that `RawSpan.withPair` reads; any bytes are allowed
 ///
 /// One shard at a time is in memory.
 struct StoreSnapshot {
@@ -23,10 +23,10 @@ struct StoreSnapshot {
   private let folder: URL
   private let logger: Logger
 
-  /// What the names of the files end in.
+  /// The extension of the files.
   static let suffix = ".cyclades-store"
 
-  /// - Parameter folder: For the files; must be there.
+  /// The files are written to `folder`, which must exist.
   init(of place: StorePlace, for format: RecordFormat, in folder: URL, logger: Logger) throws {
     if case .fixed = format {
       throw MapReduceError(.usage, "a job with records of a fixed size cannot read \(place)")
@@ -42,7 +42,7 @@ struct StoreSnapshot {
     do {
       let cluster = try await connect()
       return try await withReactors(logger: logger) { reactors in
-        // Before, and after: shards are copied one after the other.
+        // Check before and after, because a job could start writing between two shards' copies.
         try await checkEnd(cluster.report, on: reactors.next(), cancellation)
         var (paths, keys) = ([String](), KeyCount())
         for shard in cluster.report.shards {
@@ -86,7 +86,7 @@ struct StoreSnapshot {
     throw failure ?? MapReduceError(.usage, "\(place) names no server")
   }
 
-  /// Throws when a job writes there, or did not end: some of its keys, or none, may be there.
+  /// Throws if a running or unfinished job is writing to the prefix, whose keys may be incomplete.
   private func checkEnd(
     _ report: StatusReport, on executor: ReactorExecutor, _ cancellation: JobCancellation
   ) async throws {
@@ -101,11 +101,11 @@ struct StoreSnapshot {
     }
   }
 
-  /// Keys below the prefix.
+  /// Counts of the keys with the prefix.
   private struct KeyCount {
-    /// With the marker of a job, whose output may be empty.
+    /// All keys including markers, so that a job's empty output is a valid input.
     var all = 0
-    /// Those that are no strings.
+    /// Keys of types other than string.
     var others = 0
   }
 
@@ -122,7 +122,7 @@ struct StoreSnapshot {
         count.others += 1
         return
       }
-      // A long one comes in several pieces.
+      // A long value is exported as a SET followed by APPENDs.
       var value = commands[0][2]
       for piece in commands.dropFirst() where piece[0].elementsEqual("APPEND".utf8) {
         value += piece[2]
@@ -151,7 +151,7 @@ struct StoreSnapshot {
       bytes += (4 + key.count + value.count).fourBytes + key.count.fourBytes + key + value
       return
     }
-    // To a job that reads words a newline is a space like any other.
+    // A job that reads words treats a newline as ordinary white space.
     guard
       format.endsAtAnySpace
         || !key.contains(0x09) && !key.contains(0x0A) && !value.contains(0x0A)

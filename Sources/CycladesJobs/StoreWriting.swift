@@ -3,30 +3,29 @@ internal import CycladesMapReduce
 internal import CycladesServer
 internal import CycladesStore
 
-/// What entitles the workers of one job to write into a store: a session of each shard.
+/// The sessions, one per shard, through which a job's workers write to a store.
 ///
-/// A shard carries out each number of a session once, whoever sends it and how often. So it does not
-/// matter how many workers write a part, or when: what one of them has written the others do not write
-/// again, also when somebody has set the keys anew in the meantime. And a number that is greater than
-/// all others ends the session, and with it what the job may do.
+/// A shard executes each sequence number of a session at most once, whoever sends it. Any number of
+/// workers can therefore write the same part at any time: a batch is never applied twice, even if a
+/// client has changed its keys since. Using the highest number ends the session and fences the job.
 ///
-/// A shard that is split meanwhile gives its sessions along with the keys. From then on each of its heirs
-/// carries out a number for the keys that it has, and knows whether it was before.
+/// When a shard is split, its sessions move with the keys. Each successor then executes a number
+/// for its own keys, and knows whether it was executed before the split.
 ///
-///   1         says that the job goes on; a shard forgets the sessions that were used least recently
-///   2, 3      the home notes in the store that the job writes there
-///   4         whoever writes first takes back that the output of an earlier job is whole
-///   5, 6, …   the records of a part, some at a time
-///   success   the home, at the end
-///   end       the home of a job that failed, or the next one
+///   1         heartbeat; a shard evicts its least recently used sessions
+///   2, 3      the driver sets the job marker
+///   4         the first writer deletes an earlier job's success marker
+///   5, 6, …   the batches of a part
+///   success   the driver sets the success marker
+///   end       the driver of a failed job, or of the next job, ends the session
 struct StoreWriting: Codable, Equatable, Sendable {
   var servers: [String]
   var prefix: String
   /// Client addresses of all nodes.
   var nodes: [String]
-  /// As they were when the job began, in the order of their slots; each is one part of the output.
+  /// The shards when the job began, in slot order. Each is one output part.
   var shards: [Shard]
-  /// Whether nothing was there when the job began, so that all that is there is its own.
+  /// Whether the prefix was empty when the job began, so that all its keys are the job's own.
   var wasVacant: Bool?
 
   struct Shard: Codable, Equatable, Sendable {
@@ -63,7 +62,8 @@ struct StoreWriting: Codable, Equatable, Sendable {
 }
 
 extension StoreWriting.Shard {
-  /// Keys of the first and of the last slot. A shard has no gap, so who has both has all between them.
+  /// One key in the first slot and one in the last. Slot ranges are contiguous, so a shard that
+  /// owns both owns the whole range.
   var ends: [[UInt8]] {
     [firstSlot, lastSlot].map { slot in
       let bytes = StoreWriting.Shard.keys[slot]
@@ -71,7 +71,7 @@ extension StoreWriting.Shard {
     }
   }
 
-  /// A key for each slot: two bytes have every CRC16 that there is.
+  /// A two-byte key for each slot. Two bytes produce every CRC16 value.
   private static let keys: [UInt16] = {
     var keys = [UInt16](repeating: 0, count: KeySlot.count)
     for key in 0...UInt16.max {
@@ -83,9 +83,8 @@ extension StoreWriting.Shard {
 }
 
 extension ShardLink {
-  /// Does something with the shard that has some slots now; when several have them, with each.
-  ///
-  /// - Parameter act: Is refused with CROSSSLOT unless one shard has all slots.
+  /// Calls `act` for a slot range. If it fails with CROSSSLOT because the shard was split, calls it
+  /// for each successor's share of the range.
   mutating func divide(
     _ shard: StoreWriting.Shard,
     _ act: (inout ShardLink, StoreWriting.Shard) async throws -> Void
@@ -105,7 +104,7 @@ extension ShardLink {
     }
   }
 
-  /// Begins a session in the shard that has all slots of the one given.
+  /// Opens a session on the shard that owns the whole slot range of `shard`.
   mutating func beginSession(in shard: StoreWriting.Shard) async throws -> StoreWriting.Shard {
     let words = ["CYCLADES", "SESSION", "\(shard.firstSlot)", "\(shard.lastSlot)"]
     let reply = try await ask(words.map { Array($0.utf8) })
@@ -117,9 +116,10 @@ extension ShardLink {
     return shard
   }
 
-  /// Uses a number up wherever the slots of a shard are now, and carries out a command in its place.
+  /// Uses up a sequence number on every shard that now owns part of the range, and runs `command`
+  /// on the one that owns `key`.
   ///
-  /// A session that is not known has no numbers that could be used.
+  /// An unknown session is ignored, because it accepts no writes anyway.
   mutating func spend(
     _ number: Int, in shard: StoreWriting.Shard, for key: [UInt8]? = nil, _ command: [[UInt8]] = []
   ) async throws {
@@ -132,13 +132,13 @@ extension ShardLink {
     }
   }
 
-  /// Carries out commands as one step, unless that number or a greater one has been already.
+  /// Runs commands atomically, unless this sequence number or a higher one was already used.
   ///
-  /// - Returns: The replies, also when it was done before; nil when it is too late for that.
+  /// - Returns: The replies, also for a duplicate, or nil if the number is stale.
   mutating func once(
     _ number: Int, in shard: StoreWriting.Shard, _ commands: [[[UInt8]]]
   ) async throws -> [StoreReply]? {
-    // All below the number is over: its writer sends one after the other.
+    // Batches are sent in order, so all lower numbers can be acknowledged.
     var words = ["CYCLADES", "ONCE", "\(shard.session)", "\(number)", "\(number)", "EXEC"]
       .map { Array($0.utf8) }
     words.append(Array("\(commands.count)".utf8))

@@ -1,11 +1,11 @@
 import Glibc
 
-/// Tells a file from others, and from itself before a change, on one machine.
+/// Identifies one version of one file on one machine.
 struct FileIdentity: Hashable, Sendable {
-  /// Of its device and inode, which stay when it grows. 0 when nothing is known of the file.
+  /// A hash of the device and inode, which do not change when the file grows. 0 if unknown.
   var file: UInt64 = 0
   var byteCount: UInt64 = 0
-  /// Nanoseconds on the clock of the file system.
+  /// The modification time in nanoseconds.
   var changedAt: UInt64 = 0
 
   init() {}
@@ -21,10 +21,10 @@ struct FileIdentity: Hashable, Sendable {
     changedAt = UInt64(bitPattern: seconds &+ Int64(info.st_mtim.tv_nsec))
   }
 
-  /// Whether it is the file that was there before, to which something may have been appended since. One that
-  /// did not change may have another inode: some file systems make them up as they go.
+  /// Whether this is the same file as `before`, possibly with data appended.
   ///
-  /// What is shorter than before continues it as well: its reader says where it ends.
+  /// An unchanged file may have a different inode, because some file systems generate them on the
+  /// fly. A truncated file also passes; its reader reports where it ends.
   func continues(_ before: FileIdentity) -> Bool {
     if before == FileIdentity() { return true }
     guard byteCount == before.byteCount else { return file == before.file }
@@ -32,9 +32,9 @@ struct FileIdentity: Hashable, Sendable {
   }
 }
 
-/// The file system calls the layer makes, with errors that name the path.
+/// File system calls, with errors that name the path.
 enum Files {
-  /// What a path is.
+  /// The result of `stat`.
   struct Status {
     var isRegular: Bool
     var isDirectory: Bool
@@ -42,12 +42,12 @@ enum Files {
     var identity: FileIdentity
   }
 
-  /// The reason of the last failed call, as the system words it.
+  /// The system's description of an `errno` value.
   static func reason(_ number: Int32 = errno) -> String {
     unsafe String(cString: strerror(number))
   }
 
-  /// What lies at a path, following links; nil with errno when nothing can be seen there.
+  /// Returns the status of a path, following links, or nil with `errno` set.
   static func status(_ path: String) -> Status? {
     var info = stat()
     guard unsafe stat(path, &info) == 0 else { return nil }
@@ -56,7 +56,7 @@ enum Files {
       byteCount: Int(info.st_size), identity: FileIdentity(info))
   }
 
-  /// Opens an input file; throws when it is not what it was when the job was planned.
+  /// Opens an input file. Throws if it has changed since the job was planned.
   static func openInput(_ path: String, _ planned: FileIdentity) throws -> Int32 {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { throw failed(.input, "read input", path) }
@@ -67,8 +67,7 @@ enum Files {
     return file
   }
 
-  /// Throws when an open input file is not what it was when the job was planned, with or without something
-  /// behind it.
+  /// Throws if an open input file has changed since the job was planned, other than by appending.
   static func checkInput(_ file: Int32, _ path: String, _ planned: FileIdentity) throws {
     var info = stat()
     guard unsafe fstat(file, &info) == 0 else { throw failed(.input, "read input", path) }
@@ -78,22 +77,22 @@ enum Files {
     }
   }
 
-  /// Whether a file of no size has something in it all the same, as those that the kernel makes up.
+  /// Whether a file reports size 0 but has content, as files in `/proc` do.
   static func isMadeUp(_ path: String) -> Bool {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard file >= 0 else { return false }
     defer { close(file) }
     var (byte, info) = (UInt8(0), stat())
-    // Something may have been written into it meanwhile.
+    // Check the size again: an ordinary file may have been written meanwhile.
     return unsafe read(file, &byte, 1) > 0 && fstat(file, &info) == 0 && info.st_size == 0
   }
 
-  /// A path from the root, with its links.
+  /// Makes a path absolute without resolving its links.
   static func absolutePath(_ path: String) -> String {
     path.hasPrefix("/") ? path : "\(realPath(".") ?? "")/\(path)"
   }
 
-  /// Where a path leads to, without links in it; nil with errno when nothing is there.
+  /// Resolves all links in a path. Returns nil with `errno` set if it does not exist.
   static func realPath(_ path: String) -> String? {
     guard let found = unsafe realpath(path, nil) else { return nil }
     defer { unsafe free(found) }
@@ -106,7 +105,7 @@ enum Files {
     defer { unsafe closedir(stream) }
     var names: [String] = []
     while true {
-      // The end of the folder and an error look the same but for this.
+      // Only `errno` distinguishes the end of the folder from an error.
       errno = 0
       guard let entry = unsafe readdir(stream) else { break }
       let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
@@ -118,7 +117,7 @@ enum Files {
     return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
   }
 
-  /// Whether a name is one of those that a part of a pattern, between two slashes, stands for.
+  /// Whether a name matches one component of a glob pattern.
   static func matches(_ name: some StringProtocol, _ pattern: some StringProtocol) -> Bool {
     unsafe fnmatch(String(pattern), String(name), FNM_PERIOD) == 0
   }

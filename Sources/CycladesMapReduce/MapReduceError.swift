@@ -1,8 +1,8 @@
 internal import CycladesTransport
 
-/// What went wrong in a job, in one line.
+/// The failure of a job, with a one-line message.
 public struct MapReduceError: Error, CustomStringConvertible {
-  /// The kind of failure, for code; `message` is for people.
+  /// The kind of failure. Match on this, not on `message`.
   public struct Code: Hashable, Sendable {
     private enum Kind: Int {
       case usage, input, output, memory, job, worker, protocolViolation, cancelled, spill, ledger
@@ -11,32 +11,32 @@ public struct MapReduceError: Error, CustomStringConvertible {
 
     private init(kind: Kind) { self.kind = kind }
 
-    /// The code as it travels between processes.
+    /// Decodes the wire representation.
     init?(number: Int) {
       guard let kind = Kind(rawValue: number) else { return nil }
       self.kind = kind
     }
     var number: Int { kind.rawValue }
 
-    /// The call or its arguments make no sense: unknown job, malformed argument, missing input.
+    /// The call is invalid: an unknown job, a malformed argument or a missing input.
     public static let usage = Code(kind: .usage)
-    /// An input cannot be read, changed while the job ran, or has other records than the job reads.
+    /// An input cannot be read, changed while the job ran, or is not in the job's record format.
     public static let input = Code(kind: .input)
     /// The output folder cannot be used or written.
     public static let output = Code(kind: .output)
-    /// A bound on memory, or on the size of one record or pair, was met.
+    /// A limit on memory, or on the size of one record or pair, was exceeded.
     public static let memory = Code(kind: .memory)
-    /// The job's own code failed: too many bad records, undecodable values, different results of
-    /// the same task.
+    /// The job's own code failed: too many bad records, undecodable values, or nondeterministic
+    /// results.
     public static let job = Code(kind: .job)
     /// Workers could not be started, or too many of them were lost.
     public static let worker = Code(kind: .worker)
-    /// A peer sent what the protocol does not allow, or is another program.
+    /// A peer sent an invalid message, or runs another program.
     public static let protocolViolation = Code(kind: .protocolViolation)
-    /// What does not fit into memory cannot be written to disk, or read back.
+    /// A spill file cannot be written or read.
     public static let spill = Code(kind: .spill)
-    /// The job's ledger does not answer, or another coordinator goes on with the job. The output
-    /// folder is left as it is, for whoever does.
+    /// The job log is unavailable, or another coordinator has taken over the job. The output folder
+    /// is left intact so that the job can be resumed.
     public static let ledger = Code(kind: .ledger)
     /// The job was cancelled.
     public static let cancelled = Code(kind: .cancelled)
@@ -56,7 +56,7 @@ public struct MapReduceError: Error, CustomStringConvertible {
     self.cause = cause
   }
 
-  /// Any error as one of this type, for the user of a job.
+  /// Wraps any error as a `MapReduceError`.
   init(wrapping error: any Error) {
     switch error {
     case let error as MapReduceError: self = error

@@ -1,10 +1,10 @@
 internal import CCycladesShuffle
 
-/// Reserved memory that grows without moving and is kept when its user starts over.
+/// A reserved address range that grows in place and is reused between tasks.
 @usableFromInline @safe final class Region {
   private var raw = unsafe cyc_shuffle_region()
 
-  /// Reserves addresses; memory comes with use.
+  /// Reserves address space. Pages are committed as they are used.
   init(reserving byteCount: Int) throws {
     let result = unsafe cyc_shuffle_region_open(&raw, byteCount)
     guard result == 0 else { throw outOfMemory(byteCount) }
@@ -17,8 +17,8 @@ internal import CCycladesShuffle
   }
   @usableFromInline var ready: Int { unsafe raw.ready }
 
-  /// Makes the first `byteCount` bytes usable; false when that is more than was reserved, or than
-  /// the system has.
+  /// Makes the first `byteCount` bytes usable. Returns false if that exceeds the reservation or the
+  /// system is out of memory.
   @usableFromInline func ensure(_ byteCount: Int) -> Bool {
     unsafe cyc_shuffle_region_ensure(&raw, byteCount) == 0
   }
@@ -28,10 +28,10 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
   MapReduceError(.memory, "the system refuses \(byteCount) bytes of memory")
 }
 
-/// Appends bytes to memory that grows: what keys and values encode themselves into.
+/// A growable byte buffer into which keys and values encode themselves.
 ///
-/// When its bound is met it goes on without writing; the task that owns it then fails with one clear
-/// error, so encoders need not check anything.
+/// Once the buffer reaches its limit, further appends are dropped and the owning task fails with a
+/// single error, so encoders need no checks of their own.
 @safe public struct ByteWriter: ~Copyable {
   @usableFromInline let region: Region
   @usableFromInline let start: UnsafeMutableRawPointer
@@ -39,7 +39,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
   @usableFromInline var ready: Int
   @usableFromInline var overflowed = false
 
-  /// Bytes that are readable behind what was written; the C side loads 16 at any key.
+  /// Readable padding after the written bytes: the C code loads 16 bytes at the start of any key.
   @usableFromInline static let slack = 16
 
   @usableFromInline init(_ region: Region) {
@@ -51,7 +51,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
   /// The number of bytes appended so far.
   public var byteCount: Int { used }
 
-  /// Makes room; false when there is none.
+  /// Makes room for `byteCount` more bytes. Returns false if the buffer is full.
   @inlinable @inline(__always)
   mutating func reserve(_ byteCount: Int) -> Bool {
     if used &+ byteCount &+ ByteWriter.slack <= ready { return true }
@@ -105,7 +105,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
     used &+= count &* 8
   }
 
-  /// Appends what another writer holds.
+  /// Appends the contents of another writer.
   mutating func append(contentsOf other: borrowing ByteWriter) { append(other.span) }
 
   /// Appends the UTF-8 bytes of a string.
@@ -133,7 +133,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
     used += 20 - from
   }
 
-  /// Appends what `body` appends, as a JSON string. Bytes that are not UTF-8 stay as they are.
+  /// Appends the output of `body` as a JSON string. Invalid UTF-8 is passed through unchanged.
   public mutating func appendJSONString(_ body: (inout ByteWriter) throws -> Void) rethrows {
     append(UInt8(ascii: "\""))
     let from = used
@@ -165,7 +165,7 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
     }
   }
 
-  /// Forgets the bytes and keeps the memory.
+  /// Empties the buffer and keeps its memory.
   @inlinable mutating func removeAll() { used = 0 }
 
   /// Inverts every bit from an offset on.
@@ -176,7 +176,8 @@ func outOfMemory(_ byteCount: Int) -> MapReduceError {
     }
   }
 
-  /// Puts a 1 behind every zero byte from an offset on, and two zero bytes at the end.
+  /// Inserts a 1 after every zero byte from an offset on, then appends two zero bytes as a
+  /// terminator.
   mutating func escapeZeros(from: Int) {
     let text = unsafe UnsafeRawBufferPointer(start: start + from, count: max(0, used - from))
     if unsafe text.contains(0) {

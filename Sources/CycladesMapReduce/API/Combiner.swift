@@ -1,35 +1,36 @@
-/// How the values of a key fold into one.
+/// A function that folds the values of a key into one.
 ///
-/// `combine` must be associative. It need not be commutative: values meet in the order of the input,
-/// whatever the number of workers, so that even sums of floating-point numbers come out the same.
+/// `combine` must be associative. It need not be commutative: values are combined in input order
+/// for any number of workers, so even floating-point sums are reproducible.
 public protocol Combiner {
-  /// What is emitted and what it folds into.
+  /// The type of both the emitted values and the folded result.
   associatedtype Value: CombinableValue
 
-  /// What a single emitted value counts for; itself, unless said otherwise.
+  /// Converts one emitted value to a partial result. The default returns the value unchanged.
   static func initial(_ value: Value) -> Value
 
-  /// Folds what comes next into what came before.
+  /// Folds the next value into the running total.
   static func combine(_ total: inout Value, _ next: Value)
 
-  /// Whether values may meet in any order and grouping with the same result to the last bit, as
-  /// integers do and floating-point numbers do not. Then a thread folds the pairs of all its splits
-  /// in one table. False, unless said otherwise.
+  /// Whether the result is bit-identical for any order and grouping of the values.
+  ///
+  /// This holds for integers but not for floating-point numbers. When it is true, a thread folds
+  /// all its splits in one table. The default is false.
   static var ignoresOrder: Bool { get }
 }
 
 extension Combiner {
-  /// The value itself.
+  /// Returns the value unchanged.
   @inlinable public static func initial(_ value: Value) -> Value { value }
-  /// Values meet in order of the input.
+  /// False: values are combined in input order.
   @inlinable public static var ignoresOrder: Bool { false }
 }
 
 /// Adds values up.
 public enum Sum<Value: CombinableValue & AdditiveArithmetic>: Combiner {
-  /// Adds; an integer overflow is a trap, as everywhere in Swift.
+  /// Adds two values. Traps on integer overflow.
   @inlinable public static func combine(_ total: inout Value, _ next: Value) { total += next }
-  /// Integers do.
+  /// True for integers.
   public static var ignoresOrder: Bool { Value.self is any FixedWidthInteger.Type }
 }
 
@@ -39,7 +40,7 @@ public enum Minimum<Value: CombinableValue & Comparable>: Combiner {
   @inlinable public static func combine(_ total: inout Value, _ next: Value) {
     if next < total { total = next }
   }
-  /// Integers do; of equal values of other types the first is kept.
+  /// True for integers. For other types, the first of several equal values is kept.
   public static var ignoresOrder: Bool { Value.self is any FixedWidthInteger.Type }
 }
 
@@ -49,16 +50,16 @@ public enum Maximum<Value: CombinableValue & Comparable>: Combiner {
   @inlinable public static func combine(_ total: inout Value, _ next: Value) {
     if total < next { total = next }
   }
-  /// Integers do; of equal values of other types the first is kept.
+  /// True for integers. For other types, the first of several equal values is kept.
   public static var ignoresOrder: Bool { Value.self is any FixedWidthInteger.Type }
 }
 
 /// Counts the pairs of a key, whatever their values are.
 public enum Count: Combiner {
-  /// One, for any value.
+  /// Returns 1 for any value.
   @inlinable public static func initial(_ value: Int) -> Int { 1 }
   /// Adds two counts.
   @inlinable public static func combine(_ total: inout Int, _ next: Int) { total += next }
-  /// Counts do.
+  /// True: counts do not depend on order.
   @inlinable public static var ignoresOrder: Bool { true }
 }

@@ -1,25 +1,26 @@
-/// Where a mapper's pairs go.
+/// Collects the key-value pairs that a mapper produces.
 ///
-/// `emit` only notes the pair; every 64 pairs, or fewer large ones, are hashed, looked up and
-/// combined together, so that their cache misses overlap. A key that is a span into the record is
-/// kept by address until then and not copied; any other key is.
+/// `emit` only buffers the pair. Batches of 64 pairs, or fewer if they are large, are hashed,
+/// looked up and combined together so that their cache misses overlap. A key that is a span into
+/// the record is not copied until then; any other key is copied at once.
 ///
-/// An emitter lives as long as the call of `map` it is passed to; it cannot be copied or kept.
+/// An emitter is valid only during the call of `map` that receives it. It cannot be copied or
+/// stored.
 @safe public struct Emitter<Key: JobKey, Value: JobValue>: ~Copyable {
   @usableFromInline let keys: UnsafeMutablePointer<UnsafePointer<UInt8>?>
   @usableFromInline let lengths: UnsafeMutablePointer<UInt32>
   @usableFromInline let valueLengths: UnsafeMutablePointer<UInt32>
   @usableFromInline let counters: UnsafeMutablePointer<Int>
   @usableFromInline let window: UnsafeRawBufferPointer
-  /// The file that the record is from.
+  /// The path of the file that contains the current record.
   public let path: String
   @usableFromInline let drain: (Int) -> Void
   @usableFromInline var count = 0
   @usableFromInline var keyBytes: ByteWriter
   @usableFromInline var valueBytes: ByteWriter
 
-  /// The pairs go to `memory`, from where `drain` takes them, so many at a time. Keys inside
-  /// `window`, which has 16 readable bytes behind it, stay where they are.
+  /// Buffers pairs in `memory` and calls `drain` with the size of each batch. Keys inside `window`,
+  /// which must be followed by 16 readable bytes, are not copied.
   @inlinable init(
     _ memory: PairMemory, window: UnsafeRawBufferPointer, path: String = "",
     drain: @escaping (Int) -> Void
@@ -60,7 +61,7 @@
     unsafe counters[counter.index] &+= amount
   }
 
-  /// Hands on what is pending. True when a key or value was too large to be taken.
+  /// Drains the buffered pairs. Returns true if a key or value was too large for the buffer.
   @inlinable @discardableResult mutating func flush() -> Bool {
     if count > 0 { drain(count) }
     count = 0

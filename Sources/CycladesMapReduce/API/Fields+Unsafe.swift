@@ -11,11 +11,12 @@ public struct Fields: ~Copyable, ~Escapable {
     self.parts = parts
   }
 
-  /// How many there are; an empty record has one empty field.
+  /// The number of fields. An empty record has one empty field.
   public var count: Int { parts.count }
 
-  /// A field's bytes; empty for one that is not there. Doubled quotes inside a quoted field are still
-  /// doubled; `bytes(_:)` and `text(_:)` undo that.
+  /// The bytes of a field, or an empty span if the record has no such field.
+  ///
+  /// Doubled quotes in a quoted field stay doubled; `bytes(_:)` and `text(_:)` unescape them.
   public subscript(_ index: Int) -> RawSpan {
     @_lifetime(copy self) get {
       guard index < parts.count else { return record.extracting(first: 0) }
@@ -25,12 +26,12 @@ public struct Fields: ~Copyable, ~Escapable {
     }
   }
 
-  /// Whether there are doubled quotes in a field to be undone.
+  /// Whether a field contains doubled quotes that need unescaping.
   func hasDoubledQuotes(_ index: Int) -> Bool {
     index < parts.count && parts[index].length & CYC_TEXT_DOUBLED != 0
   }
 
-  /// A copy of a field's bytes, with doubled quotes undone.
+  /// A copy of a field's bytes, with doubled quotes unescaped.
   public func bytes(_ index: Int) -> [UInt8] {
     let bytes = self[index].copied()
     guard hasDoubledQuotes(index) else { return bytes }
@@ -47,16 +48,18 @@ public struct Fields: ~Copyable, ~Escapable {
     return undone
   }
 
-  /// A field as a string, with doubled quotes undone and what is not UTF-8 replaced.
+  /// A field as a string, with doubled quotes unescaped and invalid UTF-8 replaced.
   public func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
 }
 
 extension RawSpan {
-  /// Calls `body` with the fields of a record that `separator` divides, at most `limit` of them: what
-  /// is behind the last belongs to it. The scan is vectorised and copies nothing.
+  /// Splits a record at `separator` and calls `body` with at most `limit` fields.
   ///
-  /// - Parameter quote: With a quote, such as `"` in CSV, a field that begins with it ends at the next
-  ///   one that is not doubled. Nil, as in TSV, means that quotes are content.
+  /// The last field includes the rest of the record. The scan is vectorised and copies nothing.
+  ///
+  /// Pass a `quote`, such as `"` for CSV, to allow quoted fields: a field that begins with it ends
+  /// at the next quote that is not doubled. With nil, as for TSV, quotes are ordinary content.
+  ///
   /// - Complexity: O(*n*) for *n* bytes, which must be fewer than 2 GiB.
   public func withFields<R>(
     separatedBy separator: UInt8, quote: UInt8? = nil, limit: Int = 64,
@@ -68,7 +71,7 @@ extension RawSpan {
     return try unsafe withUnsafeTemporaryAllocation(of: TextPart.self, capacity: limit) { parts in
       let found = unsafe withUnsafeBytes { text in
         unsafe parts.withMemoryRebound(to: cyc_text_span.self) { spans in
-          // Without bytes there may be no address either, and one field all the same.
+          // An empty span may have no base address, but it still has one field.
           guard let base = unsafe text.baseAddress?.assumingMemoryBound(to: UInt8.self) else {
             unsafe spans[0] = cyc_text_span(start: 0, length: 0)
             return 1
@@ -83,9 +86,11 @@ extension RawSpan {
     }
   }
 
-  /// Throws when a line is no record: one with something between a field's closing quote and the separator,
-  /// which would be lost; or one whose quoted field goes on in the next line. To a job that reads lines, so that
-  /// workers can share a file, the rest of that field would be a record, so this ends the job.
+  /// Throws if a line is not a complete CSV record.
+  ///
+  /// Text between a closing quote and the separator would be lost, so it makes the record bad. A
+  /// quoted field that continues on the next line fails the whole job: jobs read lines so that
+  /// workers can share a file, and would take the rest of the field for another record.
   func checkQuotes(_ separator: UInt8) throws {
     let isOpen = try hasOpenQuote(separator) { end in
       guard end < byteCount, byte(end) != separator else { return }
@@ -98,13 +103,13 @@ extension RawSpan {
 
   /// Whether a record ends inside a quoted field.
   ///
-  /// - Parameter closed: Hears what is behind each closing quote.
+  /// - Parameter closed: Called with the offset just after each closing quote.
   func hasOpenQuote(
     _ separator: UInt8, closed: (_ end: Int) throws -> Void
   ) rethrows -> Bool {
     let quote = UInt8(ascii: "\"")
     guard var place = firstOffset(of: quote) else { return false }
-    // Where quotes are content, as in 5" pipe, they count for nothing.
+    // A quote inside an unquoted field, as in 5" pipe, is ordinary content.
     var isInside = false
     while place < byteCount {
       if isInside {
@@ -112,7 +117,7 @@ extension RawSpan {
           place = firstOffset(of: quote, from: place) ?? byteCount
           continue
         }
-        // Doubled it is content, too.
+        // A doubled quote is content too.
         if place + 1 < byteCount, byte(place + 1) == quote {
           place += 1
         } else {
@@ -127,8 +132,7 @@ extension RawSpan {
     return isInside
   }
 
-  /// A line without what some editors add to its text: a carriage return at the end of each, and a byte
-  /// order mark in front of a file's first.
+  /// The line without a trailing carriage return or a leading byte order mark.
   var lineText: RawSpan {
     @_lifetime(copy self) get {
       let isMarked = byteCount >= 3 && byte(0) == 0xEF && byte(1) == 0xBB && byte(2) == 0xBF
@@ -138,7 +142,8 @@ extension RawSpan {
     }
   }
 
-  /// The key and the value of a record that `OutputFormat.pairs` wrote; nil when it is none.
+  /// Calls `body` with the key and value of a record written as `OutputFormat.pairs`. Returns nil
+  /// if the record is malformed.
   public func withPair<R>(_ body: (_ key: RawSpan, _ value: RawSpan) throws -> R) rethrows -> R? {
     guard byteCount >= 4 else { return nil }
     let keyByteCount = Int(
@@ -148,8 +153,8 @@ extension RawSpan {
       extracting(4..<4 + keyByteCount), extracting(4 + keyByteCount..<byteCount))
   }
 
-  /// Calls `body` with each record; `next` tells, for where one begins, its bytes and where the next
-  /// begins.
+  /// Calls `body` with each record. Given the start of a record, `next` returns its bounds and the
+  /// start of the following one.
   @inlinable func forEachRecord(
     _ next: (RawSpan, Int) -> (from: Int, to: Int, next: Int), _ body: (RawSpan) throws -> Void
   ) rethrows {
@@ -161,7 +166,7 @@ extension RawSpan {
     }
   }
 
-  /// How far into a window the span begins.
+  /// The offset of this span within `window`.
   @usableFromInline func distance(from window: UnsafeRawBufferPointer) -> Int {
     unsafe withUnsafeBytes { bytes in
       guard let start = bytes.baseAddress, let base = window.baseAddress else { return 0 }
@@ -170,8 +175,10 @@ extension RawSpan {
   }
 }
 
-/// The record of separated fields that begins at an offset of whole records. The last of a file may be open:
-/// without the quote that ends its last field, so that all that follows seems to be part of it.
+/// Finds the CSV record that begins at `start`.
+///
+/// `isOpen` is true if a quoted field is never closed, so that the record runs to the end of the
+/// file.
 @usableFromInline func separatedRecord(
   _ text: RawSpan, _ start: Int, _ separator: UInt8
 ) -> (from: Int, to: Int, next: Int, isOpen: Bool) {
@@ -188,7 +195,8 @@ extension RawSpan {
   return (start, end, next, isOpen)
 }
 
-/// The record behind the length that begins at an offset; the reader made sure that it is all there.
+/// Finds the length-prefixed record that begins at `start`. The reader guarantees that it is
+/// complete.
 @usableFromInline func prefixedRecord(
   _ text: RawSpan, _ start: Int
 ) -> (from: Int, to: Int, next: Int) {

@@ -11,8 +11,8 @@ extension RawSpan {
   /// }
   /// ```
   ///
-  /// Throws when the record is something else, which makes it a bad one. It allocates; where speed counts
-  /// more than convenience, look for fields in the bytes.
+  /// Throws if the record does not match the type, which makes it a bad record. Decoding allocates;
+  /// where speed matters, scan the bytes for the fields instead.
   public func decodedJSON<Record: Decodable>(as type: Record.Type) throws -> Record {
     do { return try JSONDecoder().decode(type, from: Data(copied())) } catch {
       throw MapReduceError(.job, "a record is no such JSON", cause: error)

@@ -1,24 +1,28 @@
 public import Logging
 
-/// A job whose rounds read the same input, each with arguments that come from the output of the one
-/// before.
+/// A job that runs in rounds over the same input, deriving each round's arguments from the previous
+/// round's output.
 public protocol IterativeJob: MapReduceJob {
-  /// The arguments of the next round.
+  /// Returns the arguments of the next round.
   ///
-  /// - Parameter lines: What the round wrote, part by part.
+  /// - Parameters:
+  ///   - arguments: The arguments of the round that just finished.
+  ///   - lines: The output of that round, in part order.
   static func arguments(after arguments: [String], output lines: [String]) throws -> [String]
 }
 
 extension MapReduce {
-  /// Runs jobs one after the other, each on the parts of the one before; the last one's output stays.
+  /// Runs jobs in sequence, feeding each the output of the previous one. Only the last output is
+  /// kept.
   ///
-  /// What lies between is in hidden folders beside the last output, which are removed as soon as they were
-  /// read, also when a stage fails. A stage that must see keys and values as they were, and not their
-  /// text, follows one with `OutputFormat.pairs`. An iteration is a chain of the same job.
+  /// Intermediate outputs go to hidden folders next to the final output. They are removed once they
+  /// have been read, or when a stage fails. To pass encoded keys and values instead of their text,
+  /// give the preceding stage `OutputFormat.pairs`.
   ///
-  /// - Parameter stages: The inputs of all but the first, and the outputs of all but the last, are set
-  ///   here.
-  /// - Returns: The summaries in order.
+  /// This method sets the inputs of every stage but the first, and the outputs of every stage but
+  /// the last.
+  ///
+  /// - Returns: The summary of each stage, in order.
   public static func run(
     chain stages: [JobConfiguration], jobs: JobRegistry, launch: WorkerLaunch = .thisProgram,
     logger: Logger, cancellation: JobCancellation = JobCancellation(),
@@ -38,13 +42,15 @@ extension MapReduce {
     }
   }
 
-  /// Runs a job so many times: an `IterativeJob` on the same input, each round with the arguments that the
-  /// one before gives; any other on the output of the one before.
+  /// Runs a job for a number of rounds.
   ///
-  /// - Parameters:
-  ///   - cancellation: Ends the wait for a standard input that all rounds read; rounds are up to `run`.
-  ///   - run: Runs one round, however its caller runs jobs.
-  /// - Returns: The summary of the last round, whose output stays.
+  /// An `IterativeJob` reads the same input in every round, with arguments derived from the
+  /// previous round. Any other job reads the previous round's output.
+  ///
+  /// The `run` closure runs one round, locally or on a cluster, and is responsible for cancelling
+  /// it. `cancellation` only interrupts the initial read of standard input.
+  ///
+  /// - Returns: The summary of the last round, whose output is kept.
   public static func run(
     rounds: Int, of configuration: JobConfiguration, jobs: JobRegistry,
     cancellation: JobCancellation = JobCancellation(),
@@ -53,7 +59,7 @@ extension MapReduce {
     guard rounds > 0 else { throw MapReduceError(.usage, "a job has one round at least") }
     let code = try jobs.code(configuration.job)
     var configuration = configuration
-    // Every round of an iteration reads it.
+    // Standard input is saved to a file, because every round may read it.
     let standardInput = rounds > 1 ? try configuration.takeStandardInput(cancellation) : nil
     defer { withExtendedLifetime(standardInput) {} }
     var arguments = configuration.arguments
@@ -61,7 +67,7 @@ extension MapReduce {
       stages: rounds, from: configuration.inputs, to: configuration
     ) { index, before in
       var round = configuration
-      // What goes on to the next round is what the job reads, whatever the last one is to write.
+      // Intermediate rounds write the format that the job reads, whatever the final format is.
       if index < rounds - 1 {
         round.format = code.format == .lengthPrefixed ? .pairs : .text
         round.compression = .none
@@ -80,14 +86,14 @@ extension MapReduce {
     return summaries[rounds - 1]
   }
 
-  /// Runs stages, each made knowing the output of the one before, which is removed after it.
+  /// Runs stages in order. `make` gets the previous stage's output, which is removed afterwards.
   private static func run(
     stages count: Int, from inputs: [String], to last: JobConfiguration,
     make: (_ index: Int, _ before: String?) throws -> JobConfiguration,
     run: (_ index: Int, _ stage: JobConfiguration) throws -> JobSummary
   ) throws -> [JobSummary] {
     if count > 1 {
-      // Or it would be refused when all but the last stage are done.
+      // Check the final output now, not after all the other stages have run.
       try OutputFolder.check(
         last.output, overwrites: last.overwrites,
         for: InputFiles.find(inputs.filter { $0 != "-" }))
@@ -110,8 +116,8 @@ extension MapReduce {
     return summaries
   }
 
-  /// The folder of a stage that is not the last: beside the output, with a name that nobody gives to what
-  /// is to be kept.
+  /// The output folder of an intermediate stage: a hidden sibling of the final output, with a name
+  /// that users are unlikely to choose.
   private static func between(_ output: String, _ index: Int) -> String {
     // `.` and `..` have no name of their own.
     let isNameless = output.split(separator: "/").last.map { $0 == "." || $0 == ".." } ?? true
@@ -123,8 +129,9 @@ extension MapReduce {
     return names.joined(separator: "/")
   }
 
-  /// The lines of a job's text output, part by part: for results that are small, such as the centres
-  /// that the next round of an iteration begins with.
+  /// Reads all lines of a job's text output into memory, in part order.
+  ///
+  /// Use it for small results, such as the centres that seed the next round of k-means.
   public static func lines(of folder: String) throws -> [String] {
     guard let names = Files.names(in: folder) else {
       throw Files.failed(.input, "read output folder", folder)
@@ -132,7 +139,7 @@ extension MapReduce {
     var lines: [String] = []
     for name in names where name.hasPrefix("part-") {
       let bytes = try Files.contents("\(folder)/\(name)")
-      // Of bytes, not of characters: one of these is a newline with a carriage return before it.
+      // Split bytes, not characters: CR LF is a single `Character`.
       let found = bytes.split(separator: 0x0A, omittingEmptySubsequences: false)
       lines += found.dropLast(found.last?.isEmpty == true ? 1 : 0).map {
         String(decoding: $0, as: UTF8.self)

@@ -1,60 +1,72 @@
-/// What to run, on what, where to.
+/// The job to run, its input and output, and its settings.
 public struct JobConfiguration: Sendable {
   /// The name of a registered job.
   public var job: String
   /// The job's arguments.
   public var arguments: [String] = []
-  /// Files, folders, patterns, or `-` for the standard input. In folders, what begins with `.` or `_` is
-  /// passed over, and so are the manifests of jobs. What ends in `.gz` or `.zst` is
-  /// decompressed, in builds with the trait Compression.
+  /// The input: files, folders, glob patterns, or `-` for standard input.
+  ///
+  /// In folders, job manifests and names that begin with `.` or `_` are skipped. Files that end in
+  /// `.gz` or `.zst` are decompressed if the Compression trait is enabled.
   public var inputs: [String]
-  /// The output folder: new, empty, or left by a job that did not end; in none of the inputs.
+  /// The output folder. It must be new, empty, or left by an unfinished job, and must not be inside
+  /// an input.
   public var output: String
-  /// Whether the output of an earlier job may be replaced. It is removed before this one begins, so no
-  /// input may be in it.
+  /// Whether to replace the output of an earlier job. That output is removed before this job
+  /// starts, so it cannot be an input.
   public var overwrites = false
-  /// The number of output parts, 1 to 65,536. A key goes to the part that the upper bits of its
-  /// XXH3-64 name, so the same job with other partitions writes the same lines into other parts.
-  /// Nil makes a part of every 64 MiB of input, 4 to 1,024 of them: with what such a part has of keys,
-  /// caches are at their best.
+  /// The number of output parts, 1 to 65,536.
+  ///
+  /// The upper bits of a key's XXH3-64 hash select its part, so changing this number redistributes
+  /// the same lines. The default, nil, makes one part per 64 MiB of input, between 4 and 1,024, a
+  /// size at which a part's keys make the best use of the CPU caches.
   public var partitions: Int?
-  /// The number of worker processes; 0 runs everything in this process. They are this program again,
-  /// which has to call `MapReduceWorker.runIfAsked` before anything else; see ``WorkerLaunch``.
+  /// The number of worker processes, or 0 to run everything in this process.
+  ///
+  /// Workers are copies of this program, which must call `MapReduceWorker.runIfAsked` before
+  /// anything else; see ``WorkerLaunch``.
   public var workers = 0
-  /// The number of threads when there are no worker processes; 0 takes what the machine has, 1 runs
-  /// the whole job on the calling thread.
+  /// The number of threads when there are no worker processes. 0 uses one per CPU, and 1 runs the
+  /// whole job on the calling thread.
   public var threads = 0
-  /// The size of a map task's input, 64 KiB to 1 GiB. It never depends on the number of workers, so
-  /// that values meet in the same order whoever maps them.
+  /// The size of a map task's input, 64 KiB to 1 GiB. It is independent of the number of workers,
+  /// so that values are always combined in the same order.
   public var splitBytes = 32 << 20
-  /// How many records may throw before the job fails, or end a worker process by a trap. They are listed
-  /// in the file `_BAD` of the output.
+  /// The number of bad records to skip before the job fails.
+  ///
+  /// A record is bad if `map` throws on it or crashes a worker process with it. Skipped records are
+  /// listed in the file `_BAD` in the output folder.
   public var badRecordLimit = 0
-  /// The memory that each process of the job may take for data, 64 MiB to 16 TiB. What does not fit is
-  /// sorted, spilled to disk and merged. A process takes up to 64 MiB on top, for itself.
+  /// The memory budget for data in each process of the job, 64 MiB to 16 TiB.
+  ///
+  /// Data that does not fit is sorted, spilled to disk and merged. Each process needs up to 64 MiB
+  /// more for itself.
   public var memoryBytes = 2 << 30
-  /// Where spill files go; the output folder, unless it is named.
+  /// The folder for spill files. The default is the output folder.
   public var spillFolder: String?
-  /// How records of output are written.
+  /// The format of output records.
   public var format = OutputFormat.text
-  /// How parts are compressed, in builds with the trait Compression.
+  /// The compression of part files. Needs the Compression trait.
   public var compression = OutputCompression.none
-  /// Whether workers compress what they send each other, in builds with the trait Compression. A core
-  /// compresses about 0.4 GB/s, so it pays where the network carries less.
+  /// Whether workers compress shuffle traffic. Needs the Compression trait.
+  ///
+  /// One core compresses about 0.4 GB/s, so this pays only on slower networks.
   public var compressesShuffle = false
-  /// Whether a part is on disk, and not only in the system's cache, before it gets its name.
+  /// Whether to fsync each part before renaming it to its final name.
   public var syncs = true
-  /// How long a worker may be silent before its tasks are given to others as well.
+  /// The worker timeout. Another name for ``timeout``.
   public var patience = Duration.seconds(5)
-  /// Whether a task that takes much longer than others did is tried by an idle worker as well.
+  /// Whether to use speculative execution: an idle worker repeats a task that takes much longer
+  /// than the others.
   public var backups = true
-  /// A file for a trace of all tasks, which chrome://tracing and Perfetto open.
+  /// The path of a file to which a trace of all tasks is written, for chrome://tracing or Perfetto.
   public var trace: String?
 
-  /// Describes the store that the parts go into, one for each shard; see `PartStore`.
+  /// The encoded description of the store that receives the output, one part per shard; see
+  /// `PartStore`.
   package var store: [UInt8] = []
 
-  /// Disturbances for tests and demonstrations.
+  /// The faults to inject. Another name for ``faultInjections``.
   public var disturbances: [Disturbance] = []
 
   /// Makes a configuration with defaults for the rest.
@@ -85,13 +97,13 @@ public struct JobConfiguration: Sendable {
       "this program was built without the trait Compression; it cannot compress the shuffle")
   }
 
-  /// Where spill files go.
+  /// The folder for spill files, with the default applied.
   var spillPath: String { spillFolder ?? output }
 }
 
-/// How a part file is compressed.
+/// The compression of a part file.
 public enum OutputCompression: String, Sendable, Hashable, CaseIterable {
-  /// Not at all.
+  /// No compression.
   case none
   /// gzip; the names of parts end in `.gz`.
   case gzip
@@ -107,17 +119,16 @@ public enum OutputCompression: String, Sendable, Hashable, CaseIterable {
   }
 }
 
-/// A signal that hits a worker when so many map tasks are done: what a test does to prove that
-/// nothing is lost.
+/// A fault injection for tests: a signal sent to a worker after a given number of map tasks.
 public struct Disturbance: Sendable, Hashable {
-  /// The worker, from 0 in order of joining.
+  /// The worker to signal. Workers are numbered from 0 in the order in which they join.
   public var worker: Int
-  /// How many map tasks are done before it happens.
+  /// The number of finished map tasks that triggers the signal.
   public var mapsDone: Int
   /// The signal, such as `SIGKILL` or `SIGSTOP`.
   public var signal: Int32
 
-  /// Makes a disturbance.
+  /// Creates a fault injection.
   public init(worker: Int, mapsDone: Int, signal: Int32) {
     self.worker = worker
     self.mapsDone = mapsDone

@@ -1,9 +1,9 @@
-/// A key: what pairs are grouped and sorted by.
+/// A key by which pairs are grouped and sorted.
 ///
-/// Keys are grouped, partitioned and sorted by their encoded bytes (memcmp order), so equal keys must
-/// have equal bytes, and the order of the bytes should be the order people expect.
+/// Keys are grouped, partitioned and sorted by their encoded bytes, in memcmp order. Equal keys
+/// must therefore encode to equal bytes, and the encoding should preserve the natural order.
 public protocol JobKey {
-  /// Reads what `encodeKey(into:)` wrote; throws when the bytes are something else.
+  /// Decodes the output of `encodeKey(into:)`. Throws if the bytes are malformed.
   init(decodingKey bytes: RawSpan) throws
 
   /// Appends the key's bytes.
@@ -12,34 +12,34 @@ public protocol JobKey {
   /// Appends an encoded key as text, for a line of output.
   static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws
 
-  /// Appends an encoded key as JSON: a string of its text, unless said otherwise.
+  /// Appends an encoded key as JSON. The default writes its text as a JSON string.
   static func writeJSON(ofKey encoded: RawSpan, into output: inout ByteWriter) throws
 
-  /// Whether only the first part of a key decides which pairs are grouped, and the rest the order of
-  /// the values of a group (secondary sort). False, unless said otherwise.
+  /// Whether the key uses secondary sort: its prefix selects the group, and the rest orders the
+  /// values within the group. The default is false.
   static var hasOrder: Bool { get }
 
-  /// How many of a key's bytes, from the first, name its group; asked when `hasOrder` is true.
+  /// Returns the length of the prefix that selects the group. Called only if `hasOrder` is true.
   static func groupByteCount(ofKey encoded: RawSpan) -> Int
 }
 
 extension JobKey {
-  /// A string of the text.
+  /// Appends the key's text as a JSON string.
   public static func writeJSON(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     try output.appendJSONString { try writeText(ofKey: encoded, into: &$0) }
   }
-  /// The whole key groups.
+  /// False: the whole key selects the group.
   @inlinable public static var hasOrder: Bool { false }
-  /// All bytes.
+  /// Returns the length of the whole key.
   @inlinable public static func groupByteCount(ofKey encoded: RawSpan) -> Int {
     encoded.byteCount
   }
 }
 
-/// A string of bytes, of any encoding or none.
+/// A byte string with no particular encoding.
 ///
-/// As a key it need not be made at all: `Emitter` takes a `RawSpan` where `Key` is `ByteString`, and
-/// a span into the record is not even copied.
+/// To emit one as a key, pass a `RawSpan` to `Emitter`. That avoids the allocation, and a span into
+/// the record is not even copied.
 public struct ByteString: Hashable, Sendable {
   /// The bytes.
   public var bytes: [UInt8]
@@ -53,7 +53,7 @@ extension ByteString: JobKey {
   public init(decodingKey bytes: RawSpan) { self.bytes = bytes.copied() }
   /// Appends the bytes.
   public func encodeKey(into output: inout ByteWriter) { unsafe output.append(bytes.span.bytes) }
-  /// The bytes as they are.
+  /// Appends the bytes unchanged.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) {
     output.append(encoded)
   }
@@ -64,25 +64,25 @@ extension ByteString: JobValue {
   public init(decoding bytes: RawSpan) { self.bytes = bytes.copied() }
   /// Appends the bytes.
   public func encode(into output: inout ByteWriter) { unsafe output.append(bytes.span.bytes) }
-  /// The bytes as they are.
+  /// Appends the bytes unchanged.
   public func writeText(into output: inout ByteWriter) { encode(into: &output) }
 }
 
 extension String: JobKey {
-  /// Reads UTF-8; throws when the bytes are not.
+  /// Decodes UTF-8. Throws if it is invalid.
   public init(decodingKey bytes: RawSpan) throws { try self.init(decoding: bytes) }
   /// Appends the UTF-8 bytes.
   public func encodeKey(into output: inout ByteWriter) { output.append(self) }
-  /// The UTF-8 bytes as they are.
+  /// Appends the UTF-8 bytes unchanged.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) {
     output.append(encoded)
   }
 }
 
-/// An integer key is 8 bytes, most significant first and with the sign bit flipped, so that the
-/// order of bytes is the order of numbers.
+/// An integer key is 8 big-endian bytes with the sign bit flipped, so that byte order equals
+/// numeric order.
 extension Int: JobKey {
-  /// Reads 8 bytes; throws when there are more or fewer.
+  /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
     guard bytes.byteCount == 8 else {
       throw MapReduceError(.job, "an integer key of \(bytes.byteCount) bytes cannot be decoded")
@@ -93,11 +93,11 @@ extension Int: JobKey {
   public func encodeKey(into output: inout ByteWriter) {
     output.append(littleEndian: (UInt64(truncatingIfNeeded: self) ^ 1 << 63).byteSwapped)
   }
-  /// Decimal digits.
+  /// Appends the key in decimal.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     output.append(decimal: try Int(decodingKey: encoded))
   }
-  /// A number.
+  /// Appends the key as a JSON number.
   public static func writeJSON(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     output.append(decimal: try Int(decodingKey: encoded))
   }

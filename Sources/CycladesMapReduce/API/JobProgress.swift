@@ -1,22 +1,22 @@
-/// How far a job is.
+/// The progress of a running job.
 public struct JobProgress: Sendable, Hashable {
-  /// Map tasks that are done.
+  /// The number of finished map tasks.
   public var mapsDone = 0
-  /// Map tasks in all.
+  /// The total number of map tasks.
   public var maps = 0
-  /// Parts that are published.
+  /// The number of finished output parts.
   public var reducesDone = 0
-  /// Parts in all.
+  /// The total number of output parts.
   public var reduces = 0
-  /// Input bytes of the map tasks that are done.
+  /// The input bytes of the finished map tasks.
   public var inputBytesDone = 0
-  /// Input bytes in all.
+  /// The total input bytes.
   public var inputBytes = 0
   /// Workers connected now.
   public var workers = 0
   /// Workers lost so far.
   public var workersLost = 0
-  /// Jobs of the cluster that come before this one, which has not begun then.
+  /// The number of jobs ahead of this one in the cluster's queue. It is 0 once the job has started.
   public var jobsAhead = 0
   /// Time since the start.
   public var elapsed = Duration.zero
@@ -27,21 +27,21 @@ public struct JobProgress: Sendable, Hashable {
     return seconds > 0 ? Double(inputBytesDone) / seconds : 0
   }
 
-  /// The share of the work that is done, where a reduce of everything counts like a third of a map of
-  /// everything.
+  /// The estimated fraction of the work that is done. The map phase counts for three quarters, the
+  /// reduce phase for one.
   public var fraction: Double {
     let map = inputBytes > 0 ? Double(inputBytesDone) / Double(inputBytes) : 1
     let reduce = reduces > 0 ? Double(reducesDone) / Double(reduces) : 1
     return map * 0.75 + reduce * 0.25
   }
 
-  /// How long the rest takes at the rate so far; nil before there is one.
+  /// The estimated time remaining at the average rate so far, or nil if it is too early to tell.
   public var remaining: Duration? {
     fraction > 0.01 ? elapsed * ((1 - fraction) / fraction) : nil
   }
 }
 
-/// What a job did.
+/// The statistics of a finished job.
 public struct JobSummary: Sendable, Hashable {
   /// Input files.
   public var inputFiles = 0
@@ -49,17 +49,17 @@ public struct JobSummary: Sendable, Hashable {
   public var inputBytes = 0
   /// Map tasks, one per split.
   public var mapTasks = 0
-  /// Attempts at map tasks that were started; more than tasks when workers were lost.
+  /// Map attempts started. This exceeds `mapTasks` if tasks were repeated.
   public var mapAttempts = 0
   /// Reduce tasks, one per part.
   public var reduceTasks = 0
-  /// Attempts at reduce tasks that were started.
+  /// Reduce attempts started.
   public var reduceAttempts = 0
   /// Workers that were lost.
   public var workersLost = 0
-  /// Records mapped: lines, or pieces of text for jobs that scan by themselves.
+  /// Records mapped: lines, or chunks of text for jobs that scan the input themselves.
   public var records = 0
-  /// Records that threw and were skipped.
+  /// Bad records that were skipped.
   public var badRecords = 0
   /// Pairs emitted.
   public var pairs = 0
@@ -67,9 +67,9 @@ public struct JobSummary: Sendable, Hashable {
   public var shuffledRecords = 0
   /// Bytes of the blocks that were shuffled.
   public var shuffledBytes = 0
-  /// Bytes that did not fit into memory and went through files, in all processes of the job.
+  /// Bytes spilled to disk by all processes of the job.
   public var spilledBytes = 0
-  /// What the job's own code counted, by name.
+  /// The job's own counters, by name.
   public var counters: [String: Int] = [:]
   /// Records of output.
   public var outputRecords = 0

@@ -1,6 +1,6 @@
 /// The jobs a program offers, by name.
 ///
-/// Register each type where it is known, so that its code is specialised there:
+/// Register each job from code that knows its concrete type, so that the compiler specialises it:
 ///
 /// ```swift
 /// var jobs = JobRegistry()
@@ -8,13 +8,13 @@
 /// ```
 public struct JobRegistry: Sendable {
   private(set) var jobs: [String: JobCode] = [:]
-  /// Finds the store that a job's setup describes; nil in programs whose output is files.
+  /// Opens the store described by `JobSetup.store`. Nil in programs that write only files.
   package var openStore: (@Sendable ([UInt8]) throws -> any PartStore)?
 
   /// Makes an empty registry.
   public init() {}
 
-  /// The jobs that ship: `wordcount`, `grep`, `index`, `sort`, `topk`, `groupby`, `join`, `kmeans`
+  /// The built-in jobs: `wordcount`, `grep`, `index`, `sort`, `topk`, `groupby`, `join`, `kmeans`
   /// and `pagerank`.
   public static var builtin: JobRegistry {
     var jobs = JobRegistry()
@@ -30,30 +30,30 @@ public struct JobRegistry: Sendable {
     return jobs
   }
 
-  /// The names, sorted.
+  /// The names of the registered jobs, sorted.
   public var names: [String] { jobs.keys.sorted() }
 
-  /// Adds a job that combines; replaces one of the same name.
+  /// Registers a combining job, replacing any job of the same name.
   @inlinable public mutating func register<Job: CombiningJob>(_ job: Job.Type) {
     add(JobCode(combining: job))
   }
 
-  /// Adds a job that reduces; replaces one of the same name.
+  /// Registers a reducing job, replacing any job of the same name.
   @inlinable public mutating func register<Job: ReducingJob>(_ job: Job.Type) {
     add(JobCode(reducing: job))
   }
 
-  /// Adds a job that sorts; replaces one of the same name.
+  /// Registers a sorting job, replacing any job of the same name.
   @inlinable public mutating func register<Job: SortingJob>(_ job: Job.Type) {
     add(JobCode(sorting: job))
   }
 
-  /// What a record of a job is; throws with the names that there are.
+  /// Returns a job's record format. Throws if the job is unknown.
   package func records(of job: String) throws -> RecordFormat { try code(job).format }
 
   @usableFromInline mutating func add(_ code: JobCode) { jobs[code.name] = code }
 
-  /// The job of a name; throws with the names that there are.
+  /// Looks up a job by name. Throws if it is unknown.
   func code(_ name: String) throws -> JobCode {
     guard let code = jobs[name] else {
       throw MapReduceError(
@@ -62,7 +62,7 @@ public struct JobRegistry: Sendable {
     return code
   }
 
-  /// The job that was set up by another process; throws when that has another version of it.
+  /// Looks up a job that another process submitted. Throws if the versions differ.
   func code(of setup: JobSetup) throws -> JobCode {
     let code = try code(setup.name)
     guard code.version == setup.version else {

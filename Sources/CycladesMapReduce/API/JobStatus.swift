@@ -1,30 +1,31 @@
-/// A job as its ledger knows it.
+/// The state of a job, as recorded in the job log.
 public struct JobStatus: Sendable, Hashable {
-  /// Names the job for `cancel`.
+  /// The ID to pass to `cancel`.
   public var id: UInt64
-  /// Of the job's type.
+  /// The name under which the job's type is registered.
   public var name: String
-  /// How many coordinators it has had.
+  /// The number of coordinators that the job has had.
   public var coordinators: Int
-  /// Map tasks in all, and those that were done once.
+  /// The total number of map tasks.
   public var maps: Int
-  /// Map tasks that were done once.
+  /// The number of map tasks that have finished at least once.
   public var mapsDone: Int
-  /// Parts in all.
+  /// The total number of output parts.
   public var parts: Int
-  /// Parts that are done for good.
+  /// The number of committed output parts.
   public var partsDone: Int
-  /// `waiting`, `running`, `complete`, `failed` or `cancelled`. A job of a cluster waits for those that
-  /// were asked for before it, which are listed before it.
+  /// `waiting`, `running`, `complete`, `failed` or `cancelled`.
+  ///
+  /// On a cluster, a job waits for those submitted before it, which precede it in the list.
   public var state: String
 
-  /// The job's id as people see it and type it: 16 hexadecimal digits.
+  /// The job's ID as shown to users: 16 hexadecimal digits.
   public var number: String {
     let digits = String(id, radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits
   }
 
-  /// The jobs of a cluster: what its ledger answers, and those that wait, in their order.
+  /// Encodes a cluster's job list: the contents of the job log, then the queued jobs in order.
   static func encode(ledger: [UInt8], waiting: [JobOrder]) -> [UInt8] {
     var writer = PayloadWriter()
     writer.put(ledger)
@@ -46,12 +47,12 @@ public struct JobStatus: Sendable, Hashable {
         id: try $0.word(), name: try $0.text(), coordinators: 0, maps: try $0.number(),
         mapsDone: 0, parts: try $0.number(), partsDone: 0, state: "waiting")
     }
-    // What the ledger knows of those is an earlier run.
+    // A queued job that is also in the job log appears there from an earlier run.
     let names = Set(waiting.map(\.id))
     return known.filter { !names.contains($0.id) } + waiting
   }
 
-  /// The jobs of a ledger's answer.
+  /// Decodes the job log's reply to a query.
   static func list(_ bytes: [UInt8]) throws -> [JobStatus] {
     try JobLedger.contents(bytes).jobs.map { id, record in
       JobStatus(
@@ -64,13 +65,14 @@ public struct JobStatus: Sendable, Hashable {
 }
 
 extension MapReduce {
-  /// The jobs of a ledger, in order of their first start: those that run, and the last that ended.
+  /// Lists the running and recently finished jobs in a job log, in the order of their first start.
   public static func jobs(in ledger: any DecisionLog) async throws -> [JobStatus] {
     try JobStatus.list(try await ledger.read([]))
   }
 
-  /// Cancels a job of a ledger: its coordinator stops at its next decision. False when there is none, or it
-  /// has ended.
+  /// Cancels a job in a job log. Its coordinator stops at its next decision.
+  ///
+  /// Returns false if the job is unknown or has finished.
   public static func cancel(_ job: UInt64, in ledger: any DecisionLog) async throws -> Bool {
     var writer = PayloadWriter()
     writer.put(JobLedger.Verb.cancel.rawValue)

@@ -1,6 +1,6 @@
-/// A value that travels from map to reduce.
+/// A value that is sent from map to reduce.
 public protocol JobValue {
-  /// Reads what `encode(into:)` wrote; throws when the bytes are something else.
+  /// Decodes the output of `encode(into:)`. Throws if the bytes are malformed.
   init(decoding bytes: RawSpan) throws
 
   /// Appends the value's bytes.
@@ -9,20 +9,20 @@ public protocol JobValue {
   /// Appends the value as text, for a line of output.
   func writeText(into output: inout ByteWriter)
 
-  /// Appends the value as JSON: a string of its text, unless said otherwise.
+  /// Appends the value as JSON. The default writes its text as a JSON string.
   func writeJSON(into output: inout ByteWriter)
 }
 
 extension JobValue {
-  /// A string of the text.
+  /// Appends the value's text as a JSON string.
   public func writeJSON(into output: inout ByteWriter) {
     output.appendJSONString { writeText(into: &$0) }
   }
 }
 
-/// The value of pairs whose key says everything; takes no bytes.
+/// An empty value, for pairs that need only a key. It encodes to zero bytes.
 public struct NoValue: JobValue, Hashable, Sendable {
-  /// The only one there is.
+  /// Creates the empty value.
   public init() {}
   /// Reads nothing.
   public init(decoding bytes: RawSpan) {}
@@ -30,17 +30,17 @@ public struct NoValue: JobValue, Hashable, Sendable {
   public func encode(into output: inout ByteWriter) {}
   /// Appends nothing.
   public func writeText(into output: inout ByteWriter) {}
-  /// `null`
+  /// Appends `null`.
   public func writeJSON(into output: inout ByteWriter) { output.append("null") }
 }
 
-/// A value of fixed width, which is folded in place inside the aggregation table.
+/// A fixed-width value that is folded in place in the aggregation table.
 ///
-/// A structure of several numbers (say minimum, maximum, sum and count) conforms by saying how many
-/// 64-bit words it takes and by moving itself from and to them. `JobValue` follows from that, but for
-/// the text.
+/// To conform a struct of several numbers, such as minimum, maximum, sum and count, give its size
+/// in 64-bit words and convert it to and from them. That provides all of `JobValue` except
+/// `writeText(into:)`.
 public protocol CombinableValue: JobValue {
-  /// How many 64-bit words the value takes: 1 to 8.
+  /// The size of the value in 64-bit words, 1 to 8.
   static var wordCount: Int { get }
 
   /// Reads `wordCount` words.
@@ -57,7 +57,7 @@ extension CombinableValue {
     output.appendWords(Self.wordCount) { store(in: &$0) }
   }
 
-  /// Reads the words back; throws when there are more or fewer.
+  /// Decodes exactly `wordCount` words, or throws.
   public init(decoding bytes: RawSpan) throws {
     guard bytes.byteCount == Self.wordCount * 8 else {
       throw MapReduceError(.job, "a value of \(bytes.byteCount) bytes cannot be decoded")
@@ -77,9 +77,9 @@ extension Int: CombinableValue {
   @inlinable public func store(in words: inout MutableSpan<UInt64>) {
     words[0] = UInt64(truncatingIfNeeded: self)
   }
-  /// Decimal digits.
+  /// Appends the value in decimal.
   public func writeText(into output: inout ByteWriter) { output.append(decimal: self) }
-  /// A number.
+  /// Appends the value as a JSON number.
   public func writeJSON(into output: inout ByteWriter) { output.append(decimal: self) }
 }
 
@@ -90,9 +90,9 @@ extension UInt64: CombinableValue {
   @inlinable public init(words: Span<UInt64>) { self = words[0] }
   /// Writes the word.
   @inlinable public func store(in words: inout MutableSpan<UInt64>) { words[0] = self }
-  /// Decimal digits.
+  /// Appends the value in decimal.
   public func writeText(into output: inout ByteWriter) { output.append(String(self)) }
-  /// A number.
+  /// Appends the value as a JSON number.
   public func writeJSON(into output: inout ByteWriter) { output.append(String(self)) }
 }
 
@@ -103,16 +103,16 @@ extension Double: CombinableValue {
   @inlinable public init(words: Span<UInt64>) { self.init(bitPattern: words[0]) }
   /// Writes the bit pattern.
   @inlinable public func store(in words: inout MutableSpan<UInt64>) { words[0] = bitPattern }
-  /// The shortest digits that read back as the same number.
+  /// Appends the shortest decimal form that parses back to the same number.
   public func writeText(into output: inout ByteWriter) { output.append(description) }
-  /// A number, or null when JSON has none for it.
+  /// Appends a JSON number, or `null` for infinities and NaN.
   public func writeJSON(into output: inout ByteWriter) {
     output.append(isFinite ? description : "null")
   }
 }
 
 extension String: JobValue {
-  /// Reads UTF-8; throws when the bytes are not.
+  /// Decodes UTF-8. Throws if it is invalid.
   public init(decoding bytes: RawSpan) throws {
     guard let text = String(validating: bytes.copied(), as: UTF8.self) else {
       throw MapReduceError(.job, "a value is not UTF-8; use ByteString for bytes")
@@ -121,6 +121,6 @@ extension String: JobValue {
   }
   /// Appends the UTF-8 bytes.
   public func encode(into output: inout ByteWriter) { output.append(self) }
-  /// The text itself.
+  /// Appends the string.
   public func writeText(into output: inout ByteWriter) { output.append(self) }
 }

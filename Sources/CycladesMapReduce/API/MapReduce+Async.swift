@@ -1,8 +1,9 @@
 internal import CycladesTransport
 
 extension MapReduce {
-  /// Has a thread of its own run jobs while asynchronous code waits for them: to run a job blocks the
-  /// thread, and those that tasks run on are few.
+  /// Runs blocking job code on a dedicated thread and awaits the result.
+  ///
+  /// Running a job blocks its thread, so it must stay off Swift's small cooperative thread pool.
   ///
   /// ```swift
   /// let summary = try await MapReduce.onThread { cancellation in
@@ -10,10 +11,9 @@ extension MapReduce {
   /// }
   /// ```
   ///
-  /// - Parameter body: Runs on the thread. Its cancellation is called for when the waiting task is
-  ///   cancelled.
-  /// - Returns: What `body` returns.
-  /// - Throws: What `body` throws, and a `MapReduceError` when the system refuses the thread.
+  /// - Parameter body: The code to run. Cancelling the awaiting task cancels its `JobCancellation`.
+  /// - Returns: The result of `body`.
+  /// - Throws: The error of `body`, or a `MapReduceError` if the thread cannot be started.
   public static func onThread<Value: Sendable>(
     _ body: @escaping @Sendable (JobCancellation) throws -> Value
   ) async throws -> Value {

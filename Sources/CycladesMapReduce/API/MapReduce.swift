@@ -3,31 +3,36 @@ public import Logging
 
 /// Runs jobs.
 public enum MapReduce {
-  /// Runs a job to its end, on the calling thread, which it blocks: from a task, use ``onThread(_:)``.
+  /// Runs a job to completion, blocking the calling thread. From a task, use ``onThread(_:)``.
   ///
-  /// With `configuration.workers` > 0 it starts that many processes of `launch`, hands them tasks and
-  /// replaces those that die; they end with the job, and with this process. Otherwise
-  /// threads of this process do the work. The output is the same bytes in either case.
+  /// If `configuration.workers` is positive, this starts that many worker processes, assigns them
+  /// tasks and replaces any that die. They exit with the job or with this process. Otherwise
+  /// threads of this process do the work. The output is byte-identical either way.
   ///
-  /// When it throws, nothing of the job is left in the output folder.
+  /// If the job fails, its files are removed from the output folder, unless the error code is
+  /// `ledger`.
   ///
   /// - Parameters:
-  ///   - jobs: The jobs this program, and with it every worker, offers.
-  ///   - launch: How workers are started. With `thisProgram` a job with workers is refused unless this process
-  ///     has called `MapReduceWorker.runIfAsked`.
-  ///   - ledger: A replicated log that holds what was decided, for jobs with workers. When this process
-  ///     dies, the same job, run by any other of the same build that reaches the ledger and the output
-  ///     folder, goes on: parts that were done are not done again.
-  ///   - cancellation: Ends the job early.
-  ///   - progress: Called on the calling thread, after each task and at least every 200 ms with
+  ///   - configuration: The job, its input and its output.
+  ///   - jobs: The jobs that this program and its workers offer.
+  ///   - launch: How to start workers. `thisProgram` requires that this process has called
+  ///     `MapReduceWorker.runIfAsked`.
+  ///   - ledger: The job log, a replicated log of the coordinator's decisions, for jobs with
+  ///     workers. If this process dies, another process of the same build can resume the job
+  ///     without redoing finished parts. It needs access to the job log and the output folder.
+  ///   - logger: Receives warnings, such as lost workers.
+  ///   - cancellation: Cancels the job.
+  ///   - progress: Called on the calling thread after each task, and at least every 200 ms with
   ///     workers.
+  /// - Returns: The job's statistics.
+  /// - Throws: `MapReduceError`.
   public static func run(
     _ configuration: JobConfiguration, jobs: JobRegistry, launch: WorkerLaunch = .thisProgram,
     ledger: (any DecisionLog)? = nil, logger: Logger,
     cancellation: JobCancellation = JobCancellation(),
     progress: (JobProgress) -> Void = { _ in }
   ) throws -> JobSummary {
-    // Each worker would start workers of its own, and these theirs.
+    // Otherwise every worker would start workers of its own, recursively.
     guard !WorkerProcess.hasBootstrap else {
       throw MapReduceError(
         .usage,

@@ -1,13 +1,13 @@
-/// A job: a type whose values map records to key-value pairs.
+/// A job that maps records to key-value pairs.
 ///
 /// Conform to `CombiningJob` when the values of a key fold into one as they appear (counts, sums,
 /// extremes), or to `ReducingJob` when all values of a key must be seen together. Register the type
 /// under its `name` with a `JobRegistry`.
 ///
-/// Every task makes its own value with `init(arguments:)` and uses it on one thread, so a job may
-/// keep scratch memory in `self`. It must be deterministic: the pairs of a record depend on the
-/// record and the arguments alone. Then the output is the same bytes for any number of workers and
-/// any failure.
+/// Every task creates its own instance with `init(arguments:)` and uses it on one thread, so a job
+/// may keep scratch memory in `self`. A job must be deterministic: the pairs of a record may depend
+/// only on the record and the arguments. The output is then byte-identical for any number of
+/// workers and after any failure.
 ///
 /// Model: J. Dean and S. Ghemawat, MapReduce, OSDI 2004; declared combiners as in Phoenix++.
 public protocol MapReduceJob: SendableMetatype {
@@ -19,50 +19,56 @@ public protocol MapReduceJob: SendableMetatype {
   /// The stable name that selects the job on command lines and between processes.
   static var name: String { get }
 
-  /// Changes when the meaning of arguments or encodings does; workers of another version are refused.
+  /// The job's version. Change it when arguments or encodings change meaning; workers with another
+  /// version are rejected.
   static var version: Int { get }
 
-  /// What a record is.
+  /// How the input is split into records.
   static var records: RecordFormat { get }
 
   /// How the output is ordered.
   static var order: OutputOrder { get }
 
-  /// What the job counts besides; at most 16.
+  /// The job's own counters, at most 16.
   static var counters: [JobCounter] { get }
 
-  /// Which of so many partitions an encoded key goes to; nil, the default, is by its hash. It must
-  /// depend on the key and the arguments alone. Not asked when `order` is `total`.
+  /// A custom partitioner, which maps an encoded key to one of `partitions` partitions.
+  ///
+  /// The default, nil, partitions by hash. The result may depend only on the key and the job's
+  /// arguments. It is ignored if `order` is `total`.
   var partitioner: (@Sendable (_ key: RawSpan, _ partitions: Int) -> Int)? { get }
 
-  /// Makes the job from its arguments; throws, with one clear line, when they make no sense.
+  /// Creates the job from its arguments. Throw an error with a one-line message if they are
+  /// invalid.
   init(arguments: [String]) throws
 
   /// Emits the pairs of one record.
   ///
-  /// The record, and spans into it, are valid during the call. Throwing marks the record as bad: it
-  /// is counted, the job goes on until `JobConfiguration.badRecordLimit` is met, and what the record
-  /// had emitted before stays. Throwing a `MapReduceError` with the code `input` says that the job cannot read
-  /// this input at all, and ends it whatever the limit.
+  /// The record and spans into it are valid only during the call.
+  ///
+  /// Throwing marks the record as bad: it is counted and skipped, up to
+  /// `JobConfiguration.badRecordLimit`, and any pairs it has already emitted are kept. To fail the
+  /// job regardless of that limit, because the whole input is unreadable, throw a `MapReduceError`
+  /// with the code `input`.
   mutating func map(_ record: RawSpan, into output: inout Emitter<Key, Value>) throws
 }
 
 extension MapReduceJob {
-  /// The first version.
+  /// Version 1.
   public static var version: Int { 1 }
   /// One line is one record.
   public static var records: RecordFormat { .line }
   /// Sorted by key within each part.
   public static var order: OutputOrder { .sorted }
-  /// None.
+  /// No counters.
   public static var counters: [JobCounter] { [] }
-  /// By hash.
+  /// Nil: keys are partitioned by hash.
   public var partitioner: (@Sendable (_ key: RawSpan, _ partitions: Int) -> Int)? { nil }
 }
 
-/// A job whose values fold into one per key, as they are emitted and again where they meet.
+/// A job whose values are folded into one per key, first in the mapper and again in the reducer.
 public protocol CombiningJob: MapReduceJob where Value: CombinableValue {
-  /// How two values become one: `Sum`, `Minimum`, `Maximum`, `Count`, or a type of your own.
+  /// The combiner: `Sum`, `Minimum`, `Maximum`, `Count`, or a type of your own.
   associatedtype Combine: Combiner where Combine.Value == Value
 }
 
@@ -70,30 +76,31 @@ public protocol CombiningJob: MapReduceJob where Value: CombinableValue {
 public protocol ReducingJob: MapReduceJob {
   /// Writes the output lines of one key.
   ///
-  /// Keys come in byte order of their encoding; the values of a key in order of input. Values that
-  /// are not taken are skipped.
+  /// Keys arrive in the byte order of their encoding, and the values of a key in input order.
+  /// Values that are not read are skipped.
   mutating func reduce(
     _ key: Key, _ values: inout Values<Value>, into output: inout ReduceOutput) throws
 }
 
 /// A job whose output is its pairs, sorted by key; pairs of equal keys keep the order of the input.
 ///
-/// With `OutputOrder.total` the parts, one after the other, are one sorted sequence.
+/// With `OutputOrder.total`, the concatenated parts form one sorted sequence.
 public protocol SortingJob: MapReduceJob {}
 
 /// How the records of the output are ordered.
 public enum OutputOrder: Sendable, Hashable {
-  /// By the bytes of the keys, within each part.
+  /// Sorted by key bytes within each part.
   case sorted
-  /// By the bytes of the keys across all parts: part 0 holds the least keys. Boundaries come from a
-  /// sample of the input, which the process that asks for the job maps once more for it. A record
-  /// of the sample that traps ends that process, whatever `badRecordLimit` allows.
+  /// Sorted by key bytes across all parts, so that part 0 holds the smallest keys.
+  ///
+  /// To find the part boundaries, the driver maps a sample of the input itself. A sampled record
+  /// that traps therefore crashes the driver, regardless of `badRecordLimit`.
   case total
-  /// Every key once, in no order that means anything: saves a combining job the sorting.
+  /// Each key appears once, in no particular order. This saves a combining job the sort.
   case grouped
 }
 
-/// A figure that a job counts by itself, added up over the attempts that count.
+/// A user-defined counter. Each task contributes once, however often it is attempted.
 ///
 /// ```swift
 /// static let negative = JobCounter(0, "negative amounts")
@@ -101,9 +108,9 @@ public enum OutputOrder: Sendable, Hashable {
 /// // in map or reduce: output.count(Self.negative)
 /// ```
 public struct JobCounter: Sendable, Hashable {
-  /// Its place in the job's list of counters, 0 to 15.
+  /// The counter's index in the job's `counters`, 0 to 15.
   public let index: Int
-  /// What people read.
+  /// The name shown in the job's summary.
   public let name: String
 
   /// Makes a counter.
@@ -113,34 +120,35 @@ public struct JobCounter: Sendable, Hashable {
     self.name = name
   }
 
-  /// The most counters of a job.
+  /// The maximum number of counters per job.
   @usableFromInline static let limit = 16
 }
 
-/// How input bytes become records. No record spans two files, or is seen twice.
+/// How input bytes are split into records. No record spans two files or is read twice.
 public enum RecordFormat: Sendable, Hashable {
-  /// Each line, without its newline; the last one need not have one.
+  /// One line without its newline. The last line of a file need not end in one.
   case line
-  /// As many whole lines as are at hand, with their newlines: for mappers that scan by themselves.
+  /// A chunk of whole lines with their newlines, for mappers that scan the input themselves.
   case lines
-  /// As much text as is at hand, cut only at ASCII white space: for mappers that look at words.
+  /// A chunk of text cut at ASCII white space, for mappers that look at words.
   case text
-  /// Each record of fields with this byte between them (RFC 4180), without its newline. A newline
-  /// in a field that begins with a double quote ends nothing, so a file cannot be cut and is one
-  /// task; use `line` when no field holds a newline.
+  /// One CSV record (RFC 4180) with the given separator, without its newline.
+  ///
+  /// Quoted fields may contain newlines, so a file cannot be split and becomes one task. Use `line`
+  /// if no field contains a newline.
   case separated(by: UInt8)
-  /// Every so many bytes, 1 to 1 MiB. The size of a file must be a multiple of it.
+  /// A fixed number of bytes, 1 to 1 MiB. Each file's size must be a multiple of it.
   case fixed(byteCount: Int)
-  /// Each record follows its length, a 32-bit little-endian integer. A file is one task.
+  /// A record preceded by its length as a 32-bit little-endian integer. Each file is one task.
   case lengthPrefixed
 
-  /// Records of fields with commas between them.
+  /// Comma-separated records.
   public static let csv = separated(by: UInt8(ascii: ","))
 
   /// Whether any white space, and not newlines alone, ends a record.
   package var endsAtAnySpace: Bool { self == .text }
 
-  /// What a cut between two splits must be a multiple of; nil when a file must not be cut.
+  /// The alignment of split boundaries in bytes, or nil if files cannot be split.
   var cutUnit: Int? {
     switch self {
     case .line, .lines, .text: 1

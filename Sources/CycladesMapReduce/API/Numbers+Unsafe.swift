@@ -1,9 +1,8 @@
-/// Looking for a byte and reading a number, eight bytes at a time.
+/// Byte search and number parsing, eight bytes at a time (SWAR).
 ///
-/// Both are written for what comes a hundred million times: fields of a few bytes, whose lengths differ
-/// from one to the next, so that a branch on a length or a digit is often mispredicted and costs more than
-/// all the arithmetic. Byte by byte, this and emitting were half of a job over rows of
-/// station;temperature.
+/// Both are tuned for short fields of varying length, where a branch on a length or a digit is
+/// often mispredicted and costs more than all the arithmetic. With byte-by-byte loops, these
+/// functions and emitting took half the time of a job over `station;temperature` rows.
 
 extension RawSpan {
   /// The offset of the first byte that equals `byte`, at or after `offset`; nil when there is none.
@@ -15,8 +14,8 @@ extension RawSpan {
     let left = byteCount &- offset
     guard left >= 8 else { return firstOffsetByByte(of: byte, from: offset) }
     let wanted = UInt64(byte) &* 0x0101_0101_0101_0101
-    // Three words that cover the first 24 bytes, or all there are. The least of their places, and not
-    // that in the first word which has one: compilers make a branch of that.
+    // Three words cover the first 24 bytes, or all of a shorter span. Take the minimum of their
+    // positions: choosing the first word with a match would compile to a branch.
     let last = left &- 8
     let found = Swift.min(
       place(wanted, 0, from: offset), place(wanted, Swift.min(8, last), from: offset),
@@ -25,15 +24,15 @@ extension RawSpan {
     return left <= 24 ? nil : firstOffsetByWord(of: byte, from: offset &+ 24)
   }
 
-  /// Where the wanted byte is first in eight; at least 2^26 where it is not.
+  /// The position of the first match in the word at `index`, or at least 2^26 if it has none.
   @inlinable @inline(__always)
   func place(_ wanted: UInt64, _ index: Int, from offset: Int) -> Int {
     let zeros = hits(wanted, at: offset &+ index).trailingZeroBitCount
     return index &+ zeros &>> 3 &+ (zeros & 64) &<< 20
   }
 
-  /// The high bit of the lowest byte that equals the wanted one is exact; those above it may be
-  /// carried into.
+  /// Sets the high bit of each matching byte. Only the lowest match is exact; a borrow can set
+  /// higher ones.
   @inlinable @inline(__always)
   func hits(_ wanted: UInt64, at offset: Int) -> UInt64 {
     let word = UInt64(
@@ -63,10 +62,11 @@ extension RawSpan {
     return nil
   }
 
-  /// The number that all the bytes spell, with `decimals` digits behind the point counted in: with 2,
-  /// "-12.5" is -1250. Nil when they spell no number, more decimals, or one that an `Int` cannot hold.
+  /// Parses the span as a decimal number scaled by 10^`decimals`. With 2 decimals, "-12.5" is
+  /// -1250.
   ///
-  /// Sums of such integers are exact in any order, which those of floating-point numbers are not.
+  /// Returns nil if the span is not a number, has more decimals, or overflows `Int`. Unlike
+  /// floating-point sums, sums of such integers are exact in any order.
   @inlinable @inline(__always)
   public func fixedPoint(decimals: Int = 0) -> Int? {
     if byteCount >= 4, byteCount <= 8, decimals >= 0, decimals < 6,
@@ -77,8 +77,8 @@ extension RawSpan {
     return fixedPointByByte(decimals: decimals)
   }
 
-  /// The number, when it takes 4 to 8 bytes and has all its decimals; nil for all that is to be looked
-  /// at more closely.
+  /// The fast path for numbers of 4 to 8 bytes with exactly `decimals` decimals. Returns nil if the
+  /// slow path must decide.
   ///
   ///   bytes      - 1 2 . 3            moved to the end of a word
   ///   word       0 0 0 - 1 2 . 3      the sign and what is before it become zeros
@@ -98,7 +98,7 @@ extension RawSpan {
     let gap = UInt64(truncatingIfNeeded: (8 &- count) &* 8)
     var word = tail &<< 32 | (head &<< gap) & 0xFFFF_FFFF
     let isNegative = head & 0xFF == UInt64(UInt8(ascii: "-"))
-    // "-" ^ "0" in the place of the first byte; zeros before it.
+    // XOR with "-" ^ "0" turns the sign into a zero; then pad with leading zeros.
     word ^= (isNegative ? 0x1D as UInt64 : 0) &<< gap
     word |= 0x3030_3030_3030_3030 & ((1 &<< gap) &- 1)
     if decimals > 0 {
@@ -128,7 +128,7 @@ extension RawSpan {
     guard count > 0 else { return nil }
     let isNegative = digit() == UInt8(ascii: "-") &- UInt8(ascii: "0")
     if isNegative { index = 1 }
-    // Below zero, where there is one number more than above.
+    // Accumulate a negative value, so that `Int.min` can be represented.
     var value = 0
     var fits = true
     @inline(__always) func append(_ digit: UInt8) {

@@ -1,5 +1,5 @@
-/// A key for secondary sort: pairs are grouped by `group`, and the values of a group come in the order
-/// of `order`.
+/// A key for secondary sort: pairs are grouped by `group`, and the values of a group are sorted by
+/// `order`.
 ///
 /// ```swift
 /// output.emit(OrderedKey(ByteString(host), Descending(bytes)), line)
@@ -9,9 +9,9 @@
 /// no group is a prefix of another; then the bytes of the order. Model: the grouping comparator of
 /// Hadoop.
 public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
-  /// What groups.
+  /// The part of the key that selects the group.
   public var group: Group
-  /// What orders inside a group.
+  /// The part of the key that orders values within the group.
   public var order: Order
 
   /// Makes a key.
@@ -20,10 +20,10 @@ public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
     self.order = order
   }
 
-  /// Only the group groups.
+  /// True: only `group` selects the group.
   @inlinable public static var hasOrder: Bool { true }
 
-  /// Reads both parts; throws when the bytes are something else.
+  /// Decodes both parts. Throws if the bytes are malformed.
   public init(decodingKey bytes: RawSpan) throws {
     let end = Self.groupByteCount(ofKey: bytes)
     let plain = Self.groupBytes(bytes)
@@ -39,19 +39,19 @@ public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
     order.encodeKey(into: &output)
   }
 
-  /// The text of the group alone.
+  /// Appends the text of the group only.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = groupBytes(encoded)
     try unsafe Group.writeText(ofKey: plain.span.bytes, into: &output)
   }
 
-  /// The JSON of the group alone.
+  /// Appends the JSON of the group only.
   public static func writeJSON(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = groupBytes(encoded)
     try unsafe Group.writeJSON(ofKey: plain.span.bytes, into: &output)
   }
 
-  /// Where the two zero bytes end.
+  /// Returns the length of the encoded group, including its two-byte terminator.
   public static func groupByteCount(ofKey encoded: RawSpan) -> Int {
     var index = 0
     while index + 1 < encoded.byteCount {
@@ -81,10 +81,10 @@ public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
 
 /// A key in reverse order: the greatest first.
 public struct Descending<Key: JobKey>: JobKey {
-  /// The key itself.
+  /// The wrapped key.
   public var key: Key
 
-  /// Reverses a key. Keys must not be prefixes of each other, as integers never are.
+  /// Wraps a key. No key's encoding may be a prefix of another's, which always holds for integers.
   public init(_ key: Key) { self.key = key }
 
   /// Reads what `encodeKey(into:)` wrote.
@@ -100,7 +100,7 @@ public struct Descending<Key: JobKey>: JobKey {
     output.invert(from: from)
   }
 
-  /// The text of the key itself.
+  /// Appends the text of the wrapped key.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = inverted(encoded)
     try unsafe Key.writeText(ofKey: plain.span.bytes, into: &output)
@@ -109,10 +109,10 @@ public struct Descending<Key: JobKey>: JobKey {
   private static func inverted(_ bytes: RawSpan) -> [UInt8] { bytes.copied().map { ~$0 } }
 }
 
-/// A floating-point key is 8 bytes in the order of numbers: negative ones with every bit inverted,
-/// others with the sign bit set.
+/// A floating-point key is 8 bytes that sort in numeric order: negative numbers have every bit
+/// inverted, others have the sign bit set.
 extension Double: JobKey {
-  /// Reads 8 bytes; throws when there are more or fewer.
+  /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
     guard bytes.byteCount == 8 else {
       throw MapReduceError(.job, "a number key of \(bytes.byteCount) bytes cannot be decoded")
@@ -125,7 +125,7 @@ extension Double: JobKey {
     let word = bitPattern >> 63 == 1 ? ~bitPattern : bitPattern | 1 << 63
     output.append(littleEndian: word.byteSwapped)
   }
-  /// The shortest digits that read back as the same number.
+  /// Appends the shortest decimal form that parses back to the same number.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     output.append(try Double(decodingKey: encoded).description)
   }

@@ -8,12 +8,13 @@ internal import FoundationEssentials
 ///   init(_ parameters: Parameters) throws { … }
 /// ```
 ///
-/// They travel as one argument, in JSON, so a command line can give them too.
+/// The parameters are passed as a single JSON argument, so they can also be given on a command
+/// line.
 public protocol ParameterizedJob: MapReduceJob {
-  /// The arguments.
+  /// The type of the job's parameters.
   associatedtype Parameters: Codable & Sendable
 
-  /// Makes the job; throws, with one clear line, when the arguments make no sense.
+  /// Creates the job. Throw an error with a one-line message if the parameters are invalid.
   init(_ parameters: Parameters) throws
 }
 
@@ -21,7 +22,7 @@ extension ParameterizedJob {
   /// Takes one argument, the parameters in JSON.
   public init(arguments: [String]) throws { try self.init(Self.decodeParameters(arguments)) }
 
-  /// The parameters that arguments are; throws when they are none.
+  /// Decodes the parameters from the job's arguments. Throws if they are malformed.
   public static func decodeParameters(_ arguments: [String]) throws -> Parameters {
     guard arguments.count == 1 else {
       throw MapReduceError(.usage, "\(name) takes one argument, its parameters in JSON")
@@ -33,7 +34,7 @@ extension ParameterizedJob {
     }
   }
 
-  /// What is wrong with parameters, for whoever typed them.
+  /// Describes a decoding error for the user who typed the parameters.
   private static func fault(_ error: any Error) -> String {
     switch error {
     case DecodingError.keyNotFound(let name, _): return "lack \"\(name.stringValue)\""
@@ -44,7 +45,8 @@ extension ParameterizedJob {
     }
   }
 
-  /// The byte that a parameter says is between fields, or another one without it; throws when it is not one.
+  /// Returns the field separator given in `text`, or `usual` if that is nil. Throws unless it is a
+  /// single byte.
   public static func separator(_ text: String?, or usual: Unicode.Scalar) throws -> UInt8 {
     let bytes = text.map { Array($0.utf8) } ?? [UInt8(ascii: usual)]
     guard bytes.count == 1 else {
@@ -53,17 +55,17 @@ extension ParameterizedJob {
     return bytes[0]
   }
 
-  /// The `limit` with which `withFields` cuts out each of these fields, counted from 0; throws when
-  /// one cannot be a field.
+  /// Returns the `limit` that `withFields` needs to isolate each of these zero-based fields. Throws
+  /// if an index is out of range.
   static func limit(ofFields fields: [Int]) throws -> Int {
     guard let last = fields.max(), fields.allSatisfy({ (0..<1 << 20).contains($0) }) else {
       throw MapReduceError(.usage, "\(name): a field is a number from 0 to \((1 << 20) - 1)")
     }
-    // One more for what is behind the last.
+    // One extra field takes the rest of the record.
     return last + 2
   }
 
-  /// The arguments that parameters are.
+  /// Encodes parameters as the job's arguments.
   public static func encode(_ parameters: Parameters) throws -> [String] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .sortedKeys
@@ -80,7 +82,7 @@ extension JobConfiguration {
     try set(parameters, of: job)
   }
 
-  /// Replaces the arguments by typed ones.
+  /// Replaces the arguments with typed parameters.
   public mutating func set<Job: ParameterizedJob>(
     _ parameters: Job.Parameters, of job: Job.Type
   ) throws {

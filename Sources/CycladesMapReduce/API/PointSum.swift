@@ -1,4 +1,4 @@
-/// The sum of some points, written as their middle.
+/// The sum of a set of points, written as their centroid.
 public struct PointSum: CombinableValue {
   var (x, y, count) = (0.0, 0.0, 0.0)
 
@@ -14,7 +14,7 @@ public struct PointSum: CombinableValue {
   public func store(in words: inout MutableSpan<UInt64>) {
     (words[0], words[1], words[2]) = (x.bitPattern, y.bitPattern, count.bitPattern)
   }
-  /// The middle, two numbers with a tab between them.
+  /// Appends the centroid as two tab-separated numbers.
   public func writeText(into output: inout ByteWriter) {
     output.append("\(x / count)\t\(y / count)")
   }

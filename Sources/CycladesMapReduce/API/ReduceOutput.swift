@@ -1,32 +1,34 @@
-/// How a record of output is written.
+/// The format of an output record.
 public enum OutputFormat: String, Sendable, Hashable, CaseIterable {
-  /// `key TAB value`, a line each.
+  /// One line of `key TAB value` per record.
   case text
-  /// `{"key":…,"value":…}`, a line each.
+  /// One line of `{"key":…,"value":…}` per record.
   case jsonLines = "jsonl"
-  /// The key's encoded bytes behind their length, then the value's, and before all that the length of
-  /// the record: what `RecordFormat.lengthPrefixed` reads and `RawSpan.pair` takes apart.
+  /// Binary: the record's length, the key's length, the encoded key and the encoded value. Read it
+  /// with `RecordFormat.lengthPrefixed` and `RawSpan.withPair`.
   case pairs
-  /// The same of the text of key and value: for what goes on to where both may hold any byte.
+  /// The layout of `pairs` with the text of key and value, for destinations that allow any byte in
+  /// both.
   case textPairs
 }
 
-/// Where a reducer writes its records.
+/// The destination of a reducer's records.
 public struct ReduceOutput: ~Copyable {
   @usableFromInline var text: ByteWriter
-  /// Of the group: its key as the format writes it.
+  /// The current group's key, in the output format.
   @usableFromInline var key: ByteWriter
-  /// Where a value is encoded before it is appended anywhere.
+  /// Scratch space for encoding a value.
   @usableFromInline var value: ByteWriter
   @usableFromInline let format: OutputFormat
   let memory: PairMemory
   private let part: PartWriter
   private var recordCount = 0
-  /// Bytes that are in the part already.
+  /// Bytes already written to the part.
   private var writtenBytes = 0
   private var failure: (any Error)?
 
-  /// What one key puts out may be more than fits into memory, so so much goes to the part at once.
+  /// Output is flushed to the part at this size, because one key may produce more than fits in
+  /// memory.
   private static let pieceBytes = 1 << 20
 
   init(_ memory: TaskMemory, format: OutputFormat, to part: PartWriter) {
@@ -38,10 +40,10 @@ public struct ReduceOutput: ~Copyable {
     self.part = part
   }
 
-  /// Bytes put out so far.
+  /// Bytes emitted so far.
   var byteCount: Int { writtenBytes + text.byteCount }
 
-  /// Writes what is left; throws what went wrong on the way.
+  /// Flushes the remaining output, and throws the first write error if there was one.
   mutating func finish() throws {
     writePiece()
     if let failure { throw failure }
@@ -90,7 +92,7 @@ public struct ReduceOutput: ~Copyable {
       text.append(contentsOf: key)
       text.append(contentsOf: self.value)
     }
-    // Their part of the record is missing in the text.
+    // The record is incomplete if its key or value overflowed.
     if key.overflowed || self.value.overflowed { text.overflowed = true }
     recordCount += 1
     if text.byteCount >= Self.pieceBytes { writePiece() }
@@ -118,7 +120,7 @@ public struct ReduceOutput: ~Copyable {
   @usableFromInline mutating func countRecord() { recordCount &+= 1 }
 
   @inlinable mutating func endText<Value: JobValue>(_ value: Value) {
-    // A sorted line has no value, and no tab that would say so.
+    // A record without a value gets no tab.
     if Value.self != NoValue.self {
       text.append(UInt8(ascii: "\t"))
       value.writeText(into: &text)
@@ -127,8 +129,7 @@ public struct ReduceOutput: ~Copyable {
   }
 }
 
-/// The values of one key, in order of the input, or of the rest of their keys where these have an
-/// order.
+/// The values of one key, in input order or, with an `OrderedKey`, in the key's secondary order.
 public struct Values<Value: JobValue>: ~Copyable {
   @usableFromInline let groups: GroupCursor
 

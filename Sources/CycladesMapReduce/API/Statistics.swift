@@ -1,15 +1,15 @@
-/// The number, sum, least and greatest of some integers.
+/// The count, sum, minimum and maximum of a set of integers.
 public struct Statistics: CombinableValue, Hashable, Sendable {
-  /// How many there are.
+  /// The number of integers.
   public var count: Int
-  /// Their sum; as wide as no number of integers can outgrow.
+  /// The sum, wide enough that it cannot overflow.
   public var sum: Int128
-  /// The least.
+  /// The smallest integer.
   public var minimum: Int
-  /// The greatest.
+  /// The largest integer.
   public var maximum: Int
 
-  /// Of one number.
+  /// Creates the statistics of a single number.
   @inlinable public init(_ number: Int) {
     (count, sum, minimum, maximum) = (1, Int128(number), number, number)
   }
@@ -30,7 +30,7 @@ public struct Statistics: CombinableValue, Hashable, Sendable {
     words[3] = UInt64(truncatingIfNeeded: sum)
     words[4] = UInt64(truncatingIfNeeded: sum >> 64)
   }
-  /// The four figures with tabs between them.
+  /// Appends count, sum, minimum and maximum, separated by tabs.
   public func writeText(into output: inout ByteWriter) {
     output.append(decimal: count)
     output.append("\t\(sum)")
@@ -43,13 +43,13 @@ public struct Statistics: CombinableValue, Hashable, Sendable {
 
 /// Folds `Statistics`.
 public enum FoldStatistics: Combiner {
-  /// Adds up numbers and sums, keeps extremes.
+  /// Adds the counts and sums, and keeps the extremes.
   @inlinable public static func combine(_ total: inout Statistics, _ next: Statistics) {
     total.count &+= next.count
     total.sum &+= next.sum
     if next.minimum < total.minimum { total.minimum = next.minimum }
     if next.maximum > total.maximum { total.maximum = next.maximum }
   }
-  /// Integers do.
+  /// True: integer results do not depend on order.
   @inlinable public static var ignoresOrder: Bool { true }
 }

@@ -60,7 +60,8 @@ extension RawSpan {
     return found < byteCount ? found : nil
   }
 
-  /// The line, without its newline, that the byte at `offset` is in or ends.
+  /// Returns the range of the line that contains `offset`, without its newline. A newline belongs
+  /// to the line that it ends.
   public func lineRange(around offset: Int) -> Range<Int> {
     unsafe withUnsafeBytes { text in
       let base = unsafe text.baseAddress?.assumingMemoryBound(to: UInt8.self)
@@ -71,7 +72,7 @@ extension RawSpan {
   }
 }
 
-/// Where a word or line lies; the layout of `cyc_text_span`.
+/// The position of a word, line or field. It has the layout of `cyc_text_span`.
 @usableFromInline struct TextPart: BitwiseCopyable {
   @usableFromInline var start: UInt32
   @usableFromInline var length: UInt32

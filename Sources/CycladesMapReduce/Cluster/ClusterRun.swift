@@ -1,7 +1,7 @@
 internal import CycladesTransport
 internal import Logging
 
-/// A job on a cluster, as its home sees it: asks for it, serves its files, names its parts.
+/// The driver of a job on a cluster: submits the job, serves its input and publishes its parts.
 final class ClusterRun {
   private let reactor: Reactor
   private let order: JobOrder
@@ -10,26 +10,26 @@ final class ClusterRun {
   private let build: UInt64
   private let link: NodeLink
   private let home: JobHome
-  /// For workers on this machine; without it they have the bytes sent.
+  /// Passes file descriptors to workers on this machine. Without it they read over the network.
   private let openFiles: OpenFileServer?
   private let cancellation: JobCancellation
   private let report: (JobProgress) -> Void
   private let token = UInt64.random(in: 1...UInt64.max)
   private let session = UInt64.random(in: 1...UInt64.max)
   private let started = Instant.current()
-  /// Whether the folder was cleared of what no ledger knows.
+  /// Whether files unknown to the job log have been removed from the output folder.
   private var isCleared = false
   private var result: Result<FinishedJob, MapReduceError>?
 
   private var isWarned = false
-  /// Looks at the cluster, ten a second, and how many since a node last served. Not times: a process that was
-  /// stopped has heard nobody meanwhile.
+  /// Ticks of 100 ms in total, and since a leader last answered. Wall time would expire while this
+  /// process itself is suspended.
   private var looks = 0
   private var silentLooks = 0
   private var lastServed = Instant.current()
 
-  /// How long nobody may lead before the user hears of it, and before the job is left to a later run; and how
-  /// often the node hears that this home lives. All in looks.
+  /// In ticks: how long without a leader before warning and before giving up, and the heartbeat
+  /// interval.
   private static let notice = 40
   private static let patience = 600
   private static let beat = 10
@@ -83,7 +83,7 @@ final class ClusterRun {
   private func watch() {
     guard result == nil else { return }
     if cancellation.isCancelled {
-      // The node hears of it if there is one; a ledger that is left behind knows of an unfinished job.
+      // Best effort. If no node is connected, the job stays unfinished in the job log.
       link.send(Frame(.cancel, job: order.id))
       return end(.failure(JobCancellation.error))
     }
@@ -121,7 +121,7 @@ final class ClusterRun {
     }
   }
 
-  /// Tells the coordinator which of the parts that were elected are here.
+  /// Tells the coordinator which committed parts exist in the output folder.
   private func tellParts(_ frame: Frame) throws {
     var reader = PayloadReader(frame.payload)
     let elected = Dictionary(
@@ -133,8 +133,8 @@ final class ClusterRun {
         )
       }
     ) { $1 }
-    // What workers of an earlier coordinator have handed over since this process began stays. What is here since
-    // then has seen no power cut.
+    // Clear the folder only once, to keep the parts received under an earlier coordinator. Parts
+    // seen since this process started cannot have suffered a power cut.
     let there =
       isCleared
       ? Set(folder.files(of: elected, areSynced: true).keys)

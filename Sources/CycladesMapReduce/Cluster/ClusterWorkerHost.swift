@@ -1,26 +1,27 @@
 public import CycladesTransport
 internal import Logging
 
-/// How a worker serves a cluster.
+/// The settings of a cluster worker.
 public struct ClusterWorkerConfiguration: Sendable {
-  /// Where other workers pull what this one has mapped. With "every address" as its host, the others
-  /// connect to the host that the leading node sees this worker at.
+  /// The address from which other workers pull this one's map output. With a wildcard host, they
+  /// use the address from which this worker connects to the leader.
   public var listen = SocketAddress.loopback()
-  /// The memory that it may take for data, 300 MiB or more: with less it would cut what it maps
-  /// otherwise than the others do, and a task that two of them did would seem to give different
-  /// pairs.
+  /// The memory budget for data, at least 300 MiB.
+  ///
+  /// With less, this worker would cut its map output into different blocks than the others, and
+  /// repeated tasks would look nondeterministic.
   public var memoryBytes = 2 << 30
-  /// Where spill files go.
+  /// The folder for spill files.
   public var spillFolder = "/tmp"
-  /// Whether input files are read here when the job's home is on this machine, and hands them over open; their
-  /// bytes are sent otherwise.
+  /// Whether to read input through file descriptors from a driver on the same machine, instead of
+  /// over the network.
   public var usesLocalFiles = true
 
   /// Makes a configuration with defaults.
   public init() {}
 }
 
-/// A worker of a cluster: serves whichever node leads, and keeps what it holds while that changes.
+/// A cluster worker. It works for the current leader and keeps its results across a failover.
 final class ClusterWorkerHost {
   private let reactor: Reactor
   private let configuration: ClusterWorkerConfiguration
@@ -30,11 +31,11 @@ final class ClusterWorkerHost {
   private let link: NodeLink
   private let tasks: WorkerTasks
   private let id = WorkerID(rawValue: Int.random(in: 1...Int.max))
-  /// Why it ended, when nobody asked for that.
+  /// The error that stopped the worker, if any.
   private(set) var failure: MapReduceError?
   private var isWarned = false
 
-  /// How long no node may be found before the user hears of it.
+  /// How long to look for a leader before logging a warning.
   private static let notice = Duration.seconds(4)
 
   init(
@@ -85,7 +86,7 @@ final class ClusterWorkerHost {
     reactor.stop()
   }
 
-  /// Leaves the job to the others: with this disk, each of its tasks would end like this.
+  /// Leaves the cluster, because every further task would fail on this disk too.
   private func resign(_ error: MapReduceError) {
     var frame = Frame(.resigned, job: tasks.job ?? 0)
     frame.payload = error.payload

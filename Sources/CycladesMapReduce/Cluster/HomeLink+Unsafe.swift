@@ -1,11 +1,11 @@
 internal import CycladesTransport
 
-/// The job's home was not reached, or is gone: what was asked of it has to be done once more.
+/// The driver is unreachable or gone, so the attempt must be retried.
 struct HomeLost: Error {
   let reason: MapReduceError
 }
 
-/// A worker's connection to the home of its job, made when it is needed.
+/// A worker's connection to the job's driver, opened on demand.
 ///
 ///   readFile (stream, offset, count, path) -> fileData (stream, offset, bytes) | homeFailed
 ///   partData (partition, attempt, sequence, bytes) -> partKept (of a piece)
@@ -16,7 +16,7 @@ final class HomeLink: Endpoint {
   private var job: UInt64 = 0
   private var token: UInt64 = 0
   private var connection: ConnectionID?
-  /// What is to be sent once the connection is open.
+  /// Messages queued until the connection is open.
   private var early: [() -> Void]?
   private var streams: [Int: Stream] = [:]
   private var parts: [Attempt: Part] = [:]
@@ -29,7 +29,7 @@ final class HomeLink: Endpoint {
 
   init(on reactor: Reactor) { self.reactor = reactor }
 
-  /// Belongs to a job from now on.
+  /// Switches to a job, closing the connection to the previous driver.
   func serve(_ address: SocketAddress?, job: UInt64, token: UInt64) {
     if address == self.address && job == self.job && token == self.token { return }
     self.address = address
@@ -37,11 +37,11 @@ final class HomeLink: Endpoint {
     self.token = token
     guard let connection else { return }
     reactor.close(connection, flush: false)
-    // At once: what the next job asks for must not end with this connection.
+    // Disconnect now, so that the next job's requests do not fail with this connection.
     disconnect(HomeLost(reason: MapReduceError(.worker, "the job has another home")))
   }
 
-  // MARK: What tasks ask for
+  // MARK: Requests
 
   func open(_ stream: RemoteStream) -> Int {
     nextStream += 1
@@ -96,7 +96,7 @@ final class HomeLink: Endpoint {
     send { [reactor] in reactor.send($0, complete) }
   }
 
-  /// Sends on the connection, which is made if need be.
+  /// Sends on the connection, opening it if necessary.
   private func send(_ body: @escaping (ConnectionID) -> Void) {
     if connection == nil { connect() }
     guard let connection else { return }
@@ -136,7 +136,7 @@ final class HomeLink: Endpoint {
       case .partKept: parts[part]?.part?.kept(pieces: frame.sequence, isAll: frame.extra == 1)
       case .homeFailed:
         let error = try MapReduceError(frame.payload)
-        // A stream is named by its number, and a part has none.
+        // Streams are numbered from 1; 0 means a part.
         if frame.map > 0 {
           streams[frame.map]?.stream?.fail(error)
         } else {
@@ -167,9 +167,11 @@ final class HomeLink: Endpoint {
   }
 }
 
-/// Input files of a job, all from its home: open ones when that is on this machine, else their bytes.
+/// Gets a job's input from its driver: as file descriptors on the same machine, otherwise over the
+/// network.
 ///
-/// A worker opens no path that a job names: it may read what those who ask for jobs may not.
+/// A worker never opens a job's paths itself, because it may have permissions that the submitting
+/// user lacks.
 final class HomeFiles: FileSource {
   private let link: HomeLink
   private let openFiles: OpenFiles?

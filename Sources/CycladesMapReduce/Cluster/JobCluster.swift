@@ -1,33 +1,34 @@
 public import CycladesTransport
 public import Logging
 
-/// A cluster that runs jobs, as those see it who ask for them.
+/// A client's handle to a job cluster.
 public struct JobCluster: Sendable {
-  /// Some of its nodes; they tell of the others.
+  /// The addresses of some nodes. The rest are discovered.
   public var nodes: [SocketAddress]
-  /// Where workers fetch input that they do not have, and hand over the parts of the output. With "every
-  /// address" as its host they connect to the host that the leading node sees this process at.
+  /// The driver's address, at which workers fetch input and deliver output parts. With a wildcard
+  /// host, they use the address from which this process connects to the leader.
   public var listen = SocketAddress.loopback()
 
-  /// Names a cluster by some of its nodes.
+  /// Creates a handle from the addresses of some nodes.
   public init(nodes: [SocketAddress]) { self.nodes = nodes }
 
-  /// The jobs that the cluster knows, in order of their first start, and behind them those that wait.
+  /// Lists the cluster's jobs in the order of their first start, followed by the queued jobs.
   ///
-  /// Blocks the calling thread; throws `MapReduceError.Code.ledger` when no node leads for 5 seconds.
+  /// Blocks the calling thread. Throws `MapReduceError.Code.ledger` if no leader answers within 5
+  /// seconds.
   public func jobs(logger: Logger) throws -> [JobStatus] {
     let answer = try Question(Frame(.listJobs, job: 0), .jobs).ask(nodes, logger)
     return try JobStatus.list(ofCluster: answer.payload)
   }
 
-  /// Cancels a job, whoever runs it; false when there is none, or it has ended. Blocks and throws like
-  /// `jobs`.
+  /// Cancels a job, whoever submitted it. Returns false if it is unknown or has finished. Blocks
+  /// and throws like `jobs`.
   public func cancel(_ job: UInt64, logger: Logger) throws -> Bool {
     try Question(Frame(.cancelJob, job: job), .cancelled).ask(nodes, logger).extra == 1
   }
 }
 
-/// One frame to whichever node leads, and its answer.
+/// A single request to the leader.
 private final class Question {
   private let frame: Frame
   private let kind: FrameKind
@@ -71,16 +72,14 @@ private final class Question {
 }
 
 extension MapReduce {
-  /// Runs a job on a cluster, from this process, which is the home of its input and output; blocks the
-  /// calling thread until it ends.
+  /// Runs a job on a cluster with this process as its driver, blocking the calling thread.
   ///
-  /// Workers that do not have an input file get its bytes from here, and the parts of the output end up
-  /// in `configuration.output` here. When a node of the cluster is gone, the job goes on with another.
-  /// When this process is gone the job stops, and whoever runs the same one again, with the same build, goes
-  /// on with it.
+  /// The driver serves the input to the workers and receives the output into
+  /// `configuration.output`. If a node fails, the job continues on another. If the driver dies, the
+  /// job stops; running the same job again with the same build resumes it.
   ///
-  /// Not used are `workers`, `threads`, `memoryBytes` and `disturbances`: the cluster's workers are as they
-  /// were started.
+  /// `workers`, `threads`, `memoryBytes` and `faultInjections` are ignored, because cluster workers
+  /// have their own settings.
   public static func run(
     _ configuration: JobConfiguration, jobs: JobRegistry, cluster: JobCluster, logger: Logger,
     cancellation: JobCancellation = JobCancellation(),
@@ -92,7 +91,7 @@ extension MapReduce {
     let clock = ContinuousClock()
     let start = clock.now
     let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
-    // An older output stays until there is somebody to make a new one.
+    // Make sure the cluster is reachable before removing the old output.
     if configuration.overwrites { _ = try cluster.jobs(logger: logger) }
     let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
     let folder = try OutputFolder(

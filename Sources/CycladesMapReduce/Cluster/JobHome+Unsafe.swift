@@ -1,11 +1,11 @@
 internal import CycladesTransport
 import Glibc
 
-/// The home of a job: hands its input to workers that do not have the files, and writes the parts that
-/// they make into the output folder.
+/// The driver's server for workers: serves input files and writes received parts to the output
+/// folder.
 ///
-/// It serves the files of the job's plan and no others, to those who know the job's token. What a worker
-/// did not finish vanishes with its connection.
+/// It serves only the files in the job's plan, and only to peers that know the job's token. A
+/// worker's unfinished parts are discarded when it disconnects.
 final class JobHome: Endpoint {
   private let reactor: Reactor
   private let job: UInt64
@@ -13,7 +13,7 @@ final class JobHome: Endpoint {
   private let syncs: Bool
   private let folder: OutputFolder
   private let token: UInt64
-  /// By the bytes of their paths: strings are equal already when they look the same.
+  /// Keyed by path bytes, because `String` equality ignores Unicode normalisation.
   let inputs: [[UInt8]: FileIdentity]
   private var files: [[UInt8]: Int32] = [:]
   private var workers: [ConnectionID: [Attempt: OpenPart]] = [:]
@@ -23,7 +23,7 @@ final class JobHome: Endpoint {
     var pieces = 0
   }
 
-  /// Files that are kept open.
+  /// The maximum number of cached file descriptors.
   private static let fileLimit = 64
 
   init(_ order: JobOrder, folder: OutputFolder, token: UInt64, on reactor: Reactor) {

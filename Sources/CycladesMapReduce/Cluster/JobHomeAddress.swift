@@ -1,10 +1,11 @@
 internal import CycladesTransport
 
-/// Where a job's home is: the process that asked for the job, has its input and takes its output.
+/// The address of a job's driver: the process that submitted the job, has its input and receives
+/// its output.
 struct JobHomeAddress: Hashable, Sendable {
   var address: SocketAddress
-  /// Its process: one that is started anew has none of the unfinished parts. Workers on its machine get open
-  /// files under this number.
+  /// Identifies the driver process, since a restarted driver has none of the unfinished parts. It
+  /// also names the socket that passes file descriptors to local workers.
   var session: UInt64
 
   init(address: SocketAddress, session: UInt64) {

@@ -4,11 +4,12 @@ public import CycladesTransport
 public import Logging
 import Synchronization
 
-/// One node of a cluster that runs jobs: a replica of the ledger, and a coordinator while it leads.
+/// A node of a job cluster: a replica of the job log that also coordinates jobs while it is the
+/// leader.
 ///
-/// Three nodes go on when one of them is gone: another leads within a second, homes and workers find it,
-/// and it continues from the ledger and from what the workers hold. No task that was finished is
-/// repeated.
+/// A cluster of three survives the loss of one node. Another becomes leader within a second,
+/// drivers and workers find it, and it resumes from the job log and the workers' results. No
+/// finished task is repeated.
 ///
 /// ```swift
 /// var replica = ReplicaConfiguration(
@@ -17,10 +18,10 @@ import Synchronization
 /// await node.stop()
 /// ```
 ///
-/// Nodes, workers and those who ask for jobs are the same build of one program; others are refused.
-/// They trust each other: run them where nobody else can connect.
+/// Nodes, workers and drivers must be the same build of one program; other builds are rejected.
+/// They trust each other, so run them on a private network.
 public final class JobNode: Sendable {
-  /// Where homes and workers connect.
+  /// The address to which drivers and workers connect.
   public let address: SocketAddress
   private let replica: Replica
   private let thread: ReactorThread
@@ -55,17 +56,18 @@ public final class JobNode: Sendable {
     }
   }
 
-  /// Starts the replica and takes jobs and workers at `listen`.
+  /// Starts the replica, and accepts jobs and workers at `listen`.
   ///
   /// - Parameters:
-  ///   - configuration: The ledger's replica: peers, data folder.
-  ///   - listen: An address that homes, workers and the other nodes' clients can reach; port 0 lets the
-  ///     system choose.
+  ///   - configuration: The peers and data folder of the job log's replica.
+  ///   - listen: An address that all drivers and workers can reach. Port 0 picks a free port.
   ///   - jobs: The jobs of this program.
-  ///   - diesAtDecision: Kills this process when its coordinator has that many decisions of a job in the
-  ///     ledger, before anything follows from the last: what a test does to prove that nothing is lost.
-  /// - Throws: `ReplicationError` or `TransportError` when folder or address cannot be used; nothing is
-  ///   left running then.
+  ///   - logger: Receives the node's log messages.
+  ///   - diesAtDecision: Fault injection for tests. Kills this process when a job has logged this
+  ///     many decisions, before the last one takes effect.
+  /// - Returns: The running node.
+  /// - Throws: `ReplicationError` or `TransportError` if the folder or address is unusable. Nothing
+  ///   is left running.
   public static func start(
     _ configuration: ReplicaConfiguration, listen: SocketAddress, jobs: JobRegistry,
     logger: Logger, diesAtDecision: Int? = nil
@@ -92,7 +94,7 @@ public final class JobNode: Sendable {
     }
   }
 
-  /// Stops coordinating and taking part; jobs go on with the other nodes.
+  /// Stops the node. Jobs continue on the other nodes.
   public func stop() async {
     registering.cancel()
     watching.cancel()
@@ -103,7 +105,7 @@ public final class JobNode: Sendable {
     await replica.stop()
   }
 
-  /// Carries what was set up from the reactor's thread.
+  /// Passes the host and its address out of the reactor's thread.
   private final class StartedBox: Sendable {
     private let content = Mutex<(Host, SocketAddress)?>(nil)
     func set(_ host: Host, _ address: SocketAddress) { content.withLock { $0 = (host, address) } }
@@ -116,11 +118,11 @@ public final class JobNode: Sendable {
   }
 }
 
-/// Where the nodes of a cluster take jobs, as the ledger knows it.
+/// The addresses of the cluster's nodes, as registered in the job log.
 private final class KnownNodes: Sendable {
   private let nodes = Mutex<[NodeID: SocketAddress]>([:])
 
-  /// Registers a node and learns of the others, again and again.
+  /// Registers this node, then polls for the others until cancelled.
   func learn(from replica: Replica, _ node: NodeID, _ address: SocketAddress) async {
     nodes.withLock { $0[node] = address }
     var writer = PayloadWriter()

@@ -1,18 +1,18 @@
 internal import CycladesTransport
 internal import Logging
 
-/// A node of a cluster: coordinates jobs while it leads, and sends everybody to the leader while it does
-/// not.
+/// A cluster node's server. It coordinates jobs while the node leads, and redirects to the leader
+/// otherwise.
 ///
-/// What must not be lost is in the ledger. Everything else is asked for anew by whoever leads next: homes
-/// ask for their jobs again, workers tell what they hold. So a node that stops leading closes its
-/// connections and forgets, and a home or worker that is gone is the same as one that will be back.
+/// All durable state is in the job log. A new leader rebuilds the rest: drivers resubmit their
+/// jobs, and workers report their holdings. A node that loses leadership therefore just closes its
+/// connections and drops its state.
 ///
-/// Jobs run one after the other, each with all workers, in the order in which they were asked for. Who
-/// waits is told how many come first, and is listed.
+/// Jobs run one at a time in submission order, each on all workers. A queued job is listed, and its
+/// driver is told its position.
 ///
-///   home    submit ─> accepted (parts that are done) ─> ready ─> … publish ─> published … finished
-///   worker  enlist ─> welcome (a job) ─> holdings ─> orders and reports … dismissed
+///   driver  submit ─> accepted (finished parts) ─> ready ─> … publish ─> published … finished
+///   worker  registerWorker ─> welcome (a job) ─> holdings ─> assignments, reports … dismissed
 final class NodeHost: Endpoint, JobSurroundings {
   let reactor: Reactor
   private let jobs: JobRegistry
@@ -20,23 +20,23 @@ final class NodeHost: Endpoint, JobSurroundings {
   private let ledger: any DecisionLog
   private let diesAtDecision: Int?
   private var isLeading = false
-  /// Where nodes take jobs, the leader first if it is known.
+  /// The addresses of all nodes, with the leader first if it is known.
   private var nodes: [SocketAddress] = []
   private var isLeaderKnown = false
   private var workers: [ConnectionID: Enlisted] = [:]
   private var homes: [ConnectionID: Submission] = [:]
-  /// Homes whose job waits or runs, in order.
+  /// The drivers of the running and queued jobs, in order.
   private var queue: [ConnectionID] = []
   private var current: Running?
-  /// Workers of the running job that may be back in a moment.
+  /// Disconnected workers of the running job that may still reconnect.
   private var missing: [WorkerID: Timer] = [:]
-  /// Set when it has ended, for its owner.
+  /// Whether `close()` was called.
   private(set) var isClosed = false
 
   private struct Enlisted {
     let id: WorkerID
     let address: SocketAddress
-    /// Whether it has told what it holds of the running job.
+    /// Whether it has reported its holdings for the running job.
     var hasJoined = false
   }
 
@@ -45,19 +45,19 @@ final class NodeHost: Endpoint, JobSurroundings {
     let submission: Submission
     let driver: JobDriver
     var record: JobRecord?
-    /// Whether the home has told which parts it has, so that workers may begin.
+    /// Whether the driver has reported its existing parts, so that workers may start.
     var hasBegun = false
-    /// Ticks since the home was last heard; it says something every second.
+    /// Ticks since the driver's last message. It sends a heartbeat every second.
     var silentTicks = 0
   }
 
-  /// How long a worker may be without a connection before it counts as lost, and how long, in
-  /// milliseconds, a new leader waits for workers that hold what is done.
+  /// How long a worker may be disconnected before it is lost, and how many milliseconds a new
+  /// leader waits for workers with finished tasks.
   private static let absence = Duration.milliseconds(400)
   private static let grace: UInt64 = 1500
   private static let beat = Duration.milliseconds(500)
-  /// Ticks, of a tenth of a second each, that the home of the running job may be silent. Then it is stopped, or
-  /// its disk hangs, and the others that wait need the workers.
+  /// The timeout for the running job's driver, in ticks of 100 ms. A driver that is suspended or
+  /// stuck on its disk must not keep the workers from queued jobs.
   var homePatience = 150
 
   init(
@@ -86,7 +86,7 @@ final class NodeHost: Endpoint, JobSurroundings {
 
   // MARK: Leading
 
-  /// What the group says of its nodes and their leader.
+  /// Updates the node list and the leadership from the replica's status.
   func learn(nodes: [SocketAddress], isLeaderKnown: Bool, isLeading: Bool) {
     self.nodes = nodes
     self.isLeaderKnown = isLeaderKnown
@@ -136,7 +136,8 @@ final class NodeHost: Endpoint, JobSurroundings {
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.tick() }
   }
 
-  /// Leaves a job whose home does not answer; when it does again, it asks for the job anew and goes on.
+  /// Suspends a job whose driver timed out. If the driver recovers, it resubmits and resumes the
+  /// job.
   private func drop(_ running: Running) {
     reactor.logger.warning(
       "a job's home says nothing; the job waits until it does",
@@ -222,15 +223,15 @@ final class NodeHost: Endpoint, JobSurroundings {
     }
   }
 
-  /// A job that is cancelled; touched on the reactor's thread alone.
+  /// The runner of a job that is being cancelled. It is used only on the reactor's thread.
   private struct Cancelled: @unchecked Sendable {
     let driver: JobDriver?
   }
 
-  /// Asks the ledger on a task and answers on the reactor.
+  /// Calls the job log on a task, and replies on the reactor.
   ///
-  /// A job that is to be cancelled stops once the ledger says that it is: before, its end would count as a
-  /// failure, and one that has just completed is complete.
+  /// A running job is stopped only after the job log has recorded its cancellation. Stopping it
+  /// earlier would log a failure, or undo a job that has just completed.
   private func ask(
     _ question: @escaping @Sendable (any DecisionLog) async throws -> [UInt8], _ kind: FrameKind,
     _ connection: ConnectionID, stopping driver: JobDriver? = nil,
@@ -255,7 +256,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     }
   }
 
-  // MARK: Homes
+  // MARK: Drivers
 
   private func submit(_ submission: Submission, _ connection: ConnectionID) throws {
     do {
@@ -272,7 +273,7 @@ final class NodeHost: Endpoint, JobSurroundings {
         return refuse(
           connection, MapReduceError(.ledger, "this very job of '\(name)' runs already"))
       }
-      // The same home on a new connection.
+      // The same driver has reconnected.
       forget(other)
       reactor.close(other, flush: false)
     }
@@ -281,7 +282,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     startNext()
   }
 
-  /// An address with the host that this node sees in place of "every address".
+  /// Replaces a wildcard host with the connection's peer address.
   private func seen(_ address: SocketAddress, _ connection: ConnectionID) -> SocketAddress {
     guard ["0.0.0.0", "::"].contains(address.host) else { return address }
     return reactor.peerAddress(connection)?.withPort(address.port) ?? address
@@ -322,7 +323,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     }
     current = Running(home: home, submission: submission, driver: driver)
     driver.open(ledger, as: order.id, session: submission.home.session, on: reactor) {
-      // The driver keeps this.
+      // Weak, because the runner stores this closure.
       [weak self, weak driver] record in
       guard let self, let driver, current?.driver === driver else { return }
       current?.record = record
@@ -340,7 +341,7 @@ final class NodeHost: Endpoint, JobSurroundings {
 
   private func begin(partsThere: Set<Int>) {
     guard let current, var record = current.record else { return }
-    // What goes into a store is with the workers, and not at home.
+    // Parts for a store are on the workers, not in the driver's folder.
     if !current.submission.order.setup.goesIntoStore {
       record.parts = record.parts.filter { partsThere.contains($0.key) }
     }
@@ -349,7 +350,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     for connection in workers.keys { welcome(connection) }
   }
 
-  /// Leaves the running job to whoever is asked for it next; its workers keep what they hold.
+  /// Suspends the running job until it is resubmitted. Its workers keep their results.
   private func suspend() {
     guard let running = current else { return }
     current = nil
@@ -383,7 +384,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     forget(home)
   }
 
-  // MARK: What the driver asks for
+  // MARK: CoordinatorEnvironment
 
   func send(_ frame: Frame, to worker: WorkerID) {
     guard let connection = workers.first(where: { $0.value.id == worker })?.key else { return }
@@ -399,7 +400,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     }
   }
 
-  /// Workers of a cluster come by themselves.
+  /// Does nothing: cluster workers are started externally.
   func startWorker() {}
 
   func ended(_ result: Result<JobSummary, MapReduceError>) {
@@ -412,7 +413,7 @@ final class NodeHost: Endpoint, JobSurroundings {
         trace: current.driver.traceText)
       finish(current.home, .success(finished))
     case .failure(let error) where error.code == .ledger:
-      // Somebody else may go on with it.
+      // Another coordinator may resume the job.
       reactor.close(current.home, flush: true)
       forget(current.home)
     case .failure(let error): finish(current.home, .failure(error))
@@ -426,7 +427,7 @@ final class NodeHost: Endpoint, JobSurroundings {
       return refuse(connection, error)
     }
     for (other, known) in workers where known.id == enlistment.worker {
-      // The same worker on a new connection.
+      // The same worker has reconnected.
       workers[other] = nil
       reactor.close(other, flush: false)
     }
@@ -436,7 +437,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     welcome(connection)
   }
 
-  /// Tells a worker of the running job; it answers with what it holds of it.
+  /// Describes the running job to a worker, which replies with its holdings.
   private func welcome(_ connection: ConnectionID) {
     guard let current, current.hasBegun, let worker = workers[connection] else { return }
     let submission = current.submission
@@ -451,7 +452,7 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func take(
     _ frame: Frame, from worker: Enlisted, _ connection: ConnectionID
   ) throws {
-    // What it sent before it heard that its job is over, or of another one, is of no use.
+    // Ignore late messages about a finished job or another job.
     guard let current, current.hasBegun, frame.job == current.submission.order.id else { return }
     if frame.kind == .holdings {
       workers[connection]?.hasJoined = true

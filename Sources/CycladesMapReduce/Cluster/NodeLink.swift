@@ -1,39 +1,38 @@
 internal import CycladesTransport
 internal import Logging
 
-/// A connection to whichever node of a cluster leads, found and kept by trying.
+/// A connection to the cluster's leader, which reconnects as needed.
 ///
-/// Tries the nodes it knows one after the other. A node that does not lead says who does, and every node
-/// tells of all the others, so that one address is enough to begin with. A node that says nothing for a
-/// while is given up like one that is gone: it may be stopped, and another one lead.
+/// It tries the known nodes in turn. A follower redirects to the leader, and every node lists the
+/// others, so one seed address is enough. A node that times out is treated as dead, because it may
+/// be suspended while another leads.
 final class NodeLink: Endpoint {
   private let reactor: Reactor
   private var nodes: [SocketAddress]
   private var next = 0
   private var connection: ConnectionID?
   private var isOpen = false
-  /// Looks at the clock since a node was last heard; not times, since a worker's own code may keep its
-  /// reactor busy for long.
+  /// Ticks since the node's last message. Wall time would expire while job code blocks the reactor.
   private var silentLooks = 0
   private var isClosed = false
-  /// When a node last took part, that is, did not send us elsewhere.
+  /// When a node last sent something other than a redirect.
   private(set) var lastServed = Instant.current()
 
-  /// Why the node that was tried last could not be reached, if it could not.
+  /// Why the last connection attempt failed, if it did.
   private(set) var refusal: String?
 
-  /// A node is there: say hello.
+  /// Called when a connection opens, to send the first message.
   var greet: () -> Void = {}
-  /// A frame that is for the user of the link.
+  /// Called with each frame that the link does not handle itself.
   var take: (Frame) throws -> Void = { _ in }
-  /// The node that served is gone, or leads no more.
+  /// Called when the connection to the leader closes.
   var lost: () -> Void = {}
   private var isServed = false
-  /// Whether a node has ever taken part.
+  /// Whether a leader has ever answered.
   private(set) var wasServed = false
 
-  /// Between two tries, and after how many looks without a word, each a quarter of a second after the
-  /// one before, a node is given up; nodes say something twice a second.
+  /// The delay between connection attempts, and the timeout in ticks of 250 ms. Nodes send a
+  /// heartbeat twice a second.
   private static let pause = Duration.milliseconds(50)
   private static let patience = 6
 
@@ -42,7 +41,7 @@ final class NodeLink: Endpoint {
     self.reactor = reactor
   }
 
-  /// The node that serves, or is tried.
+  /// The node that is connected or being tried.
   var node: SocketAddress { nodes[next % nodes.count] }
 
   func start() {
@@ -55,7 +54,7 @@ final class NodeLink: Endpoint {
     if let connection { reactor.close(connection, flush: true) }
   }
 
-  /// Sends to the node, if there is one.
+  /// Sends a frame, or drops it if no connection is open.
   func send(_ frame: Frame) {
     if let connection, isOpen { reactor.send(connection, frame) }
   }
@@ -124,7 +123,8 @@ final class NodeLink: Endpoint {
     skipsNext = !isLeaderFirst
   }
 
-  /// Whether the node at `next` is the one that was just left.
+  /// Whether to advance `next` when the connection closes. False after a redirect to a known
+  /// leader.
   private var skipsNext = true
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {

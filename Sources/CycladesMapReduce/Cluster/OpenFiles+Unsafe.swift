@@ -1,18 +1,18 @@
 internal import CCycladesShuffle
 import Glibc
 
-/// Hands the input of a job to workers on its home's machine as open files, which they read at their own speed.
+/// Passes file descriptors for a job's input to workers on the driver's machine, which then read at
+/// their own pace.
 ///
-/// It is the home that opens them. So no worker reads more for a job than who asked for it may read, whatever the
-/// worker's own rights are, nor less. One thread answers, since a file is opened in no time; a worker that gets
-/// none has the bytes sent like any other.
+/// The driver opens the files, so a job reads with the submitting user's permissions, not the
+/// worker's. Opening is fast, so one thread serves all workers. A worker that gets no descriptor
+/// reads over the network.
 final class OpenFileServer {
   private let listener: Int32
   private let thread: pthread_t
 
-  /// - Parameters:
-  ///   - home: Its session names the socket.
-  ///   - inputs: What the files were when the job was planned, by the bytes of their paths.
+  /// Starts serving on the socket named by the driver's session. `inputs` holds the planned
+  /// identity of each file, keyed by path bytes.
   init(_ home: UInt64, token: UInt64, inputs: [[UInt8]: FileIdentity]) throws {
     let listener = cyc_descriptor_listen(home)
     guard listener >= 0 else {
@@ -30,7 +30,7 @@ final class OpenFileServer {
   }
 
   deinit {
-    // Ends the thread's wait.
+    // Wakes the thread from `accept`.
     shutdown(listener, Int32(SHUT_RDWR))
     pthread_join(thread, nil)
     close(listener)
@@ -60,12 +60,12 @@ final class OpenFileServer {
   }
 }
 
-/// Where a worker gets open files from.
+/// The worker's client of `OpenFileServer`.
 struct OpenFiles {
   let home: UInt64
   let token: UInt64
 
-  /// The home answers at once, or not at all: its machine is another one, or it was stopped.
+  /// The driver answers at once, unless it is on another machine or suspended.
   private static let patienceMilliseconds: Int32 = 100
 
   static func greeting(_ token: UInt64) -> [UInt8] {
@@ -74,7 +74,7 @@ struct OpenFiles {
     return writer.bytes
   }
 
-  /// An input file of the job, if its home is here and has it.
+  /// Returns a descriptor for an input file, or nil if the driver cannot pass one.
   func open(_ path: String) -> Int32? {
     let request = OpenFiles.greeting(token) + Array(path.utf8)
     let file = unsafe cyc_descriptor_ask(

@@ -1,12 +1,12 @@
 internal import CycladesTransport
 
-/// A file that is read from the job's home, some pieces ahead of its reader.
+/// An input file read from the driver, with read-ahead.
 final class RemoteStream: InputStream {
   private weak var link: HomeLink?
   private let segment: InputSegment
   private var id = 0
-  /// The offset of the next byte to be handed out, the first one that was not asked for, and the
-  /// file's end once it is known.
+  /// The offsets of the next byte to return, the next byte to request, and the end of the file once
+  /// it is known.
   private var position = 0
   private var asked = 0
   private var end = Int.max
@@ -14,7 +14,7 @@ final class RemoteStream: InputStream {
   private var usedOfFirst = 0
   private var failure: (any Error)?
 
-  /// Pieces that are asked for ahead.
+  /// The number of pieces to read ahead.
   private static let ahead = 4
 
   init(_ link: HomeLink, _ segment: InputSegment) {
@@ -48,10 +48,10 @@ final class RemoteStream: InputStream {
     return taken
   }
 
-  /// The home looks at the file with every piece.
+  /// Does nothing: the driver checks the file for changes with every piece.
   func finish() {}
 
-  /// Where reading ahead stops: a little behind the segment, since its last record ends there.
+  /// The limit of read-ahead: slightly past the segment, to include the end of its last record.
   private var horizon: Int {
     if segment.coding != .plain { return segment.fileByteCount }
     return min(segment.fileByteCount, segment.offset + segment.byteCount + SplitReader.tail)
@@ -73,7 +73,7 @@ final class RemoteStream: InputStream {
     }
   }
 
-  /// Takes a piece; pieces come in the order in which they were asked for.
+  /// Buffers a piece. Pieces arrive in request order.
   func take(_ piece: DataFrame) {
     if piece.count < DataFrame.pieceBytes { end = min(end, piece.extra + piece.count) }
     if piece.count > 0 { pieces.append(piece) }
@@ -82,7 +82,7 @@ final class RemoteStream: InputStream {
   func fail(_ error: any Error) { failure = error }
 }
 
-/// A part that is written at the job's home.
+/// A part that is streamed to the driver, which writes it.
 final class RemotePart: PartFile {
   private weak var link: HomeLink?
   private let name: Attempt
@@ -91,9 +91,9 @@ final class RemotePart: PartFile {
   private var isComplete = false
   private var failure: (any Error)?
 
-  /// Pieces that may be under way.
+  /// The number of unacknowledged pieces at which the reduce pauses.
   private static let window = 16
-  /// What one key puts out comes at once, and waits in memory for the home to take it.
+  /// The hard limit. A reduce cannot pause within a key, so one key's output is buffered in memory.
   private static let unacknowledgedMax = (512 << 20) / DataFrame.pieceBytes
 
   init(_ link: HomeLink, _ name: Attempt) {
@@ -134,7 +134,7 @@ final class RemotePart: PartFile {
     return sent - acknowledged < RemotePart.window
   }
 
-  /// Whether the home has all of it on disk.
+  /// Whether the driver has the whole part on disk.
   func isKept() throws -> Bool {
     if let failure { throw failure }
     return isComplete

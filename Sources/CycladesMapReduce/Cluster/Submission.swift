@@ -1,12 +1,12 @@
 internal import CycladesTransport
 
-/// A job as its home asks a cluster for it.
+/// A job as a driver submits it to a cluster.
 struct Submission: Sendable {
-  /// Of the program that asks; the same as that of nodes and workers.
+  /// The digest of the driver's executable, which must match that of nodes and workers.
   var build: UInt64
   var order: JobOrder
   var home: JobHomeAddress
-  /// Chosen by the home; its workers know it.
+  /// The job's secret, chosen by the driver and passed on to the workers.
   var token: UInt64
 
   init(build: UInt64, order: JobOrder, home: JobHomeAddress, token: UInt64) {
@@ -47,12 +47,13 @@ struct Submission: Sendable {
   }
 }
 
-/// How a worker introduces itself to a cluster.
+/// The first message of a cluster worker.
 struct Enlistment: Sendable {
   var build: UInt64
-  /// Chosen by the worker, for its life, so that it is the same to every node.
+  /// Chosen by the worker at startup, so that every node knows it by the same ID.
   var worker: WorkerID
-  /// Where it serves its map outputs; the node puts the host it sees in place of "every address".
+  /// The address at which it serves map outputs. The node replaces a wildcard host with the peer
+  /// address.
   var address: SocketAddress
 
   init(build: UInt64, worker: WorkerID, address: SocketAddress) {
@@ -121,12 +122,12 @@ extension WorkerHoldings {
   }
 }
 
-/// What the home is told when its job has ended well.
+/// The result of a successful job, sent to its driver.
 struct FinishedJob {
   var summary: JobSummary
   var parts: [PartInfo]
   var badRecords: [BadRecord]
-  /// Since the last coordinator went on with the job; empty unless the order asked for it.
+  /// The trace since the last coordinator took over. Empty if tracing is off.
   var trace: String
 
   init(summary: JobSummary, parts: [PartInfo], badRecords: [BadRecord], trace: String) {
@@ -136,7 +137,7 @@ struct FinishedJob {
     self.trace = trace
   }
 
-  /// The figures of a summary, in the order in which they travel.
+  /// The fields of a summary, in wire order.
   private static let figures: [any WritableKeyPath<JobSummary, Int> & Sendable] = [
     \.inputFiles, \.inputBytes, \.mapTasks, \.mapAttempts, \.reduceTasks, \.reduceAttempts,
     \.workersLost, \.records, \.badRecords, \.pairs, \.shuffledRecords, \.shuffledBytes,

@@ -1,25 +1,27 @@
-/// Who gets which task next.
+/// Task scheduling.
 extension Coordinator {
   func isIdle(_ worker: Worker) -> Bool { worker.running == nil && !worker.isSuspected }
 
-  /// Whether somebody who is not suspected runs the task.
+  /// Whether an unsuspected worker is running the task.
   func isRunning(_ task: TaskID) -> Bool {
     workers.contains { $0.running?.task == task && !$0.isSuspected }
   }
 
-  /// Whether the map is done, maybe under an earlier coordinator, and its holder may still be back.
+  /// Whether the map has finished, perhaps under an earlier coordinator, and the worker with its
+  /// output may still reconnect.
   private func isAwaited(_ map: Int) -> Bool {
     now < awaitsHoldersUntil && maps[map].report != nil && maps[map].copies.isEmpty
   }
 
-  /// Whether the part must be made: nobody has, or who keeps it is not heard of.
+  /// Whether the part must be produced: it never was, or the worker that keeps it is suspected or
+  /// lost.
   func isMissing(_ partition: Int) -> Bool {
     let part = parts[partition]
     guard keepsParts, part.info != nil else { return part.info == nil }
     return !part.isPublished && !(part.keeper.map { isTrusted($0.worker) } ?? false)
   }
 
-  /// Whether the part is missing, and its keeper cannot be back any more.
+  /// Whether the part is missing and the grace period for its keeper to reconnect is over.
   private func isWanted(_ partition: Int) -> Bool {
     isMissing(partition) && (now >= awaitsHoldersUntil || parts[partition].info == nil)
   }
@@ -51,28 +53,30 @@ extension Coordinator {
     }
   }
 
-  /// Whether a worker can be given a task: not a map whose output others could not get from it, while there is
-  /// somebody else.
+  /// Whether a worker may get a task. A worker whose output of a map was unreachable does not get
+  /// that map again while there is an alternative.
   func mayDo(_ task: TaskID, _ worker: Worker) -> Bool {
     guard case .map(let map) = task, maps[map].unreachable.contains(worker.id) else { return true }
     return workers.allSatisfy { $0.isSuspected || maps[map].unreachable.contains($0.id) }
   }
 
-  /// Whether the blocks of a part were pushed to that worker, if they were.
+  /// Whether the task's blocks would have been pushed to this worker.
   private func isExpected(_ task: TaskID, at worker: Int) -> Bool {
     if case .reduce(let partition) = task { partition % workers.count == worker } else { false }
   }
 
-  /// The task to be tried once more: nothing else is left to be given out, one worker runs it, and it
-  /// has taken more than twice the median of its kind. Not a map whose output is there again: its
-  /// holder would lose that to the next attempt.
+  /// Picks a straggler for speculative execution: a task that runs on one worker and has taken more
+  /// than twice the median of its kind.
+  ///
+  /// Maps that already have an output are excluded, because a new attempt would replace it on its
+  /// worker.
   private func straggler(_ mapsAreDone: Bool) -> TaskID? {
     guard backups else { return nil }
     let slow = workers.filter { worker in
       guard let running = worker.running, !worker.isSuspected else { return false }
       switch running.task {
       case .map(let map): guard bestCopy(map) == nil else { return false }
-      // A reduce needs the output of every map, and one may be lost again.
+      // A reduce needs every map's output, and one may have been lost.
       case .reduce: guard mapsAreDone else { return false }
       }
       let times = if case .map = running.task { mapTimes } else { reduceTimes }
@@ -84,8 +88,8 @@ extension Coordinator {
     return slow.min { ($0.startedAt, $0.id) < ($1.startedAt, $1.id) }?.running?.task
   }
 
-  /// Finished attempts before a median means something, and the time, in milliseconds, below which
-  /// trying again costs more than it saves.
+  /// The number of finished attempts that a median needs, and the running time in milliseconds
+  /// below which a backup attempt costs more than it saves.
   private static let leastSamples = 2
   private static let leastTime: UInt64 = 200
 

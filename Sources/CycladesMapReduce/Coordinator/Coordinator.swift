@@ -1,67 +1,67 @@
-/// Decides which worker does what: a pure state machine.
+/// The scheduler of a job, as a pure state machine.
 ///
-/// No clock, no socket, no random source and no unordered iteration inside, so the same events give the
-/// same effects; the runner and the simulation in the tests drive the same code.
+/// It has no clock, socket, random source or unordered iteration, so the same events always give
+/// the same effects. Production and the simulation tests run the same code.
 ///
 /// The rules, after Dean and Ghemawat (OSDI 2004):
 ///
-/// - A worker has one task at a time. Maps come first; reduces start when every map has an output.
-/// - What must not be decided twice is logged before anything depends on it, so that another
-///   coordinator can go on with it: see `Decision`.
-/// - The first report of a task wins. A map output lives in its worker's memory: when that worker is lost,
-///   the map goes back to the start unless no reduce needs it any more. A published part never does.
-/// - A part is published once: the first attempt that reports is elected, only an elected attempt's
-///   file gets the final name.
-/// - A worker that is silent for too long is *suspected*: what it runs or holds is given to others
-///   as well. Nothing of it is thrown away, since it may just be slow; when it speaks again it is a
-///   worker like any other. Only a worker that is gone is *lost*.
-/// - A reduce that gets nothing for a map says so. When nobody is free to redo the map, the reduce
-///   itself gives way: its worker does the map first.
-/// - Outputs of two attempts at a map must have the same digest. If not, the job is not
-///   deterministic, and mixing its attempts would give an answer that no run gives.
-/// - A task that takes more than twice the median when nothing else is left to do is given to an idle
-///   worker as well; the first to finish wins.
-/// - A record with which the job's own code ended a worker is passed over by whoever maps it next, and
-///   counts as a bad one.
-/// - A worker whose disk is full leaves, and its tasks go to others; the last one to leave fails the job.
-/// - A task that four workers died of fails the job. So does a map whose output was done four times and
-///   could not be read back, or not be fetched.
-/// - Parts that go into a store stay with their workers until every part has been elected: until then
-///   the job may fail, and must not have written anything. Then each worker writes what it keeps. A part
-///   whose keeper is gone before that is made again; it must be the same bytes.
-/// - Who goes on where another coordinator stopped waits a little for the workers of that one: they hold
-///   what was done, and a map that is done is not done again while its holder may still be back.
+/// - A worker runs one task at a time. Reduces start when every map has an output.
+/// - A choice that must not be made twice is logged before anything depends on it, so that another
+///   coordinator can take over; see `Decision`.
+/// - The first report of a task wins. A map output lives on its worker: if that worker is lost, the
+///   map is rerun unless no reduce needs it any more. A published part is never redone.
+/// - A part is published once. The first attempt to report is committed, and only its file gets the
+///   final name.
+/// - A worker that times out is *suspected*: its tasks and outputs are also assigned to others.
+///   Nothing is discarded, because it may only be slow, and its next message clears the suspicion.
+///   Only a worker that is gone is *lost*.
+/// - A reduce reports when it stalls on a map's output. If no worker is free to rerun that map, the
+///   reduce is abandoned and its worker runs the map first.
+/// - All attempts at a map must produce the same digest. Otherwise the job is nondeterministic, and
+///   mixing attempts would give a result that no single run gives.
+/// - When no task is waiting, a straggler that takes more than twice the median also runs on an
+///   idle worker. The first attempt to finish wins.
+/// - A record that crashes a worker counts as bad and is skipped by later attempts.
+/// - A worker with a full disk resigns, and its tasks go to others. If it is the last worker, the
+///   job fails.
+/// - The job fails if four workers die on one task, or if a map's output cannot be read back or
+///   fetched four times.
+/// - Parts for a store stay on their workers until all are committed, because a job that fails
+///   earlier must not have written anything. Each worker then writes the parts it keeps. A part
+///   whose keeper is lost first is produced again and must be byte-identical.
+/// - A coordinator that takes over waits for a grace period, so that the previous coordinator's
+///   workers can reconnect with their finished maps.
 struct Coordinator {
   var workers: [Worker] = []
   var maps: [Map]
   var parts: [Part]
-  /// Figures of the winning attempts, and of what it took.
+  /// Statistics of the winning attempts, and counts of all attempts.
   var summary = JobSummary()
   private(set) var isOver = false
   var now: UInt64 = 0
-  /// Until then, workers of an earlier coordinator may be back with maps that are done.
+  /// The end of the grace period in which an earlier coordinator's workers may reconnect.
   var awaitsHoldersUntil: UInt64 = 0
   private let patience: UInt64
   private let badRecordLimit: Int
   private let counters: [JobCounter]
   let backups: Bool
-  /// Whether parts stay with their workers until all are done.
+  /// Whether parts stay on their workers until all are committed.
   let keepsParts: Bool
-  /// Milliseconds that finished map and reduce attempts took, sorted.
+  /// The durations of finished map and reduce attempts, in milliseconds, sorted.
   var mapTimes: [UInt64] = []
   var reduceTimes: [UInt64] = []
   private let describe: @Sendable (TaskID) -> String
 
-  /// Bad records of one map that the ledger has: they are for people to look at, and may be many megabytes.
+  /// The most bad records logged per map. They are only diagnostics, and could take many megabytes.
   private static let badRecordsLogged = 1000
 
-  /// Workers that may die of one task.
+  /// The number of worker deaths on one task that fails the job.
   static let deathLimit = 4
 
   struct Worker {
     let id: WorkerID
     var running: Attempt?
-    /// When it was given what it runs.
+    /// When the running attempt was assigned.
     var startedAt: UInt64 = 0
     var lastHeard: UInt64
     var isSuspected = false
@@ -70,13 +70,13 @@ struct Coordinator {
   struct Map {
     var attempts = 0
     var deaths = 0
-    /// Of its first output, in this incarnation of the coordinator or an earlier one.
+    /// The report of the first finished attempt, under this coordinator or an earlier one.
     var report: MapReport?
-    /// Records that ended a worker.
+    /// Records that crashed a worker.
     var skips: [BadRecord] = []
-    /// Where its output is, oldest copy first.
+    /// The locations of the output, oldest first.
     var copies: [MapSource] = []
-    /// Those who had its output when others could not reach them.
+    /// Workers from which the output could not be fetched.
     var unreachable: Set<WorkerID> = []
   }
 
@@ -84,24 +84,24 @@ struct Coordinator {
     var attempts = 0
     var deaths = 0
     var info: PartInfo?
-    /// Whether the ledger has it.
+    /// Whether the job log has recorded the winning attempt.
     var isElected = false
     var keeper: Keeper?
     var isPublished = false
   }
 
-  /// Who keeps a part until it may be written into the store.
+  /// The worker that keeps a part until it may be written to the store.
   struct Keeper: Equatable {
     let worker: WorkerID
     let attempt: Int
-    /// Whether it was told to write.
+    /// Whether the worker was told to write the part.
     var isWriting = false
   }
 
-  /// - Parameters:
-  ///   - patience: Milliseconds of silence after which a worker is suspected.
-  ///   - keepsParts: Whether parts go into a store, and not into a folder.
-  ///   - describe: Names a task in errors, with its input.
+  /// Creates the coordinator of a new job.
+  ///
+  /// A worker is suspected after `timeout` milliseconds of silence. Set `keepsParts` if the output
+  /// goes to a store. `describe` names a task and its input for error messages.
   init(
     maps: Int, partitions: Int, patience: UInt64, badRecordLimit: Int,
     counters: [JobCounter] = [], backups: Bool = true, keepsParts: Bool = false,
@@ -117,16 +117,14 @@ struct Coordinator {
     self.describe = describe
   }
 
-  /// Goes on where another coordinator stopped; called before the first event.
+  /// Resumes from an earlier coordinator's decisions. Call it before the first event.
   ///
-  /// Maps whose output is gone with its worker are done again where a part still needs them; what was
-  /// elected stays, and is given its name once more, since nobody knows whether it had been; or is written
-  /// into the store once more, which takes nothing twice.
+  /// Maps whose output was lost are rerun if a part still needs them. Committed parts are published
+  /// again, because the log does not say whether they were; both renaming and writing to a store
+  /// are idempotent.
   ///
-  /// - Parameters:
-  ///   - time: Now, as ticks count it.
-  ///   - grace: Milliseconds in which workers that outlived that coordinator may be back with what
-  ///     they hold; 0 when there are none.
+  /// `time` is the current tick time. `grace` is how many milliseconds to wait for surviving
+  /// workers to reconnect, or 0 if there are none.
   mutating func resume(
     _ record: JobRecord, at time: UInt64, grace: UInt64, _ effects: inout [CoordinatorEffect]
   ) {
@@ -150,7 +148,7 @@ struct Coordinator {
     }
   }
 
-  /// Takes one event and appends what is to be done. After `complete` or `fail` it does nothing more.
+  /// Handles one event and appends its effects. Does nothing after `complete` or `fail`.
   mutating func step(_ event: CoordinatorEvent, _ effects: inout [CoordinatorEffect]) {
     if isOver { return }
     switch event {
@@ -237,7 +235,7 @@ struct Coordinator {
     effects.append(.spawn)
   }
 
-  /// A worker leaves, and nothing it did is to blame.
+  /// Removes a worker that leaves without counting a death against its task.
   private mutating func resign(
     _ id: WorkerID, _ error: MapReduceError, _ effects: inout [CoordinatorEffect]
   ) {
@@ -247,14 +245,14 @@ struct Coordinator {
     lose(id, &effects)
   }
 
-  /// The job's own code ends a worker.
+  /// Handles a crash of the job's code on a record.
   private mutating func trap(
     _ id: WorkerID, _ attempt: Attempt, _ record: BadRecord, _ effects: inout [CoordinatorEffect]
   ) {
     guard let index = index(id), workers[index].running == attempt,
       case .map(let map) = attempt.task, maps.indices.contains(map)
     else { return }
-    // Whoever was to pass over it and died all the same counts as dead of the task.
+    // If the record was already to be skipped, the crash counts as a death on this task.
     if !maps[map].skips.contains(record) {
       maps[map].skips.append(record)
       let skipped = maps.reduce(0) { $0 + ($1.report == nil ? $1.skips.count : 0) }
@@ -276,7 +274,7 @@ struct Coordinator {
     for part in parts.indices where parts[part].keeper?.worker == id { parts[part].keeper = nil }
   }
 
-  /// A worker could not do what it runs, or has lost a map output that it had; or keeps it to itself.
+  /// Handles an attempt that was given up, or a map output that is lost or unreachable.
   private mutating func giveUp(
     _ id: WorkerID, _ attempt: Attempt, _ error: MapReduceError,
     _ effects: inout [CoordinatorEffect]
@@ -294,8 +292,8 @@ struct Coordinator {
     if countDeath(attempt.task) >= Coordinator.deathLimit { end(.fail(error), &effects) }
   }
 
-  /// Takes a worker back: what it finished counts, what it runs goes on where it is of use, and what
-  /// was ordered and never reached it is ordered anew.
+  /// Readmits a worker. Its finished tasks are accepted, its running task continues if still
+  /// needed, and an assignment that never reached it is scheduled again.
   private mutating func rejoin(
     _ id: WorkerID, _ holdings: WorkerHoldings, _ effects: inout [CoordinatorEffect]
   ) {
@@ -319,7 +317,7 @@ struct Coordinator {
     }
   }
 
-  /// Whether there is such a task and it has no result yet.
+  /// Whether the task exists and has no result yet.
   private func isUseful(_ task: TaskID) -> Bool {
     switch task {
     case .map(let map): maps.indices.contains(map) && bestCopy(map) == nil
@@ -348,7 +346,7 @@ struct Coordinator {
     accept(id, map, attempt, report, &effects)
   }
 
-  /// Takes the output of a map that a worker has.
+  /// Accepts a worker's output of a map.
   private mutating func accept(
     _ id: WorkerID, _ map: Int, _ attempt: Int, _ report: MapReport,
     _ effects: inout [CoordinatorEffect]
@@ -368,7 +366,7 @@ struct Coordinator {
         return end(.fail(error), &effects)
       }
     }
-    // A worker keeps what it did last of a map, and nothing of an attempt before.
+    // A worker keeps only its latest attempt at a map.
     maps[map].copies.removeAll { $0.worker == id }
     if maps[map].copies.contains(where: { isTrusted($0.worker) }) {
       effects.append(.forget(id, map: map, attempt: attempt))
@@ -394,7 +392,7 @@ struct Coordinator {
     accept(id, partition, attempt, info, &effects)
   }
 
-  /// Takes a part that a worker has finished, when it is the first.
+  /// Accepts a finished part, unless another attempt has already supplied it.
   private mutating func accept(
     _ id: WorkerID, _ partition: Int, _ attempt: Int, _ info: PartInfo,
     _ effects: inout [CoordinatorEffect]
@@ -415,7 +413,7 @@ struct Coordinator {
     abandonOthers(.reduce(partition), &effects)
   }
 
-  /// The job's own code does not do the same twice.
+  /// The error for two attempts with different results.
   private func unstable(_ task: TaskID, _ result: String, _ rule: String) -> MapReduceError {
     MapReduceError(
       .job, "\(describe(task)): two attempts gave different \(result); \(rule) and arguments alone")
@@ -428,7 +426,7 @@ struct Coordinator {
     return keeper.worker == id && keeper.attempt == attempt.number
   }
 
-  /// When every part was elected, has those written that were not yet.
+  /// Once every part is committed, tells the keepers to write theirs to the store.
   private mutating func writeParts(_ effects: inout [CoordinatorEffect]) {
     guard parts.allSatisfy(\.isElected) else { return }
     for partition in parts.indices where !parts[partition].isPublished {
@@ -438,7 +436,7 @@ struct Coordinator {
     }
   }
 
-  /// Frees the worker of an attempt that ended; false when it did not run it.
+  /// Marks a worker idle after an attempt. Returns false if it was not running that attempt.
   private mutating func settle(_ id: WorkerID, _ attempt: Attempt) -> Bool {
     guard let index = index(id), workers[index].running == attempt else { return false }
     workers[index].running = nil
@@ -483,8 +481,8 @@ struct Coordinator {
 
   /// How many maps have been done at least once.
   var mapsDone: Int { maps.count { $0.report != nil } }
-  /// How many parts have their final name, or are kept for a store.
+  /// How many parts are published, or kept for a store.
   var partsDone: Int { parts.count { $0.isPublished || $0.keeper != nil } }
-  /// Figures of the parts, in order; those that are not done yet are left out.
+  /// The finished parts, in order.
   var partInfos: [PartInfo] { parts.compactMap(\.info) }
 }

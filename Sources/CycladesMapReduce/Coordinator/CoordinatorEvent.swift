@@ -1,11 +1,11 @@
-/// One life of a worker process. Never used again: a process that comes back is another worker, so
-/// what an old one still sends cannot be taken for its successor's.
+/// Identifies one run of a worker process. IDs are never reused, so late messages from a dead
+/// worker cannot be mistaken for its successor's.
 struct WorkerID: Hashable, Comparable, Sendable {
   var rawValue: Int
   static func < (a: WorkerID, b: WorkerID) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// A piece of work.
+/// A map task or a reduce task.
 enum TaskID: Hashable, Sendable {
   case map(Int)
   case reduce(Int)
@@ -23,17 +23,17 @@ struct MapReport: Hashable, Sendable {
   var badRecords: [BadRecord] = []
   var shuffledRecords = 0
   var shuffledBytes = 0
-  /// Of all its blocks in order: the same for every attempt, or the job is not deterministic.
+  /// A hash of all its blocks in order. It is the same for every attempt of a deterministic job.
   var digest: UInt64 = 0
 }
 
-/// What a worker has of a job when it comes back: what it runs, and all its reports that may not have
-/// been heard.
+/// The state that a worker reports when it reconnects: its running attempt, and all results whose
+/// reports may have been lost.
 struct WorkerHoldings: Hashable, Sendable {
   var running: Attempt?
-  /// The outputs it keeps, in order of maps.
+  /// Its map outputs, sorted by map.
   var maps: [HeldMap] = []
-  /// The part files it has finished, in order of partitions.
+  /// Its finished parts.
   var parts: [HeldPart] = []
 
   struct HeldMap: Hashable, Sendable {
@@ -49,44 +49,42 @@ struct WorkerHoldings: Hashable, Sendable {
   }
 }
 
-/// What the coordinator is told.
+/// An input to the coordinator.
 enum CoordinatorEvent {
-  /// A worker of the right program has introduced itself.
+  /// A worker of the right build has connected.
   case joined(WorkerID)
-  /// A worker that served another coordinator of this job, or this one on another connection, is back
-  /// with what it holds.
+  /// A worker has reconnected, possibly from an earlier coordinator, and reports its state.
   case rejoined(WorkerID, WorkerHoldings)
-  /// A worker is gone: its connection ended or its process did.
+  /// A worker's connection or process has ended.
   case lost(WorkerID)
-  /// A worker lives; every message of it says so, besides what it says.
+  /// A heartbeat. Task reports count as heartbeats too.
   case heard(WorkerID)
-  /// Time, in milliseconds from any start; never decreases.
+  /// The time in milliseconds on a monotonic clock.
   case tick(UInt64)
   case mapDone(WorkerID, map: Int, attempt: Int, MapReport)
   case reduceDone(WorkerID, partition: Int, attempt: Int, PartInfo)
   /// An attempt ended with an error of the job, its input or its output.
   case failed(WorkerID, Attempt, MapReduceError)
-  /// A worker leaves for a reason that is its machine's and not the job's.
+  /// A worker leaves because of a fault of its machine, not of the job.
   case resigned(WorkerID, MapReduceError)
-  /// The job's own code ends the worker that runs the attempt, with this record.
+  /// The job's code crashed the worker on this record.
   case trapped(WorkerID, Attempt, BadRecord)
-  /// An attempt ended without a result and through no fault of the job: what it needed could not be
-  /// reached. Or a map's output, which the worker had, cannot be read back. It is tried again, a few
-  /// times.
+  /// An attempt failed through no fault of the job: something it needed was unreachable, or a
+  /// spilled map output cannot be read back. The task is retried a few times.
   case gaveUp(WorkerID, Attempt, MapReduceError)
-  /// A worker has the output of this attempt at a map, and another one cannot fetch it, try as it may.
+  /// Another worker repeatedly failed to fetch this map output from this worker.
   case unreachable(WorkerID, Attempt, MapReduceError)
-  /// A running reduce gets nothing for the output of a map.
+  /// A running reduce is not receiving a map's output.
   case stalled(WorkerID, partition: Int, attempt: Int, map: Int)
-  /// The ledger has the decision, and will for ever.
+  /// The decision is durable in the job log.
   case logged(Decision)
   /// The part has its final name, or is in the store.
   case published(partition: Int)
-  /// Something outside any task failed, or the job is to end.
+  /// Something outside the tasks failed, or the job was cancelled.
   case stopped(MapReduceError)
 }
 
-/// What the coordinator wants done.
+/// An action that the coordinator requests.
 enum CoordinatorEffect {
   case runMap(WorkerID, map: Int, attempt: Int)
   /// `sources` names, for every map, the attempt and the worker to pull from.
@@ -95,11 +93,11 @@ enum CoordinatorEffect {
   case moved(WorkerID, partition: Int, attempt: Int, map: Int, MapSource)
   /// The worker may forget this output.
   case forget(WorkerID, map: Int, attempt: Int)
-  /// The worker must stop this attempt; a report of it no longer counts.
+  /// Tells the worker to stop this attempt. Its report will be ignored.
   case abandon(WorkerID, Attempt)
-  /// Puts a decision into the ledger; answered by `logged`. Decisions keep their order.
+  /// Appends a decision to the job log, in order. Answered by `logged`.
   case log(Decision)
-  /// Gives the elected attempt at a part its final name; answered by `published` or `stopped`.
+  /// Renames the committed attempt to the part's final name. Answered by `published` or `stopped`.
   case publish(partition: Int, attempt: Int)
   /// The worker writes the part that it keeps into the store; answered by `published`, or `failed`.
   case write(WorkerID, partition: Int, attempt: Int)
@@ -107,11 +105,11 @@ enum CoordinatorEffect {
   case spawn
   /// Every part is published. The last effect.
   case complete
-  /// The job cannot go on. The last effect.
+  /// The job has failed. The last effect.
   case fail(MapReduceError)
 }
 
-/// Where the output of a map is.
+/// The location of a map's output.
 struct MapSource: Hashable, Sendable {
   var attempt: Int
   var worker: WorkerID

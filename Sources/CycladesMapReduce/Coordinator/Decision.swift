@@ -1,29 +1,29 @@
-/// What a coordinator must never forget, or do differently when another goes on in its place.
+/// An entry of the job log: a choice that a later coordinator must not forget or make differently.
 ///
-/// Decisions and nothing else: who works on what, progress and silence are found out anew. So a job of
-/// M maps and R parts takes M + R entries of the log, whatever happens to its workers.
+/// Assignments, progress and liveness are not logged, because a new coordinator rediscovers them. A
+/// job of M maps and R parts therefore takes M + R entries, however many workers fail.
 enum Decision: Hashable, Sendable {
-  /// What came of a map task first: every later output must have the same digest.
+  /// The first result of a map task. Every later output must have the same digest.
   case mapped(map: Int, MapReport)
-  /// A record that ended a worker, and is passed over from then on.
+  /// A record that crashed a worker and is skipped from now on.
   case skipped(map: Int, BadRecord)
-  /// The attempt whose file becomes a part, the only one ever.
+  /// The one attempt whose file becomes the part.
   case elected(partition: Int, attempt: Int, PartInfo)
-  /// The job is over; its output is complete, or there is none.
+  /// The job is over, with complete output or none.
   case ended(isComplete: Bool)
 }
 
-/// What is known of a job by its decisions: what a coordinator that takes over starts from.
+/// The state of a job built from its decisions, from which a new coordinator resumes.
 struct JobRecord: Hashable, Sendable {
-  /// What people call it.
+  /// The job's registered name.
   var name: String
-  /// How many coordinators it has had. Only the last one's decisions count.
+  /// The coordinator epoch: the number of coordinators so far. Only the latest may add decisions.
   var incarnation = 0
-  /// The process that asked for it, if it is one that can go on with another coordinator.
+  /// The driver's session if the driver can outlive a coordinator, otherwise 0.
   var session: UInt64 = 0
-  /// Of the maps that are done.
+  /// The reports of finished maps, by map.
   var reports: [Int: MapReport] = [:]
-  /// By map.
+  /// The skipped records, by map.
   var skips: [Int: [BadRecord]] = [:]
   var parts: [Int: ElectedPart] = [:]
   var maps: Int
@@ -36,10 +36,10 @@ struct JobRecord: Hashable, Sendable {
     var info: PartInfo
   }
 
-  /// Whether nothing more is decided about it.
+  /// Whether the job has finished or was cancelled.
   var isOver: Bool { outcome != nil || isCancelled }
 
-  /// How many decisions there are.
+  /// The number of decisions.
   var decisionCount: Int {
     reports.count + skips.values.reduce(0) { $0 + $1.count } + parts.count
       + (outcome == nil ? 0 : 1)
@@ -60,7 +60,7 @@ struct JobRecord: Hashable, Sendable {
 extension Decision {
   init(_ reader: inout PayloadReader) throws {
     switch try reader.number() {
-    // As ledgers of earlier versions have it.
+    // Written only by builds before the first release.
     case 1: self = .mapped(map: try reader.number(), MapReport(digest: try reader.word()))
     case 2:
       self = .elected(
@@ -116,7 +116,7 @@ extension JobRecord {
     writer.put(partitions)
     writer.put(outcome.map { $0 ? 1 : 2 } ?? 0)
     writer.put(isCancelled ? 1 : 0)
-    // In order, so that equal records are equal bytes.
+    // Sorted, so that equal records encode to equal bytes.
     let decisions =
       reports.sorted { $0.key < $1.key }.map { Decision.mapped(map: $0.key, $0.value) }
       + skips.sorted { $0.key < $1.key }.flatMap { map, records in

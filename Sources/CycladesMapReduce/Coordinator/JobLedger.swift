@@ -1,31 +1,31 @@
 public import CycladesReplication
 
-/// The replicated state of jobs: which decisions their coordinators have made.
+/// The job log: a replicated state machine that records the decisions of job coordinators.
 ///
-/// A group of replicas of this machine, run by `Replica` or a `ReplicaHost`, is what `MapReduce.run`
-/// takes as its `ledger`. A coordinator first announces itself, which ends the rights of the one before
-/// it, and learns what was decided; from then on it acts on a decision when the group has it. So
-/// whoever goes on with a job elects no other attempt at a part, and two coordinators that both think
-/// they lead cannot both publish.
+/// Run it in a `Replica` or a `ReplicaHost`, and pass the group to `MapReduce.run` as `ledger`. A
+/// coordinator first announces itself, which fences its predecessor and returns the decisions so
+/// far. After that it acts on a decision only once the group has committed it. A coordinator that
+/// takes over thus never picks a different attempt for a part, and two coordinators that both
+/// believe they lead cannot both publish.
 ///
 ///   announce (job, session) -> record    decide (job, incarnation, decision) -> done | refused
 ///   cancel (job[, incarnation]) -> done  register (node, address) -> done
 ///
-/// A query is answered with all there is.
+/// Every query returns the whole state.
 public struct JobLedger: StateMachine {
   private var jobs: [UInt64: JobRecord] = [:]
-  /// Jobs in order of their first announcement; the oldest are forgotten, ended ones first.
+  /// Jobs in the order of their first announcement. The oldest are evicted, finished ones first.
   private var order: [UInt64] = []
-  /// Where the nodes of a cluster take jobs.
+  /// The address at which each node accepts jobs.
   private var nodes: [UInt64: String] = [:]
 
   /// The most jobs that are remembered.
   private static let jobLimit = 1000
 
-  /// Makes an empty ledger.
+  /// Creates an empty job log.
   public init() {}
 
-  /// What a command or its answer is.
+  /// The first field of a command or reply.
   enum Verb: Int {
     case announce = 1
     case decide, cancel, list
@@ -59,11 +59,11 @@ public struct JobLedger: StateMachine {
         name: try reader.text(), maps: try reader.number(), partitions: try reader.number())
       fresh.session = try reader.word()
       var record = jobs[job] ?? fresh
-      // Who asked may not have heard that it is complete.
+      // The same driver may be reconnecting without having heard that the job completed.
       let isHeard = record.session == 0 || record.session != fresh.session
       record.session = fresh.session
       if record.isCancelled || record.outcome == false || record.outcome == true && isHeard {
-        // The same job, asked for once more after its end.
+        // The same job was submitted again after it ended: start over.
         let incarnation = record.incarnation
         record = fresh
         record.incarnation = incarnation
@@ -84,9 +84,10 @@ public struct JobLedger: StateMachine {
       jobs[job] = record
       writer.put(Verb.done.rawValue)
     case .cancel:
-      // A coordinator says which one it is: when another has taken over, the job is not its own any more.
+      // A coordinator sends its incarnation, so that it cannot cancel a job that another has taken
+      // over.
       let incarnation = try? reader.number()
-      // What has ended stays as it ended.
+      // A finished job keeps its outcome.
       guard let record = jobs[job], record.outcome == nil,
         incarnation == nil || incarnation == record.incarnation
       else {
@@ -101,7 +102,8 @@ public struct JobLedger: StateMachine {
     }
   }
 
-  /// A job that nobody goes on with has no end in the ledger, so ends are not waited for.
+  /// Evicts jobs over the limit. Unfinished jobs are evicted too, since an abandoned job never
+  /// ends.
   private mutating func forget(besides job: UInt64) {
     while order.count > JobLedger.jobLimit,
       let index = order.firstIndex(where: { jobs[$0]?.isOver == true && $0 != job })
@@ -127,10 +129,10 @@ public struct JobLedger: StateMachine {
     return writer.bytes
   }
 
-  /// The state in one part: about a hundred bytes per task of the jobs that are remembered.
+  /// Returns the state as one part, about a hundred bytes per task of the retained jobs.
   public func snapshot() -> any SnapshotSource { WholeSnapshot(encoded) }
 
-  /// Takes a snapshot's only part.
+  /// Restores the state from a snapshot's only part.
   public mutating func restore(_ part: RawSpan) throws {
     let state = try JobLedger.contents(part.copied())
     for (job, record) in state.jobs {
@@ -140,7 +142,7 @@ public struct JobLedger: StateMachine {
     nodes = Dictionary(state.nodes) { $1 }
   }
 
-  /// What an answer to a query says.
+  /// Decodes a snapshot or the reply to a query.
   static func contents(
     _ bytes: [UInt8]
   ) throws -> (jobs: [(UInt64, JobRecord)], nodes: [(UInt64, String)]) {

@@ -8,7 +8,7 @@ internal import CCycladesShuffle
   @usableFromInline let memory: PairMemory
   let valueWords: Int
   private let raw: OpaquePointer
-  /// The first failure; what comes after it is dropped.
+  /// The first failure. Later pairs are dropped.
   private(set) var failure: MapReduceError?
 
   init(valueWords: Int, memory: PairMemory) throws {
@@ -22,7 +22,7 @@ internal import CCycladesShuffle
   deinit { unsafe cyc_shuffle_table_destroy(raw) }
 
   var count: Int { unsafe cyc_shuffle_table_count(raw) }
-  /// What it takes, with what arranging its entries takes on top.
+  /// The memory in use, plus the memory needed to arrange the entries.
   var byteCount: Int { unsafe cyc_shuffle_table_bytes(raw) + count * 32 }
   /// Pairs that were looked up since the table was empty.
   private(set) var pairCount = 0

@@ -1,10 +1,10 @@
 internal import CycladesTransport
 import Glibc
 
-/// Where the sealed blocks of one thread are kept: in memory up to a limit, and then in one file.
-/// What is merged on disk goes into files of its own, which end with it.
+/// Holds one thread's sealed blocks, in memory up to a limit and then in a spill file. Merged runs
+/// get separate files, which are freed with them.
 ///
-/// Files have no name from the moment they exist, so they vanish with the process however it ends.
+/// Files are unlinked on creation, so they disappear however the process ends.
 final class BlockStore {
   let pool: BufferPool
   private let folder: String
@@ -15,18 +15,19 @@ final class BlockStore {
   private(set) var spilledBytes = 0
 
   /// - Parameters:
-  ///   - folder: Where the file is made when it is needed.
-  ///   - limit: The most bytes of blocks in memory.
+  ///   - pool: Provides the buffers for blocks that are read back.
+  ///   - folder: The folder for spill files.
+  ///   - limit: The maximum bytes of blocks in memory.
   init(pool: BufferPool, folder: String, limit: Int) {
     self.pool = pool
     self.folder = folder
     self.limit = limit
   }
 
-  /// A file for blocks that are not to be in memory; it is there as long as one of them is.
+  /// Creates a spill file, which lives as long as any of its blocks.
   func newFile() throws -> SpillFile { try SpillFile(in: folder) }
 
-  /// Keeps a block: in the file that is named, or else in memory if there is room.
+  /// Stores a block in the given file. Without one, the block stays in memory if there is room.
   func keep(_ frame: Bytes, in named: SpillFile? = nil) throws -> StoredBlock {
     if named == nil && residentBytes + frame.byteCount <= limit {
       residentBytes += frame.byteCount
@@ -39,14 +40,14 @@ final class BlockStore {
     return .spilled(file, offset: offset, byteCount: frame.byteCount)
   }
 
-  /// Keeps a block that can be had again from elsewhere, in memory that nothing else may need soon.
+  /// Keeps a block that can be fetched again, but only while memory is at most half full.
   func keepIfRoom(_ frame: Bytes) -> StoredBlock? {
     guard residentBytes + frame.byteCount <= limit / 2 else { return nil }
     residentBytes += frame.byteCount
     return .resident(frame)
   }
 
-  /// Gives the room of a block back. Room in a file comes back with its end.
+  /// Releases a block's memory. Disk space is freed when the whole file is closed.
   func release(_ block: StoredBlock) {
     if case .resident(let frame) = block { residentBytes -= frame.byteCount }
   }
@@ -77,7 +78,7 @@ enum StoredBlock {
   }
 }
 
-/// A file without a name, appended to by one thread and read by any.
+/// An unlinked file, appended to by one thread and read by any.
 final class SpillFile {
   private let path: String
   private let file: Int32
@@ -108,7 +109,7 @@ final class SpillFile {
     return offset
   }
 
-  /// Some bytes as an array, for those that do not work on blocks.
+  /// Reads a range of the file into an array.
   func bytes(at offset: Int, count: Int) throws -> [UInt8] {
     try unsafe [UInt8](unsafeUninitializedCapacity: count) { room, done in
       while done < count {

@@ -9,19 +9,19 @@ import Glibc
   private let merge: OpaquePointer
   private let runs: [[StoredBlock]]
   private var nextBlock: [Int]
-  /// The merge reads them in place.
+  /// The current block of each run, which the merge reads in place.
   private var blocks: [Block?]
   private let pool: BufferPool
   private let batch: UnsafeMutablePointer<cyc_shuffle_record>
   private var next = 0
   private var filled = 0
-  /// The group's bytes, copied because the block they came from may be gone before the group ends.
+  /// A copy of the group's key, because its block may be released before the group ends.
   private var key: UnsafeMutableRawBufferPointer
   private var keyByteCount = 0
   private var groupByteCount = 0
   private var hasGroup = false
   private var value = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
-  /// For keys with an order: how many bytes of one name its group.
+  /// For secondary sort: returns the length of a key's group prefix.
   private let groupLength: ((RawSpan) -> Int)?
 
   /// Merges runs; equal keys come in order of the runs. `valueBytes` is 0 when values have a length.
@@ -48,7 +48,7 @@ import Glibc
     unsafe key.deallocate()
   }
 
-  /// Gives every hungry run its next block.
+  /// Gives the next block to every run that has used up its current one.
   private func feed() throws {
     while true {
       let hungry = unsafe Int(cyc_shuffle_merge_hungry(merge))
@@ -73,7 +73,7 @@ import Glibc
   private static let malformed = MapReduceError(
     .protocolViolation, "the records of a shuffle block are malformed")
 
-  /// Whether a record is at hand; takes the next batch when the last is used up.
+  /// Whether another record is available. Fetches the next batch if needed.
   private func hasRecord() throws -> Bool {
     if next < filled { return true }
     next = 0
@@ -196,7 +196,7 @@ struct StagedRecords: RecordSource {
   var count: Int
   var byteCount: Int
 
-  /// Asked once: all records go into one block, so the first is as large as all.
+  /// Returns the size of all records, so that they go into a single block.
   func byteCount(ofRecord index: Int) -> Int { byteCount }
 
   func write(_ range: Range<Int>, to out: UnsafeMutableRawPointer, capacity: Int) -> WrittenRecords

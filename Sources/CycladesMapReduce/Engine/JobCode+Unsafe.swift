@@ -16,8 +16,8 @@
   let makeTask: @Sendable ([String]) throws -> TaskCode
   /// Writes the text of an encoded key.
   let writeKey: @Sendable (RawSpan, inout ByteWriter) throws -> Void
-  /// The arguments of the next round, of those of this one and the lines it wrote; nil for jobs that do
-  /// not iterate.
+  /// Computes the next round's arguments from this round's arguments and output. Nil unless the job
+  /// is iterative.
   let next: (@Sendable ([String], [String]) throws -> [String])?
 
   @usableFromInline init<Job: MapReduceJob>(
@@ -101,9 +101,9 @@
   }
 }
 
-/// A job's value and a byte, so that the variable is never empty: ThreadSanitizer takes a change of an
-/// empty one for a write to what follows in memory, which another thread may own. The program
-/// `Tests/Sanitizers/stateless.swift` shows it.
+/// A job's value plus one byte, so that the variable never has size zero. ThreadSanitizer treats a
+/// mutation of an empty variable as a write to the memory after it, which another thread may own.
+/// `Tests/Sanitizers/stateless.swift` reproduces this.
 @usableFromInline struct JobState<Job> {
   @usableFromInline var job: Job
   @usableFromInline let end: UInt8 = 0
@@ -113,14 +113,14 @@
 
 /// The code of one task; holds the job's value, so it belongs to one thread.
 @usableFromInline @safe struct TaskCode {
-  /// Maps the records of a window of input, which has 16 readable bytes behind it.
+  /// Maps the records of a window of input, which is followed by 16 readable bytes.
   let map: (UnsafeRawBufferPointer, MapWork) throws -> Void
   let reduce: ReduceCode
-  /// Writes the output of up to so many groups of a merge; false when there are no more.
+  /// Writes the output of at most the given number of merged groups. Returns false after the last.
   let merge: (GroupCursor, Int, inout ReduceOutput) throws -> Bool
   /// The job's own partitioning, if it has one.
   let choose: ((RawSpan, Int) -> Int)?
-  /// How many bytes of a key name its group; nil for all.
+  /// Returns the length of a key's group prefix. Nil if the whole key is the group.
   let groupLength: ((RawSpan) -> Int)?
 
   @usableFromInline init(
@@ -136,7 +136,7 @@
   }
 }
 
-/// What a reduce does with what it receives.
+/// How a reduce processes its input.
 @usableFromInline enum ReduceCode {
   /// Fold partial values into a table; write its entries, a batch at a time.
   case folding(
@@ -146,7 +146,8 @@
   case merging
 }
 
-/// How a job chooses partitions: as it says; by the group of a key that has an order; else by hash.
+/// Returns the job's own partitioner, or a hash of the group prefix for secondary sort, or nil to
+/// hash the whole key.
 @inlinable func chooser<Job: MapReduceJob>(_ job: Job) -> ((RawSpan, Int) -> Int)? {
   if let partitioner = job.partitioner { return partitioner }
   guard Job.Key.hasOrder else { return nil }
@@ -211,7 +212,7 @@
   try work.windowDone(records: records, overflowed: emitter.flush())
 }
 
-/// Folds the batch's values into the table. `partial`: they were folded before.
+/// Folds the batch's values into the table. `partial` says that they are already partial results.
 @inlinable func combinePairs<Combine: Combiner>(
   _: Combine.Type, _ count: Int, _ table: AggregationTable, partial: Bool
 ) {
@@ -235,7 +236,7 @@
   }
 }
 
-/// Replaces the batch's values by what they count for, as the table would have.
+/// Applies `Combine.initial` to the batch's values, as the table would have.
 @inlinable func initialValues<Combine: Combiner>(
   _: Combine.Type, _ count: Int, _ memory: PairMemory
 ) {

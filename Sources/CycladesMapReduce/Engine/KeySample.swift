@@ -2,11 +2,11 @@ internal import CycladesTransport
 
 /// Finds the keys that divide a job's pairs into parts of about the same number.
 ///
-/// The first records of splits all over the input are mapped, and of their keys, in order, those at
-/// equal distances are taken. The sample depends on the input alone, so every run of a job cuts alike.
-/// Model: the sampling pass of TeraSort (O. O'Malley, 2008).
+/// It maps the first records of splits spread over the input, sorts their keys and takes evenly
+/// spaced ones. The sample depends only on the input, so every run gets the same boundaries. Model:
+/// the sampling pass of TeraSort (O. O'Malley, 2008).
 struct KeySample {
-  /// Splits looked at, and bytes of records of each: more only where a record is larger.
+  /// The number of splits sampled, and the bytes read from each unless a record is larger.
   private static let splits = 48
   private static let bytesPerSplit = 128 << 10
   /// Bytes of pairs after which no more are taken.

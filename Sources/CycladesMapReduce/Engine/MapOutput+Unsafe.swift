@@ -1,7 +1,7 @@
 internal import CCycladesShuffle
 internal import CycladesTransport
 
-/// What names a map output: one attempt at one map task of one job.
+/// Identifies a map output: one attempt at one map task of one job.
 struct MapAttempt: Hashable, Sendable {
   var job: UInt64
   var map: Int
@@ -10,8 +10,8 @@ struct MapAttempt: Hashable, Sendable {
 
 /// The sealed blocks of a task, per partition in order, ready to be sent as they are.
 ///
-/// A reduce that has more than fits into memory writes its sorted runs as such an output too, of one
-/// partition and straight to disk: one format, and checksums wherever bytes were out of sight.
+/// A reduce that spills writes its sorted runs in the same form, as one partition on disk, so that
+/// spilled data has checksums too.
 final class MapOutput {
   let name: MapAttempt
   let partitionCount: Int
@@ -27,11 +27,11 @@ final class MapOutput {
   private let file: SpillFile?
   private var runs = 0
 
-  /// Room behind the records of a block: 16 bytes for readers, and what makes a frame a multiple of 8.
+  /// Padding after a block's records: 16 bytes for readers, plus alignment of the frame to 8 bytes.
   private static let tail = 16 + 7
   private static let headerSize = MemoryLayout<cyc_shuffle_header>.size
 
-  /// - Parameter file: Takes all blocks; without one they stay in memory while there is room.
+  /// With a `file`, all blocks go to it. Otherwise they stay in memory while there is room.
   init(_ name: MapAttempt, partitions: Int, memory: TaskMemory, file: SpillFile? = nil) {
     self.name = name
     store = memory.store

@@ -11,9 +11,8 @@ final class MapTask {
   private var reader: SplitReader
   private let isWatched: Bool
 
-  /// - Parameters:
-  ///   - skips: Records that ended a worker before.
-  ///   - isWatched: Whether the process is to say which record ends it, see `LastWords`.
+  /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `isWatched`
+  /// enables tracking the current record for a `CrashReport`.
   init(
     _ name: MapAttempt, _ split: InputSplit, code: JobCode, setup: JobSetup, memory: TaskMemory,
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
@@ -35,7 +34,8 @@ final class MapTask {
     reader = SplitReader(split, format: code.format, region: memory.window, files: files)
   }
 
-  /// Sends a key where the store has it. One without a text, which fails the reduce, may go anywhere.
+  /// Partitions keys by store shard. A key that has no text may go anywhere, because its reduce
+  /// fails.
   ///
   /// The task memory keeps this closure in its pair log, so capturing the memory would be a retain cycle.
   private static func shardChooser(
@@ -52,7 +52,7 @@ final class MapTask {
   var counters: MapCounters { work.counters }
   var badRecords: [BadRecord] { work.badRecords }
 
-  /// Maps one window; false at the end of the split. Throws `InputNotReady` while input is on its way.
+  /// Maps one window. Returns false at the end of the split. May throw `InputNotReady`.
   func step() throws -> Bool {
     try unsafe reader.withNextWindow { window in
       work.beginWindow(at: reader.position, byteCount: window.count)
@@ -61,7 +61,7 @@ final class MapTask {
     }
   }
 
-  /// Goes on with another split, as part of the same task.
+  /// Continues the same task with another split.
   func go(on split: InputSplit) {
     reader = SplitReader(split, format: format, region: memory.window, files: files)
   }
@@ -77,7 +77,7 @@ final class MapTask {
   }
 }
 
-/// What every task of a job must know.
+/// The settings that every task of a job needs.
 struct JobSetup: Hashable, Sendable {
   var name: String
   var version: Int
@@ -87,9 +87,9 @@ struct JobSetup: Hashable, Sendable {
   var format = OutputFormat.text
   var compression = OutputCompression.none
   var syncs = true
-  /// The keys between the parts of a total order; empty for all others.
+  /// The partition boundaries of a total order. Empty for other orders.
   var boundaries: [[UInt8]] = []
-  /// Describes the store that the parts go into, to those who write there; empty for a folder.
+  /// The encoded description of the output store. Empty if the output is a folder.
   var store: [UInt8] = []
   /// Whether blocks are compressed on their way between workers.
   var packsShuffle = false

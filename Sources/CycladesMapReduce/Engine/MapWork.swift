@@ -1,9 +1,9 @@
-/// One map task as the job's code sees it: where pairs go, and what is counted.
+/// The state of a map task that the job's code writes to: buffered pairs and counters.
 ///
-/// A combining task starts with the table. When the first hundred thousand pairs fold into hardly
-/// fewer keys, the rest of the task goes past the table into the log: looking up what is never there
-/// costs more than sending it. Both, and flushing when memory is full, depend on the input alone, so
-/// a repeated task writes the same bytes; given as much memory, or `MemoryShare.ample`.
+/// A combining task starts with the aggregation table. If the first 100,000 pairs barely combine,
+/// the rest bypass the table and go to the pair log, because lookups that always miss cost more
+/// than they save. This choice and the flush points depend only on the input, so a repeated task
+/// writes the same bytes, provided it has the same memory budget or at least `MemoryShare.ample`.
 @usableFromInline final class MapWork {
   @usableFromInline let memory: PairMemory
   @usableFromInline let table: AggregationTable?
@@ -17,16 +17,17 @@
 
   private let output: MapOutput
   private let badRecordLimit: Int
-  /// Records that ended a worker before, and whether there are any.
+  /// Records that crashed an earlier attempt.
   private let skips: [BadRecord]
   @usableFromInline let hasSkips: Bool
 
-  /// Pairs after which the table has to have paid, and the least it must save.
+  /// The number of pairs after which the table is judged, and the pairs per key it needs to stay in
+  /// use.
   private static let trial = 100_000
   private static let leastGain = 1.3
-  /// Bytes of table and log after which they are written to blocks: what there is, up to where the
-  /// system's clearing of fresh pages costs more than combining further saves; and before the index of
-  /// a table of counts doubles once more, to what no cache holds.
+  /// The size of table and log that triggers a flush to blocks. It is capped at `flushLimit`:
+  /// beyond that, zeroing fresh pages costs more than further combining saves, and the index of a
+  /// table of counts would double to a size that no cache holds.
   private let flushBytes: Int
   static let flushLimit = 112 << 20
   private let partitioner: Partitioner
@@ -60,8 +61,8 @@
     counters.inputBytes += byteCount
   }
 
-  /// Counts a record that threw; throws when there are too many, and when it is the input and not the record
-  /// that the job cannot read.
+  /// Counts a bad record. Throws if there are too many, or if the error says that the whole input
+  /// is unreadable.
   @usableFromInline func recordFailed(
     _ error: any Error, _ record: RawSpan, at offset: Int
   ) throws {
@@ -78,13 +79,13 @@
     throw tooManyBadRecords(counters.badRecords, limit: badRecordLimit, position, error)
   }
 
-  /// Counts a record as bad that lacks the quote which ends its last field.
+  /// Counts a record with an unterminated quoted field as bad.
   @usableFromInline func recordIsOpen(_ record: RawSpan, at offset: Int) throws {
     let error = MapReduceError(.job, "a quoted field has no end before that of the file")
     try recordFailed(error, record, at: offset)
   }
 
-  /// Counts a record as bad that ended a worker before; false for all others.
+  /// If the record crashed an earlier attempt, counts it as bad and returns true.
   @usableFromInline func passOver(_ record: RawSpan, at offset: Int) throws -> Bool {
     let skip = skips.first {
       $0.offset == position.offset + offset && $0.path.utf8.elementsEqual(position.path.utf8)
@@ -94,7 +95,7 @@
     return true
   }
 
-  /// Called after each window, when all its pairs were handed on.
+  /// Called after each window, once all its pairs are drained.
   @usableFromInline func windowDone(records: Int, overflowed: Bool) throws {
     counters.records += records
     if let failure = table?.failure ?? log?.failure { throw failure }
@@ -108,7 +109,7 @@
     if (table?.byteCount ?? 0) + (log?.byteCount ?? 0) > flushBytes { try flush() }
   }
 
-  /// What the job's own code counted; asked once, at the end.
+  /// Returns the job's own counters. Call it once, at the end.
   func takeJobCounters() -> [Int] { memory.takeCounters() }
 
   /// Writes everything that is pending to blocks: table entries, then logged pairs.
@@ -129,27 +130,27 @@
   }
 }
 
-/// What a map task counted.
+/// The counters of a map task.
 struct MapCounters: Hashable, Sendable {
   var records = 0
   var badRecords = 0
   /// Pairs emitted, before any were combined.
   var pairs = 0
   var inputBytes = 0
-  /// What the job's own code counted, by the index of its counters.
+  /// The job's own counters, by index.
   var job: [Int] = []
 }
 
-/// A record that threw: where it lies, so that it can be looked at, and why.
+/// A record on which `map` threw or crashed: its location and the reason.
 struct BadRecord: Hashable, Sendable {
   var path: String
-  /// Of the record's first byte; in compressed files, of the bytes that come out.
+  /// The offset of the record's first byte. For a compressed file, it is in the decompressed data.
   var offset: Int
   var byteCount: Int
   var reason: String
 }
 
-/// A place in the input, for errors.
+/// A position in the input, for error messages.
 @usableFromInline struct InputPosition: CustomStringConvertible, Sendable {
   var path: String
   var offset: Int

@@ -4,7 +4,7 @@
 ///   blocks   map outputs that are kept in memory; the others are spilled      3/8
 ///   pieces   blocks read back from disk or from other workers for a merge     1/8
 ///
-/// The rest is windows, text on its way out, and the steps in which memory grows.
+/// The rest covers input windows, output buffers and allocation granularity.
 struct MemoryShare: Hashable, Sendable {
   let byteCount: Int
 
@@ -12,7 +12,7 @@ struct MemoryShare: Hashable, Sendable {
   /// at `MapWork.flushLimit`, and blocks have their full size.
   static let ample = 300 << 20
 
-  /// Refuses what no process can be given.
+  /// Throws if a budget is out of range.
   static func check(budget: Int, least: Int = 64 << 20) throws {
     guard (least...1 << 44).contains(budget) else {
       throw MapReduceError(.usage, "memory must be \(least >> 20) MiB to 16 TiB")

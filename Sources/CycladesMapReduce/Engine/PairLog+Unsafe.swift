@@ -26,7 +26,7 @@ internal import CCycladesShuffle
   deinit { unsafe cyc_shuffle_log_destroy(raw) }
 
   var count: Int { unsafe cyc_shuffle_log_count(raw) }
-  /// What it takes, with what sorting it takes on top.
+  /// The memory in use, plus the memory needed to sort the pairs.
   var byteCount: Int { unsafe cyc_shuffle_log_bytes(raw) + count * 32 }
   func reset() { unsafe cyc_shuffle_log_reset(raw) }
 
@@ -52,11 +52,11 @@ internal import CCycladesShuffle
 }
 
 extension PairLog {
-  /// So many keys that divide all there are into equal shares, in order; of long ones the start,
-  /// which divides as well. Without any pair they are empty, and all that comes lies behind them.
+  /// Returns `count` sorted keys that divide the logged pairs into equal shares.
   ///
-  /// - Parameter groupLength: for keys with an order, how many bytes of one name its group, which must not be
-  ///   divided.
+  /// Long keys are truncated, which still gives valid boundaries. If the log is empty, so are the
+  /// keys. For secondary sort, `groupLength` cuts each key to its group prefix, so that no group is
+  /// divided.
   func sortedKeys(at count: Int, groupLength: ((RawSpan) -> Int)?) throws -> [[UInt8]] {
     _ = try arrange(sorted: true)
     guard self.count > 0 else { return Array(repeating: [], count: count) }
@@ -77,7 +77,7 @@ extension PairLog {
       }
       if key != keys.last { keys.append(key) }
     }
-    // Fewer different keys than parts: the parts behind the last boundary stay empty.
+    // With fewer distinct keys than parts, repeat the last boundary. The extra parts stay empty.
     while let last = keys.last, keys.count < count { keys.append(last) }
     return keys
   }

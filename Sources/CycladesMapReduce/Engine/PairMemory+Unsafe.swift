@@ -2,7 +2,7 @@
 @usableFromInline @safe final class PairMemory {
   @usableFromInline static let capacity = 64
 
-  /// Bytes of copied keys and values after which a batch is handed on with fewer pairs.
+  /// The size of copied keys and values at which a batch is drained early.
   @usableFromInline static let batchBytes = 1 << 20
 
   /// The most bytes of keys, and of values, that one batch may hold; so no pair can be larger.
@@ -11,11 +11,11 @@
   @usableFromInline let keys: UnsafeMutablePointer<UnsafePointer<UInt8>?>
   @usableFromInline let lengths: UnsafeMutablePointer<UInt32>
   @usableFromInline let valueLengths: UnsafeMutablePointer<UInt32>
-  /// What the job counts in the task that runs.
+  /// The job's own counters for the running task.
   @usableFromInline let counters: UnsafeMutablePointer<Int>
   /// Where the table keeps the value of each key of the batch.
   @usableFromInline let places: UnsafeMutablePointer<UnsafeMutablePointer<UInt64>?>
-  /// The record that is being mapped, for whoever asks after the process was ended by it.
+  /// The record that is being mapped, for the crash handler.
   @usableFromInline let record: UnsafeMutablePointer<UnsafePointer<UInt8>?>
   @usableFromInline let keyRegion: Region
   @usableFromInline let valueRegion: Region
@@ -51,7 +51,7 @@
 
   func count(_ index: Int, _ amount: Int) { unsafe counters[index] &+= amount }
 
-  /// The job's counters, which start again at zero.
+  /// Returns the job's counters and resets them to zero.
   func takeCounters() -> [Int] {
     let taken = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))
     unsafe counters.update(repeating: 0, count: JobCounter.limit)

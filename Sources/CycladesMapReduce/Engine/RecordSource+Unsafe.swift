@@ -1,14 +1,15 @@
 internal import CCycladesShuffle
 
-/// What arranged records can be written from: a table, a log, or a batch of a merge.
+/// A source of arranged records: a table, a log, or a batch of a merge.
 protocol RecordSource {
-  /// Writes records of the range, in arranged order, while they fit. None: the first does not fit.
+  /// Writes as many records of the range as fit, in arranged order. Writes none if the first does
+  /// not fit.
   func write(_ range: Range<Int>, to out: UnsafeMutableRawPointer, capacity: Int) -> WrittenRecords
   /// The encoded size of one record.
   func byteCount(ofRecord index: Int) -> Int
 }
 
-/// Which partition keys go to, as the C core asks it.
+/// Assigns keys to partitions, in the form that the C core calls.
 @safe final class Partitioner {
   let count: Int
   let raw: UnsafeMutablePointer<cyc_shuffle_partitioner>
@@ -16,7 +17,8 @@ protocol RecordSource {
   private let boundaryBytes: UnsafeMutableBufferPointer<UInt8>
   private let choose: ((RawSpan, Int) -> Int)?
 
-  /// By `boundaries`, unless there are none; else by `choose`, unless it is nil; else by hash.
+  /// Partitions by `boundaries` if there are any, otherwise by `choose` if it is set, otherwise by
+  /// hash.
   init(count: Int, boundaries keys: [[UInt8]], choose: ((RawSpan, Int) -> Int)?) {
     self.count = count
     self.choose = keys.isEmpty ? choose : nil

@@ -9,8 +9,8 @@ internal import CycladesTransport
 ///   folding   blocks -> table --full--> sorted run ─┐
 ///   merging   blocks = sorted runs ──full──> merge ─┴─> runs ──> merge ──> part
 ///
-/// A merged run has a level above those it was made of, and only the lowest levels are merged: to
-/// merge all there is each time would write the first records over and over.
+/// A merged run is one level above its inputs, and only the lowest levels are merged. Merging all
+/// runs each time would rewrite the earliest records over and over.
 final class ReduceTask {
   private let memory: TaskMemory
   private let code: TaskCode
@@ -20,7 +20,7 @@ final class ReduceTask {
   private let alone: Partitioner
   private let name: MapAttempt
   private var state: State
-  /// What did not fit into memory.
+  /// The runs spilled from the table.
   private var spilled: MapOutput?
 
   private enum State {
@@ -31,16 +31,16 @@ final class ReduceTask {
     case done
   }
 
-  /// Of a merge: the runs in order, whose levels never rise, and what holding them takes.
+  /// The runs to merge, in order and with non-increasing levels, and the memory that they hold.
   private var runs: [Run] = []
   private var heldBytes = 0
   private var lastRun: (map: Int, run: Int)?
 
   private struct Run {
     var blocks: [StoredBlock]
-    /// What holding it takes: its blocks, or one at a time of those on disk.
+    /// The memory that the run holds: all its blocks, or one block if it is on disk.
     var heldBytes: Int
-    /// How often it was merged, and the file that it shares with those of its level.
+    /// The number of merges that produced the run, and the file that all runs of this level share.
     var level = 0
     var file: SpillFile?
   }
@@ -126,7 +126,7 @@ final class ReduceTask {
         for index in 0..<count {
           unsafe pairs.keys[index] = batch[index].key
           unsafe pairs.lengths[index] = batch[index].key_length
-          // Values lie at any address in a block and are words in the table.
+          // Values are unaligned in a block, but the table needs aligned words.
           unsafe (pairs.valueRegion.start + index * valueBytes).copyMemory(
             from: batch[index].value, byteCount: valueBytes)
         }
@@ -148,7 +148,8 @@ final class ReduceTask {
     table.reset()
   }
 
-  /// Makes one run on disk of the last ones: whole levels, as few as give half of the memory back.
+  /// Merges the newest runs into one on disk, taking the fewest whole levels that free half the
+  /// memory.
   private func mergeRuns() throws {
     var (first, level, freed) = (runs.count, 0, 0)
     while first > 0, freed < heldBytes / 2 || runs[first - 1].level == level {
@@ -221,6 +222,6 @@ final class ReduceTask {
     return more
   }
 
-  /// What the job's own code counted; asked once, at the end.
+  /// Returns the job's own counters. Call it once, at the end.
   func takeJobCounters() -> [Int] { memory.pairs.takeCounters() }
 }

@@ -1,9 +1,9 @@
 internal import CycladesTransport
 
-/// What the tasks of one worker use one after the other, so that only the first takes page faults.
+/// Memory that a worker reuses for successive tasks, so that only the first pays for page faults.
 final class TaskMemory {
   let pairs: PairMemory
-  /// The input window, and text on its way out.
+  /// The input window and the output buffers.
   let window: Region
   let text: Region
   let keyText: Region
@@ -29,7 +29,7 @@ final class TaskMemory {
     guard text.ensure(1 << 16), keyText.ensure(1 << 16) else { throw outOfMemory(1 << 16) }
   }
 
-  /// An empty table for values of so many words.
+  /// Returns an empty table for values of `valueWords` words.
   func emptyTable(valueWords: Int) throws -> AggregationTable {
     if let table, table.valueWords == valueWords, table.failure == nil {
       table.reset()

@@ -3,10 +3,10 @@ struct InputSegment: Hashable, Sendable {
   var path: String
   var offset: Int
   var byteCount: Int
-  /// The size of the whole file when the job was planned. What is appended later is not read; a file
-  /// that got shorter is an error.
+  /// The size of the whole file when the job was planned. Data appended later is not read, and
+  /// truncation is an error.
   var fileByteCount: Int
-  /// Of the file on its machine when the job was planned: who finds the same at the path has the file.
+  /// The file's identity when the job was planned, to detect that it was replaced.
   var identity = FileIdentity()
 
   var coding: InputCoding { InputCoding(path: path) }
@@ -20,8 +20,8 @@ struct InputSplit: Hashable, Sendable {
 
 /// The input of a job, cut into splits.
 ///
-/// The cut depends on the files and the split size alone, never on the number of workers: it decides
-/// in which order values meet.
+/// The splits depend only on the files and the split size, never on the number of workers, because
+/// they determine the order in which values are combined.
 struct InputPlan: Sendable {
   private(set) var splits: [InputSplit] = []
   private(set) var fileCount = 0
@@ -32,7 +32,7 @@ struct InputPlan: Sendable {
   private var open = InputSplit(segments: [])
   private var openBytes = 0
 
-  /// The parts of an output whose number nobody chose; decided by the input alone as well.
+  /// The default number of output parts, which also depends only on the input.
   var partitions: Int { min(max(4, byteCount >> 26), 1024) }
 
   /// Plans files that were found by `InputFiles`.
@@ -52,7 +52,8 @@ struct InputPlan: Sendable {
     var offset = 0
     while offset < file.byteCount {
       var length = min(file.byteCount - offset, splitBytes - openBytes)
-      // A cut lies between records; what is left of a file may be no whole record, which its reader says.
+      // Cut at a record boundary. A partial record at the end of the file is reported by the
+      // reader.
       if offset + length < file.byteCount { length = max(unit, length / unit * unit) }
       length = min(length, file.byteCount - offset)
       open.segments.append(
@@ -65,7 +66,7 @@ struct InputPlan: Sendable {
     }
   }
 
-  /// A file that cannot be cut is a split of its own, unless it is small.
+  /// Adds a file that cannot be split. It shares a split with others only if it is small.
   private mutating func addWhole(_ file: InputFile) {
     if openBytes + file.byteCount > splitBytes { closeSplit() }
     open.segments.append(
@@ -90,15 +91,15 @@ struct InputFile: Hashable, Sendable {
   var identity = FileIdentity()
 }
 
-/// Finds the files that paths stand for.
+/// Expands input paths to files.
 ///
-/// A path is a file, a folder (all regular files below it, in byte order of their paths) or a pattern
-/// with `*`, `?` or `[…]`. Order of paths and of what they stand for is kept. Links are followed, and a
-/// file that is named or linked twice is read twice; a link to a folder that it is in is refused.
+/// A path is a file, a folder (all regular files below it, in byte order of their paths) or a glob
+/// pattern with `*`, `?` or `[…]`. The order of the paths is preserved. Links are followed, a file
+/// that is reached twice is read twice, and a link cycle is an error.
 ///
-/// Names in folders, and such that a pattern stands for, are passed over when they begin with `.` or `_`, as by
-/// Hadoop and Spark, and the manifests of jobs: so the output of a job can be the input of another, once it is
-/// complete. A folder with that of a job that runs, or did not end, is refused.
+/// In folders and glob matches, job manifests and names that begin with `.` or `_` are skipped, as
+/// in Hadoop and Spark. The output of a finished job can thus be the input of another. The output
+/// of a running or unfinished job is rejected.
 enum InputFiles {
   static func find(_ paths: [String]) throws -> [InputFile] {
     var files: [InputFile] = []
@@ -122,7 +123,7 @@ enum InputFiles {
     return files
   }
 
-  /// What a pattern stands for, but for what is no input.
+  /// Expands a pattern, leaving out the names that are not input.
   private static func expand(_ pattern: String) throws -> [String] {
     var folders: Set<String> = []
     return try PathPattern.expand(pattern).filter { match in
@@ -134,11 +135,11 @@ enum InputFiles {
     }
   }
 
-  /// What lies at a path that the system gave.
+  /// Returns the status of a path that came from a folder listing.
   private static func status(_ path: String) throws -> Files.Status {
     if let status = Files.status(path) { return status }
     let error = Files.failed(.input, "read input", path)
-    // Bytes that are not UTF-8 have become this on the way, so nothing is found under the name.
+    // Invalid UTF-8 in the name was decoded to U+FFFD, so the lookup failed.
     guard path.contains("\u{FFFD}") else { throw error }
     throw MapReduceError(.input, "cannot read input '\(path)': its name is not UTF-8; rename it")
   }
@@ -164,11 +165,12 @@ enum InputFiles {
     return InputFile(path: path, byteCount: status.byteCount, identity: status.identity)
   }
 
-  /// - Parameter way: The folders that led here, itself the last, whatever they are called.
+  /// Adds a folder recursively. `way` holds the identities of the folder and its ancestors, to
+  /// detect cycles.
   private static func addFolder(
     _ folder: String, _ way: [UInt64], to files: inout [InputFile]
   ) throws {
-    // Before its names are read: a job may end meanwhile.
+    // Check before listing: a job that finishes in between could leave the listing incomplete.
     try OutputFolder.checkEnd(in: folder)
     guard let names = Files.names(in: folder) else {
       throw Files.failed(.input, "read input folder", folder)

@@ -5,18 +5,18 @@ import Glibc
   internal import CZstd
 #endif
 
-/// How a file's bytes become input.
+/// The compression of an input file.
 enum InputCoding: Int, Hashable, Sendable {
   case plain, gzip, zstd
 
-  /// By the end of the path, in capitals or not.
+  /// Chooses by file extension, ignoring case.
   init(path: String) {
     let end = path.suffix(4).lowercased()
     self = end.hasSuffix(".gz") ? .gzip : end == ".zst" ? .zstd : .plain
   }
 
-  /// The program that text was compressed with which begins like this but is not named so, and what to do
-  /// about a file of it; nil for text as it is.
+  /// Detects compressed data by its magic number. Returns the compressor's name and advice for the
+  /// user, or nil for plain text.
   static func hidden(in start: [UInt8]) -> (program: String, advice: String)? {
     if start.starts(with: [0x1F, 0x8B, 0x08]) { return ("gzip", "let its name end in '.gz'") }
     if start.starts(with: [0x28, 0xB5, 0x2F, 0xFD]) {
@@ -29,7 +29,7 @@ enum InputCoding: Int, Hashable, Sendable {
     return nil
   }
 
-  /// Whether this build can read it.
+  /// Whether this build has the Compression trait.
   static var isCompressionBuilt: Bool {
     #if Compression
       true
@@ -39,12 +39,12 @@ enum InputCoding: Int, Hashable, Sendable {
   }
 }
 
-/// Says that input is on its way: whoever reads asks again later, and nothing has changed.
+/// Thrown when input has not arrived yet. No state has changed, and the caller retries later.
 struct InputNotReady: Error {}
 
-/// Where the bytes of input files are.
+/// A provider of input files.
 protocol FileSource: AnyObject {
-  /// Opens the file of a segment, as it is.
+  /// Opens the file of a segment, without decompressing it.
   func open(_ segment: InputSegment) throws -> any InputStream
 }
 
@@ -53,13 +53,13 @@ final class LocalFiles: FileSource {
   func open(_ segment: InputSegment) throws -> any InputStream { try PlainStream(segment) }
 }
 
-/// The bytes of an input file from front to back: as they are, or decompressed.
+/// The bytes of an input file, raw or decompressed.
 protocol InputStream: AnyObject {
-  /// Reads up to `count` bytes of what begins at `offset`; 0 only at the end. A decompressing stream is
-  /// always asked for what follows what it gave before. May throw `InputNotReady`.
+  /// Reads up to `count` bytes at `offset`, and returns 0 only at the end. A decompressing stream
+  /// must be read sequentially. May throw `InputNotReady`.
   func read(into start: UnsafeMutableRawPointer, count: Int, at offset: Int) throws -> Int
 
-  /// Called when everything was read; throws when the file was written anew meanwhile.
+  /// Called after the last read. Throws if the file was rewritten meanwhile.
   func finish() throws
 }
 
@@ -73,7 +73,7 @@ final class PlainStream: InputStream {
     file = try Files.openInput(segment.path, segment.identity)
   }
 
-  /// Reads a file that somebody else has opened, and closes it at the end.
+  /// Takes ownership of an open file descriptor.
   init(_ segment: InputSegment, file: Int32) {
     self.segment = segment
     self.file = file
@@ -93,7 +93,7 @@ final class PlainStream: InputStream {
 }
 
 #if Compression
-  /// What both decompressors share: compressed bytes at hand.
+  /// The input buffer of a decompressor.
   private struct CompressedInput {
     let file: any InputStream
     let path: String
@@ -107,7 +107,7 @@ final class PlainStream: InputStream {
       self.path = path
     }
 
-    /// Reads more when all is used up; false at the end of the file.
+    /// Refills the buffer if it is empty. Returns false at the end of the file.
     mutating func fill() throws -> Bool {
       if next < filled { return true }
       let position = offset
@@ -121,7 +121,7 @@ final class PlainStream: InputStream {
       return count > 0
     }
 
-    /// Passes over zeros; false when nothing else is at hand.
+    /// Skips zero bytes. Returns false if that empties the buffer.
     mutating func skipZeros() -> Bool {
       while next < filled && bytes[next] == 0 { next += 1 }
       return next < filled
@@ -133,11 +133,12 @@ final class PlainStream: InputStream {
     }
   }
 
-  /// gzip, of one or more members; behind them may be zeros, which tapes and copies of disks add.
+  /// Decompresses one or more gzip members. Zero padding, which tapes and disk images add, is
+  /// ignored.
   @safe final class GzipStream: InputStream {
     private var input: CompressedInput
     private var state = unsafe z_stream()
-    /// At the start as well: a file without a member is none that gzip wrote.
+    /// Initially true, because a valid file has at least one member.
     private var isInsideMember = true
     private var isBehindMember = false
 
@@ -187,7 +188,7 @@ final class PlainStream: InputStream {
   @safe final class ZstdStream: InputStream {
     private var input: CompressedInput
     private let state: OpaquePointer
-    /// At the start as well: a file without a frame is none that zstd wrote.
+    /// Initially true, because a valid file has at least one frame.
     private var isInsideFrame = true
 
     init(_ path: String, _ file: any InputStream) throws {
@@ -202,7 +203,7 @@ final class PlainStream: InputStream {
 
     func read(into start: UnsafeMutableRawPointer, count: Int, at offset: Int) throws -> Int {
       while true {
-        // What is decompressed and not handed out yet comes without more input.
+        // The decompressor may have buffered output even when there is no more input.
         let more = try input.fill()
         guard more || isInsideFrame else { return 0 }
         var output = unsafe ZSTD_outBuffer(dst: start, size: count, pos: 0)
@@ -227,7 +228,7 @@ final class PlainStream: InputStream {
 #endif
 
 extension InputCoding {
-  /// What is in a file.
+  /// Wraps a file in the decompressor for this coding.
   func decode(_ file: any InputStream, path: String) throws -> any InputStream {
     switch self {
     case .plain: return file

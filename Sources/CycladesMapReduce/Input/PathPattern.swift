@@ -1,14 +1,14 @@
 import Glibc
 
-/// Paths with `*`, `?` or `[…]` in them, which stand for others as in a shell.
+/// Shell-style glob patterns with `*`, `?` and `[…]`.
 enum PathPattern {
-  /// Whether a path, or what is between two of its slashes, may stand for several.
+  /// Whether a path or path component contains a wildcard.
   static func isOne(_ path: some StringProtocol) -> Bool { path.contains { "*?[".contains($0) } }
 
-  /// The paths a pattern stands for, in byte order.
+  /// Returns the paths that match a pattern, in byte order.
   ///
-  /// Throws when a folder that may have some of them cannot be read: the system's `glob` would leave out what is
-  /// in there, and a job would succeed without it.
+  /// Throws if a folder that might contain matches is unreadable. The system's `glob` would skip
+  /// it, and the job would succeed on partial input.
   static func expand(_ pattern: String) throws -> [String] {
     var found = [pattern.hasPrefix("/") ? "/" : ""]
     for (index, part) in pattern.split(separator: "/").enumerated() {
@@ -21,7 +21,7 @@ enum PathPattern {
     return found.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
   }
 
-  /// The names in a folder that a part of a pattern stands for.
+  /// Returns the names in a folder that match one component of a pattern.
   private static func names(
     in folder: String, of part: Substring, _ pattern: String
   ) throws -> [String] {
@@ -31,8 +31,8 @@ enum PathPattern {
       }
       if errno == ENOTDIR { return [] }
     } else {
-      // Most folders need not have it. Bytes that are not UTF-8 have become this on the way, so nothing is
-      // found there.
+      // A missing entry is normal, unless the folder's name had invalid UTF-8 that was decoded to
+      // U+FFFD, which makes every lookup fail.
       let path = folder.isEmpty || folder == "/" ? folder + part : folder + "/" + part
       if Files.status(path) != nil { return [String(part)] }
       if [ENOENT, ENOTDIR].contains(errno) && !folder.contains("\u{FFFD}") { return [] }

@@ -15,8 +15,8 @@ import Glibc
 /// Records of a fixed size need no skipping, since they are cut between records; and files whose
 /// records cannot be found from the middle, as in CSV or compressed ones, are one segment.
 ///
-/// Where a window ends depends on the input alone, however its bytes come: a job emits and
-/// combines by windows, and every attempt at a task must give the same.
+/// Window boundaries depend only on the input, not on how its bytes arrive, because a job combines
+/// per window and every attempt at a task must give the same output.
 ///
 /// Windows are read by `pread` into memory that is used over and over and stays in the cache; mapping
 /// the file instead costs a page fault per 64 KiB, and a file that shrinks would kill the process.
@@ -32,14 +32,15 @@ import Glibc
   private var base = 0
   private var from = 0
   private var to = 0
-  /// The offset in the file up to which the region is to be filled before anybody looks at it.
+  /// The file offset up to which the region must be filled before it is scanned.
   private var wanted = 0
   private var skipping = false
-  /// Where the segment and the file end; not known of a compressed file before its end is read.
+  /// The end offsets of the segment and the file. For a compressed file they are unknown until
+  /// reached.
   private var segmentEnd = 0
   private var fileEnd = 0
 
-  /// How much behind a segment is read with its last window.
+  /// The number of bytes past the segment's end that are read with its last window.
   static let tail = 64 << 10
   private let windowBytes: Int
   private let files: any FileSource
@@ -60,8 +61,8 @@ import Glibc
   /// Where the next window begins, or the last one ended.
   var position: InputPosition { InputPosition(path: segment.path, offset: base + from) }
 
-  /// Hands the next whole records to `body`, with their ends and with 16 readable bytes behind;
-  /// false at the end of the split. Throws `InputNotReady` while input is on its way.
+  /// Calls `body` with the next window of whole records, including their terminators and followed
+  /// by 16 readable bytes. Returns false at the end of the split. May throw `InputNotReady`.
   func withNextWindow(_ body: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
     while true {
       if stream == nil, try !openNext() { return false }
@@ -97,7 +98,7 @@ import Glibc
   /// the segment has no more.
   private func fillWindow() throws -> Int? {
     guard base + from < segmentEnd else { return nil }
-    // What is still being filled stays in its place, or the next step would be another one.
+    // Do not move a partly filled window, or a retry would choose a different boundary.
     if base + to >= wanted { moveToFront() }
     while true {
       try fill()
@@ -107,7 +108,7 @@ import Glibc
         from = start
         if base + from >= segmentEnd { return nil }
       } else if skipping {
-        // Nothing here ends a record: what begins in this segment has not begun yet.
+        // No terminator yet, so the segment's first record starts later.
         if base + to >= segmentEnd { return nil }
         base += to
         from = 0
@@ -129,7 +130,7 @@ import Glibc
     }
   }
 
-  /// Throws when a file of text begins like a compressed one: what is in it would be no records.
+  /// Throws if a text file starts with the magic number of a compressed format.
   private func checkStart() throws {
     switch format {
     case .fixed, .lengthPrefixed: return
@@ -159,7 +160,7 @@ import Glibc
   private func wantMore() throws {
     // A record larger than the window doubles what is read at a time.
     var end = format.cutUnit == 1 ? fileEnd : segmentEnd
-    // Of what is behind the segment only the end of its last record is needed, which is near.
+    // Past the segment, only the end of its last record is needed, and that is usually near.
     if base + to < segmentEnd { end = min(end - SplitReader.tail, segmentEnd) + SplitReader.tail }
     let want = min(max(windowBytes, to), end - base - to)
     guard to + want <= recordLimit + windowBytes, region.ensure(to + want + 64) else {
@@ -168,8 +169,7 @@ import Glibc
     wanted = base + to + want
   }
 
-  /// Reads what is wanted, in as many pieces as it comes in. Goes on where it was when one is on
-  /// its way.
+  /// Reads up to `wanted`. After `InputNotReady`, the next call resumes where this one stopped.
   private func fill() throws {
     while base + to < wanted {
       let count =
@@ -191,7 +191,7 @@ import Glibc
     }
   }
 
-  /// Where the records of a segment's end stop, for formats whose segments end with a record.
+  /// Returns the end of the last window, for formats whose segments end at a record boundary.
   private func lastWindow() throws -> Int {
     if case .separated = format { return to }
     let end = lastRecordEnd() ?? from
@@ -230,7 +230,7 @@ import Glibc
     return past == 0 ? nil : from + past
   }
 
-  /// How far whole records reach, skipping one after the other.
+  /// Returns the total length of the whole records in the buffer.
   private func lastSkip(_ skip: (_ index: Int, _ count: Int) -> Int) -> Int {
     var index = from
     while index < to {

@@ -2,15 +2,16 @@ import Glibc
 
 /// The standard input as a file that any process of this user can open by path.
 ///
-/// A redirected file is used as it is. What comes through a pipe, or is left of a file that somebody has begun to
-/// read, is first copied to a temporary file without a name, which vanishes with this process however it ends.
+/// A redirected file is used directly. A pipe, or the rest of a partly read file, is first copied
+/// to an unlinked temporary file, which disappears with this process.
 final class StandardInput: Sendable {
   private let file: Int32
 
   /// The path under `/proc`, valid while `self` lives.
   var path: String { "/proc/\(getpid())/fd/\(file)" }
 
-  /// Whether an input is that of some process, whose path would tell people nothing.
+  /// Whether a path is the `/proc` path of some process's standard input, which means nothing to
+  /// users.
   static func isOne(_ path: String) -> Bool {
     path.hasPrefix("/proc/") && path.contains("/fd/")
   }
@@ -18,13 +19,13 @@ final class StandardInput: Sendable {
   /// An input as its user named it.
   static func name(of path: String) -> String { isOne(path) ? "-" : path }
 
-  /// Blocks the thread until all of a pipe has come, or the job is cancelled.
+  /// Blocks until a pipe reaches its end or the job is cancelled.
   init(_ cancellation: JobCancellation) throws {
     var info = stat()
     guard unsafe fstat(STDIN_FILENO, &info) == 0 else {
       throw Files.failed(.input, "read", "the standard input")
     }
-    // One without a size may have something in it all the same, as those that the kernel makes up.
+    // A file of size 0 may still have content, as in `/proc`, so it is copied.
     if info.st_mode & S_IFMT == S_IFREG, info.st_size > 0, lseek(STDIN_FILENO, 0, SEEK_CUR) == 0 {
       file = dup(STDIN_FILENO)
       return
@@ -62,8 +63,8 @@ final class StandardInput: Sendable {
 }
 
 extension JobConfiguration {
-  /// Puts the path of the standard input in place of `-`. It is valid while what is returned lives, and
-  /// the only one: a pipe gives its bytes once.
+  /// Replaces `-` in the inputs with a path to standard input. The path is valid while the result
+  /// lives. Call this only once, because a pipe can be read only once.
   mutating func takeStandardInput(_ cancellation: JobCancellation) throws -> StandardInput? {
     guard inputs.contains("-") else { return nil }
     let input = try StandardInput(cancellation)

@@ -1,9 +1,9 @@
 /// Finds the lines that contain a fixed string, and counts how often each of them occurs.
 ///
-/// The lines that `grep -F -h PATTERN` prints; equal lines are one record with their number. The
-/// argument is the pattern in UTF-8, which is matched byte by byte.
+/// It finds the lines that `grep -F -h PATTERN` prints, and writes each distinct line once with its
+/// count. The argument is the pattern in UTF-8, which is matched byte by byte.
 public struct Grep: CombiningJob {
-  /// Adds up the ones.
+  /// Sums the counts.
   public typealias Combine = Sum<Int>
 
   /// `grep`
@@ -18,7 +18,7 @@ public struct Grep: CombiningJob {
     guard arguments.count == 1, !arguments[0].isEmpty, !arguments[0].utf8.contains(0x0a) else {
       throw MapReduceError(.usage, "grep takes one argument, a pattern that is not empty")
     }
-    // What the system gave in other bytes has become this on the way, and would match nothing.
+    // Invalid UTF-8 in the argument was decoded to U+FFFD, and would match nothing.
     guard !arguments[0].unicodeScalars.contains("\u{FFFD}") else {
       throw MapReduceError(.usage, "grep: the pattern is not UTF-8")
     }

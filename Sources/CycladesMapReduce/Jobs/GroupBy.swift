@@ -1,17 +1,19 @@
-/// Groups CSV or TSV records by some fields: how many there are, and the sum, least and greatest of one
-/// field. Several fields that group are a record again, with quotes where there have to be some.
+/// Groups CSV or TSV records by some fields, and computes the count, sum, minimum and maximum of a
+/// numeric field.
+///
+/// A key of several fields is written as a record itself, quoted where necessary.
 public struct GroupBy: CombiningJob, ParameterizedJob {
-  /// What to look at. Fields are counted from 0.
+  /// The job's parameters. Fields are numbered from 0.
   public struct Parameters: Codable, Sendable {
-    /// The fields that group.
+    /// The fields to group by.
     public var by: [Int]
-    /// The field with the number.
+    /// The numeric field.
     public var number: Int
-    /// Digits behind the point that count; 0, unless said otherwise.
+    /// The number of decimal places, 0 to 9. The default is 0.
     public var decimals: Int?
-    /// One byte between fields; a comma, unless said otherwise.
+    /// The one-byte field separator. The default is a comma.
     public var separator: String?
-    /// A line to be left out, such as that of the names.
+    /// The exact text of a header line to skip.
     public var header: String?
 
     /// Makes parameters.
@@ -21,7 +23,7 @@ public struct GroupBy: CombiningJob, ParameterizedJob {
     }
   }
 
-  /// Folds all four.
+  /// Folds the four statistics.
   public typealias Combine = FoldStatistics
   /// `groupby`
   public static let name = "groupby"
@@ -40,7 +42,7 @@ public struct GroupBy: CombiningJob, ParameterizedJob {
     separator = try Self.separator(parameters.separator, or: ",")
   }
 
-  /// Emits the number under the fields that group; throws when there is no number.
+  /// Emits the number under the grouping fields. Throws if it is not a number.
   public func map(_ line: RawSpan, into output: inout Emitter<ByteString, Statistics>) throws {
     let line = line.lineText
     if let header = parameters.header, line.copied().elementsEqual(header.utf8) { return }
@@ -60,8 +62,8 @@ public struct GroupBy: CombiningJob, ParameterizedJob {
     }
   }
 
-  /// The fields that group with separators between them. Without quotes around a field that has one
-  /// itself, different groups would look the same.
+  /// Joins the grouping fields into a record. Fields that contain the separator are quoted, or
+  /// different groups could collide.
   private func record(of fields: borrowing Fields) -> [UInt8] {
     var record: [UInt8] = []
     for (place, index) in parameters.by.enumerated() {

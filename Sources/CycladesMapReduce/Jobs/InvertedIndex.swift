@@ -2,7 +2,7 @@
 public struct InvertedIndex: ReducingJob {
   /// `index`
   public static let name = "index"
-  /// Words, not lines, are what must not be cut.
+  /// Input may be split between any two words.
   public static let records = RecordFormat.text
 
   private var seen: Set<ByteString> = []
@@ -14,7 +14,7 @@ public struct InvertedIndex: ReducingJob {
     }
   }
 
-  /// Emits the file's path for every different word of the text at hand.
+  /// Emits the file's path for every distinct word in the chunk.
   public mutating func map(_ text: RawSpan, into output: inout Emitter<ByteString, String>) {
     seen.removeAll(keepingCapacity: true)
     let path = output.path
@@ -28,7 +28,7 @@ public struct InvertedIndex: ReducingJob {
     _ word: ByteString, _ paths: inout Values<String>, into output: inout ReduceOutput
   ) throws {
     var files: [String] = []
-    // As bytes: another file may have a name that looks the same, and is an equal string then.
+    // Compare bytes, because different file names can be equal as `String`s.
     var known: Set<ByteString> = []
     while let path = try paths.next() {
       // Values come in order of the input, so the same file mostly follows itself.

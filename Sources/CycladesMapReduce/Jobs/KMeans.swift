@@ -1,9 +1,11 @@
-/// Finds the centres of groups of points, lines of "x y": each round gives every point to the nearest
-/// centre of the round before, and moves the centres to the middle of their points (Lloyd 1982).
+/// Clusters points, given as lines of "x y", by k-means (Lloyd 1982).
+///
+/// Each round assigns every point to the nearest centre, then moves each centre to the centroid of
+/// its points.
 public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
-  /// Where the centres are.
+  /// The job's parameters.
   public struct Parameters: Codable, Sendable {
-    /// Two numbers each.
+    /// The current centres, each an x and a y.
     public var centres: [[Double]]
 
     /// Makes parameters.
@@ -37,7 +39,7 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
     }
   }
 
-  /// The centres that a round found; one that nobody is near stays where it is.
+  /// Returns the new centres. A centre with no points stays where it is.
   public static func arguments(
     after arguments: [String], output lines: [String]
   ) throws -> [String] {

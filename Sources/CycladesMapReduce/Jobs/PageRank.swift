@@ -1,9 +1,10 @@
-/// Ranks pages, lines of "page TAB rank TAB link link …": a round gives each page's rank to those that it
-/// links to, in equal shares (Page and Brin 1998). Its output is the next round's input.
+/// Computes PageRank (Page and Brin 1998) over lines of "page TAB rank TAB link link …".
+///
+/// Each round divides a page's rank equally among its links. The output is the next round's input.
 public struct PageRank: ReducingJob {
   /// `pagerank`
   public static let name = "pagerank"
-  /// How much of a rank comes through links.
+  /// The damping factor: the share of a rank that comes from links.
   private static let damping = 0.85
 
   /// Takes no arguments.
@@ -19,7 +20,7 @@ public struct PageRank: ReducingJob {
       guard let rank = Double(page.text(1)), rank.isFinite else {
         throw MapReduceError(.job, "no rank")
       }
-      // As bytes, as which pages have their names, whatever the encoding.
+      // Page names are bytes in any encoding.
       let links = page[2].copied()
       output.emit(page[0], ByteString([UInt8(ascii: "=")] + links))
       let linked = links.split(separator: UInt8(ascii: " "))

@@ -1,8 +1,9 @@
 import Glibc
 
-/// Lines of 100 bytes to be sorted: a random key of 10 printable bytes, the line's number, filling.
+/// Generates 100-byte lines for sort benchmarks: a random key of 10 printable bytes, the line
+/// number, and padding.
 ///
-/// Like the records of gensort, the generator of the sort benchmarks, and not the same bytes.
+/// The records resemble those of gensort but are not identical.
 public struct RandomLines {
   private var state: UInt64
 
@@ -18,7 +19,7 @@ public struct RandomLines {
     return z ^ z >> 31
   }
 
-  /// Writes so many lines to a file, which is replaced.
+  /// Writes `count` lines to a file, replacing it.
   public func write(_ count: Int, to path: String) throws {
     var generator = self
     let file = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o666)

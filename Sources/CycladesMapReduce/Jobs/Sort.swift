@@ -1,6 +1,6 @@
 /// Sorts lines by their bytes, as `sort` does in the C locale; equal lines are all kept.
 ///
-/// Part 0 holds the least lines, so the parts one after the other are the sorted input.
+/// Part 0 holds the smallest lines, so the concatenated parts are the sorted input.
 public struct Sort: SortingJob {
   /// `sort`
   public static let name = "sort"

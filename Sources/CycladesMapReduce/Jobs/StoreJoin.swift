@@ -1,15 +1,16 @@
-/// Joins lines with the values that a store has under one of their fields: orders with their customers,
-/// say. Every line comes out as `field TAB line TAB value`; the value is empty where there is none. When the
-/// input has several places of stores, a line comes out once for each that has a value.
+/// Joins lines with the values that a store holds under one of their fields, such as orders with
+/// their customers.
 ///
-/// The order of the key puts the values before the lines of a group, so a reducer keeps one value of each place,
-/// and no lines.
+/// Each line is written as `field TAB line TAB value`, with an empty value if the key is missing.
+/// If the input names several store prefixes, a line is written once for each that has a value.
+///
+/// Secondary sort puts a group's values before its lines, so a reducer buffers only the values.
 public struct StoreJoin: ReducingJob, ParameterizedJob {
-  /// What to look at. Fields are counted from 0.
+  /// The job's parameters. Fields are numbered from 0.
   public struct Parameters: Codable, Sendable {
     /// The field that is a key of the store, without the prefix.
     public var field: Int
-    /// One byte between fields; a comma, unless said otherwise.
+    /// The one-byte field separator. The default is a comma.
     public var separator: String?
 
     /// Makes parameters.
@@ -23,7 +24,7 @@ public struct StoreJoin: ReducingJob, ParameterizedJob {
   private static let unmatched = JobCounter(0, "lines without a value")
   /// Lines without a value.
   public static var counters: [JobCounter] { [unmatched] }
-  /// What a value begins with on its way to the reducer.
+  /// The tag byte that tells the reducer where a value came from.
   private enum Mark {
     static let stored: UInt8 = 0
     static let line: UInt8 = 1

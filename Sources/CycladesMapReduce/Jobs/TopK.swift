@@ -1,16 +1,17 @@
-/// Finds, for every value of one field, the records with the greatest numbers in another. Secondary sort
-/// does it: the number is the order of the key, so a reducer takes the first few records of a group.
+/// Finds, for each value of one field, the records with the largest numbers in another.
+///
+/// It uses secondary sort on the number, so a reducer just takes the first records of each group.
 public struct TopK: ReducingJob, ParameterizedJob {
-  /// What to look at. Fields are counted from 0.
+  /// The job's parameters. Fields are numbered from 0.
   public struct Parameters: Codable, Sendable {
-    /// How many records of each group.
+    /// The number of records to keep per group.
     public var count: Int
-    /// The field that groups.
+    /// The field to group by.
     public var group: Int
-    /// The field with the number, an integer.
+    /// The integer field to rank by.
     public var number: Int
-    /// One byte between fields; a blank, unless said otherwise. Quotes are content with a blank, as in what
-    /// people write, and else as in CSV.
+    /// The one-byte field separator. With the default, a space, quotes are ordinary content; with
+    /// any other they work as in CSV.
     public var separator: String?
 
     /// Makes parameters.

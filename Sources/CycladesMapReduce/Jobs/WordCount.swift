@@ -3,12 +3,12 @@
 /// The same words as `tr -s '[:space:]' '\n' | sort | uniq -c` finds in the C locale, but for the
 /// empty word that `tr` makes of white space at the very beginning.
 public struct WordCount: CombiningJob {
-  /// Adds up the ones.
+  /// Sums the counts.
   public typealias Combine = Sum<Int>
 
   /// `wordcount`
   public static let name = "wordcount"
-  /// Words, not lines, are what must not be cut.
+  /// Input may be split between any two words.
   public static let records = RecordFormat.text
 
   /// Takes no arguments.

@@ -1,11 +1,11 @@
-/// A finished part that waits to be written into a store, in a file without a name.
+/// A finished part in an unlinked file, waiting to be written to a store.
 ///
 /// Its records are those of `OutputFormat.textPairs`. Written by one thread, then read by any.
 @safe package final class KeptPart: PartFile, @unchecked Sendable {
   private let file: SpillFile
   private var byteCount = 0
 
-  /// A key and its value, as the store is to have them.
+  /// A key and its value, as they will be stored.
   package typealias Record = (key: [UInt8], value: [UInt8])
 
   init(in folder: String) throws { file = try SpillFile(in: folder) }
@@ -17,8 +17,10 @@
 
   func finish(_ info: PartInfo, syncs: Bool) throws {}
 
-  /// The records from an offset on, which moves behind them: as many as `limit` bytes hold, but one at
-  /// least; none at the end. The same calls give the same records of every attempt at the part.
+  /// Reads the records at `offset` and advances it.
+  ///
+  /// Returns as many records as fit in `limit` bytes but at least one, or none at the end. Every
+  /// attempt at the part yields the same batches.
   package func records(from offset: inout Int, limit: Int) throws -> [Record] {
     var bytes = try file.bytes(at: offset, count: min(limit, byteCount - offset))
     if let first = KeptPart.number(bytes, at: 0), 4 + first > bytes.count {

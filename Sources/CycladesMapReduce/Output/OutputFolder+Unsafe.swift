@@ -5,16 +5,16 @@ internal import Logging
 /// The output folder of a job.
 ///
 ///   part-00000 …      one per partition, complete whenever the name exists
-///   .part-00000.3.tmp what attempt 3 writes; renamed when the attempt is elected
-///   _JOB              says whose folder it is while the job runs, and so whose parts are in it
-///   _BAD              the records that threw, if there are any: file, offset, length, reason
-///   MANIFEST          names, sizes, records and digests, written when every part is there
+///   .part-00000.3.tmp the output of attempt 3; renamed when the attempt is committed
+///   _JOB              identifies the running job that owns the folder and its parts
+///   _BAD              the bad records, if any: file, offset, length, reason
+///   MANIFEST          names, sizes, records and digests, written after the last part
 ///   _SUCCESS          empty, written last
 ///
-/// A folder is taken when it does not exist, is empty, or was left by a job of this library that did
-/// not end; one that did, only when it may be overwritten. Anything else in it keeps it from being
-/// touched. The marker is locked before that is decided and while the job runs, so that two jobs
-/// cannot write into one folder; the system drops the lock of a process that dies.
+/// A job can claim a folder that is new, empty, or left by an unfinished job. Claiming a finished
+/// job's folder requires `overwrites`, and a folder with any other content is never touched. The
+/// `_JOB` marker is locked before this check and for the whole job, so two jobs cannot share a
+/// folder. The kernel releases the lock if the process dies.
 final class OutputFolder {
   let path: String
   private let madeHere: Bool
@@ -26,14 +26,13 @@ final class OutputFolder {
   private static let success = "_SUCCESS"
   private static let bad = "_BAD"
   private static let lostAndFound = CycladesReplication.Files.lostAndFound
-  /// Behind the names of parts, when they are compressed.
+  /// The file extension of compressed parts.
   private let suffix: String
 
-  /// Takes the folder for a job; throws, with nothing changed, when it is somebody else's.
+  /// Claims the folder for a job. Throws without changing anything if it is not available.
   ///
-  /// - Parameter ledgerID: Names the job in its ledger, if it has one. What an earlier run of that
-  ///   very job has left, and nobody else has touched since, stays for `clear(keeping:)`, which
-  ///   must follow.
+  /// `jobLogID` is the job's ID in its job log, if it has one. Files left by an earlier run with
+  /// the same ID are kept, and the caller must then call `clear(keeping:)`.
   init(
     claiming path: String, job: String, overwrites: Bool, suffix: String = "",
     ledgerID: UInt64? = nil, logger: Logger? = nil
@@ -67,8 +66,8 @@ final class OutputFolder {
         "another job, or another build of this one, did not end here; it begins anew",
         metadata: ["output": "\(self.path)"])
     }
-    // The success marker first: what is half removed must not look complete. And the parts before
-    // the folder changes hands, so that the next owner never takes them for its own.
+    // Remove the success marker first, so that half-removed output never looks complete. Remove the
+    // parts before rewriting the marker, so that the new owner never adopts them.
     for name in [OutputFolder.success] + names where name != OutputFolder.marker {
       unsafe unlink("\(self.path)/\(name)")
     }
@@ -82,9 +81,9 @@ final class OutputFolder {
     }
   }
 
-  /// Throws, with nothing changed, when a job with these inputs may not write into a folder.
+  /// Throws if a job with these inputs may not write to the folder. Changes nothing.
   ///
-  /// What is in the folder is removed before anything is read, so no input may be there.
+  /// The folder is emptied before the input is read, so it must not contain an input.
   static func check(_ path: String, overwrites: Bool, for inputs: [InputFile]) throws {
     guard let folder = Files.realPath(path) else { return }
     let inside = inputs.first {
@@ -100,8 +99,8 @@ final class OutputFolder {
     _ = try names(in: path, isNew: isNew, overwrites: overwrites)
   }
 
-  /// Throws when an output would be in a folder of input, or what a pattern stands for, and so part of what the
-  /// next job reads.
+  /// Throws if the output would lie in an input folder or match an input pattern, where the next
+  /// run would read it as input.
   static func check(_ path: String, isOutside inputs: [String]) throws {
     guard let place = place(of: path) else { return }
     for input in inputs {
@@ -109,7 +108,7 @@ final class OutputFolder {
       guard isFolder || Files.status(input) == nil && PathPattern.isOne(input),
         let names = names(of: place, in: input, isFolder: isFolder)
       else { continue }
-      // What is passed over in input may be there.
+      // The output may be under a name that input scanning skips.
       if names.contains(where: { $0.hasPrefix(".") || $0.hasPrefix("_") }) { continue }
       throw MapReduceError(
         .output,
@@ -118,8 +117,8 @@ final class OutputFolder {
     }
   }
 
-  /// What leads to a place from an input, which is a folder or a pattern: of a pattern the name that its last
-  /// part stands for, too. Nil when the place is elsewhere.
+  /// Returns the path components that lead from an input folder or pattern to `place`, or nil if
+  /// `place` is outside it. For a pattern, they include the name that matches its last component.
   private static func names(
     of place: String, in input: String, isFolder: Bool
   ) -> ArraySlice<Substring>? {
@@ -138,7 +137,7 @@ final class OutputFolder {
     return names.dropFirst(max(0, patterns.count - 1))
   }
 
-  /// The whole path of a folder that may still have to be made.
+  /// Returns the real path of a folder that may not exist yet.
   private static func place(of path: String) -> String? {
     if let place = Files.realPath(path) { return place }
     var names = path.split(separator: "/", omittingEmptySubsequences: false)
@@ -158,7 +157,7 @@ final class OutputFolder {
         throw MapReduceError(
           .output, "another job is writing into '\(path)'; wait for it or name another folder")
       }
-      // A job that has just ended may have removed it after it was opened here.
+      // A job that just finished may have unlinked the marker after it was opened here.
       var (locked, named) = (stat(), stat())
       if unsafe fstat(file, &locked) == 0 && stat("\(path)/\(marker)", &named) == 0
         && locked.st_ino == named.st_ino
@@ -171,10 +170,12 @@ final class OutputFolder {
 
   deinit { close(lock) }
 
-  /// Removes what jobs write but these parts, under whichever name they are.
+  /// Removes all job files except the given parts, under their temporary or final names.
   ///
-  /// - Parameter areSynced: Whether they were made durable before they were elected.
-  /// - Returns: The partitions whose part is there.
+  /// - Parameters:
+  ///   - parts: The committed parts to keep.
+  ///   - areSynced: Whether they were fsynced before they were committed.
+  /// - Returns: The partitions whose part was found.
   func clear(keeping parts: [Int: JobRecord.ElectedPart], areSynced: Bool = true) -> Set<Int> {
     let found = files(of: parts, areSynced: areSynced)
     let kept = Set(found.values.map { String($0.dropFirst(path.count + 1)) })
@@ -186,7 +187,7 @@ final class OutputFolder {
     return Set(found.keys)
   }
 
-  /// Where each of these parts is that is there, as it was written, under either of its names.
+  /// Returns the path, temporary or final, of each given part that is intact.
   func files(of parts: [Int: JobRecord.ElectedPart], areSynced: Bool) -> [Int: String] {
     var found: [Int: String] = [:]
     for (partition, part) in parts {
@@ -211,11 +212,11 @@ final class OutputFolder {
     "\(path)/.\(OutputFolder.partName(partition)).\(attempt).tmp"
   }
 
-  /// Gives an elected attempt its name, atomically and durably.
+  /// Renames a committed attempt to the part's final name, atomically and durably.
   func publish(partition: Int, attempt: Int) throws {
     let from = temporaryPath(partition: partition, attempt: attempt)
     let to = finalPath(partition: partition)
-    // A coordinator that went on from the ledger may find that the one before it had come this far.
+    // The previous coordinator may already have renamed it.
     if Files.status(from) == nil && Files.status(to) != nil { return }
     guard unsafe rename(from, to) == 0 else {
       throw Files.failed(.output, "rename", from)
@@ -270,9 +271,8 @@ final class OutputFolder {
     return ["", ".gz", ".zst"].contains(rest)
   }
 
-  /// What is in a folder that may be taken; throws when it may not.
-  ///
-  /// - Parameter isNew: Whether the marker is empty: made just now, or all that a job came to.
+  /// Lists the folder, or throws if it cannot be claimed. `isNew` says that the marker is empty: it
+  /// was just created, or its job died before writing it.
   private static func names(in path: String, isNew: Bool, overwrites: Bool) throws -> [String] {
     guard let all = Files.names(in: path) else {
       throw Files.failed(.output, "use output folder", path)
@@ -291,19 +291,19 @@ final class OutputFolder {
     return names
   }
 
-  /// Whether something in a folder of input is no input: hidden, or what jobs write beside their parts.
+  /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
   static func isAside(_ name: String, in folder: String) -> Bool {
     if let first = name.utf8.first, [UInt8(ascii: "."), UInt8(ascii: "_")].contains(first) {
       return true
     }
-    // Only root can read it, and the root of a volume is as good an input as any folder.
+    // Only root can read lost+found, which must not stop the root of a volume from being an input.
     if name == lostAndFound { return unsafe access("\(folder)/\(name)", R_OK) != 0 }
     return name == manifest && hasSignature("\(folder)/\(name)")
   }
 
-  /// Throws when a folder has the parts of a job that runs, or did not end: some of them, or none, may be there.
+  /// Throws if a folder belongs to a running or unfinished job, whose parts may be incomplete.
   static func checkEnd(in folder: String) throws {
-    // Without the signature nothing was touched yet; with the success marker everything is there.
+    // Without the signature the job has not started; with the success marker it is complete.
     guard hasSignature("\(folder)/\(marker)"), Files.status("\(folder)/\(success)") == nil else {
       return
     }
@@ -321,7 +321,7 @@ final class OutputFolder {
     return unsafe read(file, &start, start.count) == start.count && start == Array(signature.utf8)
   }
 
-  /// Writes a small file under its name at once.
+  /// Replaces a small file atomically.
   private func replace(_ name: String, with text: String) throws {
     let temporary = "\(path)/.\(name).tmp"
     let file = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o666)

@@ -1,28 +1,27 @@
 import Glibc
 import Synchronization
 
-/// Where the parts of a job go when that is no folder: a store, of which each part is one shard.
+/// A store that receives a job's output instead of a folder, one part per shard.
 ///
-/// A worker keeps the parts that it made until all of the job are done, since until then the job may
-/// fail; then it writes each into its shard. Parts may be written by several workers, also by one that
-/// was given up, or again after a crash; the store takes each record once.
+/// A worker keeps its parts until all of the job's parts are finished, because the job may fail
+/// until then. It then writes each to its shard. A part may be written by several workers,
+/// including a suspected one, or again after a crash; the store deduplicates the writes.
 package protocol PartStore: AnyObject, Sendable {
-  /// The part that a record goes to, by the text of its key.
+  /// Returns the partition for the text of a key.
   func partition(ofKey text: RawSpan) -> Int
 
-  /// Refuses a part that the store cannot hold, before any is written.
+  /// Throws if the store cannot hold the part. Called before any part is written.
   func check(_ part: KeptPart) throws
 
-  /// Writes a part and says how that ended, on any thread.
+  /// Writes a part, and calls `ended` with the result on any thread.
   func write(
     _ part: KeptPart, partition: Int,
     _ ended: @escaping @Sendable (Result<Void, MapReduceError>) -> Void)
 }
 
 extension PartStore {
-  /// Writes all parts, side by side, and waits for their end, on a thread that may be blocked.
-  ///
-  /// - Parameter check: Throws when the job is to end.
+  /// Writes all parts concurrently, blocking the calling thread. `check` is polled and throws to
+  /// cancel.
   func write(all parts: [KeptPart], check: () throws -> Void) throws {
     let writes = Writes(parts.count)
     for (partition, part) in parts.enumerated() {
@@ -35,7 +34,7 @@ extension PartStore {
   }
 }
 
-/// How many parts are still being written, and what went wrong first.
+/// The number of writes in progress, and the first failure.
 private final class Writes: Sendable {
   private let state: Mutex<(left: Int, failure: MapReduceError?)>
 

@@ -5,16 +5,16 @@ import Glibc
   internal import CZstd
 #endif
 
-/// Compresses what a part file is made of; nil for parts that are written as they are.
+/// A streaming compressor for a part file.
 protocol PartCompressor: AnyObject {
-  /// Compresses bytes, or what is left when `isLast`, and hands what comes out to `write`.
+  /// Compresses `bytes` and passes the output to `write`. `isLast` ends the stream.
   func compress(
     _ bytes: UnsafeRawBufferPointer, isLast: Bool,
     _ write: (UnsafeRawBufferPointer) throws -> Void) throws
 }
 
 #if Compression
-  /// gzip, at the fastest level: a job's output is written once and its cost is the job's.
+  /// gzip at the fastest level, because compression time adds to the job's.
   @safe private final class GzipCompressor: PartCompressor {
     private var state = unsafe z_stream()
     private var output = [UInt8](repeating: 0, count: 128 << 10)

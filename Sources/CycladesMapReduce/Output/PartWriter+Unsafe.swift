@@ -1,17 +1,17 @@
 internal import CCycladesShuffle
 import Glibc
 
-/// What a finished part file is.
+/// The size, digest and counters of a finished part.
 struct PartInfo: Hashable, Sendable {
   var byteCount: Int
   var recordCount: Int
   /// XXH3-64 of the file, as `xxhsum -H3` prints it.
   var digest: UInt64
-  /// What the job's own code counted in its reduce.
+  /// The job's own counters from the reduce task.
   var counters: [Int] = []
 
-  /// Whether a file is this part. Of one that was not synced a power cut may have left its name alone, or its name
-  /// and its size.
+  /// Whether the file at `path` is this part. An unsynced file is checked by digest, because a
+  /// power cut can preserve its name and size but lose its content.
   func describes(_ path: String, isSynced: Bool) -> Bool {
     guard Files.status(path)?.byteCount == byteCount else { return false }
     if isSynced { return true }
@@ -29,11 +29,12 @@ struct PartInfo: Hashable, Sendable {
 /// Where the bytes of a part go.
 protocol PartFile: AnyObject {
   func append(_ bytes: UnsafeRawBufferPointer) throws
-  /// Makes the file durable under its temporary name, or has that begun.
+  /// Makes the file durable under its temporary name, or starts doing so.
   func finish(_ info: PartInfo, syncs: Bool) throws
 }
 
-/// Makes the bytes of a part, and tells what they are. Whoever elects the attempt names it.
+/// Writes a part and computes its `PartInfo`. The file is renamed later, when the attempt is
+/// committed.
 @safe final class PartWriter {
   private(set) var recordCount = 0
   private var byteCount = 0
@@ -61,7 +62,7 @@ protocol PartFile: AnyObject {
 
   deinit { unsafe cyc_shuffle_digest_destroy(digest) }
 
-  /// Appends output of so many records.
+  /// Appends `records` records of output.
   func write(_ text: borrowing ByteWriter, records: Int) throws {
     if text.overflowed {
       throw MapReduceError(
@@ -77,7 +78,7 @@ protocol PartFile: AnyObject {
     recordCount += records
   }
 
-  /// Appends bytes as they are.
+  /// Appends bytes without compressing them.
   func append(_ bytes: UnsafeRawBufferPointer) throws {
     guard let start = bytes.baseAddress, bytes.count > 0 else { return }
     try unsafe file.append(bytes)
@@ -86,7 +87,7 @@ protocol PartFile: AnyObject {
     byteCount += bytes.count
   }
 
-  /// Ends the part and has its file made durable.
+  /// Finishes the part and its file.
   func finish(counters: [Int] = []) throws -> PartInfo {
     if let compressor {
       try unsafe compressor.compress(UnsafeRawBufferPointer(start: nil, count: 0), isLast: true) {
@@ -101,7 +102,7 @@ protocol PartFile: AnyObject {
   }
 }
 
-/// A part in a file of this machine, which vanishes unless it is finished.
+/// A part in a local file, which is deleted unless it is finished.
 final class LocalPartFile: PartFile {
   private let path: String
   private var file: Int32
@@ -114,7 +115,7 @@ final class LocalPartFile: PartFile {
 
   deinit {
     guard file >= 0 else { return }
-    // Never finished: nobody will ask for it.
+    // The part was never finished, so it cannot have been committed.
     close(file)
     unsafe unlink(path)
   }

@@ -1,17 +1,17 @@
-/// How worker processes are started.
+/// The command that starts a worker process.
 public struct WorkerLaunch: Sendable, Hashable {
-  /// The program, by default the one that is running.
+  /// The path of the executable.
   public var program: String
-  /// Its arguments, which must lead it to `MapReduceWorker.run`.
+  /// The arguments, which must make the program call `MapReduceWorker.run`.
   public var arguments: [String]
 
-  /// Makes a way to start workers.
+  /// Creates a launch command.
   public init(program: String, arguments: [String]) {
     self.program = program
     self.arguments = arguments
   }
 
-  /// This program again, without arguments: right for those that call
-  /// `MapReduceWorker.runIfAsked` first.
+  /// The current executable without arguments, for programs that call `MapReduceWorker.runIfAsked`
+  /// first.
   public static let thisProgram = WorkerLaunch(program: "/proc/self/exe", arguments: [])
 }

@@ -2,8 +2,8 @@ internal import CycladesTransport
 internal import Glibc
 internal import Logging
 
-/// The coordinator of workers that are processes of this machine: sockets, processes, time and the output
-/// folder around a `JobDriver`.
+/// Coordinates worker processes on this machine. It provides a `CoordinatorRunner` with sockets,
+/// processes, time and the output folder.
 final class CoordinatorHost: Endpoint, JobSurroundings {
   private let reactor: Reactor
   private let job: PlannedJob
@@ -18,7 +18,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   private let trace: JobTrace
   private var port: UInt16 = 0
   private lazy var driver = JobDriver(
-    // Inside one machine there is no network to be kept busy.
+    // Pushing gains nothing on one machine, where there is no network to keep busy.
     order, counters: job.code.counters, trace: trace, pushes: false, in: self)
   private var children: [pid_t: Child] = [:]
   private var members: [ConnectionID: Member] = [:]
@@ -29,7 +29,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
 
   private struct Child {
     let process: ChildProcess
-    /// Ticks since it was started. Not a time: a coordinator that was stopped has heard nobody meanwhile.
+    /// Ticks since the start. Wall time would expire while the coordinator itself is suspended.
     var ticks = 0
     var hasJoined = false
   }
@@ -39,7 +39,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     let process: ChildProcess
   }
 
-  /// Processes that may end before they join, and how many ticks joining may take: half a minute.
+  /// The number of consecutive failed starts that fails the job, and the time to join: 30 seconds.
   private static let failedStartLimit = 3
   private static let joinTicks = 300
 
@@ -84,12 +84,12 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     return try result.get()
   }
 
-  /// Goes on with what the ledger knows of the job. Workers end with their coordinator, so nobody holds
-  /// anything of it.
+  /// Resumes from the job log. Local workers die with their coordinator, so there is no grace
+  /// period.
   private func begin(_ record: JobRecord) throws {
     var record = record
     let there = folder.clear(keeping: record.parts, areSynced: order.setup.syncs)
-    // A part that somebody removed, or a power cut damaged, is done again.
+    // Redo any part that was deleted, or damaged by a power cut.
     if !order.setup.goesIntoStore {
       record.parts = record.parts.filter { there.contains($0.key) }
     }
@@ -103,10 +103,10 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
 
   /// The parts that were published, in order.
   var parts: [PartInfo] { driver.parts }
-  /// The records that threw, in order of the input.
+  /// The bad records, in input order.
   var badRecords: [BadRecord] { driver.badRecords }
 
-  // MARK: What the driver asks for
+  // MARK: CoordinatorEnvironment
 
   func send(_ frame: Frame, to id: WorkerID) {
     guard let connection = members.first(where: { $0.value.id == id })?.key else { return }
@@ -242,7 +242,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard let member = members.removeValue(forKey: connection), result == nil else { return }
-    // Whether it died or only its connection did: a worker has one life.
+    // A local worker never reconnects, so kill it even if only its connection failed.
     reactor.logger.info(
       "worker lost",
       metadata: ["worker": "\(member.id.rawValue)", "reason": "\(reason)"])

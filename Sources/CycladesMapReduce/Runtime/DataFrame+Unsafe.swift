@@ -3,18 +3,18 @@ internal import CycladesTransport
 
 /// A frame that carries raw bytes: a piece of an input file, or of a part.
 ///
-/// It is filled in the buffer that is sent and read in the one that was received; the bytes are copied
-/// once on each side, to and from a file or a window of input.
+/// The payload is written directly into the send buffer and read directly from the receive buffer,
+/// so each side copies it only once.
 @safe struct DataFrame {
   let bytes: Bytes
   private let header: cyc_shuffle_header
 
   private static let headerSize = MemoryLayout<cyc_shuffle_header>.size
 
-  /// The most bytes that one carries.
+  /// The maximum payload size.
   static let pieceBytes = 256 << 10
 
-  /// Verifies a frame of the kind; throws when it is damaged.
+  /// Verifies a frame of the given kind. Throws if it is corrupt.
   init(verifying bytes: Bytes, _ kind: FrameKind) throws {
     var header = cyc_shuffle_header()
     let result = unsafe bytes.withUnsafeBytes {
@@ -28,7 +28,8 @@ internal import CycladesTransport
     self.header = header
   }
 
-  /// Makes a frame named like `name`, of at most `limit` bytes that `fill` writes; it returns how many.
+  /// Builds a frame with the header fields of `name`. `fill` writes at most `limit` bytes and
+  /// returns their count.
   init(
     _ name: Frame, limit: Int, in pool: BufferPool,
     _ fill: (UnsafeMutableRawPointer) throws -> Int

@@ -1,9 +1,9 @@
 internal import CCycladesShuffle
 internal import CycladesTransport
 
-/// A frame that is not a block: header fields, and a payload of integers and strings.
+/// A control frame: header fields and a payload of integers and strings.
 ///
-/// The same 64 bytes of header as a block, so that there is one format on every connection.
+/// It has the same 64-byte header as a block, so that all connections use one format.
 struct Frame {
   var kind: FrameKind
   var job: UInt64

@@ -1,4 +1,4 @@
-/// What a frame is; byte 4 of its header.
+/// The message type, stored in byte 4 of the frame header.
 enum FrameKind: UInt8, Sendable {
   /// Records of a map output.
   case block = 1
@@ -11,30 +11,32 @@ enum FrameKind: UInt8, Sendable {
   case failed = 20
   case stalled = 21
   case gaveUp = 22
-  /// A worker of a cluster introduces itself, or says what it holds of the job it was told of.
+  /// A cluster worker registers with a node, then reports what it holds of the job it is told
+  /// about.
   case enlist = 23
   case holdings = 24
-  /// The job's own code ends the worker; on a connection of its own.
+  /// The job's code is crashing the worker. Sent on a separate connection.
   case lastWords = 25
-  /// Names a worker that does not let this one fetch the output of a map.
+  /// Names a worker from which a map's output cannot be fetched.
   case unreachable = 26
-  /// A worker of a cluster leaves, since its disk does not do what a task needs.
+  /// A cluster worker leaves because its disk is full or failing.
   case resigned = 27
 
   // Coordinator to worker.
   case welcome = 32
-  /// Also what a worker answers to a job that its program cannot do.
+  /// Also sent by a worker whose program cannot run the job.
   case refused = 33
   case runMap = 34
   case runReduce = 35
   case moved = 36
   case forget = 37
   case abandon = 38
-  /// Another node leads, or nobody does right now.
+  /// This node is not the leader. The payload lists the nodes, with the leader first if it is
+  /// known.
   case elsewhere = 39
   /// The job is over; a worker of a cluster waits for the next one.
   case dismissed = 40
-  /// All nodes; sent often, so that whoever hears nothing looks for another node.
+  /// The addresses of all nodes. It doubles as the node's heartbeat.
   case nodes = 41
 
   // Between workers.
@@ -42,14 +44,15 @@ enum FrameKind: UInt8, Sendable {
   case pull = 49
   /// Ends the answer to a pull.
   case pulled = 50
-  /// The answer to a pull for what is not here.
+  /// The reply to a pull for an output that the worker does not have.
   case gone = 51
-  /// A block inside, compressed.
+  /// A compressed block.
   case packedBlock = 52
-  /// Ends the blocks of a map for one partition that were sent unasked; the same kind answers it.
+  /// Ends the pushed blocks of one map and partition. The acknowledgement has the same kind.
   case pushed = 53
 
-  // Between a job's home and its coordinator. Who keeps parts for a store is told to publish them, too.
+  // Between a driver and the coordinator. `publish` also goes to workers that keep parts for a
+  // store.
   case submit = 64
   case accepted = 65
   case ready = 66
@@ -63,7 +66,7 @@ enum FrameKind: UInt8, Sendable {
   case cancelJob = 74
   case cancelled = 75
 
-  // Between a worker and a job's home.
+  // Between a worker and the driver.
   case readFile = 80
   case fileData = 81
   case partData = 82

@@ -1,40 +1,40 @@
 internal import CycladesTransport
 
-/// What is around a job's coordinator: its workers, and the folder that its output goes to.
+/// The host of a `CoordinatorRunner`, which owns the workers and the output folder.
 protocol JobSurroundings: AnyObject {
   func send(_ frame: Frame, to worker: WorkerID)
-  /// Where a worker writes an attempt at a part; empty when it hands it to the job's home.
+  /// The path to which a worker writes an attempt, or an empty string to send it to the driver.
   func path(partition: Int, attempt: Int) -> String
-  /// Gives a part its name; answered by the event `published` or `stopped`.
+  /// Gives a part its final name. Answered by the event `published` or `stopped`.
   func publish(partition: Int, attempt: Int)
   func startWorker()
-  /// The last call.
+  /// Reports the job's result. No call follows it.
   func ended(_ result: Result<JobSummary, MapReduceError>)
 }
 
-/// Runs the coordinator's machine: reports of workers become events, effects become orders.
+/// Runs a `Coordinator`: turns worker messages into events, and effects into messages.
 ///
-/// The same for workers that are processes of this machine and for those of a cluster.
+/// Local and cluster jobs both use it.
 final class JobDriver {
   let order: JobOrder
   private(set) var machine: Coordinator
   private unowned let surroundings: any JobSurroundings
   private let trace: JobTrace
-  /// Whether workers send what they have mapped before it is asked for.
+  /// Whether workers push map output to the likely reducers before it is pulled.
   private let pushes: Bool
   private let started = Instant.current()
-  /// Events that came up while effects of another were carried out.
+  /// Events raised while the effects of an earlier event are being carried out.
   private var events: [CoordinatorEvent] = []
   private var isStepping = false
   private var link: LedgerLink?
   /// Where each worker serves its map outputs.
   private var addresses: [WorkerID: SocketAddress] = [:]
-  /// When each worker was given what it runs.
+  /// The name and start time of each worker's running task, for the trace.
   private var orderedAt: [WorkerID: (name: String, at: Duration)] = [:]
-  /// What each worker has spilled, lost ones included.
+  /// The bytes spilled by each worker, including lost ones.
   private var spilledBytes: [WorkerID: Int] = [:]
   private(set) var isOver = false
-  /// How many decisions the ledger has of the job, and who is told before anything follows from one.
+  /// The number of logged decisions, and a hook that is called before each one takes effect.
   private var decisionCount = 0
   var noteDecision: (Int) -> Void = { _ in }
 
@@ -53,15 +53,15 @@ final class JobDriver {
       keepsParts: order.setup.goesIntoStore, describe: order.describe)
   }
 
-  /// Milliseconds on the clock that ticks tell.
+  /// The tick clock, in milliseconds.
   static var clock: UInt64 { Instant.current().nanoseconds / 1_000_000 }
 
-  // MARK: The ledger
+  // MARK: Job log
 
-  /// Announces the job; `begin` hears what the ledger knows of it.
+  /// Announces this coordinator to the job log, then calls `begin` with the job's record.
   ///
-  /// - Parameter session: Names the process that asked for the job, where another coordinator may go on
-  ///   with it for that very process; else 0.
+  /// `session` identifies a driver that can continue the job with another coordinator; otherwise it
+  /// is 0.
   func open(
     _ ledger: any DecisionLog, as id: UInt64, session: UInt64 = 0, on reactor: Reactor,
     begin: @escaping (JobRecord) throws -> Void
@@ -73,7 +73,7 @@ final class JobDriver {
 
   private var begin: (JobRecord) throws -> Void = { _ in }
 
-  /// Goes on with what the ledger knows.
+  /// Resumes from the job's record.
   func resume(_ record: JobRecord, grace: UInt64) {
     var effects: [CoordinatorEffect] = []
     decisionCount = record.decisionCount
@@ -81,7 +81,7 @@ final class JobDriver {
     for effect in effects { carryOut(effect) }
   }
 
-  /// What the ledger answered to the announcement, or to the oldest decision that waits.
+  /// Handles the job log's response to the announcement or to the oldest pending decision.
   func answered(_ answer: LedgerLink.Answer) {
     guard !isOver else { return }
     do {
@@ -98,13 +98,13 @@ final class JobDriver {
     }
   }
 
-  /// Asks the ledger nothing more.
+  /// Stops the runner and closes its job log client.
   func close() {
     isOver = true
     link?.close()
   }
 
-  // MARK: The machine
+  // MARK: Events and effects
 
   func step(_ event: CoordinatorEvent) {
     guard !isOver else { return }
@@ -119,7 +119,7 @@ final class JobDriver {
     }
   }
 
-  /// Tells the time; to be called about ten times a second.
+  /// Advances the clock. Call it about ten times a second.
   func tick() { step(.tick(JobDriver.clock)) }
 
   private func carryOut(_ effect: CoordinatorEffect) {
@@ -167,7 +167,7 @@ final class JobDriver {
 
   private func finish(_ result: Result<JobSummary, MapReduceError>) {
     if case .failure(let error) = result, error.code != .ledger {
-      // What was cancelled has not failed.
+      // The job log records a cancellation differently from a failure.
       if error.code == .cancelled {
         link?.cancel()
       } else {
@@ -195,7 +195,7 @@ final class JobDriver {
 
   // MARK: Workers
 
-  /// Takes a worker in, or back with what it holds.
+  /// Admits a new worker, or readmits one with its holdings.
   func join(_ id: WorkerID, at address: SocketAddress, _ holdings: WorkerHoldings? = nil) {
     addresses[id] = address
     if let holdings { step(.rejoined(id, holdings)) } else { step(.joined(id)) }
@@ -207,7 +207,7 @@ final class JobDriver {
     step(.lost(id))
   }
 
-  /// Hears what ended a worker, from somebody who has to know the job's token.
+  /// Handles a crash report, which must carry the job's token.
   func takeLastWords(_ frame: Frame, token: UInt64) throws {
     let words = try LastWords(frame.payload)
     guard frame.kind == .lastWords, frame.job == order.id, words.token == token else {
@@ -216,7 +216,7 @@ final class JobDriver {
     step(.trapped(words.worker, frame.namedAttempt, words.record))
   }
 
-  /// Takes a report; throws when a worker may not send it.
+  /// Handles a message from a worker. Throws if the message is invalid.
   func take(_ frame: Frame, from id: WorkerID) throws {
     guard frame.job == order.id else {
       throw MapReduceError(.protocolViolation, "a worker sent a frame of another job")
@@ -254,7 +254,7 @@ final class JobDriver {
     }
   }
 
-  /// Takes note of a finished task.
+  /// Records the spill count and trace event of a finished task.
   private func note(_ id: WorkerID, _ frame: Frame) {
     spilledBytes[id] = Int(clamping: frame.extra)
     guard let order = orderedAt.removeValue(forKey: id) else { return }
@@ -263,11 +263,11 @@ final class JobDriver {
 
   // MARK: Progress
 
-  /// The parts that were elected, in order.
+  /// The finished parts, in order.
   var parts: [PartInfo] { machine.partInfos }
-  /// When each task ran, in JSON; empty unless that was asked for.
+  /// The task trace as JSON, or an empty string if tracing is off.
   var traceText: String { order.isTraced ? trace.text : "" }
-  /// The records that threw, in order of the input.
+  /// The bad records, in input order.
   var badRecords: [BadRecord] { machine.maps.flatMap { $0.report?.badRecords ?? [] } }
 
   var progress: JobProgress {

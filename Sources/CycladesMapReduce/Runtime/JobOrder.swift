@@ -1,6 +1,6 @@
-/// A job as its coordinator knows it: what to do, and nothing of where or for whom.
+/// The description of a job that its coordinator needs: setup, splits and scheduling options.
 struct JobOrder: Sendable {
-  /// Names this run in every frame, so that what belongs to another cannot be taken for its own.
+  /// Identifies the run in every frame, so that frames of another job are rejected.
   var id: UInt64
   var setup: JobSetup
   var splits: [InputSplit]
@@ -8,10 +8,10 @@ struct JobOrder: Sendable {
   /// Silence after which a worker is suspected.
   var patienceMilliseconds: Int
   var backups: Bool
-  /// Whether who asks wants to know when each task ran.
+  /// Whether to record a task trace.
   var isTraced = false
 
-  /// A summary with what is known before the start.
+  /// A summary with only the figures that are known before the start.
   var summary: JobSummary {
     var summary = JobSummary()
     summary.inputFiles = fileCount
@@ -30,7 +30,7 @@ struct JobOrder: Sendable {
     return progress
   }
 
-  /// Names a task, and the input it begins with.
+  /// Describes a task, and for a map the start of its input.
   func describe(_ task: TaskID) -> String {
     guard case .map(let map) = task, let first = splits[map].segments.first else {
       return "task \(task)"

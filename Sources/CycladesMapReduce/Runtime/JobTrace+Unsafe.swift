@@ -16,7 +16,7 @@ final class JobTrace: Sendable {
     var to: Duration
   }
 
-  /// - Parameter isKept: Whether somebody will read it.
+  /// - Parameter isKept: Whether to record events.
   init(_ isKept: Bool) { self.isKept = isKept }
 
   /// Time since the start.
@@ -40,12 +40,13 @@ final class JobTrace: Sendable {
     return "[\n" + lines.joined(separator: ",\n") + "\n]\n"
   }
 
-  /// Writes a trace at the end of a job, if that can be done: the output is worth more.
+  /// Writes the trace at the end of a job. Errors are ignored, so that they cannot fail a finished
+  /// job.
   static func keep(_ text: @autoclosure () -> String, at path: String?) {
     try? write(text(), to: path)
   }
 
-  /// Writes a trace, if a file is named for it.
+  /// Writes a trace, unless `path` is nil.
   static func write(_ text: @autoclosure () -> String, to path: String?) throws {
     guard let path else { return }
     let file = unsafe fopen(path, "w")

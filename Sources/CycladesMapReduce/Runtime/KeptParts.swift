@@ -1,6 +1,6 @@
 internal import CycladesTransport
 
-/// The parts that a worker has finished for a store, and how far each is on its way there.
+/// The finished parts that a worker keeps for a store, and the state of their writes.
 final class KeptParts {
   let store: any PartStore
   private let reactor: Reactor
@@ -13,10 +13,11 @@ final class KeptParts {
     var isWritten = false
   }
 
-  /// Carries this object past the thread that writes; touched on the reactor's thread alone.
+  /// Passes a reference through the writing thread. It is dereferenced only on the reactor's
+  /// thread.
   private struct Owner: @unchecked Sendable { weak var parts: KeptParts? }
 
-  /// - Parameter report: Told on the reactor when a part was written, or could not be.
+  /// `report` is called on the reactor when the write of a part succeeds or fails.
   init(
     for store: any PartStore, on reactor: Reactor,
     report: @escaping (Attempt, Result<Void, MapReduceError>) -> Void
@@ -28,7 +29,8 @@ final class KeptParts {
 
   func keep(_ part: KeptPart, as attempt: Attempt) { parts[attempt] = Kept(part: part) }
 
-  /// Writes a part; reports at once when it has been written, and once when asked twice.
+  /// Writes a part. A repeated call reports at once if the write is done, and does nothing if it is
+  /// in progress.
   func write(_ attempt: Attempt) throws {
     guard case .reduce(let partition) = attempt.task, let kept = parts[attempt] else {
       throw MapReduceError(.protocolViolation, "a part was asked for that is not here")

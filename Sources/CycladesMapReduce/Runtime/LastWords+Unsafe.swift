@@ -1,12 +1,12 @@
 internal import CCycladesShuffle
 internal import CycladesTransport
 
-/// What a worker process tells its coordinator when the job's own code ends it: which record that was.
+/// The message by which a crashing worker tells its coordinator which record it was mapping.
 struct LastWords {
-  /// Known to the workers of the job alone.
+  /// The job's secret token.
   let token: UInt64
   let worker: WorkerID
-  /// With the reason, and without a size: nobody has seen its end.
+  /// The record. Its length is unknown and given as 0.
   let record: BadRecord
 
   init(_ payload: [UInt8]) throws {
@@ -19,10 +19,10 @@ struct LastWords {
       reason: "it ended its worker with signal \(try reader.number())")
   }
 
-  /// Has this process say them, whatever its tasks do. To be called on the thread that runs them.
+  /// Installs the signal handler that sends the report. Call it on the thread that runs tasks.
   static func install() { _ = cyc_lastwords_install() }
 
-  /// A map begins.
+  /// Arms the handler for a map attempt.
   static func begin(
     _ map: MapAttempt, by worker: WorkerID, token: UInt64, to coordinator: SocketAddress,
     _ memory: PairMemory
@@ -37,7 +37,7 @@ struct LastWords {
       UInt64(truncatingIfNeeded: worker.rawValue), memory.record)
   }
 
-  /// The map goes on to another window of its input.
+  /// Tells the handler which window of input is being mapped.
   static func look(at position: InputPosition, _ window: UnsafeRawBufferPointer) {
     var path = position.path
     path.withUTF8 { bytes in
@@ -49,6 +49,6 @@ struct LastWords {
     }
   }
 
-  /// The map is over.
+  /// Disarms the handler.
   static func end() { cyc_lastwords_end() }
 }

@@ -2,12 +2,11 @@ internal import CycladesTransport
 internal import Logging
 import Synchronization
 
-/// Carries the last words of this process to a coordinator that speaks TLS, which a signal handler
-/// cannot.
+/// Forwards this process's crash report over TLS, which a signal handler cannot use.
 ///
-/// The handler connects to the relay instead, on the loopback interface: while the thread that
-/// trapped waits, the relay's own still runs. It passes on last words and nothing else, and the
-/// coordinator believes them only when they know the job's token.
+/// The handler connects to the relay on the loopback interface. The relay's thread keeps running
+/// while the crashed thread waits. It forwards only crash reports, and the coordinator accepts one
+/// only if it carries the job's token.
 final class LastWordsRelay {
   private let thread: ReactorThread
   private let carrier: Carrier
@@ -28,21 +27,21 @@ final class LastWordsRelay {
 
   deinit { thread.stop() }
 
-  /// Where the handler connects to, to reach this coordinator.
+  /// Sets the coordinator to forward to, and returns the address that the handler must connect to.
   func entrance(to coordinator: SocketAddress) -> SocketAddress {
     carrier.coordinator.withLock { $0 = coordinator }
     return address
   }
 }
 
-/// Unchecked: but for the coordinator's address, touched on its reactor's thread only.
+/// Sendable because everything but `coordinator` is used only on its reactor's thread.
 private final class Carrier: Endpoint, @unchecked Sendable {
   static let mode = Mode.frames(maximumSize: Frame.maximumSize)
 
   let coordinator = Mutex(SocketAddress.loopback())
   weak var reactor: Reactor?
   private let tls: TLS
-  /// By the connection to the coordinator: who speaks, and the words.
+  /// The handler's connection and its report, keyed by the connection to the coordinator.
   private var speakers: [ConnectionID: (speaker: ConnectionID, words: Bytes)] = [:]
 
   init(_ tls: TLS) { self.tls = tls }
@@ -62,7 +61,7 @@ private final class Carrier: Endpoint, @unchecked Sendable {
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    // The coordinator has heard it; the handler waits for that.
+    // The coordinator has the report. Closing the handler's connection lets the crash proceed.
     guard let speaker = speakers.removeValue(forKey: connection)?.speaker else { return }
     reactor?.close(speaker, flush: false)
   }

@@ -1,20 +1,20 @@
 public import CycladesReplication
 internal import CycladesTransport
 
-/// A replicated log of decisions: a `Replica` of `JobLedger` is one.
+/// A connection to the job log, such as a `Replica` of `JobLedger`.
 public protocol DecisionLog: Sendable {
-  /// Has a command decided and applied, and returns the machine's reply.
+  /// Replicates and applies a command, and returns the state machine's reply.
   func propose(_ command: [UInt8]) async throws -> [UInt8]
-  /// Has a query answered.
+  /// Runs a query and returns its reply.
   func read(_ query: [UInt8]) async throws -> [UInt8]
 }
 
 extension Replica: DecisionLog {}
 
-/// A coordinator's way to its ledger: commands go out one after the other, answers come back on its
-/// reactor in the same order.
+/// A coordinator's client of the job log. It sends commands one at a time and delivers the
+/// responses on the reactor in the same order.
 @safe final class LedgerLink {
-  /// What comes back.
+  /// The outcome of a request.
   enum Answer: Sendable {
     case record(JobRecord)
     case logged(Decision)
@@ -29,7 +29,7 @@ extension Replica: DecisionLog {}
 
   private let questions: AsyncStream<Question>.Continuation
 
-  /// Held until the last question is answered; touched on the reactor's thread alone.
+  /// Keeps the runner alive until the last response. It is used only on the reactor's thread.
   private struct Asker: @unchecked Sendable {
     let driver: JobDriver
   }
@@ -43,7 +43,8 @@ extension Replica: DecisionLog {}
       var incarnation = 0
       for await question in stream {
         let answer = await LedgerLink.ask(ledger, job, question, &incarnation)
-        // When nobody hears it any more, the ledger is still to know how the job ended.
+        // If the reactor has stopped, still send the queued requests, which record how the job
+        // ended.
         if !mailbox.post({ asker.driver.answered(answer) }) { questions.finish() }
       }
     }
@@ -58,10 +59,10 @@ extension Replica: DecisionLog {}
 
   func propose(_ decision: Decision) { questions.yield(.decide(decision)) }
 
-  /// Notes that the job was cancelled.
+  /// Records that the job was cancelled.
   func cancel() { questions.yield(.cancel) }
 
-  /// Says that nothing more is asked.
+  /// Ends the stream of requests.
   func close() { questions.finish() }
 
   private static func ask(

@@ -8,8 +8,8 @@ import Synchronization
 /// reduce reads the blocks that other threads sealed. Tasks are cut by the input alone, so the output
 /// is the same bytes for any number of threads.
 ///
-/// A thread whose job ignores the order of values goes on with its next split in the same table: the
-/// keys that all splits have in common are combined before anything is written.
+/// If the job's combiner ignores order, a thread maps all its splits into one table, so that keys
+/// common to those splits are combined before anything is written.
 @safe final class LocalRunner {
   private let job: PlannedJob
   private let folder: OutputFolder
@@ -25,11 +25,12 @@ import Synchronization
   private let state: Mutex<State>
 
   private struct State {
-    /// Sealed outputs by their first split; threads that fold everything leave gaps.
+    /// Sealed outputs, indexed by their first split. An output that covers several splits leaves
+    /// gaps.
     var outputs: [SharedOutput?]
     var reports: [MapReport?]
     var parts: [PartInfo?]
-    /// What waits for the others to be done, when it goes into a store.
+    /// Parts for a store, kept until all are finished.
     var kept: [KeptPart?]
     var mapped = 0
     var mappedBytes = 0
@@ -50,7 +51,7 @@ import Synchronization
     self.cancellation = cancellation
     let wanted = job.configuration.threads
     let available = wanted > 0 ? wanted : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
-    // A share too small to work in would be spent on overhead.
+    // With a smaller share of memory, a thread would spend it all on overhead.
     let affordable = max(1, job.configuration.memoryBytes / (48 << 20))
     threads = min(available, affordable, 256)
     mapsLeft = Atomic(job.plan.splits.count)
@@ -66,7 +67,7 @@ import Synchronization
   /// Runs the job to its end and reports from the calling thread.
   func run(report: (JobProgress) -> Void) throws -> JobSummary {
     var handles: [pthread_t] = []
-    // The pools outlive every thread, since blocks of one are read by all.
+    // The pools outlive the threads, because every thread reads the blocks of the others.
     let pools = (0..<threads).map { _ in BufferPool(budgetBytes: 1 << 40) }
     if threads == 1 {
       work(0, pools[0]) { report(progress) }
@@ -74,7 +75,7 @@ import Synchronization
       for index in 0..<threads {
         let box = ThreadWork { [self] in work(index, pools[index]) {} }
         do { handles.append(try box.start()) } catch {
-          // Those that run would write into a folder that is given up.
+          // Stop the running threads, which would otherwise write into a discarded folder.
           failed.store(true, ordering: .releasing)
           for handle in handles { pthread_join(handle, nil) }
           throw error
@@ -141,7 +142,7 @@ import Synchronization
       state.withLock { $0.spilledBytes += store.spilledBytes }
     } catch {
       state.withLock { if $0.failure == nil { $0.failure = error } }
-      // After the error is noted, so that threads that stop because of it cannot be first.
+      // Set after recording the error, so that it precedes the errors of the threads that it stops.
       failed.store(true, ordering: .releasing)
     }
     state.withLock { $0.running -= 1 }
@@ -234,7 +235,7 @@ import Synchronization
   }
 }
 
-/// What a thread is started with.
+/// A closure to run on a new POSIX thread.
 @safe final class ThreadWork: @unchecked Sendable {
   private let body: () -> Void
 

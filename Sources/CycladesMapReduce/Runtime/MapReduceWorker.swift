@@ -7,8 +7,8 @@ internal import Synchronization
 public enum MapReduceWorker {
   /// Serves the coordinator that started this process, until the job ends.
   ///
-  /// Throws when this process was not started as a worker, or cannot serve: another build of the
-  /// program, a job it does not know, no coordinator.
+  /// Throws if this process was not started as a worker, is a different build, does not know the
+  /// job, or cannot reach the coordinator.
   public static func run(jobs: JobRegistry, logger: Logger) throws {
     guard let bootstrap = WorkerProcess.takeBootstrap() else {
       throw MapReduceError(.usage, "a worker is started by a coordinator, not by hand")
@@ -16,9 +16,10 @@ public enum MapReduceWorker {
     try serve(bootstrap, jobs: jobs, logger: logger)
   }
 
-  /// Like `run`, and true, when this process was started as a worker; false otherwise.
+  /// Runs as a worker and returns true if this process was started as one. Otherwise returns false
+  /// at once.
   ///
-  /// For programs that call it first: then `WorkerLaunch.thisProgram` starts their workers.
+  /// Call it first in your program, so that `WorkerLaunch.thisProgram` can start workers.
   public static func runIfAsked(jobs: JobRegistry, logger: Logger) throws -> Bool {
     asked.store(true, ordering: .relaxed)
     guard let bootstrap = WorkerProcess.takeBootstrap() else { return false }
@@ -26,20 +27,20 @@ public enum MapReduceWorker {
     return true
   }
 
-  /// Whether this program looks if it is a worker. Others, started as one, would do whatever they do: a server
-  /// would be there twice.
+  /// Whether this program has called `runIfAsked`. A copy of a program that has not would run its
+  /// normal code instead of working, and might start a second server.
   static var hasAsked: Bool { asked.load(ordering: .relaxed) }
   private static let asked = Atomic(false)
 
-  /// Serves a cluster, one job after the other, on the calling thread, which it blocks.
+  /// Works for a cluster, one job at a time, blocking the calling thread.
   ///
-  /// A record that traps ends this process; the cluster goes on without the record, if the job allows for
-  /// bad ones, and without the worker: have the system start it again.
+  /// `nodes` needs only some of the cluster's nodes; the rest are discovered.
   ///
-  /// Returns when `cancellation` says so. Throws when this process cannot serve: the address or the
-  /// spill folder cannot be used, or its program is another build than that of the nodes.
+  /// A record that traps crashes this process, so run it under a supervisor that restarts it. The
+  /// job continues without the worker, and skips the record if its bad record limit allows.
   ///
-  /// - Parameter nodes: Some of the nodes; they tell of the others.
+  /// Returns when cancelled. Throws if the address or spill folder is unusable, or if the nodes run
+  /// a different build.
   public static func serve(
     nodes: [SocketAddress], configuration: ClusterWorkerConfiguration = .init(),
     jobs: JobRegistry, logger: Logger, cancellation: JobCancellation = JobCancellation()
@@ -64,7 +65,7 @@ public enum MapReduceWorker {
 
   private static func serve(_ bootstrap: WorkerBootstrap, jobs: JobRegistry, logger: Logger) throws
   {
-    // A limit on files is an error that names the file, like a full disk, and not the end.
+    // Turn the file size limit into a write error, like a full disk, instead of a fatal signal.
     signal(SIGXFSZ, SIG_IGN)
     LastWords.install()
     let reactor = try makeReactor(memoryBytes: bootstrap.memoryBytes, logger)

@@ -1,13 +1,13 @@
 internal import CycladesTransport
 
-/// What a worker says first.
+/// The first message of a local worker.
 struct Hello {
-  /// Proves that it was started by this coordinator.
+  /// Proves that this coordinator started the worker.
   var token: UInt64
-  /// Of its executable: a digest of the file.
+  /// The digest of the worker's executable.
   var build: UInt64
   var process: Int
-  /// Where it serves its map outputs.
+  /// The port on which it serves its map outputs.
   var port: UInt16
 
   init(token: UInt64, build: UInt64, process: Int, port: UInt16) {
@@ -35,15 +35,15 @@ struct Hello {
   }
 }
 
-/// What the coordinator answers: the job.
+/// The coordinator's description of the job, sent to each worker that joins.
 struct Welcome {
   var worker: WorkerID
-  /// Known to the workers of this job alone; they greet each other with it.
+  /// The job's secret, with which its workers authenticate to each other.
   var token: UInt64
   var setup: JobSetup
   var mapCount: Int
   var patienceMilliseconds: Int
-  /// Where files are, when they may not be here.
+  /// The driver that serves the job's files. Nil for local jobs.
   var home: JobHomeAddress?
 
   init(_ order: JobOrder, worker: WorkerID, token: UInt64, home: JobHomeAddress? = nil) {
@@ -136,12 +136,12 @@ extension InputSplit {
   }
 }
 
-/// The order to map: what, and who will probably reduce the outcome.
+/// The assignment of a map task: its input and the likely reducers of its output.
 struct MapOrder {
   var split: InputSplit
-  /// Partition *p* goes to the one at *p* modulo their number; none when nothing is to be pushed.
+  /// Partition *p* is pushed to `reducers[p % reducers.count]`. Empty if pushing is off.
   var reducers: [PeerSource]
-  /// Records that ended a worker before.
+  /// Records that crashed an earlier attempt.
   var skips: [BadRecord]
 
   init(split: InputSplit, reducers: [PeerSource], skips: [BadRecord]) {
@@ -190,7 +190,7 @@ struct PeerSource: Hashable {
     writer.put(address)
   }
 
-  /// On its own.
+  /// Decodes a payload that holds only this value.
   init(_ payload: [UInt8]) throws {
     var reader = PayloadReader(payload)
     try self.init(&reader)
@@ -203,9 +203,9 @@ struct PeerSource: Hashable {
   }
 }
 
-/// The order to reduce: where to write, and where every map's output is.
+/// The assignment of a reduce task: its output path and the location of every map's output.
 struct ReduceOrder {
-  /// Empty when the part goes to the job's home.
+  /// Empty if the part is sent to the driver.
   var path: String
   var sources: [PeerSource]
 

@@ -4,8 +4,8 @@ internal import CycladesTransport
   internal import CZstd
 #endif
 
-/// A block as it travels between workers of a job whose shuffle is compressed: its whole frame in
-/// another one, by Zstandard at its fastest level.
+/// The wire form of a block in a compressed shuffle: its whole frame, compressed with Zstandard's
+/// fastest level, inside another frame.
 enum PackedBlock {
   /// Packs a block's frame.
   static func pack(_ frame: Bytes, job: UInt64, in pool: BufferPool) throws -> Bytes {
@@ -25,7 +25,7 @@ enum PackedBlock {
     #endif
   }
 
-  /// The block's frame as it was; throws when it is damaged.
+  /// Returns the block's original frame. Throws if it is corrupt.
   static func unpack(_ bytes: Bytes, in pool: BufferPool) throws -> Bytes {
     #if Compression
       let packed = try DataFrame(verifying: bytes, .packedBlock)
@@ -49,7 +49,7 @@ enum PackedBlock {
 }
 
 extension Block {
-  /// Verifies a block that another worker sent, packed or not; nil when the frame is of another kind.
+  /// Verifies a received block, compressed or not. Returns nil for other kinds of frame.
   init?(received bytes: Bytes, in pool: BufferPool) throws {
     switch Frame.kind(of: bytes) {
     case .block: try self.init(verifying: bytes)

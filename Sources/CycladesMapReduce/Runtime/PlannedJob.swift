@@ -1,19 +1,20 @@
-/// A job that was checked and cut into tasks; what both runners start from.
+/// A validated job, split into tasks.
 struct PlannedJob {
   let configuration: JobConfiguration
   let code: JobCode
   let setup: JobSetup
   let plan: InputPlan
-  /// What the parts go into, when that is no folder.
+  /// The store that receives the output, or nil for a folder.
   let store: (any PartStore)?
-  /// Names this run, so that frames of another cannot be taken for its own.
+  /// Identifies this run, so that frames of another are rejected.
   let id: UInt64
   /// Kept open for the length of the job.
   private let standardInput: StandardInput?
 
-  /// Checks everything that can be checked before any output is touched.
+  /// Validates everything that can be validated before the output is touched.
   ///
-  /// - Parameter memoryBytes: Instead of the configuration's, and below what users may ask for.
+  /// `memoryBytes` overrides the configured budget, and may be below the minimum that users can
+  /// set.
   init(
     _ configuration: JobConfiguration, jobs: JobRegistry, memoryBytes: Int? = nil,
     cancellation: JobCancellation = JobCancellation()
@@ -39,11 +40,11 @@ struct PlannedJob {
     if store == nil {
       try OutputFolder.check(configuration.output, isOutside: configuration.inputs)
     }
-    // Whether it can be written shows now, and not when the work is done.
+    // Find out now, not after the work is done, whether the trace can be written.
     try JobTrace.write("", to: configuration.trace)
     plan = InputPlan(files, format: code.format, splitBytes: configuration.splitBytes)
     setup.partitions = configuration.partitions ?? plan.partitions
-    // A store has no order.
+    // Output to a store is partitioned by shard, so it needs no boundaries.
     if code.order == .total && store == nil {
       setup.boundaries = try KeySample.boundaries(plan, code: code, setup: setup)
     }
@@ -51,7 +52,7 @@ struct PlannedJob {
     id = UInt64.random(in: 1...UInt64.max)
   }
 
-  /// The job as its coordinator needs it.
+  /// The description of the job for its coordinator.
   var order: JobOrder {
     let patience = (configuration.patience / .milliseconds(1)).rounded()
     return JobOrder(
@@ -60,21 +61,21 @@ struct PlannedJob {
       backups: configuration.backups, isTraced: configuration.trace != nil)
   }
 
-  /// Names the job in a ledger: the same for the same work, whoever coordinates it. Files that were written
-  /// anew in the meantime make it another job, and so does another build of the program: its code may give
-  /// something else, and parts of both would be no answer at all.
+  /// The job's ID in the job log: a hash that is equal for equal work, whichever process
+  /// coordinates it.
   ///
-  /// With little memory maps give other blocks, which are not compared with those of another run.
+  /// Rewritten input files change the ID. So does another build, whose parts might be inconsistent
+  /// with this one's, and a memory budget small enough to change the blocks that maps produce.
   ///
   /// - Parameters:
   ///   - build: The digest of the program that does the work.
-  ///   - exactly: For a cluster, whose workers have memory of their own, and whose files are those of one
-  ///     machine: elsewhere the same file has another inode.
+  ///   - exactly: True on a cluster. Inodes are then included, because all files are on the
+  ///     driver's machine, and the memory budget is not, because workers have their own.
   func ledgerID(build: UInt64, exactly: Bool = false) -> UInt64 {
     var writer = PayloadWriter()
     writer.put(build)
     setup.write(&writer)
-    // The same words mean another folder elsewhere.
+    // A relative path depends on the working directory.
     writer.put(Files.absolutePath(configuration.output))
     if !exactly { writer.put(min(configuration.memoryBytes, MemoryShare.ample)) }
     for var split in plan.splits {
@@ -87,14 +88,14 @@ struct PlannedJob {
     return unsafe bytes.withUnsafeBytes { unsafe hash($0) }
   }
 
-  /// A summary with what is known before the start.
+  /// A summary with only the figures that are known before the start.
   var summary: JobSummary { order.summary }
   /// Progress at the start.
   var progress: JobProgress { order.progress }
 }
 
 extension JobSummary {
-  /// Adds what a map task that counts has done.
+  /// Adds the statistics of a map task's winning attempt.
   mutating func add(_ report: MapReport, names: [JobCounter]) {
     records += report.counters.records
     badRecords += report.counters.badRecords
@@ -110,7 +111,7 @@ extension JobSummary {
     }
   }
 
-  /// Takes what was known before the start.
+  /// Copies the figures that were known before the start.
   mutating func complete(with planned: JobSummary) {
     inputFiles = planned.inputFiles
     inputBytes = planned.inputBytes

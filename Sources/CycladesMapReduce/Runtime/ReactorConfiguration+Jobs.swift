@@ -1,7 +1,7 @@
 import CycladesTransport
 
 extension ReactorConfiguration {
-  /// For the processes of jobs: few connections, of frames. They speak TLS to each other where the
+  /// The configuration for job processes, which have few connections. They use TLS if the
   /// environment names a certificate (`CYCLADES_TLS_CERTIFICATE`, `_KEY` and `_ROOTS`).
   static func ofJobs() throws(TransportError) -> ReactorConfiguration {
     var configuration = ReactorConfiguration()

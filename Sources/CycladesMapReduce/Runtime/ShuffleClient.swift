@@ -1,38 +1,38 @@
 internal import CycladesTransport
 
-/// The connections on which a worker pulls from others: one per peer, made when it is needed.
+/// A worker's outgoing shuffle connections, one per peer, opened on demand.
 final class ShuffleClient: Endpoint {
   private let reactor: Reactor
   private var job: UInt64 = 0
   private var token: UInt64 = 0
   private var connections: [WorkerID: ConnectionID] = [:]
   private var peers: [ConnectionID: WorkerID] = [:]
-  /// What is to be sent on connections that are not open yet.
+  /// Messages queued for connections that are not open yet.
   private var early: [ConnectionID: [Message]] = [:]
 
   private enum Message {
     case frame(Frame)
     case block(Bytes)
   }
-  /// What the answers go to.
+  /// The fetch that receives the replies.
   var fetch: ShuffleFetch?
   /// Called when there may be something to do.
   var wake: () -> Void = {}
-  /// A peer has answered what was pushed to it; or is gone.
+  /// Called when a peer acknowledges a push, and when a peer disconnects.
   var answered: (WorkerID, Frame) -> Void = { _, _ in }
   var lost: (WorkerID) -> Void = { _ in }
-  /// Makes a block what is sent of it.
+  /// Converts a block to its wire form.
   var outgoing: (Bytes) -> Bytes = { $0 }
 
   init(on reactor: Reactor) { self.reactor = reactor }
 
-  /// Pulls for a job from now on.
+  /// Switches to a job, closing the previous job's connections.
   func serve(job: UInt64, token: UInt64) {
     if job == self.job && token == self.token { return }
     self.job = job
     self.token = token
     for connection in peers.keys { reactor.close(connection, flush: false) }
-    // At once: pulls of the next job must not go to connections that are being closed.
+    // Forget them now, so that the next job's pulls do not use connections that are closing.
     (connections, peers, early) = ([:], [:], [:])
   }
 
@@ -46,7 +46,7 @@ final class ShuffleClient: Endpoint {
     send(.frame(frame), on: connection(to: pull.source))
   }
 
-  /// Sends blocks that nobody has asked for, and behind them their number.
+  /// Pushes the blocks of a piece, followed by their count.
   func push(_ blocks: [Bytes], _ piece: ShufflePush.Piece, to peer: PeerSource) {
     let connection = connection(to: peer)
     for block in blocks { send(.block(outgoing(block)), on: connection) }
@@ -102,7 +102,7 @@ final class ShuffleClient: Endpoint {
       default: reactor.close(connection, flush: false, reason: .protocolViolation)
       }
     } catch {
-      // Damaged on the way: the connection goes, and what is missing is pulled again.
+      // Drop the connection after a corrupt frame. The missing blocks are pulled again.
       reactor.close(connection, flush: false, reason: .protocolViolation)
     }
   }

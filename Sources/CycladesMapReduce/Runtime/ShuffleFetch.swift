@@ -1,40 +1,39 @@
 internal import CycladesTransport
 
-/// Pulls the blocks of one partition from all map outputs and hands them on in order of map and
-/// sequence, whatever order they come in.
+/// Pulls one partition's blocks from all map outputs, and delivers them in order of map and
+/// sequence number whatever order they arrive in.
 ///
-/// Memory is bounded by credit: pulls are outstanding for, and blocks wait with, at most
-/// `window` bytes, except that the map whose turn it is may always be pulled; so blocks that came early
-/// never keep away those that are needed first. Maps are pulled in order, many at a time.
+/// Credit-based flow control bounds memory: outstanding pulls and buffered blocks total at most
+/// `window` bytes. The map that is needed next may always be pulled, so early blocks cannot starve
+/// it. Maps are pulled in order, many at a time.
 ///
-/// When a source is gone the rest of its blocks is pulled from the next attempt, from where it
-/// stopped: attempts of a map have the same blocks, which the coordinator makes sure of by their
-/// digests before it names another source.
+/// If a source is lost, the fetch continues at the same block from another attempt. All attempts of
+/// a map have identical blocks, which the coordinator verifies by digest before it names a new
+/// source. A source that repeatedly fails without answering is reported as unreachable.
 ///
-/// A source that is named again and again and never answers is told of as unreachable.
-///
-/// Pulling begins when all maps are done. What was pushed here before, see `ShufflePush`, is not pulled.
+/// Pulling starts when all maps are done. Blocks that `ShufflePush` has already delivered are not
+/// pulled again.
 final class ShuffleFetch {
   let partition: Int
   private let window: Int
   private let credit: Int
   private var flows: [Flow]
-  /// The map whose blocks are handed on.
+  /// The map whose blocks are being delivered.
   private var head = 0
   /// Every map before it is being pulled or is complete.
   private var frontier = 0
-  /// Room promised to peers, and bytes that wait.
+  /// The credit granted to peers, and the bytes of buffered blocks.
   private var promised = 0
   private var held = 0
-  /// How often in a row each worker was gone before it had answered anything.
+  /// The number of consecutive connections to each worker that closed without an answer.
   private var losses: [WorkerID: Int] = [:]
   private static let lossLimit = 3
-  /// When a block last came or went, in nanoseconds.
+  /// When a block was last received or delivered, in nanoseconds.
   private(set) var lastProgress: UInt64
 
   private struct Flow {
     var source: PeerSource?
-    /// The source before, when its worker was gone.
+    /// The previous source, if its connection was lost.
     var lostSource: PeerSource?
     var received = 0
     var waiting: [Block] = []
@@ -61,13 +60,13 @@ final class ShuffleFetch {
     lastProgress = now
   }
 
-  /// The map whose blocks are needed next; nil when all were handed on.
+  /// The map whose blocks are needed next, or nil when all were delivered.
   var waitingFor: Int? { head < flows.count ? head : nil }
 
   /// Whether the map that is needed next has a source.
   var hasSource: Bool { head < flows.count && flows[head].source != nil }
 
-  /// Whether the map that is needed next can be pulled and is not: `takePulls` has a pull for it.
+  /// Whether `takePulls` has a pull for the map that is needed next.
   var isToBePulled: Bool { hasSource && !flows[head].isPulling && !flows[head].isComplete }
 
   /// The source of the map that is needed next, when its worker cannot be reached.
@@ -94,7 +93,7 @@ final class ShuffleFetch {
     return nil
   }
 
-  /// The pulls that there is room for. The caller sends them.
+  /// Returns the pulls that fit the window. The caller sends them.
   func takePulls() -> [Pull] {
     var pulls: [Pull] = []
     frontier = max(frontier, head)
@@ -113,7 +112,7 @@ final class ShuffleFetch {
     return pulls
   }
 
-  /// Takes a block; one that is not the next of its map was taken before and is dropped.
+  /// Buffers a block. A block that is out of sequence is a duplicate and is dropped.
   func take(_ block: Block, now: UInt64) {
     let map = block.name.map
     guard block.partition == partition, flows.indices.contains(map),
@@ -134,7 +133,7 @@ final class ShuffleFetch {
     flows[map].isComplete = flows[map].received == total
   }
 
-  /// The source of a map does not have it any more.
+  /// Handles a source that no longer has the map's output.
   func gone(map: Int, attempt: Int) {
     guard flows.indices.contains(map), flows[map].source?.attempt == attempt else { return }
     hear(map)
@@ -142,7 +141,7 @@ final class ShuffleFetch {
     flows[map].source = nil
   }
 
-  /// A worker is not there any more: what was to come from it has no source.
+  /// Handles a lost connection: the maps expected from that worker have no source.
   func lost(_ worker: WorkerID) {
     losses[worker, default: 0] += 1
     for map in head..<max(head, flows.count)
@@ -159,8 +158,8 @@ final class ShuffleFetch {
     losses[worker] = nil
   }
 
-  /// Names another source. The same one is not asked again while it answers: the next block may be
-  /// so large that nothing seems to come.
+  /// Sets a map's source. A pull in progress from the same source is not repeated, because it may
+  /// only be slow to deliver a large block.
   func move(map: Int, to source: PeerSource) {
     guard flows.indices.contains(map), !flows[map].isComplete,
       !flows[map].isPulling || flows[map].source != source

@@ -1,8 +1,8 @@
 internal import CycladesTransport
 package import Logging
 
-/// How fast one process pulls from another what that has mapped: blocks as they were sealed, every one
-/// verified, credits and all, by the code that workers run.
+/// A benchmark of shuffle throughput between two processes. It runs the workers' own code,
+/// including checksums and flow control.
 package struct ShuffleMeasurement {
   private let job: UInt64 = 1
   private let token: UInt64 = 2
@@ -50,7 +50,7 @@ package struct ShuffleMeasurement {
     try reactor.run()
   }
 
-  /// Passes everything on to the server, and ends with the connection.
+  /// Forwards to the server, and ends the benchmark when the connection closes.
   private final class Gate: Endpoint {
     private let server: ShuffleServer
     private let end: () -> Void
@@ -70,7 +70,7 @@ package struct ShuffleMeasurement {
     }
   }
 
-  /// Pulls everything so many times; bytes of blocks and seconds.
+  /// Pulls the whole output `rounds` times, and returns the bytes received and the time taken.
   package func pull(port: UInt16, rounds: Int) throws -> (byteCount: Int, seconds: Double) {
     let reactor = try makeReactor()
     let client = ShuffleClient(on: reactor)
@@ -87,7 +87,7 @@ package struct ShuffleMeasurement {
     func step() {
       guard let fetch = client.fetch else { return }
       while let block = fetch.next(now: reactor.now.nanoseconds) {
-        // The first block is when everything has begun: connected, and memory touched once.
+        // Start timing at the first block, to exclude connection setup and first page faults.
         if byteCount == 0 { start = .current() }
         byteCount += block.frame.byteCount
       }
@@ -113,7 +113,7 @@ package struct ShuffleMeasurement {
 }
 
 extension JobConfiguration {
-  /// The same with one split of so many bytes.
+  /// Returns a copy with another split size.
   fileprivate func over(_ splitBytes: Int) -> JobConfiguration {
     var copy = self
     copy.splitBytes = splitBytes

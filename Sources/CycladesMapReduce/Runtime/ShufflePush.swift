@@ -1,9 +1,9 @@
-/// Sends what was mapped to the workers that will probably reduce it, as soon as it is sealed, so that
-/// the network has something to do while others still map.
+/// Pushes sealed map output to the workers that will probably reduce it, overlapping the shuffle
+/// with the map phase.
 ///
-/// Nothing depends on it: a reduce pulls what did not arrive. All blocks of one partition go together,
-/// and then the number of them, which the receiver answers. Unanswered are at most `window` bytes per
-/// receiver, and one that has no room is sent nothing more.
+/// This is only an optimisation: a reduce pulls whatever did not arrive. The blocks of a partition
+/// are sent together, followed by their count, which the receiver acknowledges. Sending pauses at
+/// `window` unacknowledged bytes per receiver, and stops for a receiver that is out of memory.
 final class ShufflePush {
   private let server: ShuffleServer
   private let client: ShuffleClient
@@ -12,7 +12,7 @@ final class ShufflePush {
   private struct Flow {
     let peer: PeerSource
     var waiting: [Piece] = []
-    /// Bytes that are not answered, by what they are of.
+    /// The sizes of the unacknowledged pieces.
     var sent: [Piece: Int] = [:]
     var isFull = false
   }
@@ -36,7 +36,7 @@ final class ShufflePush {
   /// Forgets the job.
   func end() { flows = [:] }
 
-  /// Pushes an output that the server keeps: partition *p* to the reducer at *p* modulo their number.
+  /// Pushes an output of the server. Partition *p* goes to `reducers[p % reducers.count]`.
   func push(_ output: MapAttempt, partitions: Int, to reducers: [PeerSource], from own: WorkerID) {
     guard !reducers.isEmpty else { return }
     for partition in 0..<partitions {
@@ -54,7 +54,7 @@ final class ShufflePush {
       flow.waiting.removeFirst()
       let blocks = server.blocks(
         map: piece.map, attempt: piece.attempt, partition: piece.partition)
-      // What is forgotten is of no use, and what is on disk is better read once.
+      // Skip dropped outputs, and spilled ones, which are better read from disk only once.
       guard let blocks, !blocks.contains(where: \.isSpilled) else { continue }
       flow.sent[piece] = blocks.reduce(0) { $0 + $1.byteCount }
       client.push(blocks.compactMap { server.frame($0, map: piece.map) }, piece, to: flow.peer)
@@ -73,9 +73,9 @@ final class ShufflePush {
   }
 }
 
-/// Map outputs that other workers have sent unasked, for partitions that are likely to be reduced here.
+/// Blocks that other workers pushed here, for partitions that this worker will probably reduce.
 ///
-/// Of each map one attempt is kept, and of its blocks each once, in their order.
+/// It keeps one attempt per map, with the blocks in order and without duplicates.
 final class PushedBlocks {
   private let store: BlockStore
   private var pieces: [Place: Held] = [:]
@@ -106,7 +106,7 @@ final class PushedBlocks {
     pieces[place] = held
   }
 
-  /// All blocks of a piece were sent; whether all are here.
+  /// Handles the end of a piece, and returns whether all its blocks arrived.
   func end(_ piece: ShufflePush.Piece, count: Int) -> Bool {
     let place = Place(map: piece.map, partition: piece.partition)
     if count == 0 { pieces[place] = Held(attempt: piece.attempt) }

@@ -1,27 +1,26 @@
 internal import CycladesTransport
 
-/// The map outputs of a worker, and the answers to those who pull them.
+/// Holds a worker's map outputs and serves pulls for them.
 ///
-/// A pull names (map, attempt, partition), the block to begin with and how many bytes the puller has
-/// room for. The answer is blocks, as they were sealed, until that room is used, and then one
-/// `pulled` that says how many blocks there are in all; or `gone`. The server keeps nothing about its
-/// pullers, so there is nothing to repair when one of them dies.
+/// A pull names a map, attempt and partition, the first block, and a credit in bytes. The reply is
+/// sealed blocks up to that credit, then a `pulled` frame with the total number of blocks; or
+/// `gone`. The server keeps no state about pulls, so a puller's death needs no cleanup.
 final class ShuffleServer: Endpoint {
   private let reactor: Reactor
   private var job: UInt64 = 0
   private var token: UInt64 = 0
   private var outputs: [Int: MapOutput] = [:]
   private var greeted: Set<ConnectionID> = []
-  /// Whether blocks are compressed on their way.
+  /// Whether blocks are compressed for sending.
   private var packs = false
-  /// What others have sent before it was asked for.
+  /// Blocks that other workers pushed here.
   private(set) var pushed: PushedBlocks?
-  /// Called when an output cannot be read back from where it was spilled to, and is kept no more.
+  /// Called when a spilled output cannot be read back and is dropped.
   var lost: (MapAttempt, MapReduceError) -> Void = { _, _ in }
 
   init(on reactor: Reactor) { self.reactor = reactor }
 
-  /// Serves a job from now on; another one's outputs are forgotten.
+  /// Switches to a job, dropping the previous job's outputs.
   func serve(job: UInt64, token: UInt64, packs: Bool = false, pushedInto store: BlockStore? = nil) {
     if job != self.job {
       outputs = [:]
@@ -59,7 +58,7 @@ final class ShuffleServer: Endpoint {
     }
   }
 
-  /// A block as it is sent.
+  /// Converts a block to its wire form.
   func outgoing(_ frame: Bytes) -> Bytes {
     guard packs, let packed = try? PackedBlock.pack(frame, job: job, in: reactor.pool) else {
       return frame
@@ -99,7 +98,7 @@ final class ShuffleServer: Endpoint {
     }
     var room = Int(clamping: pull.extra)
     var next = pull.sequence
-    // One block at least, or a large one would never leave.
+    // Always send one block, even if it exceeds the credit.
     while next < blocks.count, next == pull.sequence || blocks[next].byteCount <= room {
       guard let frame = frame(blocks[next], map: pull.map) else {
         end.kind = .gone

@@ -1,7 +1,7 @@
 internal import CycladesTransport
 internal import Glibc
 
-/// A worker process of one job: it was started by its coordinator, and ends with it.
+/// A local worker process, which is started by its coordinator for one job and exits with it.
 final class WorkerHost: Endpoint {
   private let reactor: Reactor
   private let jobs: JobRegistry
@@ -13,7 +13,7 @@ final class WorkerHost: Endpoint {
   ) { [unowned self] in reactor.send(control, $0) }
   private var port: UInt16 = 0
   private var control = ConnectionID(rawValue: 0)
-  /// Why the worker ended, when that was no order.
+  /// The error that stopped the worker, if any.
   private(set) var failure: MapReduceError?
 
   init(on reactor: Reactor, jobs: JobRegistry, bootstrap: WorkerBootstrap, build: UInt64) {
@@ -45,11 +45,11 @@ final class WorkerHost: Endpoint {
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    // The end of a job looks like this, and so does the end of its coordinator.
+    // This is how a job normally ends, and is indistinguishable from a coordinator crash.
     stop(tasks.job == nil ? MapReduceError(.worker, "the coordinator is gone: \(reason)") : nil)
   }
 
-  /// Begins the job; or ends, and says why: another worker could not do it either.
+  /// Starts the job, or reports why it cannot and exits. Any other worker would fail the same way.
   private func begin(_ welcome: Welcome) {
     do { try tasks.begin(welcome, job: bootstrap.job, jobs: jobs) } catch {
       let error = MapReduceError(wrapping: error)

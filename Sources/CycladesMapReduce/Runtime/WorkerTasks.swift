@@ -1,10 +1,10 @@
 internal import CycladesTransport
 
-/// What a worker does: takes orders, works on one task at a time, and serves what it has mapped.
+/// The core of a worker: runs one assigned task at a time and serves its map outputs.
 ///
-/// Everything runs on one reactor thread. A task advances by one step per turn - a window of input, a
-/// block, a megabyte of output - so that pulls of other workers are answered within a few
-/// milliseconds, unless the job's own code takes longer for a single record.
+/// Everything runs on one reactor thread. A task advances by one step per event loop iteration: a
+/// window of input, a block, or a megabyte of output. Pulls from other workers are therefore
+/// answered within a few milliseconds, unless the job's code takes longer on a single record.
 final class WorkerTasks {
   private let reactor: Reactor
   private let memoryBytes: Int
@@ -17,20 +17,20 @@ final class WorkerTasks {
   private var session: Session?
   private var running: Running?
   private var isStepScheduled = false
-  /// Where the coordinator is.
+  /// Returns the coordinator's current address.
   private let coordinator: () -> SocketAddress
-  /// The way there for last words, where it speaks TLS.
+  /// Forwards crash reports when the coordinator uses TLS.
   private var relay: LastWordsRelay?
   /// Sends to the coordinator.
   private let send: (Frame) -> Void
-  /// Called instead of failing the job when this machine's disk is full or broken, where other workers may have
-  /// disks of their own.
+  /// If set, called instead of failing the job when this machine's disk is full or failing. Set it
+  /// where other workers may have their own disks.
   var resign: ((MapReduceError) -> Void)?
-  /// Reports of what is kept, for a coordinator that goes on where another stopped.
+  /// The reports of finished tasks, kept for a coordinator that takes over.
   private var mapReports: [Int: MapReport] = [:]
   private var finishedParts: [WorkerHoldings.HeldPart] = []
 
-  /// What is known once the coordinator has told of a job.
+  /// The state of the current job.
   private struct Session {
     let job: UInt64
     let worker: WorkerID
@@ -82,7 +82,7 @@ final class WorkerTasks {
     client.outgoing = { [unowned server] in server.outgoing($0) }
   }
 
-  /// Listens for other workers; the address that was bound.
+  /// Listens for other workers, and returns the bound address.
   func listen(on address: SocketAddress) throws -> SocketAddress {
     relay = try environmentFrameTLS().map { try LastWordsRelay($0, reactor.logger) }
     return try reactor.listen(
@@ -95,13 +95,13 @@ final class WorkerTasks {
   /// The job that is being served.
   var job: UInt64? { session?.job }
 
-  /// Takes part in a job; in the one it has, with another coordinator, it keeps what it holds. Throws when
-  /// this process cannot do the job, now or later.
+  /// Joins a job. Rejoining the current job under a new coordinator keeps its results. Throws if
+  /// this process can never run the job.
   func begin(_ welcome: Welcome, job: UInt64, jobs: JobRegistry) throws {
     let code = try jobs.code(of: welcome.setup)
     if let session, session.job == job, session.setup == welcome.setup {
       if session.home?.session != welcome.home?.session {
-        // What was handed to a home that is gone is gone as well.
+        // Parts sent to the previous driver were lost with it.
         finishedParts = []
         if case .reduce? = running?.attempt.task { end() }
       }
@@ -138,7 +138,7 @@ final class WorkerTasks {
     }
   }
 
-  /// Drops the job and all that is kept of it.
+  /// Drops the job and all its data.
   func leave() {
     end()
     session = nil
@@ -150,7 +150,7 @@ final class WorkerTasks {
     home.serve(nil, job: 0, token: 0)
   }
 
-  /// What is here of the job.
+  /// The running attempt and the finished results, for a new coordinator.
   var holdings: WorkerHoldings {
     var holdings = WorkerHoldings(running: running?.attempt, parts: finishedParts)
     holdings.maps = server.kept.compactMap { name in
@@ -159,7 +159,8 @@ final class WorkerTasks {
     return holdings
   }
 
-  /// Says that the worker lives, and which output a reduce waits for in vain, and whose; again and again.
+  /// Sends a periodic heartbeat, and reports a reduce that is stalled or whose source is
+  /// unreachable.
   private func beat(_ job: UInt64) {
     guard let session, session.job == job else { return }
     send(Frame(.alive, job: job))
@@ -176,7 +177,7 @@ final class WorkerTasks {
     _ = reactor.schedule(after: session.patience / 5) { [unowned self] in beat(job) }
   }
 
-  /// Does what the coordinator says; throws when it may not say that.
+  /// Handles a message from the coordinator. Throws if the message is invalid.
   func obey(_ frame: Frame) throws {
     guard let session, frame.job == session.job else {
       throw MapReduceError(.protocolViolation, "the coordinator sent a frame of another job")
@@ -215,7 +216,7 @@ final class WorkerTasks {
     }
   }
 
-  /// Has this process tell its coordinator which record ends it, if one does.
+  /// Arms the crash handler for a map attempt.
   private func prepareLastWords(_ name: MapAttempt) {
     guard let session else { return }
     let coordinator = coordinator()
@@ -233,7 +234,7 @@ final class WorkerTasks {
 
   // MARK: Tasks
 
-  /// Starts a task; what goes wrong is reported for the attempt.
+  /// Starts a task, and reports any error as a failure of the attempt.
   private func perform(_ attempt: Attempt, _ make: () throws -> Running) {
     end()
     do {
@@ -289,7 +290,7 @@ final class WorkerTasks {
       }
       scheduleStep()
     } catch is InputNotReady {
-      // The home's answer wakes the task.
+      // The driver's reply wakes the task.
     } catch let error as HomeLost {
       end()
       report(.gaveUp, running.attempt, error.reason)
@@ -299,14 +300,15 @@ final class WorkerTasks {
     }
   }
 
-  /// Takes what has come and asks for more; false when there is nothing to do but wait.
+  /// Sends pulls and consumes the next block. Returns false if the task must wait.
   private func advance(
     _ task: ReduceTask, _ fetch: ShuffleFetch, _ path: String, _ attempt: Attempt
   ) throws -> Bool {
     for pull in fetch.takePulls() { try start(pull, fetch) }
     let now = reactor.now.nanoseconds
     guard let block = fetch.next(now: now) else {
-      // Pulls that were answered here have nobody to wake the task, and what they gave may be nothing.
+      // Pulls answered locally cause no wakeup and may yield no block, so continue if more can be
+      // pulled.
       guard fetch.waitingFor == nil else { return fetch.isToBePulled }
       try task.finishInput()
       client.fetch = nil
@@ -347,7 +349,7 @@ final class WorkerTasks {
       return isOwn
         ? fetch.gone(map: map, attempt: attempt) : client.send(pull, partition: partition)
     }
-    // Like an answer over the network: blocks until the room is used, one at least.
+    // Mirror a remote reply: at least one block, and more until the credit is used.
     var room = pull.credit
     for block in blocks.dropFirst(pull.sequence) {
       guard room > 0 else { break }
@@ -402,7 +404,7 @@ final class WorkerTasks {
   private func report(done kind: FrameKind, _ attempt: Attempt, _ payload: [UInt8]) {
     report(kind, attempt) {
       $0.payload = payload
-      // The kind says which task it is.
+      // `extra` is free for the spill count, because the frame kind already tells map from reduce.
       $0.extra = UInt64(session?.memory.store.spilledBytes ?? 0)
     }
   }
