@@ -6,52 +6,54 @@ internal import CycladesTransport
 /// The command-line options of `MapReduceMain`.
 enum JobOptions {
   /// The options for running a job.
-  static let run: [String: CommandWords.Arity] = [
+  static let run: [String: CommandArguments.Arity] = [
     "input": .several, "output": .one, "workers": .one, "threads": .one, "partitions": .one,
     "split": .one, "bad-records": .one, "memory": .one, "format": .one, "compress": .one,
     "rounds": .one, "overwrite": .flag, "no-sync": .flag, "trace": .one, "cluster": .one,
     "home": .one, "compress-shuffle": .flag,
   ]
   /// The options of `node`.
-  static let node: [String: CommandWords.Arity] = [
+  static let node: [String: CommandArguments.Arity] = [
     "ledger": .one, "node": .one, "peers": .one, "listen": .one,
   ]
   /// The options of `worker`.
-  static let worker: [String: CommandWords.Arity] = [
+  static let worker: [String: CommandArguments.Arity] = [
     "cluster": .one, "listen": .one, "memory": .one, "spill": .one,
   ]
   /// The options of `list` and `cancel`.
-  static let question: [String: CommandWords.Arity] = ["cluster": .one]
+  static let query: [String: CommandArguments.Arity] = ["cluster": .one]
 
   /// Builds a job's configuration. The positional arguments are the job's name and arguments.
-  static func configuration(_ words: CommandWords) throws -> JobConfiguration {
-    guard let job = words.rest.first else { throw MapReduceError(.usage, "no job is named") }
+  static func configuration(_ arguments: CommandArguments) throws -> JobConfiguration {
+    guard let job = arguments.rest.first else { throw MapReduceError(.usage, "no job is named") }
     var configuration = JobConfiguration(
-      job: job, arguments: Array(words.rest.dropFirst()), inputs: words.all("input"),
-      output: try words.required("output"))
-    configuration.workers = try words.number("workers", or: 0)
-    configuration.threads = try words.number("threads", or: 0)
-    if words.has("partitions") { configuration.partitions = try words.number("partitions", or: 0) }
-    configuration.splitBytes = try mebibytes(words, "split", or: configuration.splitBytes)
-    configuration.memoryBytes = try mebibytes(words, "memory", or: configuration.memoryBytes)
-    configuration.badRecordLimit = try words.number("bad-records", or: 0)
-    if let name = words.value("format") { configuration.format = try named(name, "format") }
-    if let name = words.value("compress") {
+      job: job, arguments: Array(arguments.rest.dropFirst()), inputs: arguments.all("input"),
+      output: try arguments.required("output"))
+    configuration.workers = try arguments.number("workers", or: 0)
+    configuration.threads = try arguments.number("threads", or: 0)
+    if arguments.has("partitions") {
+      configuration.partitions = try arguments.number("partitions", or: 0)
+    }
+    configuration.splitBytes = try mebibytes(arguments, "split", or: configuration.splitBytes)
+    configuration.memoryBytes = try mebibytes(arguments, "memory", or: configuration.memoryBytes)
+    configuration.badRecordLimit = try arguments.number("bad-records", or: 0)
+    if let name = arguments.value("format") { configuration.format = try named(name, "format") }
+    if let name = arguments.value("compress") {
       configuration.compression = try named(name, "compress")
     }
-    configuration.compressesShuffle = words.has("compress-shuffle")
-    configuration.overwrites = words.has("overwrite")
-    configuration.syncs = !words.has("no-sync")
-    configuration.trace = words.value("trace")
+    configuration.compressesShuffle = arguments.has("compress-shuffle")
+    configuration.overwrites = arguments.has("overwrite")
+    configuration.syncs = !arguments.has("no-sync")
+    configuration.trace = arguments.value("trace")
     return configuration
   }
 
   /// A number of mebibytes, as bytes.
   static func mebibytes(
-    _ words: CommandWords, _ name: String, or fallback: Int
+    _ arguments: CommandArguments, _ name: String, or fallback: Int
   ) throws -> Int {
-    guard words.has(name) else { return fallback }
-    let (bytes, isTooLarge) = try words.number(name, or: 0)
+    guard arguments.has(name) else { return fallback }
+    let (bytes, isTooLarge) = try arguments.number(name, or: 0)
       .multipliedReportingOverflow(by: 1 << 20)
     guard !isTooLarge else {
       throw MapReduceError(.usage, "--\(name): that many MiB there are not")
@@ -70,8 +72,8 @@ enum JobOptions {
   }
 
   /// The addresses given with `--cluster`, if any.
-  static func addresses(_ words: CommandWords) throws -> [SocketAddress] {
-    try (words.value("cluster") ?? "").split(separator: ",").map {
+  static func addresses(_ arguments: CommandArguments) throws -> [SocketAddress] {
+    try (arguments.value("cluster") ?? "").split(separator: ",").map {
       try address(String($0), "cluster")
     }
   }
@@ -84,12 +86,12 @@ enum JobOptions {
   }
 
   /// Builds the configuration of a node's job log replica.
-  static func replica(_ words: CommandWords) throws -> ReplicaConfiguration {
-    guard let node = UInt32(exactly: try words.number("node", or: 1)) else {
+  static func replica(_ arguments: CommandArguments) throws -> ReplicaConfiguration {
+    guard let node = UInt32(exactly: try arguments.number("node", or: 1)) else {
       throw MapReduceError(.usage, "--node is a small number, one of those in --peers")
     }
     var peers: [NodeID: SocketAddress] = [:]
-    for item in (words.value("peers") ?? "\(node)=127.0.0.1:0").split(separator: ",") {
+    for item in (arguments.value("peers") ?? "\(node)=127.0.0.1:0").split(separator: ",") {
       let sides = item.split(separator: "=", maxSplits: 1)
       guard sides.count == 2, let number = UInt32(sides[0]),
         peers.updateValue(try address(String(sides[1]), "peers"), forKey: NodeID(number)) == nil
@@ -99,6 +101,6 @@ enum JobOptions {
     }
     return ReplicaConfiguration(
       cluster: "mapreduce", node: NodeID(node), peers: peers,
-      directory: try words.required("ledger"))
+      directory: try arguments.required("ledger"))
   }
 }

@@ -23,7 +23,9 @@ extension MapReduce {
   ///   output: "redis://10.0.0.1:7001/bought:")
   /// let jobs = JobRegistry.builtin.withStores
   /// let summary = try await MapReduce.withStore(job, jobs: jobs, logger: logger) { job in
-  ///   try await MapReduce.onThread { try MapReduce.run(job, jobs: jobs, logger: logger, cancellation: $0) }
+  ///   try await MapReduce.onThread {
+  ///     try MapReduce.run(job, jobs: jobs, logger: logger, cancellation: $0)
+  ///   }
   /// }
   /// ```
   ///
@@ -90,8 +92,8 @@ extension MapReduce {
       let executor = reactors.next()
       let output = try await StoreOutput.begin(
         at: place, overwrites: configuration.overwrites, on: executor, cancellation: cancellation)
-      let pulse = Task(executorPreference: executor) { await output.keepAlive() }
-      defer { pulse.cancel() }
+      let heartbeat = Task(executorPreference: executor) { await output.keepAlive() }
+      defer { heartbeat.cancel() }
       do {
         var configuration = configuration
         // The driver still needs a folder for the manifest and markers.

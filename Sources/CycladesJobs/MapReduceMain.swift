@@ -46,25 +46,20 @@ public enum MapReduceMain {
       exit(EXIT_SUCCESS)
     } catch {
       let program = CommandLine.arguments.first?.split(separator: "/").last ?? "jobs"
-      complain("\(program): \(error)")
+      printToStandardError("\(program): \(error)")
       exit((error as? MapReduceError)?.code == .usage ? EX_USAGE : EXIT_FAILURE)
     }
   }
 
-  private static func complain(_ line: String) {
-    let bytes = Array("\(line)\n".utf8)
-    _ = unsafe write(STDERR_FILENO, bytes, bytes.count)
-  }
-
-  static func run(_ words: [String], jobs: JobRegistry, logger: Logger) async throws {
-    guard let first = words.first, first != "--help", first != "help" else { return help(jobs) }
-    let rest = words.dropFirst()
+  static func run(_ arguments: [String], jobs: JobRegistry, logger: Logger) async throws {
+    guard let first = arguments.first, first != "--help", first != "help" else { return help(jobs) }
+    let rest = arguments.dropFirst()
     switch first {
-    case "node": try await beNode(CommandWords(rest, JobOptions.node), jobs, logger)
-    case "worker": try work(CommandWords(rest, JobOptions.worker), jobs, logger)
-    case "list": try list(CommandWords(rest, JobOptions.question), logger)
-    case "cancel": try cancel(CommandWords(rest, JobOptions.question), logger)
-    default: try await runJob(CommandWords(words, JobOptions.run), jobs, logger)
+    case "node": try await runNode(CommandArguments(rest, JobOptions.node), jobs, logger)
+    case "worker": try runWorker(CommandArguments(rest, JobOptions.worker), jobs, logger)
+    case "list": try list(CommandArguments(rest, JobOptions.query), logger)
+    case "cancel": try cancel(CommandArguments(rest, JobOptions.query), logger)
+    default: try await runJob(CommandArguments(arguments, JobOptions.run), jobs, logger)
     }
   }
 
@@ -85,22 +80,22 @@ public enum MapReduceMain {
   // MARK: Roles
 
   private static func runJob(
-    _ words: CommandWords, _ jobs: JobRegistry, _ logger: Logger
+    _ arguments: CommandArguments, _ jobs: JobRegistry, _ logger: Logger
   ) async throws {
-    let configuration = try JobOptions.configuration(words)
-    let nodes = try JobOptions.addresses(words)
-    let home = try JobOptions.address(words.value("home") ?? "127.0.0.1:0", "home")
+    let configuration = try JobOptions.configuration(arguments)
+    let nodes = try JobOptions.addresses(arguments)
+    let driver = try JobOptions.address(arguments.value("home") ?? "127.0.0.1:0", "home")
     let cancellation = Interruption.watch()
     var lastReport = ContinuousClock.now
     func report(_ progress: JobProgress) {
       guard .now - lastReport > .seconds(1) else { return }
       lastReport = .now
       guard progress.jobsAhead == 0 else {
-        return complain("waiting; jobs before this one: \(progress.jobsAhead)")
+        return printToStandardError("waiting; jobs before this one: \(progress.jobsAhead)")
       }
       let isIdle = progress.workers == 0 && !nodes.isEmpty
       let advice = isIdle ? "; start some with 'worker --cluster'" : ""
-      complain(
+      printToStandardError(
         "map \(progress.mapsDone)/\(progress.maps), reduce \(progress.reducesDone)/"
           + "\(progress.reduces), \(progress.workers) workers\(advice)")
     }
@@ -110,12 +105,12 @@ public enum MapReduceMain {
           job, jobs: jobs, logger: logger, cancellation: cancellation, progress: report)
       }
       var cluster = JobCluster(nodes: nodes)
-      cluster.listen = home
+      cluster.listen = driver
       return try MapReduce.run(
         job, jobs: jobs, cluster: cluster, logger: logger, cancellation: cancellation,
         progress: report)
     }
-    let rounds = try words.number("rounds", or: 1)
+    let rounds = try arguments.number("rounds", or: 1)
     let summary = try await MapReduce.withStore(
       configuration, jobs: jobs, logger: logger, cancellation: cancellation
     ) { job in
@@ -129,36 +124,40 @@ public enum MapReduceMain {
     }
   }
 
-  private static func beNode(
-    _ words: CommandWords, _ jobs: JobRegistry, _ logger: Logger
+  private static func runNode(
+    _ arguments: CommandArguments, _ jobs: JobRegistry, _ logger: Logger
   ) async throws {
     let node = try await JobNode.start(
-      JobOptions.replica(words),
-      listen: JobOptions.address(words.value("listen") ?? "127.0.0.1:7400", "listen"), jobs: jobs,
+      JobOptions.replica(arguments),
+      listen: JobOptions.address(arguments.value("listen") ?? "127.0.0.1:7400", "listen"),
+      jobs: jobs,
       logger: logger)
-    print("node \(words.value("node") ?? "1") takes jobs at \(node.address)")
+    print("node \(arguments.value("node") ?? "1") takes jobs at \(node.address)")
     fflush(nil)
     let interruption = Interruption.watch()
     while !interruption.isCancelled { try await Task.sleep(for: .milliseconds(100)) }
     await node.stop()
   }
 
-  private static func work(_ words: CommandWords, _ jobs: JobRegistry, _ logger: Logger) throws {
+  private static func runWorker(
+    _ arguments: CommandArguments, _ jobs: JobRegistry, _ logger: Logger
+  ) throws {
     var configuration = ClusterWorkerConfiguration()
     configuration.listen = try JobOptions.address(
-      words.value("listen") ?? "127.0.0.1:0", "listen")
+      arguments.value("listen") ?? "127.0.0.1:0", "listen")
     configuration.memoryBytes = try JobOptions.mebibytes(
-      words, "memory", or: configuration.memoryBytes)
-    if let spill = words.value("spill") { configuration.spillFolder = spill }
-    print("working for the cluster of \(words.value("cluster") ?? ""), until interrupted")
+      arguments, "memory", or: configuration.memoryBytes)
+    if let spill = arguments.value("spill") { configuration.spillFolder = spill }
+    print("working for the cluster of \(arguments.value("cluster") ?? ""), until interrupted")
     fflush(nil)
     try MapReduceWorker.serve(
-      nodes: JobOptions.addresses(words), configuration: configuration, jobs: jobs, logger: logger,
+      nodes: JobOptions.addresses(arguments), configuration: configuration, jobs: jobs,
+      logger: logger,
       cancellation: Interruption.watch())
   }
 
-  private static func list(_ words: CommandWords, _ logger: Logger) throws {
-    let jobs = try JobCluster(nodes: JobOptions.addresses(words)).jobs(logger: logger)
+  private static func list(_ arguments: CommandArguments, _ logger: Logger) throws {
+    let jobs = try JobCluster(nodes: JobOptions.addresses(arguments)).jobs(logger: logger)
     if jobs.isEmpty { print("There are no jobs.") }
     for job in jobs {
       print(
@@ -167,11 +166,11 @@ public enum MapReduceMain {
     }
   }
 
-  private static func cancel(_ words: CommandWords, _ logger: Logger) throws {
-    guard let text = words.rest.first, let id = UInt64(text, radix: 16) else {
+  private static func cancel(_ arguments: CommandArguments, _ logger: Logger) throws {
+    guard let text = arguments.rest.first, let id = UInt64(text, radix: 16) else {
       throw MapReduceError(.usage, "name the number of a job, as list prints it")
     }
-    let cluster = JobCluster(nodes: try JobOptions.addresses(words))
+    let cluster = JobCluster(nodes: try JobOptions.addresses(arguments))
     guard try cluster.cancel(id, logger: logger) else {
       throw MapReduceError(.ledger, "there is no job '\(text)' that runs or waits")
     }

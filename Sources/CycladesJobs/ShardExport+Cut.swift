@@ -32,7 +32,7 @@ extension ShardExport {
     waiting wait: (any Error) -> Void, _ add: (inout Sink, [UInt8]) throws -> Void
   ) async throws -> [Copy<Sink>] {
     // Retry slowly, because every attempt pauses clients' writes.
-    try await patiently("the cluster", every: .seconds(1), waiting: wait) { patience in
+    try await retrying("the cluster", every: .seconds(1), waiting: wait) { budget in
       let report = try await StatusReport.survey(from: address)
       let cut = try await Cut(report, asked: address, on: executor)
       var copies = try zip(report.shards, try await cut.take()).map { shard, keys in
@@ -43,7 +43,7 @@ extension ShardExport {
       while let index = unread.popFirst() {
         guard let part = try await cut.nextPart(of: index) else { continue }
         try SinkFailure.wrapping { try add(&copies[index].sink, part) }
-        patience.renew()
+        budget.renew()
         unread.append(index)
       }
       try await cut.checkSlots()
@@ -54,7 +54,7 @@ extension ShardExport {
 
 /// The connections of one attempt: one to each node, and one to each shard's leader.
 private struct Cut {
-  private final class Line {
+  private final class Connection {
     var dialogue: ServerDialogue
 
     init(to address: SocketAddress, on executor: ReactorExecutor) async throws {
@@ -63,8 +63,8 @@ private struct Cut {
   }
 
   private let report: StatusReport
-  private var nodes: [UInt32: Line] = [:]
-  private var shards: [Line] = []
+  private var nodes: [UInt32: Connection] = [:]
+  private var shards: [Connection] = []
 
   /// Connects to the cluster. An unreachable node is left out if the cluster also reports it as
   /// disconnected.
@@ -74,12 +74,12 @@ private struct Cut {
       guard let text = node.plainAddress else { continue }
       let address = node.id == report.node ? asked : try SocketAddress(parsing: text)
       do {
-        nodes[node.id] = try await Line(to: address, on: executor)
+        nodes[node.id] = try await Connection(to: address, on: executor)
       } catch  where !node.isConnected {}
     }
     for shard in report.shards {
       let leader = try report.leader(ofSlot: shard.firstSlot, asked: asked)
-      shards.append(try await Line(to: leader, on: executor))
+      shards.append(try await Connection(to: leader, on: executor))
     }
   }
 
@@ -132,19 +132,21 @@ private struct Cut {
 
   private func reports() async throws -> [StatusReport] {
     var reports: [StatusReport] = []
-    for line in nodes.values {
-      let reply = try await line.dialogue.ask(["CYCLADES", "STATUS"], within: .seconds(5))
+    for connection in nodes.values {
+      let reply = try await connection.dialogue.ask(["CYCLADES", "STATUS"], within: .seconds(5))
       reports.append(try StatusReport(json: reply.bytes ?? []))
     }
     return reports
   }
 
   /// Sends CYCLADES EXPORT on several connections at once, and returns the integer replies.
-  private func export(_ requests: [(line: Line, word: String)]) async throws -> [Int] {
-    for (line, word) in requests { try await line.dialogue.send(["CYCLADES", "EXPORT", word]) }
+  private func export(_ requests: [(connection: Connection, word: String)]) async throws -> [Int] {
+    for (connection, word) in requests {
+      try await connection.dialogue.send(["CYCLADES", "EXPORT", word])
+    }
     var numbers: [Int] = []
-    for (line, word) in requests {
-      let reply = try await line.dialogue.reply(within: .seconds(5))
+    for (connection, word) in requests {
+      let reply = try await connection.dialogue.reply(within: .seconds(5))
       guard let number = reply.integer else {
         throw StoreServerError("PROTOCOL a node answers EXPORT \(word) with \(reply)")
       }

@@ -43,7 +43,7 @@ package struct ShardExport {
     waiting wait: (any Error) throws -> Void = { _ in },
     _ add: (inout Sink, [UInt8]) throws -> Void
   ) async throws -> (sink: Sink, keys: Int) {
-    try await patiently("shard \(shard.id)", every: .milliseconds(200), waiting: wait) { patience in
+    try await retrying("shard \(shard.id)", every: .milliseconds(200), waiting: wait) { budget in
       var sink = try SinkFailure.wrapping(makeSink)
       let leader = try await leader(of: shard)
       var dialogue = try await ServerDialogue.begin(
@@ -57,7 +57,7 @@ package struct ShardExport {
         ["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)
       ).bytes {
         try SinkFailure.wrapping { try add(&sink, part) }
-        patience.renew()
+        budget.renew()
       }
       let now = try await StatusReport.fetch(from: leader).shards.first { $0.id == shard.id }
       guard now?.lastSlot == shard.lastSlot else {
@@ -68,21 +68,21 @@ package struct ShardExport {
   }
 
   /// Retries `attempt` until it succeeds, fails permanently or exhausts its `RetryBudget`.
-  func patiently<Copy>(
+  func retrying<Copy>(
     _ subject: String, every interval: Duration, waiting wait: (any Error) throws -> Void,
-    _ attempt: (Patience) async throws -> Copy
+    _ attempt: (RetryBudget) async throws -> Copy
   ) async throws -> Copy {
-    let patience = Patience()
+    let budget = RetryBudget()
     while true {
-      patience.begin()
+      budget.begin()
       do {
-        return try await attempt(patience)
+        return try await attempt(budget)
       } catch let failure as SinkFailure {
         throw failure.cause
       } catch let refusal as StoreServerError where Self.finalKinds.contains(refusal.kind) {
         throw CopyUnavailable(subject: subject, cause: refusal)
       } catch {
-        guard patience.isLeft else {
+        guard budget.isLeft else {
           throw CopyUnavailable(subject: subject, cause: error)
         }
         try wait(error)
@@ -98,26 +98,26 @@ package struct ShardExport {
 
   /// Decides how long to retry one copy. It is a class because, with local variables instead, a
   /// debug build with Swift 6.3 never finishes.
-  final class Patience {
+  final class RetryBudget {
     /// The longest time without receiving a part.
     private static let time = Duration.seconds(120)
     /// The number of interrupted copies allowed once `time` has passed since the start.
-    private static let setbacksMax = 10
+    private static let interruptionLimit = 10
 
     private let start = ContinuousClock.now
     private var deadline = ContinuousClock.now + time
-    private var setbacks = 0
+    private var interruptions = 0
     private var hasPart = false
 
     /// Whether to try again, after a failure.
     var isLeft: Bool {
       let now = ContinuousClock.now
-      return now < deadline && (setbacks <= Self.setbacksMax || now < start + Self.time)
+      return now < deadline && (interruptions <= Self.interruptionLimit || now < start + Self.time)
     }
 
     /// Records the start of an attempt.
     func begin() {
-      if hasPart { setbacks += 1 }
+      if hasPart { interruptions += 1 }
       hasPart = false
     }
 

@@ -14,12 +14,12 @@ struct ShardLink: ~Copyable {
   private let cancellation: JobCancellation
   private var dialogue: ServerDialogue?
 
-  private let patience: Duration
+  private let timeout: Duration
   /// The timeout for one reply.
-  private static let answerTime = Duration.seconds(5)
+  private static let replyTimeout = Duration.seconds(5)
 
   /// Transient errors, which are retried.
-  private static let passing: Set = [
+  private static let transientKinds: Set = [
     "MOVED", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "UNKNOWNOUTCOME", "CLOSED",
   ]
 
@@ -31,12 +31,12 @@ struct ShardLink: ~Copyable {
   ///   - cancellation: Stops the retries.
   init(
     toShardOf slot: Int, through nodes: [String], on executor: ReactorExecutor,
-    patience: Duration = .seconds(30), cancellation: JobCancellation = JobCancellation()
+    timeout: Duration = .seconds(30), cancellation: JobCancellation = JobCancellation()
   ) {
     self.slot = slot
     self.nodes = nodes
     self.executor = executor
-    self.patience = patience
+    self.timeout = timeout
     self.cancellation = cancellation
   }
 
@@ -45,12 +45,14 @@ struct ShardLink: ~Copyable {
   /// Throws `StoreServerError` for a permanent error, or the last transient error after the
   /// timeout.
   mutating func ask(_ words: [[UInt8]]) async throws -> StoreReply {
-    let deadline = ContinuousClock.now + patience
+    let deadline = ContinuousClock.now + timeout
     while true {
       do {
         if dialogue == nil { dialogue = try await connect() }
-        if let reply = try await dialogue?.ask(words, within: ShardLink.answerTime) { return reply }
-      } catch let error as StoreServerError where !ShardLink.passing.contains(error.kind) {
+        if let reply = try await dialogue?.ask(words, within: ShardLink.replyTimeout) {
+          return reply
+        }
+      } catch let error as StoreServerError where !ShardLink.transientKinds.contains(error.kind) {
         throw error
       } catch {
         dialogue = nil

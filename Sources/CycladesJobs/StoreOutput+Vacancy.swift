@@ -8,10 +8,10 @@ internal import CycladesTransport
 /// gives the time since its last heartbeat, by the store's own clock.
 extension StoreOutput {
   /// The TTL of the job marker, in milliseconds.
-  static let noteLife = 30 * 24 * 3_600_000
+  static let markerTTL = 30 * 24 * 3_600_000
   /// The milliseconds without a heartbeat after which a job is presumed dead: three heartbeat
   /// intervals.
-  static let silence = 15_000
+  static let heartbeatTimeout = 15_000
 
   /// Throws if any key has the prefix, unless the keys were left by an unfinished job, which may be
   /// run again.
@@ -43,7 +43,7 @@ extension StoreOutput {
     var before = Int.max
     // PTTL is negative if the marker is missing or has no TTL.
     while let left = try await link.ask(words("PTTL", place.jobKey)).integer,
-      left > noteLife - silence
+      left > markerTTL - heartbeatTimeout
     {
       guard left <= before else {
         throw MapReduceError(

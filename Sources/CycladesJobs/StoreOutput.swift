@@ -16,7 +16,7 @@ struct StoreOutput {
   private let executor: ReactorExecutor
 
   /// The interval at which the job marker and the sessions are renewed.
-  private static let pulse = Duration.seconds(5)
+  private static let heartbeat = Duration.seconds(5)
 
   /// Claims a prefix for a job. Throws if it has keys, unless `overwrites` is set.
   static func begin(
@@ -68,31 +68,31 @@ struct StoreOutput {
     // No cancellation here: stopping midway would leave a marker that nobody removes.
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let key = place.jobKey
-    let note = StoreOutput.words(
-      "SET", key, try description, Array("PX".utf8), Array("\(StoreOutput.noteLife)".utf8))
+    let marker = StoreOutput.words(
+      "SET", key, try description, Array("PX".utf8), Array("\(StoreOutput.markerTTL)".utf8))
     let shard = writing.shard(of: key)
     let replies = try await link.once(
-      StoreWriting.Number.begin, in: shard, [note + [Array("GET".utf8)]])
+      StoreWriting.Number.begin, in: shard, [marker + [Array("GET".utf8)]])
     guard let other = StoreOutput.job(in: replies?.first) else { return }
     try await StoreOutput.end(other, &link)
     // Set the marker again, because ending the other job removed it.
-    _ = try await link.once(StoreWriting.Number.noted, in: shard, [note])
+    _ = try await link.once(StoreWriting.Number.marked, in: shard, [marker])
   }
 
   /// Decodes a job marker.
-  static func job(in note: StoreReply?) -> StoreWriting? {
-    note?.bytes.flatMap { try? JSONDecoder().decode(StoreWriting.self, from: Data($0)) }
+  static func job(in marker: StoreReply?) -> StoreWriting? {
+    marker?.bytes.flatMap { try? JSONDecoder().decode(StoreWriting.self, from: Data($0)) }
   }
 
   /// Ends all sessions of a job, so that its later writes are rejected. The marker is deleted, or
   /// left to tell the next job whose keys these are.
   private static func end(
-    _ writing: StoreWriting, _ link: inout ShardLink, leavingNote: Bool = false
+    _ writing: StoreWriting, _ link: inout ShardLink, leavingMarker: Bool = false
   ) async throws {
     let key = writing.place.jobKey
     let last =
-      leavingNote
-      ? words("PEXPIRE", key, Array("\(noteLife - silence)".utf8)) : words("DEL", key)
+      leavingMarker
+      ? words("PEXPIRE", key, Array("\(markerTTL - heartbeatTimeout)".utf8)) : words("DEL", key)
     for shard in writing.shards {
       try await link.spend(StoreWriting.Number.end, in: shard, for: key, last)
     }
@@ -102,12 +102,12 @@ struct StoreOutput {
   func keepAlive() async {
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let renewal = StoreOutput.words(
-      "PEXPIRE", place.jobKey, Array("\(StoreOutput.noteLife)".utf8))
-    while (try? await executor.sleep(for: StoreOutput.pulse)) != nil {
-      let note = try? await link.ask(StoreOutput.words("GET", place.jobKey))
-      if StoreOutput.job(in: note) == writing { _ = try? await link.ask(renewal) }
+      "PEXPIRE", place.jobKey, Array("\(StoreOutput.markerTTL)".utf8))
+    while (try? await executor.sleep(for: StoreOutput.heartbeat)) != nil {
+      let marker = try? await link.ask(StoreOutput.words("GET", place.jobKey))
+      if StoreOutput.job(in: marker) == writing { _ = try? await link.ask(renewal) }
       for shard in writing.shards {
-        try? await link.spend(StoreWriting.Number.alive, in: shard)
+        try? await link.spend(StoreWriting.Number.heartbeat, in: shard)
       }
     }
   }
@@ -140,12 +140,12 @@ struct StoreOutput {
   @discardableResult func abandon() async -> Bool {
     var link = ShardLink(toShardOf: 0, through: writing.nodes, on: executor)
     let wasVacant = writing.wasVacant == true
-    try? await StoreOutput.end(writing, &link, leavingNote: wasVacant)
-    return wasVacant ? (try? await removeNote(&link)) ?? false : false
+    try? await StoreOutput.end(writing, &link, leavingMarker: wasVacant)
+    return wasVacant ? (try? await removeMarker(&link)) ?? false : false
   }
 
   /// Removes the marker if the job left nothing else. Returns whether it left other keys.
-  private func removeNote(_ link: inout ShardLink) async throws -> Bool {
+  private func removeMarker(_ link: inout ShardLink) async throws -> Bool {
     let isEmpty = try await StoreOutput.firstKey(at: place, &link, JobCancellation()) == nil
     guard
       StoreOutput.job(in: try await link.ask(StoreOutput.words("GET", place.jobKey))) == writing

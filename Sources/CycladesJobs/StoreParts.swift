@@ -36,7 +36,7 @@ final class StoreParts: PartStore {
 
   func partition(ofKey text: RawSpan) -> Int {
     let key = prefix + text.copied()
-    return unsafe Int(shardOfSlot[Int(KeySlot(key.span.bytes).rawValue)])
+    return Int(shardOfSlot[Int(KeySlot(key.rawSpan).rawValue)])
   }
 
   func check(_ part: KeptPart) throws {
@@ -105,11 +105,11 @@ final class StoreParts: PartStore {
       !records.isEmpty
     {
       let commands = records.map { [set, prefix + $0.key, $0.value] }
-      try await link.divide(shard) { link, heir in
-        let own = commands.filter { heir.has($0[1]) }
+      try await link.divide(shard) { link, successor in
+        let own = commands.filter { successor.has($0[1]) }
         // A stale sequence number is fine: another worker wrote this batch, or the job was ended,
         // which the driver will find out.
-        if !own.isEmpty { _ = try await link.once(number, in: heir, own) }
+        if !own.isEmpty { _ = try await link.once(number, in: successor, own) }
       }
       number += 1
     }

@@ -43,7 +43,7 @@ struct StoreSnapshot {
       let cluster = try await connect()
       return try await withReactors(logger: logger) { reactors in
         // Check before and after, because a job could start writing between two shards' copies.
-        try await checkEnd(cluster.report, on: reactors.next(), cancellation)
+        try await checkFinished(cluster.report, on: reactors.next(), cancellation)
         var (paths, keys) = ([String](), KeyCount())
         for shard in cluster.report.shards {
           let seed = Ring.position(of: Array(cluster.report.cluster.utf8).span)
@@ -58,7 +58,7 @@ struct StoreSnapshot {
           try write(copy, to: file, &keys)
           paths.append(file.path)
         }
-        try await checkEnd(cluster.report, on: reactors.next(), cancellation)
+        try await checkFinished(cluster.report, on: reactors.next(), cancellation)
         guard keys.all > 0 else {
           throw MapReduceError(.input, "input '\(place)' has no keys; is the prefix right?")
         }
@@ -87,12 +87,12 @@ struct StoreSnapshot {
   }
 
   /// Throws if a running or unfinished job is writing to the prefix, whose keys may be incomplete.
-  private func checkEnd(
+  private func checkFinished(
     _ report: StatusReport, on executor: ReactorExecutor, _ cancellation: JobCancellation
   ) async throws {
     var link = ShardLink(
       toShardOf: 0, through: report.addresses(asked: place.servers), on: executor,
-      patience: .seconds(120), cancellation: cancellation)
+      timeout: .seconds(120), cancellation: cancellation)
     guard try await link.ask([Array("EXISTS".utf8), place.jobKey]).integer == 0 else {
       throw MapReduceError(
         .input,

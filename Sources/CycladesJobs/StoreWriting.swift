@@ -34,15 +34,15 @@ struct StoreWriting: Codable, Equatable, Sendable {
     var session: Int
 
     func has(_ key: [UInt8]) -> Bool {
-      let slot = unsafe Int(KeySlot(key.span.bytes).rawValue)
+      let slot = Int(KeySlot(key.rawSpan).rawValue)
       return (firstSlot...lastSlot).contains(slot)
     }
   }
 
   enum Number {
-    static let alive = 1
+    static let heartbeat = 1
     static let begin = 2
-    static let noted = 3
+    static let marked = 3
     static let started = 4
     static let firstBatch = 5
     static let success = 1 << 40
@@ -76,7 +76,7 @@ extension StoreWriting.Shard {
     var keys = [UInt16](repeating: 0, count: KeySlot.count)
     for key in 0...UInt16.max {
       let bytes = [UInt8(truncatingIfNeeded: key), UInt8(key >> 8)]
-      unsafe keys[Int(KeySlot(bytes.span.bytes).rawValue)] = key
+      keys[Int(KeySlot(bytes.rawSpan).rawValue)] = key
     }
     return keys
   }()
@@ -94,11 +94,11 @@ extension ShardLink {
     } catch let error as StoreServerError where error.kind == "CROSSSLOT" {
       let answer = try await ask([Array("CYCLADES".utf8), Array("STATUS".utf8)])
       let report = try StatusReport(json: answer.bytes ?? [])
-      for heir in report.shards
-      where heir.firstSlot <= shard.lastSlot && heir.lastSlot >= shard.firstSlot {
+      for successor in report.shards
+      where successor.firstSlot <= shard.lastSlot && successor.lastSlot >= shard.firstSlot {
         let part = StoreWriting.Shard(
-          firstSlot: max(heir.firstSlot, shard.firstSlot),
-          lastSlot: min(heir.lastSlot, shard.lastSlot), session: shard.session)
+          firstSlot: max(successor.firstSlot, shard.firstSlot),
+          lastSlot: min(successor.lastSlot, shard.lastSlot), session: shard.session)
         try await divide(part, act)
       }
     }
@@ -123,11 +123,11 @@ extension ShardLink {
   mutating func spend(
     _ number: Int, in shard: StoreWriting.Shard, for key: [UInt8]? = nil, _ command: [[UInt8]] = []
   ) async throws {
-    try await divide(shard) { link, heir in
-      var commands = heir.ends.map { [Array("EXISTS".utf8), $0] }
-      if let key, heir.has(key) { commands.append(command) }
+    try await divide(shard) { link, successor in
+      var commands = successor.ends.map { [Array("EXISTS".utf8), $0] }
+      if let key, successor.has(key) { commands.append(command) }
       do {
-        _ = try await link.once(number, in: heir, commands)
+        _ = try await link.once(number, in: successor, commands)
       } catch let error as StoreServerError where error.kind == "NOSESSION" {}
     }
   }

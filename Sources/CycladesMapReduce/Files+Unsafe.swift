@@ -78,7 +78,7 @@ enum Files {
   }
 
   /// Whether a file reports size 0 but has content, as files in `/proc` do.
-  static func isMadeUp(_ path: String) -> Bool {
+  static func isPseudoFile(_ path: String) -> Bool {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard file >= 0 else { return false }
     defer { close(file) }

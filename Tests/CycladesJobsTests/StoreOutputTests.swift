@@ -104,14 +104,14 @@ struct StoreOutputTests {
         }
         try await client.set("out:", "v")
         let first = try await begin()
-        let pulse = Task(executorPreference: executor) { await first.keepAlive() }
+        let heartbeat = Task(executorPreference: executor) { await first.keepAlive() }
         await #expect {
           try await begin()
         } throws: { "\($0)".contains("another job is writing into") }
-        pulse.cancel()
+        heartbeat.cancel()
         try await client.set("o[u]t*:k", "v")
         // As if it had been silent for long: it is gone, and what is there is its own.
-        _ = try await client.send("PEXPIRE", "o[u]t*:_JOB", "\(StoreOutput.noteLife - 60_000)")
+        _ = try await client.send("PEXPIRE", "o[u]t*:_JOB", "\(StoreOutput.markerTTL - 60_000)")
         let second = try await begin()
         await #expect(throws: MapReduceError.self) { try await first.complete(job: "first") }
         #expect(await second.abandon(), "a key is left")

@@ -5,7 +5,7 @@ import Testing
 @testable import CycladesMapReduce
 
 /// One who asks a node for a job and has nothing to do with it; says that it lives, if it does.
-private final class IdleHome: Endpoint {
+private final class IdleDriver: Endpoint {
   private let reactor: Reactor
   private let job: UInt64
   private let isAlive: Bool
@@ -24,12 +24,12 @@ private final class IdleHome: Endpoint {
   func opened(_ connection: ConnectionID) {
     let setup = JobSetup(
       name: "wordcount", version: 1, arguments: [], partitions: 1, badRecordLimit: 0)
-    let order = JobOrder(
-      id: job, setup: setup, splits: [], fileCount: 0, patienceMilliseconds: 1000, backups: false)
+    let order = JobSpec(
+      id: job, setup: setup, splits: [], fileCount: 0, timeoutMilliseconds: 1000, backups: false)
     var frame = Frame(.submit, job: job)
     frame.payload =
       Submission(
-        build: 1, order: order, home: JobHomeAddress(address: .loopback(port: 1), session: job),
+        build: 1, spec: order, driver: DriverAddress(address: .loopback(port: 1), session: job),
         token: 1
       ).payload
     reactor.send(connection, frame)
@@ -38,7 +38,7 @@ private final class IdleHome: Endpoint {
 
   private func live(_ connection: ConnectionID) {
     guard !isClosed else { return }
-    reactor.send(connection, Frame(.alive, job: job))
+    reactor.send(connection, Frame(.heartbeat, job: job))
     _ = reactor.schedule(after: .milliseconds(50)) { [weak self] in self?.live(connection) }
   }
 
@@ -66,23 +66,23 @@ private final class Sink: PartStore {
   ) { ended(.success(())) }
 }
 
-@Suite("Nodes, workers and homes of a cluster, one by one", .timeLimit(.minutes(5)), .serialized)
+@Suite("Nodes, workers and drivers of a cluster, one by one", .timeLimit(.minutes(5)), .serialized)
 struct ClusterHostTests {
-  @Test("a home that says nothing is passed over, and one that lives is not")
-  func silentHome() async throws {
+  @Test("a driver that says nothing is passed over, and one that lives is not")
+  func silentDriver() async throws {
     let ledger = Ledger()
     try await blocking {
       let reactor = try Reactor(ReactorConfiguration(), logger: quiet)
       let node = NodeHost(
-        on: reactor, jobs: .builtin, build: 1, ledger: ledger, diesAtDecision: nil)
-      node.homePatience = 8
+        on: reactor, jobs: .builtin, build: 1, jobLog: ledger, diesAtDecision: nil)
+      node.driverTimeoutTicks = 8
       let address = try node.listen(on: .loopback())
       node.learn(nodes: [address], isLeaderKnown: true, isLeading: true)
-      let silent = try IdleHome(reactor, address, job: 1, isAlive: false)
-      var next: IdleHome?
+      let silent = try IdleDriver(reactor, address, job: 1, isAlive: false)
+      var next: IdleDriver?
       var (isPassedOver, isKept) = (false, false)
       silent.accepted = {
-        next = try? IdleHome(reactor, address, job: 2, isAlive: true)
+        next = try? IdleDriver(reactor, address, job: 2, isAlive: true)
         next?.accepted = {
           // Longer than one that is silent may stay.
           _ = reactor.schedule(after: .milliseconds(1200)) {
@@ -100,7 +100,7 @@ struct ClusterHostTests {
   }
 
   @Test("who waits for a job tells the node again and again that it lives")
-  func livingHome() async throws {
+  func livingDriver() async throws {
     let folder = try TemporaryFolder()
     let job = JobConfiguration(
       job: "wordcount", inputs: [try folder.write("text", "a\n")], output: folder.file("out"))
@@ -109,7 +109,7 @@ struct ClusterHostTests {
     let thread = try ReactorThread.start(
       name: "idle", configuration: ReactorConfiguration(), logger: quiet
     ) { reactor in
-      let node = IdleNode { if $0 == .alive { cancellation.cancel() } }
+      let node = IdleNode { if $0 == .heartbeat { cancellation.cancel() } }
       let listener = try reactor.listen(
         on: .loopback(), mode: .frames(maximumSize: Frame.maximumSize), endpoint: node)
       address.withLock { $0 = listener.address }

@@ -173,14 +173,14 @@ struct ClusterTests {
     throw TestFailure("the job does not end")
   }
 
-  @Test("the home killed, whoever runs the same job again goes on with it")
-  func killedHome() throws {
+  @Test("the driver killed, whoever runs the same job again goes on with it")
+  func killedDriver() throws {
     let folder = try TemporaryFolder()
     let expected = try text(folder, copies: 150)
     let cluster = try TestCluster()
-    let home = try startJob(folder, cluster)
+    let driver = try startJob(folder, cluster)
     try waitUntilRunning(cluster)
-    kill(home, SIGKILL)
+    kill(driver, SIGKILL)
     #expect(try shell("ls '\(folder.file("out"))' | grep -c _SUCCESS") == Array("0\n".utf8))
     let output = try cluster.run(wordcount(folder))
     #expect(output.hasSuffix("}\n0\n"), "\(output)")

@@ -160,7 +160,7 @@ struct CoordinatorTests {
 
     init(maps: Int, partitions: Int) {
       coordinator = Coordinator(
-        maps: maps, partitions: partitions, patience: 100, badRecordLimit: 1,
+        maps: maps, partitions: partitions, timeout: 100, badRecordLimit: 1,
         describe: { "task \($0)" })
       step(.joined(a))
       step(.joined(b))

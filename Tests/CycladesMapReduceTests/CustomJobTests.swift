@@ -118,7 +118,7 @@ struct WorkerRole {
   }
 
   /// Not of a worker, but of one who asks for a job.
-  @Test("of a home", .enabled(if: variable("CYCLADES_TEST_HOME") != nil))
+  @Test("of a driver", .enabled(if: variable("CYCLADES_TEST_HOME") != nil))
   func ask() throws {
     let cluster = JobCluster(nodes: [
       try SocketAddress(parsing: variable("CYCLADES_TEST_ASKS") ?? "")
@@ -201,7 +201,7 @@ struct CustomJobTests {
   }
 
   /// Runs a job over lines of which one traps: it is named, and passed over where one bad record is allowed.
-  private func passOver(_ run: (JobConfiguration) async throws -> JobSummary) async throws {
+  private func skipIfKnownBad(_ run: (JobConfiguration) async throws -> JobSummary) async throws {
     let folder = try TemporaryFolder()
     let lines = (0..<40_000).map { $0 == 30_000 ? "bad\n" : "line \($0 % 100)\n" }
     let offset = lines[..<30_000].reduce(0) { $0 + $1.utf8.count }
@@ -230,7 +230,7 @@ struct CustomJobTests {
 
   @Test("a record that traps is named, or passed over like one that throws")
   func passedOver() async throws {
-    try await passOver {
+    try await skipIfKnownBad {
       try MapReduce.run($0, jobs: customJobs, launch: testLaunch, logger: quiet)
     }
   }
@@ -246,15 +246,15 @@ struct CustomJobTests {
     try await CustomCluster.with { cluster in
       // Each job is to cost one worker. Were none left after it cost more, it would wait and not fail.
       for _ in 0..<2 { try cluster.addWorker() }
-      try await passOver {
+      try await skipIfKnownBad {
         try cluster.addWorker()
         return try await run($0, on: cluster.address)
       }
     }
   }
 
-  @Test("a record that traps is passed over also by workers that know the job from another home")
-  func otherHome() async throws {
+  @Test("a record that traps is passed over also by workers that know the job from another driver")
+  func otherDriver() async throws {
     let folder = try TemporaryFolder()
     // Three splits of 64 KiB.
     let lines = (0..<24_000).map {
@@ -263,7 +263,7 @@ struct CustomJobTests {
     try folder.write("text", lines.map { $0 + "\n" }.joined())
     try await CustomCluster.with { cluster in
       for _ in 0..<2 { try cluster.addWorker() }
-      let home = try background(
+      let driver = try background(
         "CYCLADES_TEST_HOME='\(folder.path)' CYCLADES_TEST_ASKS=\(cluster.address.nodes[0]) "
           + "exec /proc/\(getpid())/exe \(testLaunch.arguments.joined(separator: " "))"
           + " > /dev/null 2>&1"
@@ -272,8 +272,8 @@ struct CustomJobTests {
         try await Task.sleep(for: .milliseconds(20))
       }
       var status: Int32 = 0
-      kill(home, SIGKILL)
-      unsafe waitpid(home, &status, 0)
+      kill(driver, SIGKILL)
+      unsafe waitpid(driver, &status, 0)
       let summary = try await run(LateOverrun.job(in: folder.path), on: cluster.address)
       #expect(summary.badRecords == 1 && summary.workersLost == 1)
     }
@@ -282,7 +282,7 @@ struct CustomJobTests {
   @Test(
     "a record that traps is passed over also where processes speak TLS",
     .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
-  func securedLastWords() throws {
+  func securedCrashReport() throws {
     let folder = try TemporaryFolder()
     let script = "\(#filePath)/../../certificates.sh"
     _ = try shell("cd '\(folder.path)' && bash \"$(realpath -m '\(script)')\" .")
@@ -343,7 +343,7 @@ struct CustomJobTests {
     let folder = try TemporaryFolder()
     let lines = ["bad"] + (0..<20_000).map { "row \($0)" }
     var configuration = try configuration("slow", folder, lines, workers: 1)
-    configuration.patience = .milliseconds(200)
+    configuration.timeout = .milliseconds(200)
     let (_, summary) = try run(configuration)
     #expect(summary.outputRecords == 20_001)
     #expect(summary.workersLost == 0 && summary.mapAttempts == summary.mapTasks)

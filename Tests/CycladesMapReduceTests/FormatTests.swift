@@ -1,3 +1,4 @@
+import CycladesReplication
 import Glibc
 import Testing
 
@@ -242,7 +243,7 @@ struct FormatTests {
     while offset < bytes.count {
       let record = prefixedRecord(span, offset)
       span.extracting(record.from..<record.to).withPair { key, value in
-        records += key.byteCount == Int(value.littleEndianWord(at: 0)) ? 1 : 0
+        records += key.byteCount == value.littleEndianInteger(as: Int.self) ? 1 : 0
       }
       offset = record.next
     }

@@ -176,8 +176,9 @@ struct LedgerTests {
     func command(_ put: (inout PayloadWriter) -> Void) async throws -> Int {
       var writer = PayloadWriter()
       put(&writer)
-      var reader = PayloadReader(try await ledger.propose(writer.bytes))
-      return try reader.number()
+      let reply = try await ledger.propose(writer.bytes)
+      var reader = ByteReader(reply.rawSpan)
+      return try reader.readCount()
     }
     func announce(_ writer: inout PayloadWriter) {
       writer.put(JobLedger.Verb.announce.rawValue)
@@ -244,16 +245,16 @@ struct LedgerTests {
     #expect(states == ["cancelled"])
   }
 
-  @Test("a job that is complete is not begun anew by the home that has not heard of it")
+  @Test("a job that is complete is not begun anew by the driver that has not heard of it")
   func unheard() async throws {
     let ledger = Ledger()
-    func command(_ put: (inout PayloadWriter) -> Void) async throws -> PayloadReader {
+    func command(_ put: (inout PayloadWriter) -> Void) async throws -> [UInt8] {
       var writer = PayloadWriter()
       put(&writer)
-      return PayloadReader(try await ledger.propose(writer.bytes))
+      return try await ledger.propose(writer.bytes)
     }
     func announce(_ session: UInt64) async throws -> JobRecord {
-      var reader = try await command {
+      let reply = try await command {
         $0.put(JobLedger.Verb.announce.rawValue)
         $0.put(UInt64(7))
         $0.put("job")
@@ -261,26 +262,28 @@ struct LedgerTests {
         $0.put(1)
         $0.put(session)
       }
-      _ = try reader.number()
+      var reader = ByteReader(reply.rawSpan)
+      _ = try reader.readCount()
       return try JobRecord(&reader)
     }
     func decide(_ incarnation: Int, _ decision: Decision) async throws -> JobLedger.Verb? {
-      var reader = try await command {
+      let reply = try await command {
         $0.put(JobLedger.Verb.decide.rawValue)
         $0.put(UInt64(7))
         $0.put(incarnation)
         decision.write(&$0)
       }
-      return JobLedger.Verb(rawValue: try reader.number())
+      var reader = ByteReader(reply.rawSpan)
+      return JobLedger.Verb(rawValue: try reader.readCount())
     }
     let part = PartInfo(byteCount: 1, recordCount: 1, digest: 9)
     #expect(try await announce(5).incarnation == 1)
-    #expect(try await decide(1, .elected(partition: 0, attempt: 0, part)) == .done)
+    #expect(try await decide(1, .committed(partition: 0, attempt: 0, part)) == .done)
     #expect(try await decide(1, .ended(isComplete: true)) == .done)
     let again = try await announce(5)
     #expect(again.incarnation == 2 && again.outcome == true && again.parts.count == 1)
     // The end may be decided once more, and nothing else.
-    #expect(try await decide(2, .elected(partition: 0, attempt: 1, part)) == .superseded)
+    #expect(try await decide(2, .committed(partition: 0, attempt: 1, part)) == .superseded)
     #expect(try await decide(2, .ended(isComplete: false)) == .superseded)
     #expect(try await decide(2, .ended(isComplete: true)) == .done)
     #expect(try await !MapReduce.cancel(7, in: ledger))
@@ -294,7 +297,7 @@ struct LedgerTests {
     let folder = try TemporaryFolder()
     let configuration = try configuration(folder)
     func id() throws -> UInt64 {
-      try PlannedJob(configuration, jobs: customJobs).ledgerID(build: 1)
+      try PlannedJob(configuration, jobs: customJobs).jobLogID(build: 1)
     }
     let before = try id()
     #expect(try id() == before)
@@ -307,7 +310,7 @@ struct LedgerTests {
     let folder = try TemporaryFolder()
     let configuration = try configuration(folder)
     func id(_ output: String) throws -> UInt64 {
-      try PlannedJob(configuration.with { $0.output = output }, jobs: customJobs).ledgerID(build: 1)
+      try PlannedJob(configuration.with { $0.output = output }, jobs: customJobs).jobLogID(build: 1)
     }
     let here = try #require(Files.realPath("."))
     #expect(try id("some-output") == id("\(here)/some-output"))

@@ -411,8 +411,9 @@ struct FrameTests {
       }
       for read: ([UInt8]) throws -> Void in [
         { _ = try Hello($0) }, { _ = try Welcome($0) }, { _ = try InputSplit($0) },
-        { _ = try ReduceOrder($0) }, { _ = try MapReport($0) }, { _ = try PartInfo($0) },
-        { _ = try MapReduceError($0) }, { _ = try Submission($0) }, { _ = try Enlistment($0) },
+        { _ = try ReduceAssignment($0) }, { _ = try MapReport($0) }, { _ = try PartInfo($0) },
+        { _ = try MapReduceError($0) }, { _ = try Submission($0) },
+        { _ = try WorkerRegistration($0) },
         { _ = try WorkerHoldings($0) }, { _ = try FinishedJob($0) }, { _ = try JobProgress($0) },
       ] {
         do { try read(bytes) } catch is MapReduceError { refused += 1 }
@@ -425,13 +426,13 @@ struct FrameTests {
   func orders() throws {
     let setup = JobSetup(
       name: "job", version: 2, arguments: ["a", ""], partitions: 5, badRecordLimit: 1)
-    let order = JobOrder(
+    let order = JobSpec(
       id: 8, setup: setup, splits: Array(repeating: InputSplit(segments: []), count: 9),
-      fileCount: 0, patienceMilliseconds: 77, backups: true)
+      fileCount: 0, timeoutMilliseconds: 77, backups: true)
     let welcome = Welcome(order, worker: WorkerID(rawValue: 3), token: 6)
     let read = try Welcome(welcome.payload)
     #expect(read.setup == welcome.setup && read.worker == welcome.worker)
-    #expect(read.mapCount == 9 && read.patienceMilliseconds == 77)
+    #expect(read.mapCount == 9 && read.timeoutMilliseconds == 77)
     let split = InputSplit(segments: [
       InputSegment(path: "/a b", offset: 5, byteCount: 6, fileByteCount: 20)
     ])

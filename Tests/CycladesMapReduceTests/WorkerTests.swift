@@ -56,7 +56,7 @@ struct WorkerTests {
       var configuration = try configuration(folder, workers: workers)
       // On a busy machine a worker may be slow, or silent.
       configuration.backups = false
-      configuration.patience = .seconds(60)
+      configuration.timeout = .seconds(60)
       let result = try run(configuration)
       #expect(result.parts == expected.parts)
       #expect(result.summary.mapAttempts == result.summary.mapTasks)
@@ -128,7 +128,7 @@ struct WorkerTests {
     var configuration = try configuration(folder, workers: 0)
     let expected = try run(configuration)
     configuration.workers = 2
-    configuration.patience = .milliseconds(400)
+    configuration.timeout = .milliseconds(400)
     configuration.disturbances = [Disturbance(worker: 0, mapsDone: 5, signal: SIGSTOP)]
     let result = try run(configuration)
     #expect(result.parts == expected.parts)
@@ -143,7 +143,7 @@ struct WorkerTests {
     configuration.job = "grep"
     configuration.arguments = ["in no licence"]
     // What waits for the coordinator to look after it waits half as long.
-    configuration.patience = .seconds(60)
+    configuration.timeout = .seconds(60)
     let summary = try run(configuration).summary
     #expect(summary.mapTasks > 16 && summary.outputRecords == 0)
     #expect(summary.duration < .seconds(25))

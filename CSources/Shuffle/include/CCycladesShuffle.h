@@ -1,6 +1,6 @@
 // CCycladesShuffle: the bytes of MapReduce. Scan text, combine by key, arrange by partition and
 // key, write blocks, merge them. No I/O, no threads, no global state but that of a signal handler
-// (lastwords.c); every decision is Swift's.
+// (crash_report.c); every decision is Swift's.
 //
 //   text ──words/lines/find──> keys ──┬─ table (combining) ─┐
 //                                     └─ log (all values)  ─┴─ arrange ──write──> blocks
@@ -297,16 +297,17 @@ int cyc_descriptor_give(int connection, int file);
 // Asks the owner for a file, and waits no longer than that for each step.
 int cyc_descriptor_ask(uint64_t name, const uint8_t *request, size_t length, int milliseconds);
 
-// Last words: what a worker tells its coordinator when the job's own code ends the process.
+// Crash reports: a worker tells its coordinator on which record the job's code crashed.
 //
-// Installs the handler of fatal signals, on the calling thread's behalf. 0 or -errno.
-int cyc_lastwords_install(void);
-// A task begins: whom to tell, and who says it. `*record` is the record that is being mapped, or
-// NULL, for as long as the task runs. -EINVAL when `host` is no address; then nothing will be said.
-int cyc_lastwords_begin(
+// Installs the handler of fatal signals, with an alternate stack for this thread. 0 or -errno.
+int cyc_crash_report_install(void);
+// Arms the handler for a task. While the task runs, `*record` is the record being mapped, or NULL.
+// Returns -EINVAL and stays disarmed if `host` is not a numeric address.
+int cyc_crash_report_begin(
   const char *host, uint16_t port, cyc_shuffle_header name, uint64_t token, uint64_t worker,
   const uint8_t *const *record);
-// The task goes on to a window of a file, which begins at `offset` there.
-void cyc_lastwords_look(
+// Sets the current window of input, which begins at `offset` in the file at `path`.
+void cyc_crash_report_set_window(
   const char *path, size_t path_length, uint64_t offset, const uint8_t *window);
-void cyc_lastwords_end(void);
+// Disarms the handler.
+void cyc_crash_report_end(void);

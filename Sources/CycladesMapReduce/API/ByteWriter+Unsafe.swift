@@ -213,9 +213,14 @@ extension RawSpan {
     precondition(offset >= 0 && offset < byteCount, "offset out of bounds")
     return unsafe unsafeLoad(fromByteOffset: offset, as: UInt8.self)
   }
+}
 
-  /// The word at an offset, which must be within bounds; alignment does not matter.
-  func littleEndianWord(at offset: Int) -> UInt64 {
-    UInt64(littleEndian: unsafe unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self))
+extension [UInt8] {
+  /// The array's bytes, valid while it is not mutated.
+  var rawSpan: RawSpan {
+    @_lifetime(borrow self) get {
+      let bytes = unsafe span.bytes
+      return unsafe _overrideLifetime(bytes, borrowing: self)
+    }
   }
 }

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CCycladesShuffle
 
 /// The fields of a record, as spans into it.
@@ -146,8 +147,7 @@ extension RawSpan {
   /// if the record is malformed.
   public func withPair<R>(_ body: (_ key: RawSpan, _ value: RawSpan) throws -> R) rethrows -> R? {
     guard byteCount >= 4 else { return nil }
-    let keyByteCount = Int(
-      UInt32(littleEndian: unsafe unsafeLoadUnaligned(fromByteOffset: 0, as: UInt32.self)))
+    let keyByteCount = prefixedLength(at: 0)
     guard keyByteCount <= byteCount - 4 else { return nil }
     return try body(
       extracting(4..<4 + keyByteCount), extracting(4 + keyByteCount..<byteCount))
@@ -207,6 +207,9 @@ extension RawSpan {
 extension RawSpan {
   /// The 32-bit length at an offset.
   func prefixedLength(at offset: Int) -> Int {
-    Int(UInt32(littleEndian: unsafe unsafeLoadUnaligned(fromByteOffset: offset, as: UInt32.self)))
+    guard let length = littleEndianInteger(at: offset, as: UInt32.self) else {
+      preconditionFailure("offset out of bounds")
+    }
+    return Int(length)
   }
 }

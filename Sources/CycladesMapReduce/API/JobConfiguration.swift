@@ -54,6 +54,12 @@ public struct JobConfiguration: Sendable {
   public var compressesShuffle = false
   /// Whether to fsync each part before renaming it to its final name.
   public var syncs = true
+  /// The worker timeout: how long a worker may be silent before its tasks are also assigned to
+  /// others. The default is 5 seconds.
+  public var timeout: Duration {
+    get { patience }
+    set { patience = newValue }
+  }
   /// The worker timeout. Another name for ``timeout``.
   public var patience = Duration.seconds(5)
   /// Whether to use speculative execution: an idle worker repeats a task that takes much longer
@@ -66,6 +72,11 @@ public struct JobConfiguration: Sendable {
   /// `PartStore`.
   package var store: [UInt8] = []
 
+  /// The faults to inject, for tests and demonstrations.
+  public var faultInjections: [FaultInjection] {
+    get { disturbances }
+    set { disturbances = newValue }
+  }
   /// The faults to inject. Another name for ``faultInjections``.
   public var disturbances: [Disturbance] = []
 
@@ -118,6 +129,9 @@ public enum OutputCompression: String, Sendable, Hashable, CaseIterable {
     }
   }
 }
+
+/// A fault injection for tests. Another name for ``Disturbance``.
+public typealias FaultInjection = Disturbance
 
 /// A fault injection for tests: a signal sent to a worker after a given number of map tasks.
 public struct Disturbance: Sendable, Hashable {

@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// A key by which pairs are grouped and sorted.
 ///
 /// Keys are grouped, partitioned and sorted by their encoded bytes, in memcmp order. Equal keys
@@ -52,7 +54,7 @@ extension ByteString: JobKey {
   /// Copies the bytes.
   public init(decodingKey bytes: RawSpan) { self.bytes = bytes.copied() }
   /// Appends the bytes.
-  public func encodeKey(into output: inout ByteWriter) { unsafe output.append(bytes.span.bytes) }
+  public func encodeKey(into output: inout ByteWriter) { output.append(bytes.rawSpan) }
   /// Appends the bytes unchanged.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) {
     output.append(encoded)
@@ -63,7 +65,7 @@ extension ByteString: JobValue {
   /// Copies the bytes.
   public init(decoding bytes: RawSpan) { self.bytes = bytes.copied() }
   /// Appends the bytes.
-  public func encode(into output: inout ByteWriter) { unsafe output.append(bytes.span.bytes) }
+  public func encode(into output: inout ByteWriter) { output.append(bytes.rawSpan) }
   /// Appends the bytes unchanged.
   public func writeText(into output: inout ByteWriter) { encode(into: &output) }
 }
@@ -84,10 +86,10 @@ extension String: JobKey {
 extension Int: JobKey {
   /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
-    guard bytes.byteCount == 8 else {
+    guard bytes.byteCount == 8, let stored = bytes.littleEndianInteger(as: UInt64.self) else {
       throw MapReduceError(.job, "an integer key of \(bytes.byteCount) bytes cannot be decoded")
     }
-    self.init(truncatingIfNeeded: bytes.littleEndianWord(at: 0).byteSwapped ^ 1 << 63)
+    self.init(truncatingIfNeeded: stored.byteSwapped ^ 1 << 63)
   }
   /// Appends 8 bytes.
   public func encodeKey(into output: inout ByteWriter) {

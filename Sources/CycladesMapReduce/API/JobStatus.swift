@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// The state of a job, as recorded in the job log.
 public struct JobStatus: Sendable, Hashable {
   /// The ID to pass to `cancel`.
@@ -26,9 +28,9 @@ public struct JobStatus: Sendable, Hashable {
   }
 
   /// Encodes a cluster's job list: the contents of the job log, then the queued jobs in order.
-  static func encode(ledger: [UInt8], waiting: [JobOrder]) -> [UInt8] {
+  static func encode(jobLog: [UInt8], waiting: [JobSpec]) -> [UInt8] {
     var writer = PayloadWriter()
-    writer.put(ledger)
+    writer.put(jobLog)
     writer.put(waiting) {
       $0.put($1.id)
       $0.put($1.setup.name)
@@ -40,12 +42,13 @@ public struct JobStatus: Sendable, Hashable {
 
   /// Reads what `encode` wrote.
   static func list(ofCluster bytes: [UInt8]) throws -> [JobStatus] {
-    var reader = PayloadReader(bytes)
-    let known = try list(try reader.bytes())
-    let waiting = try reader.list {
+    var reader = ByteReader(bytes.rawSpan)
+    let known = try list(try reader.readBytes())
+    let waiting = try reader.readList {
       JobStatus(
-        id: try $0.word(), name: try $0.text(), coordinators: 0, maps: try $0.number(),
-        mapsDone: 0, parts: try $0.number(), partsDone: 0, state: "waiting")
+        id: try $0.readUInt64(), name: try $0.readString(), coordinators: 0,
+        maps: try $0.readCount(),
+        mapsDone: 0, parts: try $0.readCount(), partsDone: 0, state: "waiting")
     }
     // A queued job that is also in the job log appears there from an earlier run.
     let names = Set(waiting.map(\.id))
@@ -77,7 +80,8 @@ extension MapReduce {
     var writer = PayloadWriter()
     writer.put(JobLedger.Verb.cancel.rawValue)
     writer.put(job)
-    var reader = PayloadReader(try await ledger.propose(writer.bytes))
-    return try reader.number() == JobLedger.Verb.done.rawValue
+    let reply = try await ledger.propose(writer.bytes)
+    var reader = ByteReader(reply.rawSpan)
+    return try reader.readCount() == JobLedger.Verb.done.rawValue
   }
 }

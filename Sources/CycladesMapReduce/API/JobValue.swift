@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// A value that is sent from map to reduce.
 public protocol JobValue {
   /// Decodes the output of `encode(into:)`. Throws if the bytes are malformed.
@@ -63,7 +65,9 @@ extension CombinableValue {
       throw MapReduceError(.job, "a value of \(bytes.byteCount) bytes cannot be decoded")
     }
     var words: [8 of UInt64] = .init(repeating: 0)
-    for index in 0..<Self.wordCount { words[index] = bytes.littleEndianWord(at: index * 8) }
+    for index in 0..<Self.wordCount {
+      words[index] = bytes.littleEndianInteger(at: index * 8, as: UInt64.self) ?? 0
+    }
     self.init(words: words.span.extracting(first: Self.wordCount))
   }
 }

@@ -51,13 +51,13 @@ public enum MapReduce {
     let clock = ContinuousClock()
     let start = clock.now
     let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
-    let ledgerID =
+    let jobLogID =
       ledger != nil && configuration.workers > 0
-      ? job.ledgerID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
+      ? job.jobLogID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
     let folder = try OutputFolder(
       claiming: configuration.output, job: configuration.job,
       overwrites: configuration.overwrites, suffix: configuration.compression.suffix,
-      ledgerID: ledgerID, logger: logger)
+      jobLogID: jobLogID, logger: logger)
     do {
       var summary: JobSummary
       if configuration.workers == 0 {
@@ -84,7 +84,7 @@ public enum MapReduce {
     let reactor = try Reactor(try .ofJobs(), logger: logger)
     return try withoutActuallyEscaping(progress) { progress in
       let host = try CoordinatorHost(
-        job, folder: folder, launch: launch, ledger: ledger, cancellation: cancellation,
+        job, folder: folder, launch: launch, jobLog: ledger, cancellation: cancellation,
         on: reactor, report: progress)
       var summary = try host.run()
       try folder.complete(

@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// A key for secondary sort: pairs are grouped by `group`, and the values of a group are sorted by
 /// `order`.
 ///
@@ -5,9 +7,9 @@
 /// output.emit(OrderedKey(ByteString(host), Descending(bytes)), line)
 /// ```
 ///
-/// The bytes of the group come first, with zero bytes escaped and two zero bytes at the end, so that
-/// no group is a prefix of another; then the bytes of the order. Model: the grouping comparator of
-/// Hadoop.
+/// The bytes of the group come first, with zero bytes escaped and two zero bytes at the end, so
+/// that no group is a prefix of another; then the bytes of the order. Model: the grouping
+/// comparator of Hadoop.
 public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
   /// The part of the key that selects the group.
   public var group: Group
@@ -27,7 +29,7 @@ public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
   public init(decodingKey bytes: RawSpan) throws {
     let end = Self.groupByteCount(ofKey: bytes)
     let plain = Self.groupBytes(bytes)
-    group = try unsafe Group(decodingKey: plain.span.bytes)
+    group = try Group(decodingKey: plain.rawSpan)
     order = try Order(decodingKey: bytes.extracting(end..<bytes.byteCount))
   }
 
@@ -42,13 +44,13 @@ public struct OrderedKey<Group: JobKey, Order: JobKey>: JobKey {
   /// Appends the text of the group only.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = groupBytes(encoded)
-    try unsafe Group.writeText(ofKey: plain.span.bytes, into: &output)
+    try Group.writeText(ofKey: plain.rawSpan, into: &output)
   }
 
   /// Appends the JSON of the group only.
   public static func writeJSON(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = groupBytes(encoded)
-    try unsafe Group.writeJSON(ofKey: plain.span.bytes, into: &output)
+    try Group.writeJSON(ofKey: plain.rawSpan, into: &output)
   }
 
   /// Returns the length of the encoded group, including its two-byte terminator.
@@ -90,7 +92,7 @@ public struct Descending<Key: JobKey>: JobKey {
   /// Reads what `encodeKey(into:)` wrote.
   public init(decodingKey bytes: RawSpan) throws {
     let plain = Self.inverted(bytes)
-    key = try unsafe Key(decodingKey: plain.span.bytes)
+    key = try Key(decodingKey: plain.rawSpan)
   }
 
   /// Appends the key's bytes with every bit inverted.
@@ -103,7 +105,7 @@ public struct Descending<Key: JobKey>: JobKey {
   /// Appends the text of the wrapped key.
   public static func writeText(ofKey encoded: RawSpan, into output: inout ByteWriter) throws {
     let plain = inverted(encoded)
-    try unsafe Key.writeText(ofKey: plain.span.bytes, into: &output)
+    try Key.writeText(ofKey: plain.rawSpan, into: &output)
   }
 
   private static func inverted(_ bytes: RawSpan) -> [UInt8] { bytes.copied().map { ~$0 } }
@@ -114,10 +116,10 @@ public struct Descending<Key: JobKey>: JobKey {
 extension Double: JobKey {
   /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
-    guard bytes.byteCount == 8 else {
+    guard bytes.byteCount == 8, let stored = bytes.littleEndianInteger(as: UInt64.self) else {
       throw MapReduceError(.job, "a number key of \(bytes.byteCount) bytes cannot be decoded")
     }
-    let word = bytes.littleEndianWord(at: 0).byteSwapped
+    let word = stored.byteSwapped
     self.init(bitPattern: word >> 63 == 1 ? word & ~(1 << 63) : ~word)
   }
   /// Appends 8 bytes.

@@ -43,8 +43,8 @@ extension RawSpan {
     }
   }
 
-  /// The offset of the first occurrence of `needle` at or after `offset`; nil when there is none, or
-  /// when `needle` is empty.
+  /// The offset of the first occurrence of `needle` at or after `offset`; nil when there is none,
+  /// or when `needle` is empty.
   ///
   /// - Complexity: O(*n*) on usual text, O(*n* * *m*) at worst, for *n* bytes and a needle of *m*.
   public func firstOffset(of needle: RawSpan, from offset: Int = 0) -> Int? {

@@ -36,7 +36,7 @@ final class ClusterWorkerHost {
   private var isWarned = false
 
   /// How long to look for a leader before logging a warning.
-  private static let notice = Duration.seconds(4)
+  private static let warningDelay = Duration.seconds(4)
 
   init(
     on reactor: Reactor, nodes: [SocketAddress], _ configuration: ClusterWorkerConfiguration,
@@ -58,8 +58,8 @@ final class ClusterWorkerHost {
 
   func start() throws {
     let address = try tasks.listen(on: configuration.listen)
-    var hello = Frame(.enlist, job: 0)
-    hello.payload = Enlistment(build: build, worker: id, address: address).payload
+    var hello = Frame(.registerWorker, job: 0)
+    hello.payload = WorkerRegistration(build: build, worker: id, address: address).payload
     let greeting = hello
     link.greet = { [unowned self] in link.send(greeting) }
     link.take = { [unowned self] in try take($0) }
@@ -70,11 +70,13 @@ final class ClusterWorkerHost {
 
   private func watch() {
     if cancellation.isCancelled { return stop(nil) }
-    if !isWarned, !link.wasServed, Instant.current() - link.lastServed > ClusterWorkerHost.notice {
+    if !isWarned, !link.wasServed,
+      Instant.current() - link.lastServed > ClusterWorkerHost.warningDelay
+    {
       isWarned = true
       reactor.logger.warning(
         "no node of the cluster leads yet; waiting for one",
-        metadata: ["reason": "\(link.refusal ?? "an election")"])
+        metadata: ["reason": "\(link.connectionFailure ?? "an election")"])
     }
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.watch() }
   }
@@ -106,7 +108,7 @@ final class ClusterWorkerHost {
       answer.payload = tasks.holdings.payload
       link.send(answer)
     case .dismissed: if tasks.job == frame.job { tasks.leave() }
-    default: if tasks.job == frame.job { try tasks.obey(frame) }
+    default: if tasks.job == frame.job { try tasks.handle(frame) }
     }
   }
 }

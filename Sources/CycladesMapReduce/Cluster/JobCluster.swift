@@ -17,19 +17,19 @@ public struct JobCluster: Sendable {
   /// Blocks the calling thread. Throws `MapReduceError.Code.ledger` if no leader answers within 5
   /// seconds.
   public func jobs(logger: Logger) throws -> [JobStatus] {
-    let answer = try Question(Frame(.listJobs, job: 0), .jobs).ask(nodes, logger)
+    let answer = try LeaderRequest(Frame(.listJobs, job: 0), .jobs).send(nodes, logger)
     return try JobStatus.list(ofCluster: answer.payload)
   }
 
   /// Cancels a job, whoever submitted it. Returns false if it is unknown or has finished. Blocks
   /// and throws like `jobs`.
   public func cancel(_ job: UInt64, logger: Logger) throws -> Bool {
-    try Question(Frame(.cancelJob, job: job), .cancelled).ask(nodes, logger).extra == 1
+    try LeaderRequest(Frame(.cancelJob, job: job), .cancelled).send(nodes, logger).extra == 1
   }
 }
 
 /// A single request to the leader.
-private final class Question {
+private final class LeaderRequest {
   private let frame: Frame
   private let kind: FrameKind
   private var result: Result<Frame, MapReduceError>?
@@ -39,7 +39,7 @@ private final class Question {
     self.kind = kind
   }
 
-  func ask(_ nodes: [SocketAddress], _ logger: Logger) throws -> Frame {
+  func send(_ nodes: [SocketAddress], _ logger: Logger) throws -> Frame {
     guard !nodes.isEmpty else { throw MapReduceError(.usage, "no node of the cluster is named") }
     let reactor = try Reactor(try .ofJobs(), logger: logger)
     let link = NodeLink(nodes, on: reactor)
@@ -60,7 +60,7 @@ private final class Question {
     }
     link.start()
     _ = reactor.schedule(after: .seconds(5)) {
-      let reason = link.refusal.map { "; \($0)" } ?? ""
+      let reason = link.connectionFailure.map { "; \($0)" } ?? ""
       end(.failure(MapReduceError(.ledger, "no node of the cluster leads\(reason)")))
     }
     try reactor.run()
@@ -97,11 +97,11 @@ extension MapReduce {
     let folder = try OutputFolder(
       claiming: configuration.output, job: configuration.job,
       overwrites: configuration.overwrites, suffix: configuration.compression.suffix,
-      ledgerID: job.ledgerID(build: build, exactly: true), logger: logger)
+      jobLogID: job.jobLogID(build: build, exactly: true), logger: logger)
     do {
       let reactor = try Reactor(try .ofJobs(), logger: logger)
       let finished = try withoutActuallyEscaping(progress) { progress in
-        let run = try ClusterRun(
+        let run = try ClusterDriver(
           job, build: build, folder: folder, nodes: cluster.nodes, cancellation: cancellation,
           on: reactor, report: progress)
         return try run.run(listen: cluster.listen)

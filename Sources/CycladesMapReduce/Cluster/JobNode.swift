@@ -83,7 +83,7 @@ public final class JobNode: Sendable {
         name: "jobs-\(configuration.node)", configuration: reactors, logger: logger
       ) { reactor in
         let host = NodeHost(
-          on: reactor, jobs: jobs, build: build, ledger: replica, diesAtDecision: diesAtDecision)
+          on: reactor, jobs: jobs, build: build, jobLog: replica, diesAtDecision: diesAtDecision)
         box.set(Host(host: host), try host.listen(on: listen))
       }
       let (host, address) = box.value

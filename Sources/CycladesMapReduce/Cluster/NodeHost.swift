@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 internal import Logging
 
@@ -13,18 +14,18 @@ internal import Logging
 ///
 ///   driver  submit ─> accepted (finished parts) ─> ready ─> … publish ─> published … finished
 ///   worker  registerWorker ─> welcome (a job) ─> holdings ─> assignments, reports … dismissed
-final class NodeHost: Endpoint, JobSurroundings {
+final class NodeHost: Endpoint, CoordinatorEnvironment {
   let reactor: Reactor
   private let jobs: JobRegistry
   private let build: UInt64
-  private let ledger: any DecisionLog
+  private let jobLog: any DecisionLog
   private let diesAtDecision: Int?
   private var isLeading = false
   /// The addresses of all nodes, with the leader first if it is known.
   private var nodes: [SocketAddress] = []
   private var isLeaderKnown = false
-  private var workers: [ConnectionID: Enlisted] = [:]
-  private var homes: [ConnectionID: Submission] = [:]
+  private var workers: [ConnectionID: RegisteredWorker] = [:]
+  private var drivers: [ConnectionID: Submission] = [:]
   /// The drivers of the running and queued jobs, in order.
   private var queue: [ConnectionID] = []
   private var current: Running?
@@ -33,7 +34,7 @@ final class NodeHost: Endpoint, JobSurroundings {
   /// Whether `close()` was called.
   private(set) var isClosed = false
 
-  private struct Enlisted {
+  private struct RegisteredWorker {
     let id: WorkerID
     let address: SocketAddress
     /// Whether it has reported its holdings for the running job.
@@ -41,9 +42,9 @@ final class NodeHost: Endpoint, JobSurroundings {
   }
 
   private struct Running {
-    let home: ConnectionID
+    let driver: ConnectionID
     let submission: Submission
-    let driver: JobDriver
+    let runner: CoordinatorRunner
     var record: JobRecord?
     /// Whether the driver has reported its existing parts, so that workers may start.
     var hasBegun = false
@@ -53,21 +54,21 @@ final class NodeHost: Endpoint, JobSurroundings {
 
   /// How long a worker may be disconnected before it is lost, and how many milliseconds a new
   /// leader waits for workers with finished tasks.
-  private static let absence = Duration.milliseconds(400)
+  private static let reconnectTimeout = Duration.milliseconds(400)
   private static let grace: UInt64 = 1500
-  private static let beat = Duration.milliseconds(500)
+  private static let heartbeatInterval = Duration.milliseconds(500)
   /// The timeout for the running job's driver, in ticks of 100 ms. A driver that is suspended or
   /// stuck on its disk must not keep the workers from queued jobs.
-  var homePatience = 150
+  var driverTimeoutTicks = 150
 
   init(
-    on reactor: Reactor, jobs: JobRegistry, build: UInt64, ledger: any DecisionLog,
+    on reactor: Reactor, jobs: JobRegistry, build: UInt64, jobLog: any DecisionLog,
     diesAtDecision: Int?
   ) {
     self.reactor = reactor
     self.jobs = jobs
     self.build = build
-    self.ledger = ledger
+    self.jobLog = jobLog
     self.diesAtDecision = diesAtDecision
   }
 
@@ -75,7 +76,7 @@ final class NodeHost: Endpoint, JobSurroundings {
     let listener = try reactor.listen(
       on: address, mode: .frames(maximumSize: Frame.maximumSize), endpoint: self)
     tick()
-    beat()
+    sendHeartbeat()
     return listener.address
   }
 
@@ -97,16 +98,16 @@ final class NodeHost: Endpoint, JobSurroundings {
     isLeading = leads
     guard !leads else { return }
     suspend()
-    for connection in Array(workers.keys) + Array(homes.keys) {
+    for connection in Array(workers.keys) + Array(drivers.keys) {
       reactor.close(connection, flush: true)
     }
     workers = [:]
-    homes = [:]
+    drivers = [:]
     queue = []
   }
 
-  private func sendElsewhere(_ connection: ConnectionID) {
-    var frame = frameOfNodes(.elsewhere)
+  private func redirect(_ connection: ConnectionID) {
+    var frame = frameOfNodes(.redirect)
     frame.extra = isLeaderKnown ? 1 : 0
     reactor.send(connection, frame)
   }
@@ -119,19 +120,19 @@ final class NodeHost: Endpoint, JobSurroundings {
     return frame
   }
 
-  private func beat() {
+  private func sendHeartbeat() {
     guard !isClosed else { return }
     let frame = frameOfNodes(.nodes)
     for connection in workers.keys { reactor.send(connection, frame) }
-    for connection in homes.keys { reactor.send(connection, frame) }
-    _ = reactor.schedule(after: NodeHost.beat) { [weak self] in self?.beat() }
+    for connection in drivers.keys { reactor.send(connection, frame) }
+    _ = reactor.schedule(after: NodeHost.heartbeatInterval) { [weak self] in self?.sendHeartbeat() }
   }
 
   private func tick() {
     guard !isClosed else { return }
-    if let current, current.hasBegun { current.driver.tick() }
+    if let current, current.hasBegun { current.runner.tick() }
     current?.silentTicks += 1
-    if let current, current.silentTicks > homePatience { drop(current) }
+    if let current, current.silentTicks > driverTimeoutTicks { drop(current) }
     sendProgress()
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.tick() }
   }
@@ -142,21 +143,21 @@ final class NodeHost: Endpoint, JobSurroundings {
     reactor.logger.warning(
       "a job's home says nothing; the job waits until it does",
       metadata: [
-        "job": "\(running.submission.order.setup.name)",
-        "home": "\(running.submission.home.address)",
+        "job": "\(running.submission.spec.setup.name)",
+        "home": "\(running.submission.driver.address)",
       ])
-    reactor.close(running.home, flush: false)
-    forget(running.home)
+    reactor.close(running.driver, flush: false)
+    forget(running.driver)
   }
 
   private func sendProgress() {
-    for (ahead, home) in queue.enumerated() where home != current?.home {
-      guard var progress = homes[home]?.order.progress else { continue }
+    for (ahead, driver) in queue.enumerated() where driver != current?.driver {
+      guard var progress = drivers[driver]?.spec.progress else { continue }
       progress.jobsAhead = ahead
-      send(.progress, to: home) { $0.payload = progress.payload }
+      send(.progress, to: driver) { $0.payload = progress.payload }
     }
     guard let current, current.hasBegun else { return }
-    send(.progress, to: current.home) { $0.payload = current.driver.progress.payload }
+    send(.progress, to: current.driver) { $0.payload = current.runner.progress.payload }
   }
 
   // MARK: Frames
@@ -166,7 +167,7 @@ final class NodeHost: Endpoint, JobSurroundings {
       let frame = try Frame(verifying: bytes)
       if let worker = workers[connection] {
         try take(frame, from: worker, connection)
-      } else if let submission = homes[connection] {
+      } else if let submission = drivers[connection] {
         try take(frame, of: submission, connection)
       } else {
         try greet(frame, connection)
@@ -178,28 +179,28 @@ final class NodeHost: Endpoint, JobSurroundings {
   }
 
   private func greet(_ frame: Frame, _ connection: ConnectionID) throws {
-    guard isLeading else { return sendElsewhere(connection) }
+    guard isLeading else { return redirect(connection) }
     switch frame.kind {
-    case .enlist: try enlist(Enlistment(frame.payload), connection)
+    case .registerWorker: try registerWorker(WorkerRegistration(frame.payload), connection)
     case .submit: try submit(Submission(frame.payload), connection)
     case .listJobs:
-      let waiting = queue.filter { $0 != current?.home }.compactMap { homes[$0]?.order }
+      let waiting = queue.filter { $0 != current?.driver }.compactMap { drivers[$0]?.spec }
       ask({ try await $0.read([]) }, .jobs, connection) {
-        $0.payload = JobStatus.encode(ledger: $1, waiting: waiting)
+        $0.payload = JobStatus.encode(jobLog: $1, waiting: waiting)
       }
     case .cancelJob:
       let job = frame.job
-      let waiting = queue.first { $0 != current?.home && homes[$0]?.order.id == job }
+      let waiting = queue.first { $0 != current?.driver && drivers[$0]?.spec.id == job }
       if let waiting { finish(waiting, .failure(JobCancellation.error)) }
       let wasWaiting = waiting != nil
-      let isRunning = current?.submission.order.id == job && current?.hasBegun == true
+      let isRunning = current?.submission.spec.id == job && current?.hasBegun == true
       ask(
         { try await MapReduce.cancel(job, in: $0) || wasWaiting ? [1] : [0] }, .cancelled,
-        connection, stopping: isRunning ? current?.driver : nil
+        connection, stopping: isRunning ? current?.runner : nil
       ) { $0.extra = UInt64($1[0]) }
     default:
       guard let current, current.hasBegun else { return reactor.close(connection, flush: false) }
-      try current.driver.takeLastWords(frame, token: current.submission.token)
+      try current.runner.takeCrashReport(frame, token: current.submission.token)
       reactor.close(connection, flush: false)
     }
   }
@@ -207,7 +208,7 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func send(
     _ kind: FrameKind, to connection: ConnectionID, _ fill: (inout Frame) -> Void = { _ in }
   ) {
-    var frame = Frame(kind, job: homes[connection]?.order.id ?? 0)
+    var frame = Frame(kind, job: drivers[connection]?.spec.id ?? 0)
     fill(&frame)
     reactor.send(connection, frame)
   }
@@ -225,7 +226,7 @@ final class NodeHost: Endpoint, JobSurroundings {
 
   /// The runner of a job that is being cancelled. It is used only on the reactor's thread.
   private struct Cancelled: @unchecked Sendable {
-    let driver: JobDriver?
+    let runner: CoordinatorRunner?
   }
 
   /// Calls the job log on a task, and replies on the reactor.
@@ -234,14 +235,14 @@ final class NodeHost: Endpoint, JobSurroundings {
   /// earlier would log a failure, or undo a job that has just completed.
   private func ask(
     _ question: @escaping @Sendable (any DecisionLog) async throws -> [UInt8], _ kind: FrameKind,
-    _ connection: ConnectionID, stopping driver: JobDriver? = nil,
+    _ connection: ConnectionID, stopping runner: CoordinatorRunner? = nil,
     _ fill: @escaping @Sendable (inout Frame, [UInt8]) -> Void
   ) {
-    let (ledger, mailbox, cancelled) = (ledger, reactor.mailbox, Cancelled(driver: driver))
+    let (jobLog, mailbox, cancelled) = (jobLog, reactor.mailbox, Cancelled(runner: runner))
     Task {
       var frame: Frame
       do {
-        let answer = try await question(ledger)
+        let answer = try await question(jobLog)
         frame = Frame(kind, job: 0)
         fill(&frame, answer)
       } catch {
@@ -251,7 +252,7 @@ final class NodeHost: Endpoint, JobSurroundings {
       let complete = frame
       mailbox.post { reactor in
         reactor.send(connection, complete)
-        if complete.extra == 1 { cancelled.driver?.step(.stopped(JobCancellation.error)) }
+        if complete.extra == 1 { cancelled.runner?.step(.stopped(JobCancellation.error)) }
       }
     }
   }
@@ -261,15 +262,15 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func submit(_ submission: Submission, _ connection: ConnectionID) throws {
     do {
       try check(submission.build, "the program that asks")
-      _ = try jobs.code(of: submission.order.setup)
+      _ = try jobs.code(of: submission.spec.setup)
     } catch let error as MapReduceError {
       return refuse(connection, error)
     }
     var submission = submission
-    submission.home.address = seen(submission.home.address, connection)
-    for (other, known) in homes where known.order.id == submission.order.id {
-      if known.home.session != submission.home.session {
-        let name = submission.order.setup.name
+    submission.driver.address = resolvingWildcard(submission.driver.address, connection)
+    for (other, known) in drivers where known.spec.id == submission.spec.id {
+      if known.driver.session != submission.driver.session {
+        let name = submission.spec.setup.name
         return refuse(
           connection, MapReduceError(.ledger, "this very job of '\(name)' runs already"))
       }
@@ -277,57 +278,60 @@ final class NodeHost: Endpoint, JobSurroundings {
       forget(other)
       reactor.close(other, flush: false)
     }
-    homes[connection] = submission
+    drivers[connection] = submission
     queue.append(connection)
     startNext()
   }
 
   /// Replaces a wildcard host with the connection's peer address.
-  private func seen(_ address: SocketAddress, _ connection: ConnectionID) -> SocketAddress {
+  private func resolvingWildcard(_ address: SocketAddress, _ connection: ConnectionID)
+    -> SocketAddress
+  {
     guard ["0.0.0.0", "::"].contains(address.host) else { return address }
     return reactor.peerAddress(connection)?.withPort(address.port) ?? address
   }
 
   private func take(_ frame: Frame, of submission: Submission, _ connection: ConnectionID) throws {
-    if current?.home == connection { current?.silentTicks = 0 }
+    if current?.driver == connection { current?.silentTicks = 0 }
     switch frame.kind {
-    case .alive: break
+    case .heartbeat: break
     case .cancel:
-      if let current, current.home == connection, current.hasBegun {
-        current.driver.step(.stopped(JobCancellation.error))
+      if let current, current.driver == connection, current.hasBegun {
+        current.runner.step(.stopped(JobCancellation.error))
       } else {
         finish(connection, .failure(JobCancellation.error))
       }
-    case .ready where current?.home == connection && current?.hasBegun == false:
-      var reader = PayloadReader(frame.payload)
-      begin(partsThere: Set(try reader.list { try $0.number() }))
-    case .published where current?.home == connection:
-      current?.driver.step(.published(partition: frame.partition))
+    case .ready where current?.driver == connection && current?.hasBegun == false:
+      var reader = ByteReader(frame.payload.rawSpan)
+      begin(partsThere: Set(try reader.readList { try $0.readCount() }))
+    case .published where current?.driver == connection:
+      current?.runner.step(.published(partition: frame.partition))
       sendProgress()
-    case .homeFailed where current?.home == connection:
-      current?.driver.step(.stopped(try MapReduceError(frame.payload)))
+    case .driverFailed where current?.driver == connection:
+      current?.runner.step(.stopped(try MapReduceError(frame.payload)))
     default: throw MapReduceError(.protocolViolation, "a home sent what it may not send")
     }
   }
 
   private func startNext() {
-    guard current == nil, isLeading, let home = queue.first, let submission = homes[home] else {
+    guard current == nil, isLeading, let driver = queue.first, let submission = drivers[driver]
+    else {
       return
     }
-    let order = submission.order
-    let counters = (try? jobs.code(order.setup.name).counters) ?? []
-    let driver = JobDriver(
-      order, counters: counters, trace: JobTrace(order.isTraced), pushes: true, in: self)
-    driver.noteDecision = { [diesAtDecision] in
+    let spec = submission.spec
+    let counters = (try? jobs.code(spec.setup.name).counters) ?? []
+    let runner = CoordinatorRunner(
+      spec, counters: counters, trace: JobTrace(spec.isTraced), pushes: true, in: self)
+    runner.noteDecision = { [diesAtDecision] in
       if $0 == diesAtDecision { WorkerProcess.killSelf() }
     }
-    current = Running(home: home, submission: submission, driver: driver)
-    driver.open(ledger, as: order.id, session: submission.home.session, on: reactor) {
+    current = Running(driver: driver, submission: submission, runner: runner)
+    runner.open(jobLog, as: spec.id, session: submission.driver.session, on: reactor) {
       // Weak, because the runner stores this closure.
-      [weak self, weak driver] record in
-      guard let self, let driver, current?.driver === driver else { return }
+      [weak self, weak runner] record in
+      guard let self, let runner, current?.runner === runner else { return }
       current?.record = record
-      send(.accepted, to: home) {
+      send(.accepted, to: driver) {
         var writer = PayloadWriter()
         writer.put(record.parts.sorted { $0.key < $1.key }) {
           $0.put($1.key)
@@ -342,11 +346,11 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func begin(partsThere: Set<Int>) {
     guard let current, var record = current.record else { return }
     // Parts for a store are on the workers, not in the driver's folder.
-    if !current.submission.order.setup.goesIntoStore {
+    if !current.submission.spec.setup.goesIntoStore {
       record.parts = record.parts.filter { partsThere.contains($0.key) }
     }
     self.current?.hasBegun = true
-    current.driver.resume(record, grace: record.incarnation > 1 ? NodeHost.grace : 0)
+    current.runner.resume(record, grace: record.incarnation > 1 ? NodeHost.grace : 0)
     for connection in workers.keys { welcome(connection) }
   }
 
@@ -354,25 +358,25 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func suspend() {
     guard let running = current else { return }
     current = nil
-    running.driver.close()
-    queue.removeAll { $0 == running.home }
+    running.runner.close()
+    queue.removeAll { $0 == running.driver }
     for timer in missing.values { reactor.cancel(timer) }
     missing = [:]
     for connection in workers.keys { workers[connection]?.hasJoined = false }
   }
 
-  private func forget(_ home: ConnectionID) {
-    homes[home] = nil
-    queue.removeAll { $0 == home }
-    if current?.home == home {
+  private func forget(_ driver: ConnectionID) {
+    drivers[driver] = nil
+    queue.removeAll { $0 == driver }
+    if current?.driver == driver {
       suspend()
       startNext()
     }
   }
 
-  private func finish(_ home: ConnectionID, _ result: Result<FinishedJob, MapReduceError>) {
-    let job = homes[home]?.order.id ?? 0
-    send(.finished, to: home) {
+  private func finish(_ driver: ConnectionID, _ result: Result<FinishedJob, MapReduceError>) {
+    let job = drivers[driver]?.spec.id ?? 0
+    send(.finished, to: driver) {
       switch result {
       case .success(let finished): $0.payload = finished.payload
       case .failure(let error):
@@ -381,7 +385,7 @@ final class NodeHost: Endpoint, JobSurroundings {
       }
     }
     for connection in workers.keys { reactor.send(connection, Frame(.dismissed, job: job)) }
-    forget(home)
+    forget(driver)
   }
 
   // MARK: CoordinatorEnvironment
@@ -395,7 +399,7 @@ final class NodeHost: Endpoint, JobSurroundings {
 
   func publish(partition: Int, attempt: Int) {
     guard let current else { return }
-    send(.publish, to: current.home) {
+    send(.publish, to: current.driver) {
       $0.set(Attempt(task: .reduce(partition), number: attempt))
     }
   }
@@ -407,32 +411,33 @@ final class NodeHost: Endpoint, JobSurroundings {
     guard let current else { return }
     switch result {
     case .success(var summary):
-      summary.complete(with: current.submission.order.summary)
+      summary.complete(with: current.submission.spec.summary)
       let finished = FinishedJob(
-        summary: summary, parts: current.driver.parts, badRecords: current.driver.badRecords,
-        trace: current.driver.traceText)
-      finish(current.home, .success(finished))
+        summary: summary, parts: current.runner.parts, badRecords: current.runner.badRecords,
+        trace: current.runner.traceText)
+      finish(current.driver, .success(finished))
     case .failure(let error) where error.code == .ledger:
       // Another coordinator may resume the job.
-      reactor.close(current.home, flush: true)
-      forget(current.home)
-    case .failure(let error): finish(current.home, .failure(error))
+      reactor.close(current.driver, flush: true)
+      forget(current.driver)
+    case .failure(let error): finish(current.driver, .failure(error))
     }
   }
 
   // MARK: Workers
 
-  private func enlist(_ enlistment: Enlistment, _ connection: ConnectionID) throws {
-    do { try check(enlistment.build, "the worker") } catch let error as MapReduceError {
+  private func registerWorker(_ registration: WorkerRegistration, _ connection: ConnectionID) throws
+  {
+    do { try check(registration.build, "the worker") } catch let error as MapReduceError {
       return refuse(connection, error)
     }
-    for (other, known) in workers where known.id == enlistment.worker {
+    for (other, known) in workers where known.id == registration.worker {
       // The same worker has reconnected.
       workers[other] = nil
       reactor.close(other, flush: false)
     }
-    workers[connection] = Enlisted(
-      id: enlistment.worker, address: seen(enlistment.address, connection))
+    workers[connection] = RegisteredWorker(
+      id: registration.worker, address: resolvingWildcard(registration.address, connection))
     reactor.send(connection, frameOfNodes(.nodes))
     welcome(connection)
   }
@@ -441,24 +446,24 @@ final class NodeHost: Endpoint, JobSurroundings {
   private func welcome(_ connection: ConnectionID) {
     guard let current, current.hasBegun, let worker = workers[connection] else { return }
     let submission = current.submission
-    var frame = Frame(.welcome, job: submission.order.id)
+    var frame = Frame(.welcome, job: submission.spec.id)
     frame.payload =
       Welcome(
-        submission.order, worker: worker.id, token: submission.token, home: submission.home
+        submission.spec, worker: worker.id, token: submission.token, driver: submission.driver
       ).payload
     reactor.send(connection, frame)
   }
 
   private func take(
-    _ frame: Frame, from worker: Enlisted, _ connection: ConnectionID
+    _ frame: Frame, from worker: RegisteredWorker, _ connection: ConnectionID
   ) throws {
     // Ignore late messages about a finished job or another job.
-    guard let current, current.hasBegun, frame.job == current.submission.order.id else { return }
+    guard let current, current.hasBegun, frame.job == current.submission.spec.id else { return }
     if frame.kind == .holdings {
       workers[connection]?.hasJoined = true
       if let timer = missing.removeValue(forKey: worker.id) { reactor.cancel(timer) }
       let holdings = try WorkerHoldings(frame.payload)
-      return current.driver.join(worker.id, at: worker.address, holdings)
+      return current.runner.join(worker.id, at: worker.address, holdings)
     }
     guard worker.hasJoined else { return }
     if frame.kind == .resigned {
@@ -466,17 +471,17 @@ final class NodeHost: Endpoint, JobSurroundings {
       reactor.logger.warning(
         "worker left", metadata: ["worker": "\(worker.address)", "reason": "\(reason)"])
     }
-    try current.driver.take(frame, from: worker.id)
+    try current.runner.take(frame, from: worker.id)
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    if homes[connection] != nil { forget(connection) }
+    if drivers[connection] != nil { forget(connection) }
     guard let worker = workers.removeValue(forKey: connection), worker.hasJoined, current != nil
     else { return }
-    missing[worker.id] = reactor.schedule(after: NodeHost.absence) { [weak self] in
+    missing[worker.id] = reactor.schedule(after: NodeHost.reconnectTimeout) { [weak self] in
       guard let self, missing.removeValue(forKey: worker.id) != nil else { return }
       reactor.logger.info("worker lost", metadata: ["worker": "\(worker.id.rawValue)"])
-      current?.driver.lose(worker.id)
+      current?.runner.lose(worker.id)
     }
   }
 }

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 internal import Logging
 
@@ -13,13 +14,13 @@ final class NodeLink: Endpoint {
   private var connection: ConnectionID?
   private var isOpen = false
   /// Ticks since the node's last message. Wall time would expire while job code blocks the reactor.
-  private var silentLooks = 0
+  private var silentTicks = 0
   private var isClosed = false
   /// When a node last sent something other than a redirect.
   private(set) var lastServed = Instant.current()
 
   /// Why the last connection attempt failed, if it did.
-  private(set) var refusal: String?
+  private(set) var connectionFailure: String?
 
   /// Called when a connection opens, to send the first message.
   var greet: () -> Void = {}
@@ -33,8 +34,8 @@ final class NodeLink: Endpoint {
 
   /// The delay between connection attempts, and the timeout in ticks of 250 ms. Nodes send a
   /// heartbeat twice a second.
-  private static let pause = Duration.milliseconds(50)
-  private static let patience = 6
+  private static let retryDelay = Duration.milliseconds(50)
+  private static let timeoutTicks = 6
 
   init(_ nodes: [SocketAddress], on reactor: Reactor) {
     self.nodes = nodes
@@ -61,7 +62,7 @@ final class NodeLink: Endpoint {
 
   private func connect() {
     guard !isClosed else { return }
-    silentLooks = 0
+    silentTicks = 0
     let address = nodes[next % nodes.count]
     connection = reactor.connect(
       to: address, mode: .frames(maximumSize: Frame.maximumSize),
@@ -70,8 +71,8 @@ final class NodeLink: Endpoint {
 
   private func watch() {
     guard !isClosed else { return }
-    silentLooks += 1
-    if let connection, isOpen, silentLooks > NodeLink.patience {
+    silentTicks += 1
+    if let connection, isOpen, silentTicks > NodeLink.timeoutTicks {
       reactor.close(connection, flush: false)
     }
     _ = reactor.schedule(after: .milliseconds(250)) { [weak self] in self?.watch() }
@@ -80,17 +81,17 @@ final class NodeLink: Endpoint {
   func opened(_ connection: ConnectionID) {
     guard connection == self.connection else { return }
     isOpen = true
-    silentLooks = 0
+    silentTicks = 0
     greet()
   }
 
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     guard connection == self.connection, !isClosed else { return }
-    silentLooks = 0
+    silentTicks = 0
     do {
       let frame = try Frame(verifying: bytes)
       switch frame.kind {
-      case .elsewhere:
+      case .redirect:
         // The leader comes first, if there is one.
         try learn(frame, isLeaderFirst: frame.extra == 1)
         reactor.close(connection, flush: false)
@@ -114,8 +115,8 @@ final class NodeLink: Endpoint {
   }
 
   private func learn(_ frame: Frame, isLeaderFirst: Bool) throws {
-    var reader = PayloadReader(frame.payload)
-    let told = try reader.list { try $0.address() }
+    var reader = ByteReader(frame.payload.rawSpan)
+    let told = try reader.readList { try $0.readAddress() }
     let current = nodes[next % nodes.count]
     for node in told where !nodes.contains(node) { nodes.append(node) }
     let wanted = isLeaderFirst ? told.first ?? current : current
@@ -130,7 +131,7 @@ final class NodeLink: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard connection == self.connection else { return }
     self.connection = nil
-    refusal = isOpen ? nil : "\(node): \(reason)"
+    connectionFailure = isOpen ? nil : "\(node): \(reason)"
     isOpen = false
     if skipsNext { next += 1 }
     skipsNext = true
@@ -139,6 +140,6 @@ final class NodeLink: Endpoint {
       lost()
     }
     guard !isClosed else { return }
-    _ = reactor.schedule(after: NodeLink.pause) { [weak self] in self?.connect() }
+    _ = reactor.schedule(after: NodeLink.retryDelay) { [weak self] in self?.connect() }
   }
 }

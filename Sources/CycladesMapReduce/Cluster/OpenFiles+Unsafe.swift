@@ -13,8 +13,8 @@ final class OpenFileServer {
 
   /// Starts serving on the socket named by the driver's session. `inputs` holds the planned
   /// identity of each file, keyed by path bytes.
-  init(_ home: UInt64, token: UInt64, inputs: [[UInt8]: FileIdentity]) throws {
-    let listener = cyc_descriptor_listen(home)
+  init(_ driver: UInt64, token: UInt64, inputs: [[UInt8]: FileIdentity]) throws {
+    let listener = cyc_descriptor_listen(driver)
     guard listener >= 0 else {
       throw MapReduceError(.input, "cannot hand files over: \(Files.reason(-listener))")
     }
@@ -62,11 +62,11 @@ final class OpenFileServer {
 
 /// The worker's client of `OpenFileServer`.
 struct OpenFiles {
-  let home: UInt64
+  let driver: UInt64
   let token: UInt64
 
   /// The driver answers at once, unless it is on another machine or suspended.
-  private static let patienceMilliseconds: Int32 = 100
+  private static let timeoutMilliseconds: Int32 = 100
 
   static func greeting(_ token: UInt64) -> [UInt8] {
     var writer = PayloadWriter()
@@ -78,7 +78,7 @@ struct OpenFiles {
   func open(_ path: String) -> Int32? {
     let request = OpenFiles.greeting(token) + Array(path.utf8)
     let file = unsafe cyc_descriptor_ask(
-      home, request, request.count, OpenFiles.patienceMilliseconds)
+      driver, request, request.count, OpenFiles.timeoutMilliseconds)
     return file >= 0 ? file : nil
   }
 }

@@ -1,8 +1,9 @@
+internal import DequeModule
 internal import CycladesTransport
 
 /// An input file read from the driver, with read-ahead.
 final class RemoteStream: InputStream {
-  private weak var link: HomeLink?
+  private weak var link: DriverLink?
   private let segment: InputSegment
   private var id = 0
   /// The offsets of the next byte to return, the next byte to request, and the end of the file once
@@ -10,14 +11,14 @@ final class RemoteStream: InputStream {
   private var position = 0
   private var asked = 0
   private var end = Int.max
-  private var pieces: [DataFrame] = []
+  private var pieces: Deque<DataFrame> = []
   private var usedOfFirst = 0
   private var failure: (any Error)?
 
   /// The number of pieces to read ahead.
   private static let ahead = 4
 
-  init(_ link: HomeLink, _ segment: InputSegment) {
+  init(_ link: DriverLink, _ segment: InputSegment) {
     self.link = link
     self.segment = segment
   }
@@ -84,7 +85,7 @@ final class RemoteStream: InputStream {
 
 /// A part that is streamed to the driver, which writes it.
 final class RemotePart: PartFile {
-  private weak var link: HomeLink?
+  private weak var link: DriverLink?
   private let name: Attempt
   private var sent = 0
   private var acknowledged = 0
@@ -96,7 +97,7 @@ final class RemotePart: PartFile {
   /// The hard limit. A reduce cannot pause within a key, so one key's output is buffered in memory.
   private static let unacknowledgedMax = (512 << 20) / DataFrame.pieceBytes
 
-  init(_ link: HomeLink, _ name: Attempt) {
+  init(_ link: DriverLink, _ name: Attempt) {
     self.link = link
     self.name = name
   }

@@ -1,32 +1,34 @@
+internal import CycladesReplication
 internal import CycladesTransport
 
 /// A job as a driver submits it to a cluster.
 struct Submission: Sendable {
   /// The digest of the driver's executable, which must match that of nodes and workers.
   var build: UInt64
-  var order: JobOrder
-  var home: JobHomeAddress
+  var spec: JobSpec
+  var driver: DriverAddress
   /// The job's secret, chosen by the driver and passed on to the workers.
   var token: UInt64
 
-  init(build: UInt64, order: JobOrder, home: JobHomeAddress, token: UInt64) {
+  init(build: UInt64, spec: JobSpec, driver: DriverAddress, token: UInt64) {
     self.build = build
-    self.order = order
-    self.home = home
+    self.spec = spec
+    self.driver = driver
     self.token = token
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    build = try reader.word()
-    order = JobOrder(
-      id: try reader.word(), setup: try JobSetup(&reader),
-      splits: try reader.list { try InputSplit($0.bytes()) }, fileCount: try reader.number(),
-      patienceMilliseconds: try reader.number(), backups: try reader.number() != 0,
-      isTraced: try reader.number() != 0)
-    home = try JobHomeAddress(&reader)
-    token = try reader.word()
-    guard (1...65_536).contains(order.setup.partitions), order.id != 0 else {
+    var reader = ByteReader(payload.rawSpan)
+    build = try reader.readUInt64()
+    spec = JobSpec(
+      id: try reader.readUInt64(), setup: try JobSetup(&reader),
+      splits: try reader.readList { try InputSplit($0.readBytes()) },
+      fileCount: try reader.readCount(),
+      timeoutMilliseconds: try reader.readCount(), backups: try reader.readCount() != 0,
+      isTraced: try reader.readCount() != 0)
+    driver = try DriverAddress(&reader)
+    token = try reader.readUInt64()
+    guard (1...65_536).contains(spec.setup.partitions), spec.id != 0 else {
       throw MapReduceError(.protocolViolation, "a job that makes no sense was asked for")
     }
   }
@@ -34,21 +36,21 @@ struct Submission: Sendable {
   var payload: [UInt8] {
     var writer = PayloadWriter()
     writer.put(build)
-    writer.put(order.id)
-    order.setup.write(&writer)
-    writer.put(order.splits) { $0.put($1.payload) }
-    writer.put(order.fileCount)
-    writer.put(order.patienceMilliseconds)
-    writer.put(order.backups ? 1 : 0)
-    writer.put(order.isTraced ? 1 : 0)
-    home.write(&writer)
+    writer.put(spec.id)
+    spec.setup.write(&writer)
+    writer.put(spec.splits) { $0.put($1.payload) }
+    writer.put(spec.fileCount)
+    writer.put(spec.timeoutMilliseconds)
+    writer.put(spec.backups ? 1 : 0)
+    writer.put(spec.isTraced ? 1 : 0)
+    driver.write(&writer)
     writer.put(token)
     return writer.bytes
   }
 }
 
 /// The first message of a cluster worker.
-struct Enlistment: Sendable {
+struct WorkerRegistration: Sendable {
   var build: UInt64
   /// Chosen by the worker at startup, so that every node knows it by the same ID.
   var worker: WorkerID
@@ -63,10 +65,10 @@ struct Enlistment: Sendable {
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    build = try reader.word()
-    worker = WorkerID(rawValue: try reader.number())
-    address = try reader.address()
+    var reader = ByteReader(payload.rawSpan)
+    build = try reader.readUInt64()
+    worker = WorkerID(rawValue: try reader.readCount())
+    address = try reader.readAddress()
   }
 
   var payload: [UInt8] {
@@ -80,18 +82,19 @@ struct Enlistment: Sendable {
 
 extension WorkerHoldings {
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    running = try reader.list {
-      let (isReduce, task) = (try $0.number() != 0, try $0.number())
-      return Attempt(task: isReduce ? .reduce(task) : .map(task), number: try $0.number())
+    var reader = ByteReader(payload.rawSpan)
+    running = try reader.readList {
+      let (isReduce, task) = (try $0.readCount() != 0, try $0.readCount())
+      return Attempt(task: isReduce ? .reduce(task) : .map(task), number: try $0.readCount())
     }.first
-    maps = try reader.list {
+    maps = try reader.readList {
       HeldMap(
-        map: try $0.number(), attempt: try $0.number(), report: try MapReport($0.bytes()))
+        map: try $0.readCount(), attempt: try $0.readCount(), report: try MapReport($0.readBytes()))
     }
-    parts = try reader.list {
+    parts = try reader.readList {
       HeldPart(
-        partition: try $0.number(), attempt: try $0.number(), info: try PartInfo($0.bytes()))
+        partition: try $0.readCount(), attempt: try $0.readCount(),
+        info: try PartInfo($0.readBytes()))
     }
   }
 
@@ -145,14 +148,14 @@ struct FinishedJob {
   ]
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
+    var reader = ByteReader(payload.rawSpan)
     summary = JobSummary()
-    for figure in FinishedJob.figures { summary[keyPath: figure] = try reader.number() }
-    let counters = try reader.list { (try $0.text(), try $0.signed()) }
+    for figure in FinishedJob.figures { summary[keyPath: figure] = try reader.readCount() }
+    let counters = try reader.readList { (try $0.readString(), try $0.readInt()) }
     summary.counters = Dictionary(counters) { $1 }
-    parts = try reader.list { try PartInfo($0.bytes()) }
-    badRecords = try reader.list { try BadRecord(&$0) }
-    trace = try reader.text()
+    parts = try reader.readList { try PartInfo($0.readBytes()) }
+    badRecords = try reader.readList { try BadRecord(&$0) }
+    trace = try reader.readString()
   }
 
   var payload: [UInt8] {
@@ -172,16 +175,16 @@ struct FinishedJob {
 extension JobProgress {
   init(_ payload: [UInt8]) throws {
     self.init()
-    var reader = PayloadReader(payload)
-    mapsDone = try reader.number()
-    maps = try reader.number()
-    reducesDone = try reader.number()
-    reduces = try reader.number()
-    inputBytesDone = try reader.number()
-    inputBytes = try reader.number()
-    workers = try reader.number()
-    workersLost = try reader.number()
-    jobsAhead = try reader.number()
+    var reader = ByteReader(payload.rawSpan)
+    mapsDone = try reader.readCount()
+    maps = try reader.readCount()
+    reducesDone = try reader.readCount()
+    reduces = try reader.readCount()
+    inputBytesDone = try reader.readCount()
+    inputBytes = try reader.readCount()
+    workers = try reader.readCount()
+    workersLost = try reader.readCount()
+    jobsAhead = try reader.readCount()
   }
 
   var payload: [UInt8] {

@@ -41,7 +41,7 @@ struct Coordinator {
   var now: UInt64 = 0
   /// The end of the grace period in which an earlier coordinator's workers may reconnect.
   var awaitsHoldersUntil: UInt64 = 0
-  private let patience: UInt64
+  private let timeout: UInt64
   private let badRecordLimit: Int
   private let counters: [JobCounter]
   let backups: Bool
@@ -85,7 +85,7 @@ struct Coordinator {
     var deaths = 0
     var info: PartInfo?
     /// Whether the job log has recorded the winning attempt.
-    var isElected = false
+    var isCommitted = false
     var keeper: Keeper?
     var isPublished = false
   }
@@ -103,13 +103,13 @@ struct Coordinator {
   /// A worker is suspected after `timeout` milliseconds of silence. Set `keepsParts` if the output
   /// goes to a store. `describe` names a task and its input for error messages.
   init(
-    maps: Int, partitions: Int, patience: UInt64, badRecordLimit: Int,
+    maps: Int, partitions: Int, timeout: UInt64, badRecordLimit: Int,
     counters: [JobCounter] = [], backups: Bool = true, keepsParts: Bool = false,
     describe: @escaping @Sendable (TaskID) -> String
   ) {
     self.maps = Array(repeating: Map(), count: maps)
     parts = Array(repeating: Part(), count: partitions)
-    self.patience = patience
+    self.timeout = timeout
     self.badRecordLimit = badRecordLimit
     self.counters = counters
     self.backups = backups
@@ -140,11 +140,11 @@ struct Coordinator {
     }
     for partition in parts.indices {
       parts[partition].attempts = first
-      guard let elected = record.parts[partition] else { continue }
-      parts[partition].info = elected.info
-      parts[partition].isElected = true
-      summary.add(elected.info, names: counters)
-      if !keepsParts { effects.append(.publish(partition: partition, attempt: elected.attempt)) }
+      guard let committed = record.parts[partition] else { continue }
+      parts[partition].info = committed.info
+      parts[partition].isCommitted = true
+      summary.add(committed.info, names: counters)
+      if !keepsParts { effects.append(.publish(partition: partition, attempt: committed.attempt)) }
     }
   }
 
@@ -180,8 +180,8 @@ struct Coordinator {
       hear(id)
       resolveStall(id, Attempt(task: .reduce(partition), number: attempt), map, &effects)
     case .logged(.mapped), .logged(.skipped): break
-    case .logged(.elected(let partition, let attempt, _)):
-      parts[partition].isElected = true
+    case .logged(.committed(let partition, let attempt, _)):
+      parts[partition].isCommitted = true
       if !keepsParts { effects.append(.publish(partition: partition, attempt: attempt)) }
     case .logged(.ended): end(.complete, &effects)
     case .published(let partition):
@@ -217,7 +217,7 @@ struct Coordinator {
 
   private mutating func tick(_ time: UInt64) {
     now = max(now, time)
-    for index in workers.indices where now - workers[index].lastHeard > patience {
+    for index in workers.indices where now - workers[index].lastHeard > timeout {
       workers[index].isSuspected = true
     }
   }
@@ -407,7 +407,7 @@ struct Coordinator {
     } else {
       parts[partition].info = info
       summary.add(info, names: counters)
-      effects.append(.log(.elected(partition: partition, attempt: attempt, info)))
+      effects.append(.log(.committed(partition: partition, attempt: attempt, info)))
     }
     if keepsParts { parts[partition].keeper = Keeper(worker: id, attempt: attempt) }
     abandonOthers(.reduce(partition), &effects)
@@ -428,7 +428,7 @@ struct Coordinator {
 
   /// Once every part is committed, tells the keepers to write theirs to the store.
   private mutating func writeParts(_ effects: inout [CoordinatorEffect]) {
-    guard parts.allSatisfy(\.isElected) else { return }
+    guard parts.allSatisfy(\.isCommitted) else { return }
     for partition in parts.indices where !parts[partition].isPublished {
       guard let keeper = parts[partition].keeper, !keeper.isWriting else { continue }
       parts[partition].keeper?.isWriting = true

@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// An entry of the job log: a choice that a later coordinator must not forget or make differently.
 ///
 /// Assignments, progress and liveness are not logged, because a new coordinator rediscovers them. A
@@ -8,7 +10,7 @@ enum Decision: Hashable, Sendable {
   /// A record that crashed a worker and is skipped from now on.
   case skipped(map: Int, BadRecord)
   /// The one attempt whose file becomes the part.
-  case elected(partition: Int, attempt: Int, PartInfo)
+  case committed(partition: Int, attempt: Int, PartInfo)
   /// The job is over, with complete output or none.
   case ended(isComplete: Bool)
 }
@@ -25,13 +27,13 @@ struct JobRecord: Hashable, Sendable {
   var reports: [Int: MapReport] = [:]
   /// The skipped records, by map.
   var skips: [Int: [BadRecord]] = [:]
-  var parts: [Int: ElectedPart] = [:]
+  var parts: [Int: CommittedPart] = [:]
   var maps: Int
   var partitions: Int
   var outcome: Bool?
   var isCancelled = false
 
-  struct ElectedPart: Hashable, Sendable {
+  struct CommittedPart: Hashable, Sendable {
     var attempt: Int
     var info: PartInfo
   }
@@ -50,25 +52,25 @@ struct JobRecord: Hashable, Sendable {
     switch decision {
     case .mapped(let map, let report): reports[map] = report
     case .skipped(let map, let record): skips[map, default: []].append(record)
-    case .elected(let partition, let attempt, let info):
-      parts[partition] = ElectedPart(attempt: attempt, info: info)
+    case .committed(let partition, let attempt, let info):
+      parts[partition] = CommittedPart(attempt: attempt, info: info)
     case .ended(let isComplete): outcome = isComplete
     }
   }
 }
 
 extension Decision {
-  init(_ reader: inout PayloadReader) throws {
-    switch try reader.number() {
+  init(_ reader: inout ByteReader) throws {
+    switch try reader.readCount() {
     // Written only by builds before the first release.
-    case 1: self = .mapped(map: try reader.number(), MapReport(digest: try reader.word()))
+    case 1: self = .mapped(map: try reader.readCount(), MapReport(digest: try reader.readUInt64()))
     case 2:
-      self = .elected(
-        partition: try reader.number(), attempt: try reader.number(),
-        try PartInfo(try reader.bytes()))
-    case 3: self = .ended(isComplete: try reader.number() != 0)
-    case 4: self = .skipped(map: try reader.number(), try BadRecord(&reader))
-    case 5: self = .mapped(map: try reader.number(), try MapReport(try reader.bytes()))
+      self = .committed(
+        partition: try reader.readCount(), attempt: try reader.readCount(),
+        try PartInfo(try reader.readBytes()))
+    case 3: self = .ended(isComplete: try reader.readCount() != 0)
+    case 4: self = .skipped(map: try reader.readCount(), try BadRecord(&reader))
+    case 5: self = .mapped(map: try reader.readCount(), try MapReport(try reader.readBytes()))
     default: throw MapReduceError(.protocolViolation, "an unknown decision")
     }
   }
@@ -79,7 +81,7 @@ extension Decision {
       writer.put(5)
       writer.put(map)
       writer.put(report.payload)
-    case .elected(let partition, let attempt, let info):
+    case .committed(let partition, let attempt, let info):
       writer.put(2)
       writer.put(partition)
       writer.put(attempt)
@@ -96,16 +98,16 @@ extension Decision {
 }
 
 extension JobRecord {
-  init(_ reader: inout PayloadReader) throws {
-    name = try reader.text()
-    incarnation = try reader.number()
-    session = try reader.word()
-    maps = try reader.number()
-    partitions = try reader.number()
-    let outcome = try reader.number()
+  init(_ reader: inout ByteReader) throws {
+    name = try reader.readString()
+    incarnation = try reader.readCount()
+    session = try reader.readUInt64()
+    maps = try reader.readCount()
+    partitions = try reader.readCount()
+    let outcome = try reader.readCount()
     self.outcome = outcome == 0 ? nil : outcome == 1
-    isCancelled = try reader.number() != 0
-    for decision in try reader.list({ try Decision(&$0) }) { note(decision) }
+    isCancelled = try reader.readCount() != 0
+    for decision in try reader.readList({ try Decision(&$0) }) { note(decision) }
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -123,7 +125,7 @@ extension JobRecord {
         records.map { Decision.skipped(map: map, $0) }
       }
       + parts.sorted { $0.key < $1.key }.map {
-        Decision.elected(partition: $0.key, attempt: $0.value.attempt, $0.value.info)
+        Decision.committed(partition: $0.key, attempt: $0.value.attempt, $0.value.info)
       }
     writer.put(decisions) { $1.write(&$0) }
   }

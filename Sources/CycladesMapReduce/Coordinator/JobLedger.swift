@@ -39,7 +39,7 @@ public struct JobLedger: StateMachine {
   ) {
     var writer = PayloadWriter()
     do {
-      var reader = PayloadReader(command.copied())
+      var reader = ByteReader(command)
       try apply(&reader, &writer)
     } catch {
       writer = PayloadWriter()
@@ -49,15 +49,16 @@ public struct JobLedger: StateMachine {
   }
 
   private mutating func apply(
-    _ reader: inout PayloadReader, _ writer: inout PayloadWriter
+    _ reader: inout ByteReader, _ writer: inout PayloadWriter
   ) throws {
-    let verb = Verb(rawValue: try reader.number())
-    let job = try reader.word()
+    let verb = Verb(rawValue: try reader.readCount())
+    let job = try reader.readUInt64()
     switch verb {
     case .announce:
       var fresh = JobRecord(
-        name: try reader.text(), maps: try reader.number(), partitions: try reader.number())
-      fresh.session = try reader.word()
+        name: try reader.readString(), maps: try reader.readCount(),
+        partitions: try reader.readCount())
+      fresh.session = try reader.readUInt64()
       var record = jobs[job] ?? fresh
       // The same driver may be reconnecting without having heard that the job completed.
       let isHeard = record.session == 0 || record.session != fresh.session
@@ -74,7 +75,7 @@ public struct JobLedger: StateMachine {
       writer.put(Verb.done.rawValue)
       record.write(&writer)
     case .decide:
-      let incarnation = try reader.number()
+      let incarnation = try reader.readCount()
       let decision = try Decision(&reader)
       guard var record = jobs[job], record.incarnation == incarnation,
         record.outcome == nil || decision == .ended(isComplete: true) && record.outcome == true
@@ -86,7 +87,7 @@ public struct JobLedger: StateMachine {
     case .cancel:
       // A coordinator sends its incarnation, so that it cannot cancel a job that another has taken
       // over.
-      let incarnation = try? reader.number()
+      let incarnation = try? reader.readCount()
       // A finished job keeps its outcome.
       guard let record = jobs[job], record.outcome == nil,
         incarnation == nil || incarnation == record.incarnation
@@ -96,7 +97,7 @@ public struct JobLedger: StateMachine {
       jobs[job]?.isCancelled = true
       writer.put(Verb.done.rawValue)
     case .register:
-      nodes[job] = try reader.text()
+      nodes[job] = try reader.readString()
       writer.put(Verb.done.rawValue)
     default: throw MapReduceError(.protocolViolation, "no command of a ledger")
     }
@@ -146,10 +147,10 @@ public struct JobLedger: StateMachine {
   static func contents(
     _ bytes: [UInt8]
   ) throws -> (jobs: [(UInt64, JobRecord)], nodes: [(UInt64, String)]) {
-    var reader = PayloadReader(bytes)
+    var reader = ByteReader(bytes.rawSpan)
     return (
-      try reader.list { (try $0.word(), try JobRecord(&$0)) },
-      try reader.list { (try $0.word(), try $0.text()) }
+      try reader.readList { (try $0.readUInt64(), try JobRecord(&$0)) },
+      try reader.readList { (try $0.readUInt64(), try $0.readString()) }
     )
   }
 }

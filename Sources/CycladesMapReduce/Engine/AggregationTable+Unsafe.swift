@@ -33,8 +33,8 @@ internal import CCycladesShuffle
     pairCount = 0
   }
 
-  /// Finds or adds the first `count` keys of the batch and sets `memory.places`. Bit i of the result
-  /// tells that key i is new and its value zero. Nil when memory ran out.
+  /// Finds or adds the first `count` keys of the batch and sets `memory.places`. Bit i of the
+  /// result tells that key i is new and its value zero. Nil when memory ran out.
   @usableFromInline func locate(_ count: Int) -> UInt64? {
     guard failure == nil else { return nil }
     pairCount += count

@@ -24,7 +24,8 @@ import Glibc
   /// For secondary sort: returns the length of a key's group prefix.
   private let groupLength: ((RawSpan) -> Int)?
 
-  /// Merges runs; equal keys come in order of the runs. `valueBytes` is 0 when values have a length.
+  /// Merges runs; equal keys come in order of the runs. `valueBytes` is 0 when values have a
+  /// length.
   init(
     _ runs: [[StoredBlock]], valueBytes: Int, groupLength: ((RawSpan) -> Int)?, pool: BufferPool
   ) throws {

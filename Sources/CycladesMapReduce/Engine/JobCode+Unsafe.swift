@@ -186,7 +186,9 @@
     unsafe current.pointee = unsafe record.withUnsafeBytes {
       unsafe $0.baseAddress?.assumingMemoryBound(to: UInt8.self)
     }
-    if work.hasSkips, try work.passOver(record, at: unsafe record.distance(from: window)) { return }
+    if work.hasSkips, try work.skipIfKnownBad(record, at: unsafe record.distance(from: window)) {
+      return
+    }
     do { try job.map(record, into: &emitter) } catch {
       try work.recordFailed(error, record, at: unsafe record.distance(from: window))
     }

@@ -9,16 +9,16 @@ final class MapTask {
   private let memory: TaskMemory
   private let files: any FileSource
   private var reader: SplitReader
-  private let isWatched: Bool
+  private let reportsCrashes: Bool
 
-  /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `isWatched`
+  /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `reportsCrashes`
   /// enables tracking the current record for a `CrashReport`.
   init(
     _ name: MapAttempt, _ split: InputSplit, code: JobCode, setup: JobSetup, memory: TaskMemory,
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
-    skips: [BadRecord] = [], isWatched: Bool = false
+    skips: [BadRecord] = [], reportsCrashes: Bool = false
   ) throws {
-    self.isWatched = isWatched
+    self.reportsCrashes = reportsCrashes
     self.files = files
     let task = try code.makeTask(setup.arguments)
     self.code = task
@@ -37,7 +37,8 @@ final class MapTask {
   /// Partitions keys by store shard. A key that has no text may go anywhere, because its reduce
   /// fails.
   ///
-  /// The task memory keeps this closure in its pair log, so capturing the memory would be a retain cycle.
+  /// The task memory keeps this closure in its pair log, so capturing the memory would be a retain
+  /// cycle.
   private static func shardChooser(
     _ store: any PartStore, _ code: JobCode, _ keyText: Region
   ) -> (RawSpan, Int) -> Int {
@@ -56,7 +57,7 @@ final class MapTask {
   func step() throws -> Bool {
     try unsafe reader.withNextWindow { window in
       work.beginWindow(at: reader.position, byteCount: window.count)
-      if isWatched { unsafe LastWords.look(at: reader.position, window) }
+      if reportsCrashes { unsafe CrashReport.setWindow(at: reader.position, window) }
       try unsafe code.map(window, work)
     }
   }

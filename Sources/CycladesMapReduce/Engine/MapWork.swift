@@ -86,7 +86,7 @@
   }
 
   /// If the record crashed an earlier attempt, counts it as bad and returns true.
-  @usableFromInline func passOver(_ record: RawSpan, at offset: Int) throws -> Bool {
+  @usableFromInline func skipIfKnownBad(_ record: RawSpan, at offset: Int) throws -> Bool {
     let skip = skips.first {
       $0.offset == position.offset + offset && $0.path.utf8.elementsEqual(position.path.utf8)
     }
@@ -156,7 +156,7 @@ struct BadRecord: Hashable, Sendable {
   var offset: Int
 
   @usableFromInline var description: String {
-    "\(StandardInput.isOne(path) ? "the standard input" : path) at byte \(offset)"
+    "\(StandardInput.isPath(path) ? "the standard input" : path) at byte \(offset)"
   }
 }
 

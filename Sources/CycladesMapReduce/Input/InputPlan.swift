@@ -114,7 +114,7 @@ enum InputFiles {
         continue
       }
       let reason = Files.reason()
-      let matches = PathPattern.isOne(path) ? try expand(path) : []
+      let matches = PathPattern.hasWildcard(path) ? try expand(path) : []
       guard !matches.isEmpty else {
         throw MapReduceError(.input, "cannot read input '\(path)': \(reason)")
       }
@@ -129,9 +129,9 @@ enum InputFiles {
     return try PathPattern.expand(pattern).filter { match in
       let cut = match.lastIndex(of: "/")
       let folder = cut.map { String(match[..<$0]) } ?? "."
-      if folders.insert(folder).inserted { try OutputFolder.checkEnd(in: folder) }
+      if folders.insert(folder).inserted { try OutputFolder.checkFinished(in: folder) }
       let name = String(cut.map { match[match.index(after: $0)...] } ?? match[...])
-      return !OutputFolder.isAside(name, in: folder)
+      return !OutputFolder.isIgnoredInput(name, in: folder)
     }
   }
 
@@ -157,7 +157,7 @@ enum InputFiles {
   }
 
   private static func file(_ path: String, _ status: Files.Status) throws -> InputFile {
-    guard status.byteCount > 0 || !Files.isMadeUp(path) else {
+    guard status.byteCount > 0 || !Files.isPseudoFile(path) else {
       throw MapReduceError(
         .input,
         "input '\(path)' has no size and yet something in it; pipe it into a job that reads '-'")
@@ -165,27 +165,27 @@ enum InputFiles {
     return InputFile(path: path, byteCount: status.byteCount, identity: status.identity)
   }
 
-  /// Adds a folder recursively. `way` holds the identities of the folder and its ancestors, to
-  /// detect cycles.
+  /// Adds a folder recursively. `ancestors` holds the identities of the folder and its ancestors,
+  /// to detect cycles.
   private static func addFolder(
-    _ folder: String, _ way: [UInt64], to files: inout [InputFile]
+    _ folder: String, _ ancestors: [UInt64], to files: inout [InputFile]
   ) throws {
     // Check before listing: a job that finishes in between could leave the listing incomplete.
-    try OutputFolder.checkEnd(in: folder)
+    try OutputFolder.checkFinished(in: folder)
     guard let names = Files.names(in: folder) else {
       throw Files.failed(.input, "read input folder", folder)
     }
-    for name in names where !OutputFolder.isAside(name, in: folder) {
+    for name in names where !OutputFolder.isIgnoredInput(name, in: folder) {
       let path = folder.hasSuffix("/") ? folder + name : folder + "/" + name
       let status = try status(path)
       if status.isRegular {
         files.append(try file(path, status))
       } else if status.isDirectory {
-        guard !way.contains(status.identity.file) else {
+        guard !ancestors.contains(status.identity.file) else {
           throw MapReduceError(
             .input, "input folder '\(path)' leads back to one that it is in; remove the link")
         }
-        try addFolder(path, way + [status.identity.file], to: &files)
+        try addFolder(path, ancestors + [status.identity.file], to: &files)
       }
     }
   }

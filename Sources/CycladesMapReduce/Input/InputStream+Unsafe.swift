@@ -140,7 +140,7 @@ final class PlainStream: InputStream {
     private var state = unsafe z_stream()
     /// Initially true, because a valid file has at least one member.
     private var isInsideMember = true
-    private var isBehindMember = false
+    private var isAfterMember = false
 
     init(_ path: String, _ file: any InputStream) throws {
       input = CompressedInput(path, file)
@@ -159,7 +159,7 @@ final class PlainStream: InputStream {
           guard !isInsideMember else { throw input.corrupt("it ends too early") }
           return 0
         }
-        if isBehindMember && !input.skipZeros() { continue }
+        if isAfterMember && !input.skipZeros() { continue }
         let (next, available) = (input.next, input.filled - input.next)
         let room = min(count, 1 << 30)
         unsafe state.next_out = start.assumingMemoryBound(to: UInt8.self)
@@ -172,8 +172,8 @@ final class PlainStream: InputStream {
         let taken = unsafe available - Int(state.avail_in)
         input.next += taken
         isInsideMember = result != Z_STREAM_END
-        isBehindMember = !isInsideMember
-        if isBehindMember {
+        isAfterMember = !isInsideMember
+        if isAfterMember {
           unsafe inflateReset(&state)
         } else if result != Z_OK && result != Z_BUF_ERROR {
           throw input.corrupt(unsafe state.msg.map { unsafe String(cString: $0) } ?? "not gzip")

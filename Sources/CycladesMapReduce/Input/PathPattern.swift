@@ -3,7 +3,9 @@ import Glibc
 /// Shell-style glob patterns with `*`, `?` and `[…]`.
 enum PathPattern {
   /// Whether a path or path component contains a wildcard.
-  static func isOne(_ path: some StringProtocol) -> Bool { path.contains { "*?[".contains($0) } }
+  static func hasWildcard(_ path: some StringProtocol) -> Bool {
+    path.contains { "*?[".contains($0) }
+  }
 
   /// Returns the paths that match a pattern, in byte order.
   ///
@@ -25,7 +27,7 @@ enum PathPattern {
   private static func names(
     in folder: String, of part: Substring, _ pattern: String
   ) throws -> [String] {
-    if isOne(part) {
+    if hasWildcard(part) {
       if let names = Files.names(in: folder.isEmpty ? "." : folder) {
         return names.filter { Files.matches($0, part) }
       }

@@ -3,10 +3,10 @@ import Glibc
 
 /// Reads a split as windows of whole records.
 ///
-/// The boundary rule: a record belongs to the segment in which its first byte lies. So a segment that
-/// does not begin its file is read from one byte before its start and skips to the first record end
-/// found there; and its last record is read to its end, wherever that is. Every record of a file is
-/// in exactly one segment, however the file is cut.
+/// The boundary rule: a record belongs to the segment in which its first byte lies. So a segment
+/// that does not begin its file is read from one byte before its start and skips to the first
+/// record end found there; and its last record is read to its end, wherever that is. Every record
+/// of a file is in exactly one segment, however the file is cut.
 ///
 ///   file     aaaa n bbbbbbbbbbbb n cc n          n = a byte that ends records
 ///   cut               |
@@ -18,8 +18,9 @@ import Glibc
 /// Window boundaries depend only on the input, not on how its bytes arrive, because a job combines
 /// per window and every attempt at a task must give the same output.
 ///
-/// Windows are read by `pread` into memory that is used over and over and stays in the cache; mapping
-/// the file instead costs a page fault per 64 KiB, and a file that shrinks would kill the process.
+/// Windows are read by `pread` into memory that is used over and over and stays in the cache;
+/// mapping the file instead costs a page fault per 64 KiB, and a file that shrinks would kill the
+/// process.
 @safe final class SplitReader {
   private let region: Region
   private let format: RecordFormat
@@ -27,8 +28,8 @@ import Glibc
   private var segments: ArraySlice<InputSegment>
   private var stream: (any InputStream)?
   private var segment = InputSegment(path: "", offset: 0, byteCount: 0, fileByteCount: 0)
-  /// Bytes `from ..< to` of the region are read and not consumed; `base` is the offset in the file of
-  /// the region's first byte.
+  /// Bytes `from ..< to` of the region are read and not consumed; `base` is the offset in the file
+  /// of the region's first byte.
   private var base = 0
   private var from = 0
   private var to = 0
@@ -140,7 +141,7 @@ import Glibc
     guard segment.coding == .plain, let (program, advice) = InputCoding.hidden(in: start) else {
       return
     }
-    guard !StandardInput.isOne(segment.path) else {
+    guard !StandardInput.isPath(segment.path) else {
       throw MapReduceError(
         .input,
         "the standard input is compressed with \(program); pipe it through `\(program) -dc`")

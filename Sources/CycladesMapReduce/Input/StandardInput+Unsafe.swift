@@ -12,12 +12,12 @@ final class StandardInput: Sendable {
 
   /// Whether a path is the `/proc` path of some process's standard input, which means nothing to
   /// users.
-  static func isOne(_ path: String) -> Bool {
+  static func isPath(_ path: String) -> Bool {
     path.hasPrefix("/proc/") && path.contains("/fd/")
   }
 
   /// An input as its user named it.
-  static func name(of path: String) -> String { isOne(path) ? "-" : path }
+  static func name(of path: String) -> String { isPath(path) ? "-" : path }
 
   /// Blocks until a pipe reaches its end or the job is cancelled.
   init(_ cancellation: JobCancellation) throws {

@@ -27,7 +27,7 @@ public struct Grep: CombiningJob {
 
   /// Emits one for every line that contains the pattern.
   public func map(_ lines: RawSpan, into output: inout Emitter<ByteString, Int>) {
-    let sought = unsafe pattern.span.bytes
+    let sought = pattern.rawSpan
     var from = 0
     while let match = lines.firstOffset(of: sought, from: from) {
       let line = lines.lineRange(around: match)

@@ -1,3 +1,4 @@
+internal import CycladesPaxos
 import Glibc
 
 /// Generates 100-byte lines for sort benchmarks: a random key of 10 printable bytes, the line
@@ -5,19 +6,10 @@ import Glibc
 ///
 /// The records resemble those of gensort but are not identical.
 public struct RandomLines {
-  private var state: UInt64
+  private var random: SplitMix
 
   /// The same seed gives the same lines.
-  public init(seed: UInt64) { state = seed }
-
-  // splitmix64, Steele et al. 2014.
-  private mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var z = state
-    z = (z ^ z >> 30) &* 0xBF58_476D_1CE4_E5B9
-    z = (z ^ z >> 27) &* 0x94D0_49BB_1331_11EB
-    return z ^ z >> 31
-  }
+  public init(seed: UInt64) { random = SplitMix(seed: seed) }
 
   /// Writes `count` lines to a file, replacing it.
   public func write(_ count: Int, to path: String) throws {
@@ -46,7 +38,7 @@ public struct RandomLines {
   }
 
   private mutating func append(_ line: Int, to bytes: inout [UInt8]) {
-    for _ in 0..<10 { bytes.append(UInt8(ascii: "!") + UInt8(next() % 94)) }
+    for _ in 0..<10 { bytes.append(UInt8(ascii: "!") + UInt8(random.next() % 94)) }
     let number = String(line, radix: 16, uppercase: true)
     bytes += "  ".utf8
     bytes += String(repeating: "0", count: 20 - number.count).utf8

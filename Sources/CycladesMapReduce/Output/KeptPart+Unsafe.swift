@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// A finished part in an unlinked file, waiting to be written to a store.
 ///
 /// Its records are those of `OutputFormat.textPairs`. Written by one thread, then read by any.
@@ -40,7 +42,6 @@
   }
 
   private static func number(_ bytes: [UInt8], at offset: Int) -> Int? {
-    guard offset + 4 <= bytes.count else { return nil }
-    return (0..<4).reduce(0) { $0 | Int(bytes[offset + $1]) << (8 * $1) }
+    bytes.rawSpan.littleEndianInteger(at: offset, as: UInt32.self).map { Int($0) }
   }
 }

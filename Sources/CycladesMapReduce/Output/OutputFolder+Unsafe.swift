@@ -35,7 +35,7 @@ final class OutputFolder {
   /// the same ID are kept, and the caller must then call `clear(keeping:)`.
   init(
     claiming path: String, job: String, overwrites: Bool, suffix: String = "",
-    ledgerID: UInt64? = nil, logger: Logger? = nil
+    jobLogID: UInt64? = nil, logger: Logger? = nil
   ) throws {
     self.suffix = suffix
     self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
@@ -58,9 +58,9 @@ final class OutputFolder {
       if before.isEmpty { unsafe unlink(marker) }
       throw error
     }
-    let ledger = ledgerID.map { "ledger\t\(String($0, radix: 16))\n" } ?? ""
+    let ledger = jobLogID.map { "ledger\t\(String($0, radix: 16))\n" } ?? ""
     let text = Array("\(OutputFolder.signature)\njob\t\(job)\n\(ledger)".utf8)
-    if ledgerID != nil && before == text { return }
+    if jobLogID != nil && before == text { return }
     if !before.isEmpty {
       logger?.notice(
         "another job, or another build of this one, did not end here; it begins anew",
@@ -105,7 +105,7 @@ final class OutputFolder {
     guard let place = place(of: path) else { return }
     for input in inputs {
       let isFolder = Files.status(input)?.isDirectory == true
-      guard isFolder || Files.status(input) == nil && PathPattern.isOne(input),
+      guard isFolder || Files.status(input) == nil && PathPattern.hasWildcard(input),
         let names = names(of: place, in: input, isFolder: isFolder)
       else { continue }
       // The output may be under a name that input scanning skips.
@@ -123,7 +123,7 @@ final class OutputFolder {
     of place: String, in input: String, isFolder: Bool
   ) -> ArraySlice<Substring>? {
     let parts = input.split(separator: "/")
-    let fixed = isFolder ? parts[...] : parts.prefix { !PathPattern.isOne($0) }
+    let fixed = isFolder ? parts[...] : parts.prefix { !PathPattern.hasWildcard($0) }
     let base = (input.hasPrefix("/") ? "/" : "./") + fixed.joined(separator: "/")
     guard var folder = Files.realPath(base) else { return nil }
     if folder != "/" { folder += "/" }
@@ -176,7 +176,7 @@ final class OutputFolder {
   ///   - parts: The committed parts to keep.
   ///   - areSynced: Whether they were fsynced before they were committed.
   /// - Returns: The partitions whose part was found.
-  func clear(keeping parts: [Int: JobRecord.ElectedPart], areSynced: Bool = true) -> Set<Int> {
+  func clear(keeping parts: [Int: JobRecord.CommittedPart], areSynced: Bool = true) -> Set<Int> {
     let found = files(of: parts, areSynced: areSynced)
     let kept = Set(found.values.map { String($0.dropFirst(path.count + 1)) })
       .union([OutputFolder.marker])
@@ -188,7 +188,7 @@ final class OutputFolder {
   }
 
   /// Returns the path, temporary or final, of each given part that is intact.
-  func files(of parts: [Int: JobRecord.ElectedPart], areSynced: Bool) -> [Int: String] {
+  func files(of parts: [Int: JobRecord.CommittedPart], areSynced: Bool) -> [Int: String] {
     var found: [Int: String] = [:]
     for (partition, part) in parts {
       found[partition] = [
@@ -292,7 +292,7 @@ final class OutputFolder {
   }
 
   /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
-  static func isAside(_ name: String, in folder: String) -> Bool {
+  static func isIgnoredInput(_ name: String, in folder: String) -> Bool {
     if let first = name.utf8.first, [UInt8(ascii: "."), UInt8(ascii: "_")].contains(first) {
       return true
     }
@@ -302,7 +302,7 @@ final class OutputFolder {
   }
 
   /// Throws if a folder belongs to a running or unfinished job, whose parts may be incomplete.
-  static func checkEnd(in folder: String) throws {
+  static func checkFinished(in folder: String) throws {
     // Without the signature the job has not started; with the success marker it is complete.
     guard hasSignature("\(folder)/\(marker)"), Files.status("\(folder)/\(success)") == nil else {
       return

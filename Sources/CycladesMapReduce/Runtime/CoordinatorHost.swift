@@ -4,27 +4,27 @@ internal import Logging
 
 /// Coordinates worker processes on this machine. It provides a `CoordinatorRunner` with sockets,
 /// processes, time and the output folder.
-final class CoordinatorHost: Endpoint, JobSurroundings {
+final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   private let reactor: Reactor
   private let job: PlannedJob
-  private let order: JobOrder
+  private let spec: JobSpec
   private let folder: OutputFolder
   private let launch: WorkerLaunch
   private let cancellation: JobCancellation
   private let report: (JobProgress) -> Void
-  private let ledger: (any DecisionLog)?
+  private let jobLog: (any DecisionLog)?
   private let token = UInt64.random(in: 1...UInt64.max)
   private let build: UInt64
   private let trace: JobTrace
   private var port: UInt16 = 0
-  private lazy var driver = JobDriver(
+  private lazy var runner = CoordinatorRunner(
     // Pushing gains nothing on one machine, where there is no network to keep busy.
-    order, counters: job.code.counters, trace: trace, pushes: false, in: self)
+    spec, counters: job.code.counters, trace: trace, pushes: false, in: self)
   private var children: [pid_t: Child] = [:]
   private var members: [ConnectionID: Member] = [:]
   private var nextWorker = 0
   private var failedStarts = 0
-  private var disturbances: [Disturbance]
+  private var faultInjections: [FaultInjection]
   private var result: Result<JobSummary, MapReduceError>?
 
   private struct Child {
@@ -45,20 +45,20 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
 
   init(
     _ job: PlannedJob, folder: OutputFolder, launch: WorkerLaunch,
-    ledger: (any DecisionLog)? = nil, cancellation: JobCancellation, on reactor: Reactor,
+    jobLog: (any DecisionLog)? = nil, cancellation: JobCancellation, on reactor: Reactor,
     report: @escaping (JobProgress) -> Void
   ) throws {
     self.job = job
     self.folder = folder
     self.launch = launch
-    self.ledger = ledger
+    self.jobLog = jobLog
     self.cancellation = cancellation
     self.reactor = reactor
     self.report = report
-    order = job.order
+    spec = job.spec
     trace = JobTrace(job.configuration.trace != nil)
     build = try WorkerProcess.buildDigest(of: launch.program)
-    disturbances = job.configuration.disturbances
+    faultInjections = job.configuration.faultInjections
   }
 
   /// Runs the job to its end on the calling thread.
@@ -67,8 +67,8 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     let listener = try reactor.listen(
       on: .loopback(), mode: .frames(maximumSize: Frame.maximumSize), endpoint: self)
     port = listener.address.port
-    if let ledger {
-      driver.open(ledger, as: job.ledgerID(build: build), on: reactor) { [unowned self] in
+    if let jobLog {
+      runner.open(jobLog, as: job.jobLogID(build: build), on: reactor) { [unowned self] in
         try begin($0)
       }
     } else {
@@ -76,7 +76,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     }
     tick()
     try reactor.run()
-    driver.close()
+    runner.close()
     JobTrace.keep(trace.text, at: job.configuration.trace)
     guard let result else {
       throw MapReduceError(.worker, "the coordinator's reactor stopped before the job was done")
@@ -88,12 +88,12 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   /// period.
   private func begin(_ record: JobRecord) throws {
     var record = record
-    let there = folder.clear(keeping: record.parts, areSynced: order.setup.syncs)
+    let there = folder.clear(keeping: record.parts, areSynced: spec.setup.syncs)
     // Redo any part that was deleted, or damaged by a power cut.
-    if !order.setup.goesIntoStore {
+    if !spec.setup.goesIntoStore {
       record.parts = record.parts.filter { there.contains($0.key) }
     }
-    driver.resume(record, grace: 0)
+    runner.resume(record, grace: 0)
     try startWorkers()
   }
 
@@ -102,9 +102,9 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   }
 
   /// The parts that were published, in order.
-  var parts: [PartInfo] { driver.parts }
+  var parts: [PartInfo] { runner.parts }
   /// The bad records, in input order.
-  var badRecords: [BadRecord] { driver.badRecords }
+  var badRecords: [BadRecord] { runner.badRecords }
 
   // MARK: CoordinatorEnvironment
 
@@ -120,11 +120,11 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   func publish(partition: Int, attempt: Int) {
     do {
       try folder.publish(partition: partition, attempt: attempt)
-      driver.step(.published(partition: partition))
+      runner.step(.published(partition: partition))
     } catch let error as MapReduceError {
-      driver.step(.stopped(error))
+      runner.step(.stopped(error))
     } catch {
-      driver.step(.stopped(MapReduceError(.output, "cannot publish a part", cause: error)))
+      runner.step(.stopped(MapReduceError(.output, "cannot publish a part", cause: error)))
     }
     report(progress)
   }
@@ -133,7 +133,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     guard result == nil else { return }
     do { try addWorker() } catch {
       let error = error as? MapReduceError
-      driver.step(.stopped(error ?? MapReduceError(.worker, "cannot start a worker")))
+      runner.step(.stopped(error ?? MapReduceError(.worker, "cannot start a worker")))
     }
   }
 
@@ -160,16 +160,16 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   }
 
   private var progress: JobProgress {
-    var progress = driver.progress
+    var progress = runner.progress
     progress.workers = members.count
     return progress
   }
 
   private func tick() {
     guard result == nil else { return }
-    if cancellation.isCancelled { return driver.step(.stopped(JobCancellation.error)) }
-    driver.tick()
-    disturb()
+    if cancellation.isCancelled { return runner.step(.stopped(JobCancellation.error)) }
+    runner.tick()
+    injectFaults()
     for (identifier, child) in children where !child.hasJoined {
       children[identifier]?.ticks += 1
       let termination = child.process.poll()
@@ -190,7 +190,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
   private func countFailedStart(_ how: String) {
     failedStarts += 1
     guard failedStarts >= CoordinatorHost.failedStartLimit else { return startWorker() }
-    driver.step(
+    runner.step(
       .stopped(
         MapReduceError(.worker, "workers end before they join (\(how)); see what they said")))
   }
@@ -199,14 +199,14 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     do {
       let frame = try Frame(verifying: bytes)
       if frame.kind == .refused, members[connection] != nil {
-        driver.step(.stopped(try MapReduceError(frame.payload)))
+        runner.step(.stopped(try MapReduceError(frame.payload)))
       } else if let member = members[connection] {
-        try driver.take(frame, from: member.id)
-        disturb()
+        try runner.take(frame, from: member.id)
+        injectFaults()
       } else if frame.kind == .hello, frame.job == job.id {
         try admit(Hello(frame.payload), connection)
       } else {
-        try driver.takeLastWords(frame, token: token)
+        try runner.takeCrashReport(frame, token: token)
         reactor.close(connection, flush: false)
       }
     } catch {
@@ -227,7 +227,7 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
           + "start the job again")
       frame.payload = error.payload
       reactor.send(connection, frame)
-      return driver.step(.stopped(error))
+      return runner.step(.stopped(error))
     }
     let id = WorkerID(rawValue: nextWorker)
     nextWorker += 1
@@ -235,9 +235,9 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
     failedStarts = 0
     members[connection] = Member(id: id, process: child.process)
     var frame = Frame(.welcome, job: job.id)
-    frame.payload = Welcome(order, worker: id, token: token).payload
+    frame.payload = Welcome(spec, worker: id, token: token).payload
     reactor.send(connection, frame)
-    driver.join(id, at: .loopback(port: hello.port))
+    runner.join(id, at: .loopback(port: hello.port))
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
@@ -248,15 +248,15 @@ final class CoordinatorHost: Endpoint, JobSurroundings {
       metadata: ["worker": "\(member.id.rawValue)", "reason": "\(reason)"])
     member.process.killAndWait()
     children[member.process.identifier] = nil
-    driver.lose(member.id)
+    runner.lose(member.id)
   }
 
-  private func disturb() {
-    for disturbance in disturbances where driver.machine.mapsDone >= disturbance.mapsDone {
-      guard let victim = members.values.first(where: { $0.id.rawValue == disturbance.worker })
+  private func injectFaults() {
+    for fault in faultInjections where runner.machine.mapsDone >= fault.mapsDone {
+      guard let victim = members.values.first(where: { $0.id.rawValue == fault.worker })
       else { continue }
-      victim.process.signal(disturbance.signal)
-      disturbances.removeAll { $0 == disturbance }
+      victim.process.signal(fault.signal)
+      faultInjections.removeAll { $0 == fault }
     }
   }
 }

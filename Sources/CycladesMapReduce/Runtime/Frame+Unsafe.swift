@@ -81,3 +81,6 @@ extension Reactor {
 func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
   unsafe cyc_shuffle_hash(bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count)
 }
+
+/// Hashes an array with XXH3-64.
+func hash(of bytes: [UInt8]) -> UInt64 { unsafe bytes.withUnsafeBytes { unsafe hash($0) } }

@@ -5,7 +5,7 @@ enum FrameKind: UInt8, Sendable {
 
   // Worker to coordinator.
   case hello = 16
-  case alive = 17
+  case heartbeat = 17
   case mapDone = 18
   case reduceDone = 19
   case failed = 20
@@ -13,10 +13,10 @@ enum FrameKind: UInt8, Sendable {
   case gaveUp = 22
   /// A cluster worker registers with a node, then reports what it holds of the job it is told
   /// about.
-  case enlist = 23
+  case registerWorker = 23
   case holdings = 24
   /// The job's code is crashing the worker. Sent on a separate connection.
-  case lastWords = 25
+  case crashReport = 25
   /// Names a worker from which a map's output cannot be fetched.
   case unreachable = 26
   /// A cluster worker leaves because its disk is full or failing.
@@ -33,7 +33,7 @@ enum FrameKind: UInt8, Sendable {
   case abandon = 38
   /// This node is not the leader. The payload lists the nodes, with the leader first if it is
   /// known.
-  case elsewhere = 39
+  case redirect = 39
   /// The job is over; a worker of a cluster waits for the next one.
   case dismissed = 40
   /// The addresses of all nodes. It doubles as the node's heartbeat.
@@ -72,5 +72,5 @@ enum FrameKind: UInt8, Sendable {
   case partData = 82
   case partEnd = 83
   case partKept = 84
-  case homeFailed = 85
+  case driverFailed = 85
 }

@@ -5,8 +5,8 @@ import Synchronization
 /// Runs a job in this process: on the calling thread, or on several.
 ///
 /// Threads take tasks from two counters, all maps before any reduce, and share nothing else until a
-/// reduce reads the blocks that other threads sealed. Tasks are cut by the input alone, so the output
-/// is the same bytes for any number of threads.
+/// reduce reads the blocks that other threads sealed. Tasks are cut by the input alone, so the
+/// output is the same bytes for any number of threads.
 ///
 /// If the job's combiner ignores order, a thread maps all its splits into one table, so that keys
 /// common to those splits are combined before anything is written.

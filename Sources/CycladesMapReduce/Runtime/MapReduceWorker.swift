@@ -47,7 +47,7 @@ public enum MapReduceWorker {
   ) throws {
     guard !nodes.isEmpty else { throw MapReduceError(.usage, "no node of the cluster is named") }
     try MemoryShare.check(budget: configuration.memoryBytes, least: MemoryShare.ample)
-    LastWords.install()
+    CrashReport.install()
     let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
     let host = ClusterWorkerHost(
       on: reactor, nodes: nodes, configuration, jobs: jobs,
@@ -67,7 +67,7 @@ public enum MapReduceWorker {
   {
     // Turn the file size limit into a write error, like a full disk, instead of a fatal signal.
     signal(SIGXFSZ, SIG_IGN)
-    LastWords.install()
+    CrashReport.install()
     let reactor = try makeReactor(memoryBytes: bootstrap.memoryBytes, logger)
     let host = WorkerHost(
       on: reactor, jobs: jobs, bootstrap: bootstrap,

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 
 /// Writes integers and strings of a frame's payload, in order and without names.
@@ -29,62 +30,66 @@ struct PayloadWriter {
   }
 }
 
-/// Reads what `PayloadWriter` wrote; every count is checked against the bytes that are there.
-struct PayloadReader {
-  private var rest: ArraySlice<UInt8>
+private let malformedPayload = MapReduceError(
+  .protocolViolation, "a peer sent a frame with a malformed payload")
 
-  init(_ bytes: [UInt8]) { rest = bytes[...] }
-
-  private static let truncated = MapReduceError(
-    .protocolViolation, "a peer sent a frame with a malformed payload")
-
-  mutating func word() throws -> UInt64 {
-    guard rest.count >= 8 else { throw PayloadReader.truncated }
-    let value = rest.prefix(8).reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-    rest.removeFirst(8)
+/// Reads what `PayloadWriter` wrote. Every length is checked against the remaining bytes.
+extension ByteReader {
+  @_lifetime(self: copy self)
+  mutating func readUInt64() throws -> UInt64 {
+    guard let value = read(UInt64.self) else { throw malformedPayload }
     return value
   }
 
-  /// A number that is not negative.
-  mutating func number() throws -> Int {
-    guard let value = Int(exactly: try word()) else { throw PayloadReader.truncated }
+  /// Reads an integer that must not be negative.
+  @_lifetime(self: copy self)
+  mutating func readCount() throws -> Int {
+    guard let value = Int(exactly: try readUInt64()) else { throw malformedPayload }
     return value
   }
 
-  mutating func signed() throws -> Int { Int(truncatingIfNeeded: try word()) }
+  @_lifetime(self: copy self)
+  mutating func readInt() throws -> Int { Int(truncatingIfNeeded: try readUInt64()) }
 
-  mutating func port() throws -> UInt16 {
-    guard let value = UInt16(exactly: try word()) else { throw PayloadReader.truncated }
+  @_lifetime(self: copy self)
+  mutating func readPort() throws -> UInt16 {
+    guard let value = UInt16(exactly: try readUInt64()) else { throw malformedPayload }
     return value
   }
 
-  /// An address in numbers; names are not looked up.
-  mutating func address() throws -> SocketAddress {
-    let text = try text()
+  /// Reads a numeric address. Host names are rejected, so that no DNS lookup happens.
+  @_lifetime(self: copy self)
+  mutating func readAddress() throws -> SocketAddress {
+    let text = try readString()
     guard text.allSatisfy({ $0.isHexDigit || ".:[]%".contains($0) }),
       let address = try? SocketAddress(parsing: text)
-    else { throw PayloadReader.truncated }
+    else { throw malformedPayload }
     return address
   }
 
-  mutating func text() throws -> String {
-    guard let text = String(validating: try bytes(), as: UTF8.self) else {
-      throw PayloadReader.truncated
+  @_lifetime(self: copy self)
+  mutating func readString() throws -> String {
+    guard let text = String(validating: try readBytes(), as: UTF8.self) else {
+      throw malformedPayload
     }
     return text
   }
 
-  mutating func bytes() throws -> [UInt8] {
-    let count = try number()
-    guard count <= rest.count else { throw PayloadReader.truncated }
-    defer { rest.removeFirst(count) }
-    return Array(rest.prefix(count))
+  @_lifetime(self: copy self)
+  mutating func readBytes() throws -> [UInt8] {
+    let count = try readCount()
+    guard let value = read(byteCount: count) else { throw malformedPayload }
+    return value
   }
 
-  /// A list whose items take at least 8 bytes each.
-  mutating func list<T>(_ each: (inout PayloadReader) throws -> T) throws -> [T] {
-    let count = try number()
-    guard count <= rest.count / 8 else { throw PayloadReader.truncated }
-    return try (0..<count).map { _ in try each(&self) }
+  /// Reads a list whose items take at least 8 bytes each.
+  @_lifetime(self: copy self)
+  mutating func readList<T>(_ each: (inout ByteReader) throws -> T) throws -> [T] {
+    let count = try readCount()
+    guard count <= remainingCount / 8 else { throw malformedPayload }
+    var items: [T] = []
+    items.reserveCapacity(count)
+    for _ in 0..<count { items.append(try each(&self)) }
+    return items
   }
 }

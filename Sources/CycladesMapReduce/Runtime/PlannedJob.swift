@@ -53,11 +53,11 @@ struct PlannedJob {
   }
 
   /// The description of the job for its coordinator.
-  var order: JobOrder {
-    let patience = (configuration.patience / .milliseconds(1)).rounded()
-    return JobOrder(
+  var spec: JobSpec {
+    let timeout = (configuration.timeout / .milliseconds(1)).rounded()
+    return JobSpec(
       id: id, setup: setup, splits: plan.splits, fileCount: plan.fileCount,
-      patienceMilliseconds: max(10, Int(clamping: Int64(patience))),
+      timeoutMilliseconds: max(10, Int(clamping: Int64(timeout))),
       backups: configuration.backups, isTraced: configuration.trace != nil)
   }
 
@@ -71,7 +71,7 @@ struct PlannedJob {
   ///   - build: The digest of the program that does the work.
   ///   - exactly: True on a cluster. Inodes are then included, because all files are on the
   ///     driver's machine, and the memory budget is not, because workers have their own.
-  func ledgerID(build: UInt64, exactly: Bool = false) -> UInt64 {
+  func jobLogID(build: UInt64, exactly: Bool = false) -> UInt64 {
     var writer = PayloadWriter()
     writer.put(build)
     setup.write(&writer)
@@ -84,14 +84,13 @@ struct PlannedJob {
       }
       writer.put(split.payload)
     }
-    let bytes = writer.bytes
-    return unsafe bytes.withUnsafeBytes { unsafe hash($0) }
+    return hash(of: writer.bytes)
   }
 
   /// A summary with only the figures that are known before the start.
-  var summary: JobSummary { order.summary }
+  var summary: JobSummary { spec.summary }
   /// Progress at the start.
-  var progress: JobProgress { order.progress }
+  var progress: JobProgress { spec.progress }
 }
 
 extension JobSummary {

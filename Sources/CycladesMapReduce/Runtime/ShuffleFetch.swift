@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import CycladesTransport
 
 /// Pulls one partition's blocks from all map outputs, and delivers them in order of map and
@@ -36,7 +37,7 @@ final class ShuffleFetch {
     /// The previous source, if its connection was lost.
     var lostSource: PeerSource?
     var received = 0
-    var waiting: [Block] = []
+    var waiting: Deque<Block> = []
     var isPulling = false
     var isComplete = false
   }
@@ -80,8 +81,7 @@ final class ShuffleFetch {
   /// The next block in order, if it is here.
   func next(now: UInt64) -> Block? {
     while head < flows.count {
-      if !flows[head].waiting.isEmpty {
-        let block = flows[head].waiting.removeFirst()
+      if let block = flows[head].waiting.popFirst() {
         held -= block.frame.byteCount
         lastProgress = now
         return block

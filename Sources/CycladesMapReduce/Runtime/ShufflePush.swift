@@ -1,3 +1,5 @@
+internal import DequeModule
+
 /// Pushes sealed map output to the workers that will probably reduce it, overlapping the shuffle
 /// with the map phase.
 ///
@@ -11,7 +13,7 @@ final class ShufflePush {
 
   private struct Flow {
     let peer: PeerSource
-    var waiting: [Piece] = []
+    var waiting: Deque<Piece> = []
     /// The sizes of the unacknowledged pieces.
     var sent: [Piece: Int] = [:]
     var isFull = false

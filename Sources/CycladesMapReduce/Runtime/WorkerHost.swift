@@ -70,7 +70,7 @@ final class WorkerHost: Endpoint {
       switch (frame.kind, tasks.job) {
       case (.welcome, nil): try begin(Welcome(frame.payload))
       case (.refused, nil): stop(try MapReduceError(frame.payload))
-      default: try tasks.obey(frame)
+      default: try tasks.handle(frame)
       }
     } catch {
       stop(MapReduceError(wrapping: error))

@@ -13,14 +13,14 @@ final class WorkerTasks {
   private let server: ShuffleServer
   private let client: ShuffleClient
   private let push: ShufflePush
-  private let home: HomeLink
+  private let driver: DriverLink
   private var session: Session?
   private var running: Running?
   private var isStepScheduled = false
   /// Returns the coordinator's current address.
   private let coordinator: () -> SocketAddress
   /// Forwards crash reports when the coordinator uses TLS.
-  private var relay: LastWordsRelay?
+  private var relay: CrashReportRelay?
   /// Sends to the coordinator.
   private let send: (Frame) -> Void
   /// If set, called instead of failing the job when this machine's disk is full or failing. Set it
@@ -37,10 +37,10 @@ final class WorkerTasks {
     var token: UInt64
     let setup: JobSetup
     let mapCount: Int
-    let patience: Duration
+    let timeout: Duration
     let code: JobCode
     let memory: TaskMemory
-    var home: JobHomeAddress?
+    var driver: DriverAddress?
     /// Parts for a store, if the job's output goes there.
     let kept: KeptParts?
   }
@@ -73,18 +73,18 @@ final class WorkerTasks {
     server = ShuffleServer(on: reactor)
     client = ShuffleClient(on: reactor)
     push = ShufflePush(from: server, over: client)
-    home = HomeLink(on: reactor)
+    driver = DriverLink(on: reactor)
     server.lost = { [unowned self] name, error in
       report(.gaveUp, Attempt(task: .map(name.map), number: name.attempt), error)
     }
     client.wake = { [unowned self] in scheduleStep() }
-    home.wake = { [unowned self] in scheduleStep() }
+    driver.wake = { [unowned self] in scheduleStep() }
     client.outgoing = { [unowned server] in server.outgoing($0) }
   }
 
   /// Listens for other workers, and returns the bound address.
   func listen(on address: SocketAddress) throws -> SocketAddress {
-    relay = try environmentFrameTLS().map { try LastWordsRelay($0, reactor.logger) }
+    relay = try environmentFrameTLS().map { try CrashReportRelay($0, reactor.logger) }
     return try reactor.listen(
       on: address, mode: .frames(maximumSize: Frame.maximumSize), endpoint: server
     ).address
@@ -100,33 +100,33 @@ final class WorkerTasks {
   func begin(_ welcome: Welcome, job: UInt64, jobs: JobRegistry) throws {
     let code = try jobs.code(of: welcome.setup)
     if let session, session.job == job, session.setup == welcome.setup {
-      if session.home?.session != welcome.home?.session {
+      if session.driver?.session != welcome.driver?.session {
         // Parts sent to the previous driver were lost with it.
         finishedParts = []
         if case .reduce? = running?.attempt.task { end() }
       }
-      self.session?.home = welcome.home
+      self.session?.driver = welcome.driver
       self.session?.token = welcome.token
-      if case .map(let task, _, _)? = running { prepareLastWords(task.output.name) }
+      if case .map(let task, _, _)? = running { prepareCrashReport(task.output.name) }
     } else {
       leave()
       let share = MemoryShare(budget: memoryBytes, threads: 1)
       session = Session(
         job: job, worker: welcome.worker, token: welcome.token, setup: welcome.setup,
         mapCount: welcome.mapCount,
-        patience: .milliseconds(welcome.patienceMilliseconds), code: code,
+        timeout: .milliseconds(welcome.timeoutMilliseconds), code: code,
         memory: try TaskMemory(
           pool: reactor.pool,
           store: BlockStore(pool: reactor.pool, folder: spillFolder, limit: share.blockBytes),
           share: share),
-        home: welcome.home, kept: try jobs.store(of: welcome.setup).map(keptParts))
-      beat(job)
+        driver: welcome.driver, kept: try jobs.store(of: welcome.setup).map(keptParts))
+      sendHeartbeat(job)
     }
     server.serve(
       job: job, token: welcome.token, packs: welcome.setup.packsShuffle,
       pushedInto: session?.memory.store)
     client.serve(job: job, token: welcome.token)
-    home.serve(welcome.home?.address, job: job, token: welcome.token)
+    driver.serve(welcome.driver?.address, job: job, token: welcome.token)
   }
 
   private func keptParts(for store: any PartStore) -> KeptParts {
@@ -147,7 +147,7 @@ final class WorkerTasks {
     server.serve(job: 0, token: 0)
     push.end()
     client.serve(job: 0, token: 0)
-    home.serve(nil, job: 0, token: 0)
+    driver.serve(nil, job: 0, token: 0)
   }
 
   /// The running attempt and the finished results, for a new coordinator.
@@ -161,9 +161,9 @@ final class WorkerTasks {
 
   /// Sends a periodic heartbeat, and reports a reduce that is stalled or whose source is
   /// unreachable.
-  private func beat(_ job: UInt64) {
+  private func sendHeartbeat(_ job: UInt64) {
     guard let session, session.job == job else { return }
-    send(Frame(.alive, job: job))
+    send(Frame(.heartbeat, job: job))
     if case .fetch(_, let fetch, _, let attempt)? = running, let map = fetch.waitingFor {
       let silence = Duration.nanoseconds(reactor.now.nanoseconds - fetch.lastProgress)
       if let source = fetch.unreachable {
@@ -172,13 +172,13 @@ final class WorkerTasks {
           $0.payload = source.payload
         }
       }
-      if !fetch.hasSource || silence > session.patience / 2 { report(stalledOn: map, attempt) }
+      if !fetch.hasSource || silence > session.timeout / 2 { report(stalledOn: map, attempt) }
     }
-    _ = reactor.schedule(after: session.patience / 5) { [unowned self] in beat(job) }
+    _ = reactor.schedule(after: session.timeout / 5) { [unowned self] in sendHeartbeat(job) }
   }
 
   /// Handles a message from the coordinator. Throws if the message is invalid.
-  func obey(_ frame: Frame) throws {
+  func handle(_ frame: Frame) throws {
     guard let session, frame.job == session.job else {
       throw MapReduceError(.protocolViolation, "the coordinator sent a frame of another job")
     }
@@ -186,22 +186,24 @@ final class WorkerTasks {
     let reduce = Attempt(task: .reduce(frame.partition), number: frame.attempt)
     switch frame.kind {
     case .runMap:
-      let order = try MapOrder(frame.payload)
+      let assignment = try MapAssignment(frame.payload)
       perform(map) {
         let name = MapAttempt(job: session.job, map: frame.map, attempt: frame.attempt)
-        prepareLastWords(name)
+        prepareCrashReport(name)
         return .map(
           try MapTask(
-            name, order.split, code: session.code, setup: session.setup, memory: session.memory,
-            files: files(session), store: session.kept?.store, skips: order.skips, isWatched: true),
-          reducers: order.reducers, map)
+            name, assignment.split, code: session.code, setup: session.setup,
+            memory: session.memory,
+            files: files(session), store: session.kept?.store, skips: assignment.skips,
+            reportsCrashes: true),
+          reducers: assignment.reducers, map)
       }
     case .runReduce:
-      let order = try ReduceOrder(frame.payload)
-      guard order.sources.count == session.mapCount else {
+      let assignment = try ReduceAssignment(frame.payload)
+      guard assignment.sources.count == session.mapCount else {
         throw MapReduceError(.protocolViolation, "an order to reduce lacks sources")
       }
-      perform(reduce) { try fetching(order, reduce, frame.partition, session) }
+      perform(reduce) { try fetching(assignment, reduce, frame.partition, session) }
     case .moved:
       let source = try PeerSource(frame.payload)
       guard case .fetch(_, let fetch, _, let attempt)? = running, attempt == reduce else { return }
@@ -217,19 +219,19 @@ final class WorkerTasks {
   }
 
   /// Arms the crash handler for a map attempt.
-  private func prepareLastWords(_ name: MapAttempt) {
+  private func prepareCrashReport(_ name: MapAttempt) {
     guard let session else { return }
     let coordinator = coordinator()
-    LastWords.begin(
+    CrashReport.begin(
       name, by: session.worker, token: session.token,
-      to: relay?.entrance(to: coordinator) ?? coordinator, session.memory.pairs)
+      to: relay?.route(to: coordinator) ?? coordinator, session.memory.pairs)
   }
 
   private func files(_ session: Session) -> any FileSource {
-    guard let address = session.home else { return LocalFiles() }
-    return HomeFiles(
-      home,
-      openFiles: usesLocalFiles ? OpenFiles(home: address.session, token: session.token) : nil)
+    guard let address = session.driver else { return LocalFiles() }
+    return DriverFiles(
+      driver,
+      openFiles: usesLocalFiles ? OpenFiles(driver: address.session, token: session.token) : nil)
   }
 
   // MARK: Tasks
@@ -246,22 +248,23 @@ final class WorkerTasks {
   }
 
   private func end() {
-    LastWords.end()
+    CrashReport.end()
     running = nil
     client.fetch = nil
   }
 
   private func fetching(
-    _ order: ReduceOrder, _ attempt: Attempt, _ partition: Int, _ session: Session
+    _ assignment: ReduceAssignment, _ attempt: Attempt, _ partition: Int, _ session: Session
   ) throws -> Running {
     let task = try ReduceTask(
       code: session.code, setup: session.setup, memory: session.memory)
     let window = min(16 << 20, session.memory.share.pieceBytes)
     let fetch = ShuffleFetch(
-      partition: partition, sources: order.sources, now: reactor.now.nanoseconds, window: window,
+      partition: partition, sources: assignment.sources, now: reactor.now.nanoseconds,
+      window: window,
       credit: window / 8)
     client.fetch = fetch
-    return .fetch(task, fetch, path: order.path, attempt)
+    return .fetch(task, fetch, path: assignment.path, attempt)
   }
 
   private func scheduleStep() {
@@ -291,7 +294,7 @@ final class WorkerTasks {
       scheduleStep()
     } catch is InputNotReady {
       // The driver's reply wakes the task.
-    } catch let error as HomeLost {
+    } catch let error as DriverLost {
       end()
       report(.gaveUp, running.attempt, error.reason)
     } catch {
@@ -328,7 +331,7 @@ final class WorkerTasks {
       if session.kept != nil {
         try KeptPart(in: spillFolder)
       } else if path.isEmpty {
-        home.part(partition, attempt: attempt.number)
+        driver.part(partition, attempt: attempt.number)
       } else {
         try LocalPartFile(path)
       }

@@ -42,7 +42,7 @@ struct SimulatedCluster {
     case actsEarly
     /// A worker that comes back does not say what it has mapped.
     case forgetsMaps
-    /// A part is written into the store before the others were elected.
+    /// A part is written into the store before the others were committed.
     case storesEarly
   }
 
@@ -69,7 +69,7 @@ struct SimulatedCluster {
 
   private(set) var coordinator: Coordinator
   private(set) var workers: [SimulatedWorker] = []
-  /// Published parts, with the attempt that was elected.
+  /// Published parts, with the attempt that was committed.
   private(set) var published: [Int: Int] = [:]
   private(set) var outcome: CoordinatorEffect?
   /// What the ledger knows.
@@ -102,7 +102,7 @@ struct SimulatedCluster {
     record = JobRecord(
       name: "job", incarnation: 1, maps: plan.maps, partitions: plan.partitions)
     coordinator = Coordinator(
-      maps: plan.maps, partitions: plan.partitions, patience: 30,
+      maps: plan.maps, partitions: plan.partitions, timeout: 30,
       badRecordLimit: plan.traps ? plan.maps : 0,
       keepsParts: plan.stores, describe: { "\($0)" })
     for _ in 0..<plan.workers { spawn() }
@@ -167,14 +167,14 @@ struct SimulatedCluster {
     let isDecided = record.outcome != nil
     record.incarnation += 1
     coordinator = Coordinator(
-      maps: plan.maps, partitions: plan.partitions, patience: 30,
+      maps: plan.maps, partitions: plan.partitions, timeout: 30,
       badRecordLimit: plan.traps ? plan.maps : 0,
       keepsParts: plan.stores, describe: { "\($0)" })
     var effects: [CoordinatorEffect] = []
     var known = record
     if plan.bug == .sameNumbers { known.incarnation = 1 }
     if plan.bug == .storesEarly, plan.stores {
-      let part = JobRecord.ElectedPart(
+      let part = JobRecord.CommittedPart(
         attempt: 0, info: PartInfo(byteCount: 0, recordCount: 1, digest: 0))
       for partition in 0..<plan.partitions where known.parts[partition] == nil {
         known.parts[partition] = part
@@ -344,7 +344,7 @@ struct SimulatedCluster {
     if plan.rot > 0, now < plan.calm, chance(plan.rot) { loseOutput(index) }
     while let first = workers[index].inbox.first, first.at <= now {
       workers[index].inbox.removeFirst()
-      obey(index, first.1)
+      handle(index, first.1)
     }
     let id = workers[index].id
     work(index)
@@ -353,7 +353,7 @@ struct SimulatedCluster {
     if now % 5 == 0 { report(index, .heard(id)) }
   }
 
-  private mutating func obey(_ index: Int, _ order: CoordinatorEffect) {
+  private mutating func handle(_ index: Int, _ order: CoordinatorEffect) {
     switch order {
     case .runMap(_, let map, let attempt):
       begin(index, Attempt(task: .map(map), number: attempt))

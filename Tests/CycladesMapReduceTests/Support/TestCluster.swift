@@ -66,7 +66,7 @@ final class TestCluster {
     return runningNodes == nodes.count - 1
   }
 
-  /// The node that leads, once so many are connected to it: workers and homes stay connected to no other.
+  /// The node that leads, once so many are connected to it: workers and drivers stay connected to no other.
   @discardableResult func leader(of connections: Int = 2) throws -> pid_t {
     for _ in 0..<200 {
       for (node, port) in zip(nodes, ports) {

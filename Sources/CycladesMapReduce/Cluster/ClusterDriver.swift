@@ -1,15 +1,16 @@
+internal import CycladesReplication
 internal import CycladesTransport
 internal import Logging
 
 /// The driver of a job on a cluster: submits the job, serves its input and publishes its parts.
-final class ClusterRun {
+final class ClusterDriver {
   private let reactor: Reactor
-  private let order: JobOrder
+  private let spec: JobSpec
   private let job: PlannedJob
   private let folder: OutputFolder
   private let build: UInt64
   private let link: NodeLink
-  private let home: JobHome
+  private let server: DriverServer
   /// Passes file descriptors to workers on this machine. Without it they read over the network.
   private let openFiles: OpenFileServer?
   private let cancellation: JobCancellation
@@ -24,15 +25,15 @@ final class ClusterRun {
   private var isWarned = false
   /// Ticks of 100 ms in total, and since a leader last answered. Wall time would expire while this
   /// process itself is suspended.
-  private var looks = 0
-  private var silentLooks = 0
+  private var ticks = 0
+  private var silentTicks = 0
   private var lastServed = Instant.current()
 
   /// In ticks: how long without a leader before warning and before giving up, and the heartbeat
   /// interval.
-  private static let notice = 40
-  private static let patience = 600
-  private static let beat = 10
+  private static let warningTicks = 40
+  private static let timeoutTicks = 600
+  private static let heartbeatTicks = 10
 
   init(
     _ job: PlannedJob, build: UInt64, folder: OutputFolder, nodes: [SocketAddress],
@@ -43,23 +44,23 @@ final class ClusterRun {
     self.reactor = reactor
     self.cancellation = cancellation
     self.report = report
-    var order = job.order
-    order.id = job.ledgerID(build: build, exactly: true)
-    self.order = order
+    var spec = job.spec
+    spec.id = job.jobLogID(build: build, exactly: true)
+    self.spec = spec
     self.build = build
     link = NodeLink(nodes, on: reactor)
-    home = JobHome(order, folder: folder, token: token, on: reactor)
-    openFiles = try? OpenFileServer(session, token: token, inputs: home.inputs)
+    server = DriverServer(spec, folder: folder, token: token, on: reactor)
+    openFiles = try? OpenFileServer(session, token: token, inputs: server.inputs)
   }
 
   /// Runs the job to its end on the calling thread.
   func run(listen: SocketAddress) throws -> FinishedJob {
     let listener = try reactor.listen(
-      on: listen, mode: .frames(maximumSize: Frame.maximumSize), endpoint: home)
+      on: listen, mode: .frames(maximumSize: Frame.maximumSize), endpoint: server)
     let submission = Submission(
-      build: build, order: order,
-      home: JobHomeAddress(address: listener.address, session: session), token: token)
-    var frame = Frame(.submit, job: order.id)
+      build: build, spec: spec,
+      driver: DriverAddress(address: listener.address, session: session), token: token)
+    var frame = Frame(.submit, job: spec.id)
     frame.payload = submission.payload
     let request = frame
     link.greet = { [unowned self] in link.send(request) }
@@ -84,20 +85,20 @@ final class ClusterRun {
     guard result == nil else { return }
     if cancellation.isCancelled {
       // Best effort. If no node is connected, the job stays unfinished in the job log.
-      link.send(Frame(.cancel, job: order.id))
+      link.send(Frame(.cancel, job: spec.id))
       return end(.failure(JobCancellation.error))
     }
-    looks += 1
-    if looks % ClusterRun.beat == 0 { link.send(Frame(.alive, job: order.id)) }
-    silentLooks = link.lastServed == lastServed ? silentLooks + 1 : 0
+    ticks += 1
+    if ticks % ClusterDriver.heartbeatTicks == 0 { link.send(Frame(.heartbeat, job: spec.id)) }
+    silentTicks = link.lastServed == lastServed ? silentTicks + 1 : 0
     lastServed = link.lastServed
-    if silentLooks > ClusterRun.notice && !isWarned {
+    if silentTicks > ClusterDriver.warningTicks && !isWarned {
       isWarned = true
       reactor.logger.warning(
         "no node of the cluster leads yet; waiting for one",
-        metadata: ["reason": "\(link.refusal ?? "an election")"])
+        metadata: ["reason": "\(link.connectionFailure ?? "an election")"])
     }
-    if silentLooks > ClusterRun.patience {
+    if silentTicks > ClusterDriver.timeoutTicks {
       return end(
         .failure(
           MapReduceError(
@@ -123,13 +124,13 @@ final class ClusterRun {
 
   /// Tells the coordinator which committed parts exist in the output folder.
   private func tellParts(_ frame: Frame) throws {
-    var reader = PayloadReader(frame.payload)
-    let elected = Dictionary(
-      try reader.list {
-        let partition = try $0.number()
-        let attempt = try $0.number()
+    var reader = ByteReader(frame.payload.rawSpan)
+    let committed = Dictionary(
+      try reader.readList {
+        let partition = try $0.readCount()
+        let attempt = try $0.readCount()
         return (
-          partition, JobRecord.ElectedPart(attempt: attempt, info: try PartInfo($0.bytes()))
+          partition, JobRecord.CommittedPart(attempt: attempt, info: try PartInfo($0.readBytes()))
         )
       }
     ) { $1 }
@@ -137,10 +138,10 @@ final class ClusterRun {
     // seen since this process started cannot have suffered a power cut.
     let there =
       isCleared
-      ? Set(folder.files(of: elected, areSynced: true).keys)
-      : folder.clear(keeping: elected, areSynced: order.setup.syncs)
+      ? Set(folder.files(of: committed, areSynced: true).keys)
+      : folder.clear(keeping: committed, areSynced: spec.setup.syncs)
     isCleared = true
-    var answer = Frame(.ready, job: order.id)
+    var answer = Frame(.ready, job: spec.id)
     var writer = PayloadWriter()
     writer.put(there.sorted()) { $0.put($1) }
     answer.payload = writer.bytes
@@ -151,11 +152,11 @@ final class ClusterRun {
     guard case .reduce(let partition) = attempt.task else { return }
     do {
       try folder.publish(partition: partition, attempt: attempt.number)
-      var frame = Frame(.published, job: order.id)
+      var frame = Frame(.published, job: spec.id)
       frame.partition = partition
       link.send(frame)
     } catch {
-      var frame = Frame(.homeFailed, job: order.id)
+      var frame = Frame(.driverFailed, job: spec.id)
       frame.payload = MapReduceError(wrapping: error).payload
       link.send(frame)
     }

@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 
 /// The first message of a local worker.
@@ -18,11 +19,11 @@ struct Hello {
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    token = try reader.word()
-    build = try reader.word()
-    process = try reader.number()
-    port = try reader.port()
+    var reader = ByteReader(payload.rawSpan)
+    token = try reader.readUInt64()
+    build = try reader.readUInt64()
+    process = try reader.readCount()
+    port = try reader.readPort()
   }
 
   var payload: [UInt8] {
@@ -42,27 +43,27 @@ struct Welcome {
   var token: UInt64
   var setup: JobSetup
   var mapCount: Int
-  var patienceMilliseconds: Int
+  var timeoutMilliseconds: Int
   /// The driver that serves the job's files. Nil for local jobs.
-  var home: JobHomeAddress?
+  var driver: DriverAddress?
 
-  init(_ order: JobOrder, worker: WorkerID, token: UInt64, home: JobHomeAddress? = nil) {
+  init(_ spec: JobSpec, worker: WorkerID, token: UInt64, driver: DriverAddress? = nil) {
     self.worker = worker
     self.token = token
-    setup = order.setup
-    mapCount = order.splits.count
-    patienceMilliseconds = order.patienceMilliseconds
-    self.home = home
+    setup = spec.setup
+    mapCount = spec.splits.count
+    timeoutMilliseconds = spec.timeoutMilliseconds
+    self.driver = driver
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    worker = WorkerID(rawValue: try reader.number())
-    token = try reader.word()
+    var reader = ByteReader(payload.rawSpan)
+    worker = WorkerID(rawValue: try reader.readCount())
+    token = try reader.readUInt64()
     setup = try JobSetup(&reader)
-    mapCount = try reader.number()
-    patienceMilliseconds = try reader.number()
-    home = try reader.list { try JobHomeAddress(&$0) }.first
+    mapCount = try reader.readCount()
+    timeoutMilliseconds = try reader.readCount()
+    driver = try reader.readList { try DriverAddress(&$0) }.first
   }
 
   var payload: [UInt8] {
@@ -71,27 +72,27 @@ struct Welcome {
     writer.put(token)
     setup.write(&writer)
     writer.put(mapCount)
-    writer.put(patienceMilliseconds)
-    writer.put(home.map { [$0] } ?? []) { $1.write(&$0) }
+    writer.put(timeoutMilliseconds)
+    writer.put(driver.map { [$0] } ?? []) { $1.write(&$0) }
     return writer.bytes
   }
 }
 
 extension JobSetup {
-  init(_ reader: inout PayloadReader) throws {
+  init(_ reader: inout ByteReader) throws {
     self.init(
-      name: try reader.text(), version: try reader.number(),
-      arguments: try reader.list { try $0.text() }, partitions: try reader.number(),
-      badRecordLimit: try reader.number())
-    guard let format = OutputFormat(rawValue: try reader.text()),
-      let compression = OutputCompression(rawValue: try reader.text())
+      name: try reader.readString(), version: try reader.readCount(),
+      arguments: try reader.readList { try $0.readString() }, partitions: try reader.readCount(),
+      badRecordLimit: try reader.readCount())
+    guard let format = OutputFormat(rawValue: try reader.readString()),
+      let compression = OutputCompression(rawValue: try reader.readString())
     else { throw MapReduceError(.protocolViolation, "the coordinator named an unknown format") }
     self.format = format
     self.compression = compression
-    syncs = try reader.number() != 0
-    boundaries = try reader.list { try $0.bytes() }
-    store = try reader.bytes()
-    packsShuffle = try reader.number() != 0
+    syncs = try reader.readCount() != 0
+    boundaries = try reader.readList { try $0.readBytes() }
+    store = try reader.readBytes()
+    packsShuffle = try reader.readCount() != 0
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -111,13 +112,14 @@ extension JobSetup {
 
 extension InputSplit {
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    segments = try reader.list {
+    var reader = ByteReader(payload.rawSpan)
+    segments = try reader.readList {
       InputSegment(
-        path: try $0.text(), offset: try $0.number(), byteCount: try $0.number(),
-        fileByteCount: try $0.number(),
+        path: try $0.readString(), offset: try $0.readCount(), byteCount: try $0.readCount(),
+        fileByteCount: try $0.readCount(),
         identity: FileIdentity(
-          file: try $0.word(), byteCount: try $0.word(), changedAt: try $0.word()))
+          file: try $0.readUInt64(), byteCount: try $0.readUInt64(), changedAt: try $0.readUInt64())
+      )
     }
   }
 
@@ -137,7 +139,7 @@ extension InputSplit {
 }
 
 /// The assignment of a map task: its input and the likely reducers of its output.
-struct MapOrder {
+struct MapAssignment {
   var split: InputSplit
   /// Partition *p* is pushed to `reducers[p % reducers.count]`. Empty if pushing is off.
   var reducers: [PeerSource]
@@ -151,10 +153,10 @@ struct MapOrder {
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    split = try InputSplit(reader.bytes())
-    reducers = try reader.list { try PeerSource(&$0) }
-    skips = try reader.list { try BadRecord(&$0) }
+    var reader = ByteReader(payload.rawSpan)
+    split = try InputSplit(reader.readBytes())
+    reducers = try reader.readList { try PeerSource(&$0) }
+    skips = try reader.readList { try BadRecord(&$0) }
   }
 
   var payload: [UInt8] {
@@ -178,10 +180,10 @@ struct PeerSource: Hashable {
     self.address = address
   }
 
-  init(_ reader: inout PayloadReader) throws {
-    attempt = try reader.number()
-    worker = WorkerID(rawValue: try reader.number())
-    address = try reader.address()
+  init(_ reader: inout ByteReader) throws {
+    attempt = try reader.readCount()
+    worker = WorkerID(rawValue: try reader.readCount())
+    address = try reader.readAddress()
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -192,7 +194,7 @@ struct PeerSource: Hashable {
 
   /// Decodes a payload that holds only this value.
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
+    var reader = ByteReader(payload.rawSpan)
     try self.init(&reader)
   }
 
@@ -204,7 +206,7 @@ struct PeerSource: Hashable {
 }
 
 /// The assignment of a reduce task: its output path and the location of every map's output.
-struct ReduceOrder {
+struct ReduceAssignment {
   /// Empty if the part is sent to the driver.
   var path: String
   var sources: [PeerSource]
@@ -215,9 +217,9 @@ struct ReduceOrder {
   }
 
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    path = try reader.text()
-    sources = try reader.list { try PeerSource(&$0) }
+    var reader = ByteReader(payload.rawSpan)
+    path = try reader.readString()
+    sources = try reader.readList { try PeerSource(&$0) }
   }
 
   var payload: [UInt8] {
@@ -230,16 +232,16 @@ struct ReduceOrder {
 
 extension MapReport {
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    counters.records = try reader.number()
-    counters.badRecords = try reader.number()
-    counters.pairs = try reader.number()
-    counters.inputBytes = try reader.number()
-    counters.job = try reader.list { try $0.signed() }
-    badRecords = try reader.list { try BadRecord(&$0) }
-    shuffledRecords = try reader.number()
-    shuffledBytes = try reader.number()
-    digest = try reader.word()
+    var reader = ByteReader(payload.rawSpan)
+    counters.records = try reader.readCount()
+    counters.badRecords = try reader.readCount()
+    counters.pairs = try reader.readCount()
+    counters.inputBytes = try reader.readCount()
+    counters.job = try reader.readList { try $0.readInt() }
+    badRecords = try reader.readList { try BadRecord(&$0) }
+    shuffledRecords = try reader.readCount()
+    shuffledBytes = try reader.readCount()
+    digest = try reader.readUInt64()
   }
 
   var payload: [UInt8] {
@@ -258,10 +260,11 @@ extension MapReport {
 }
 
 extension BadRecord {
-  init(_ reader: inout PayloadReader) throws {
+  init(_ reader: inout ByteReader) throws {
     self.init(
-      path: try reader.text(), offset: try reader.number(), byteCount: try reader.number(),
-      reason: try reader.text())
+      path: try reader.readString(), offset: try reader.readCount(),
+      byteCount: try reader.readCount(),
+      reason: try reader.readString())
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -274,11 +277,11 @@ extension BadRecord {
 
 extension PartInfo {
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    byteCount = try reader.number()
-    recordCount = try reader.number()
-    digest = try reader.word()
-    counters = try reader.list { try $0.signed() }
+    var reader = ByteReader(payload.rawSpan)
+    byteCount = try reader.readCount()
+    recordCount = try reader.readCount()
+    digest = try reader.readUInt64()
+    counters = try reader.readList { try $0.readInt() }
   }
 
   var payload: [UInt8] {
@@ -293,9 +296,9 @@ extension PartInfo {
 
 extension MapReduceError {
   init(_ payload: [UInt8]) throws {
-    var reader = PayloadReader(payload)
-    let number = try reader.number()
-    self.init(Code(number: number) ?? .job, try reader.text())
+    var reader = ByteReader(payload.rawSpan)
+    let number = try reader.readCount()
+    self.init(Code(number: number) ?? .job, try reader.readString())
   }
 
   var payload: [UInt8] {

@@ -1,12 +1,12 @@
 /// The description of a job that its coordinator needs: setup, splits and scheduling options.
-struct JobOrder: Sendable {
+struct JobSpec: Sendable {
   /// Identifies the run in every frame, so that frames of another job are rejected.
   var id: UInt64
   var setup: JobSetup
   var splits: [InputSplit]
   var fileCount: Int
   /// Silence after which a worker is suspected.
-  var patienceMilliseconds: Int
+  var timeoutMilliseconds: Int
   var backups: Bool
   /// Whether to record a task trace.
   var isTraced = false

@@ -1,16 +1,16 @@
 internal import CycladesTransport
 
 /// The driver is unreachable or gone, so the attempt must be retried.
-struct HomeLost: Error {
+struct DriverLost: Error {
   let reason: MapReduceError
 }
 
 /// A worker's connection to the job's driver, opened on demand.
 ///
-///   readFile (stream, offset, count, path) -> fileData (stream, offset, bytes) | homeFailed
+///   readFile (stream, offset, count, path) -> fileData (stream, offset, bytes) | driverFailed
 ///   partData (partition, attempt, sequence, bytes) -> partKept (of a piece)
-///   partEnd (partition, attempt, what it is) -> partKept (extra 1) | homeFailed
-final class HomeLink: Endpoint {
+///   partEnd (partition, attempt, what it is) -> partKept (extra 1) | driverFailed
+final class DriverLink: Endpoint {
   let reactor: Reactor
   private var address: SocketAddress?
   private var job: UInt64 = 0
@@ -38,7 +38,7 @@ final class HomeLink: Endpoint {
     guard let connection else { return }
     reactor.close(connection, flush: false)
     // Disconnect now, so that the next job's requests do not fail with this connection.
-    disconnect(HomeLost(reason: MapReduceError(.worker, "the job has another home")))
+    disconnect(DriverLost(reason: MapReduceError(.worker, "the job has another home")))
   }
 
   // MARK: Requests
@@ -134,7 +134,7 @@ final class HomeLink: Endpoint {
       let part = Attempt(task: .reduce(frame.partition), number: frame.attempt)
       switch frame.kind {
       case .partKept: parts[part]?.part?.kept(pieces: frame.sequence, isAll: frame.extra == 1)
-      case .homeFailed:
+      case .driverFailed:
         let error = try MapReduceError(frame.payload)
         // Streams are numbered from 1; 0 means a part.
         if frame.map > 0 {
@@ -152,11 +152,11 @@ final class HomeLink: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard connection == self.connection else { return }
     disconnect(
-      HomeLost(reason: MapReduceError(.worker, "the home of the job is not reached: \(reason)")))
+      DriverLost(reason: MapReduceError(.worker, "the home of the job is not reached: \(reason)")))
     wake()
   }
 
-  private func disconnect(_ error: HomeLost) {
+  private func disconnect(_ error: DriverLost) {
     connection = nil
     early = nil
     let (streams, parts) = (streams, parts)
@@ -172,11 +172,11 @@ final class HomeLink: Endpoint {
 ///
 /// A worker never opens a job's paths itself, because it may have permissions that the submitting
 /// user lacks.
-final class HomeFiles: FileSource {
-  private let link: HomeLink
+final class DriverFiles: FileSource {
+  private let link: DriverLink
   private let openFiles: OpenFiles?
 
-  init(_ link: HomeLink, openFiles: OpenFiles?) {
+  init(_ link: DriverLink, openFiles: OpenFiles?) {
     self.link = link
     self.openFiles = openFiles
   }

@@ -3,13 +3,13 @@ import Testing
 
 @testable import CycladesMapReduce
 
-/// A home and somebody who talks to it, on one reactor.
-private final class HomeTable: Endpoint {
+/// A driver and somebody who talks to it, on one reactor.
+private final class DriverHarness: Endpoint {
   let reactor: Reactor
   let folder: TemporaryFolder
   let output: OutputFolder
-  let home: JobHome
-  let order: JobOrder
+  let driver: DriverServer
+  let order: JobSpec
   let address: SocketAddress
   let input: String
   /// Another file of the plan, whose name looks the same.
@@ -28,13 +28,13 @@ private final class HomeTable: Endpoint {
     let files = [input, twin].map {
       InputSegment(path: $0, offset: 0, byteCount: 0, fileByteCount: 0)
     }
-    order = JobOrder(
+    order = JobSpec(
       id: 5, setup: setup, splits: [InputSplit(segments: files)], fileCount: 2,
-      patienceMilliseconds: 1000, backups: true)
+      timeoutMilliseconds: 1000, backups: true)
     reactor = try Reactor(ReactorConfiguration(), logger: quiet)
-    home = JobHome(order, folder: output, token: 9, on: reactor)
+    driver = DriverServer(order, folder: output, token: 9, on: reactor)
     address = try reactor.listen(
-      on: .loopback(), mode: .frames(maximumSize: Frame.maximumSize), endpoint: home
+      on: .loopback(), mode: .frames(maximumSize: Frame.maximumSize), endpoint: driver
     ).address
   }
 
@@ -59,7 +59,7 @@ private final class HomeTable: Endpoint {
     return frame.encoded()
   }
 
-  /// Sends frames and runs until the home closes the connection, or until so many answers.
+  /// Sends frames and runs until the driver closes the connection, or until so many answers.
   func say(_ frames: [[UInt8]], until count: Int = .max) throws {
     let connection = reactor.connect(
       to: address, mode: .frames(maximumSize: Frame.maximumSize), endpoint: self)
@@ -93,11 +93,11 @@ private final class HomeTable: Endpoint {
   }
 }
 
-@Suite("The home of a job", .timeLimit(.minutes(5)))
-struct JobHomeTests {
+@Suite("The driver of a job", .timeLimit(.minutes(5)))
+struct DriverServerTests {
   @Test("it gives the files of its plan to those who know its token")
   func reads() throws {
-    let table = try HomeTable(Array(0..<200))
+    let table = try DriverHarness(Array(0..<200))
     try table.say([table.greeting(), table.read(table.input, offset: 150)], until: 1)
     let data = try DataFrame(verifying: table.answers[0], .fileData)
     #expect(unsafe data.withPayload { unsafe Array($0) } == Array(150..<200) && data.map == 1)
@@ -105,7 +105,7 @@ struct JobHomeTests {
 
   @Test("files whose names look the same are told apart")
   func twins() throws {
-    let table = try HomeTable(Array(0..<3))
+    let table = try DriverHarness(Array(0..<3))
     let requests = [table.input, table.twin, table.input].map { table.read($0) }
     try table.say([table.greeting()] + requests, until: 3)
     let answers = try table.answers.map { answer in
@@ -117,7 +117,7 @@ struct JobHomeTests {
   @Test("whoever asks for anything else is cut off")
   func refusals() throws {
     for misdeed in 0..<8 {
-      let table = try HomeTable(Array(0..<200))
+      let table = try DriverHarness(Array(0..<200))
       var damaged = table.read(table.input)
       damaged[70] ^= 4
       let frames: [[UInt8]] =
@@ -144,8 +144,8 @@ struct JobHomeTests {
     var random = SplitMix(state: 4)
     let text = (0..<3_000_000).map { _ in UInt8.random(in: 0...255, using: &random) }
     for start in [0, 1, 777_777, 2_999_999] {
-      let table = try HomeTable(text)
-      let link = HomeLink(on: table.reactor)
+      let table = try DriverHarness(text)
+      let link = DriverLink(on: table.reactor)
       link.serve(table.address, job: table.order.id, token: 9)
       let stream = RemoteStream(link, table.segment)
       var found: [UInt8] = []
@@ -175,7 +175,7 @@ struct JobHomeTests {
       text.append(0x0a)
     }
     for (offset, count) in [(0, 2_000_000), (2_000_000, text.count - 2_000_000)] {
-      let table = try HomeTable(text)
+      let table = try DriverHarness(text)
       var segment = table.segment
       (segment.offset, segment.byteCount) = (offset, count)
       func read(_ files: any FileSource, into windows: inout [Int], _ reader: inout SplitReader?)
@@ -190,11 +190,11 @@ struct JobHomeTests {
       }
       var (here, hereReader): ([Int], SplitReader?) = ([], nil)
       try read(LocalFiles(), into: &here, &hereReader)
-      let link = HomeLink(on: table.reactor)
+      let link = DriverLink(on: table.reactor)
       link.serve(table.address, job: table.order.id, token: 9)
       var (afar, afarReader): ([Int], SplitReader?) = ([], nil)
       try table.reactor.runUntilDone(link) {
-        try read(HomeFiles(link, openFiles: nil), into: &afar, &afarReader)
+        try read(DriverFiles(link, openFiles: nil), into: &afar, &afarReader)
         return true
       }
       #expect(here.count > 2 && afar == here)
@@ -203,11 +203,11 @@ struct JobHomeTests {
 
   @Test("a worker beside it gets the files of its plan open, and opens none by itself")
   func openFiles() throws {
-    let table = try HomeTable(Array(0..<200))
+    let table = try DriverHarness(Array(0..<200))
     let session = UInt64.random(in: 1...(.max))
     var server: OpenFileServer? = try OpenFileServer(
-      session, token: 9, inputs: table.home.inputs)
-    let files = OpenFiles(home: session, token: 9)
+      session, token: 9, inputs: table.driver.inputs)
+    let files = OpenFiles(driver: session, token: 9)
     for (path, content) in [(table.input, Array(0..<200)), (table.twin, [7])] as [(String, [UInt8])]
     {
       let file = try #require(files.open(path))
@@ -218,20 +218,20 @@ struct JobHomeTests {
       }
       #expect(Array(bytes[..<count]) == content)
     }
-    #expect(OpenFiles(home: session, token: 8).open(table.input) == nil)
+    #expect(OpenFiles(driver: session, token: 8).open(table.input) == nil)
     let other = try table.folder.write("other", "not of the plan")
     #expect(files.open(other) == nil)
     let segment = InputSegment(path: other, offset: 0, byteCount: 15, fileByteCount: 15)
-    let stream = try HomeFiles(HomeLink(on: table.reactor), openFiles: files).open(segment)
+    let stream = try DriverFiles(DriverLink(on: table.reactor), openFiles: files).open(segment)
     #expect(stream is RemoteStream)
     server = nil
     #expect(server == nil && files.open(table.input) == nil)
   }
 
-  @Test("a part is written at its home, and is what the worker has written")
+  @Test("a part is written at its driver, and is what the worker has written")
   func part() throws {
-    let table = try HomeTable([])
-    let link = HomeLink(on: table.reactor)
+    let table = try DriverHarness([])
+    let link = DriverLink(on: table.reactor)
     link.serve(table.address, job: table.order.id, token: 9)
     let part = link.part(1, attempt: 7)
     let writer = try PartWriter(to: part)
@@ -254,8 +254,8 @@ struct JobHomeTests {
 
   @Test("what the next job asks for does not end with the connection of the one before")
   func nextJob() throws {
-    let table = try HomeTable(Array(0..<200))
-    let link = HomeLink(on: table.reactor)
+    let table = try DriverHarness(Array(0..<200))
+    let link = DriverLink(on: table.reactor)
     link.serve(table.address, job: table.order.id, token: 9)
     var streams = [RemoteStream(link, table.segment)]
     var buffer = [UInt8](repeating: 0, count: 300)
@@ -268,7 +268,7 @@ struct JobHomeTests {
     try table.reactor.runUntilDone(link) {
       guard try read() == 200 else { return false }
       if streams.count == 2 { return true }
-      // The job is over, and the same home has another one.
+      // The job is over, and the same driver has another one.
       link.serve(nil, job: 0, token: 0)
       link.serve(table.address, job: table.order.id, token: 9)
       streams.append(RemoteStream(link, table.segment))
@@ -277,14 +277,14 @@ struct JobHomeTests {
     #expect(streams.count == 2 && Array(buffer[..<200]) == Array(0..<200))
   }
 
-  @Test("a home that is gone is told from an error of the job")
+  @Test("a driver that is gone is told from an error of the job")
   func gone() throws {
-    let table = try HomeTable(Array(0..<200))
-    let link = HomeLink(on: table.reactor)
+    let table = try DriverHarness(Array(0..<200))
+    let link = DriverLink(on: table.reactor)
     link.serve(.loopback(port: 1), job: table.order.id, token: 9)
     let stream = RemoteStream(link, table.segment)
     var buffer = [UInt8](repeating: 0, count: 10)
-    #expect(throws: HomeLost.self) {
+    #expect(throws: DriverLost.self) {
       try table.reactor.runUntilDone(link) {
         _ = try unsafe buffer.withUnsafeMutableBytes {
           try unsafe stream.read(into: $0.baseAddress.unsafelyUnwrapped, count: $0.count, at: 0)
@@ -297,7 +297,7 @@ struct JobHomeTests {
 
 extension Reactor {
   /// Runs until the body is true, which is asked whenever the link has news; throws what it throws.
-  fileprivate func runUntilDone(_ link: HomeLink, _ body: @escaping () throws -> Bool) throws {
+  fileprivate func runUntilDone(_ link: DriverLink, _ body: @escaping () throws -> Bool) throws {
     var result: Result<Bool, any Error> = .success(false)
     var isAsked = false
     func ask() {

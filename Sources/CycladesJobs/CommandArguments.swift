@@ -4,7 +4,7 @@ internal import CycladesMapReduce
 ///
 /// Options are written `--name VALUE`. One with several values takes all arguments up to the next
 /// option.
-struct CommandWords {
+struct CommandArguments {
   /// The number of values that an option takes.
   enum Arity { case flag, one, several }
 
@@ -13,26 +13,26 @@ struct CommandWords {
   private var options: [String: [String]] = [:]
 
   /// Parses arguments. Throws if an option is unknown or lacks its value.
-  init(_ words: some Sequence<String>, _ known: [String: Arity]) throws {
+  init(_ arguments: some Sequence<String>, _ known: [String: Arity]) throws {
     var open: (name: String, arity: Arity)?
-    for word in words {
-      if word.hasPrefix("--") {
-        try CommandWords.demandValue(open, in: options)
-        let name = String(word.dropFirst(2))
+    for argument in arguments {
+      if argument.hasPrefix("--") {
+        try CommandArguments.demandValue(open, in: options)
+        let name = String(argument.dropFirst(2))
         guard let arity = known[name] else {
           let names = known.keys.sorted().map { "--\($0)" }.joined(separator: ", ")
-          throw MapReduceError(.usage, "there is no option '\(word)' here; there are: \(names)")
+          throw MapReduceError(.usage, "there is no option '\(argument)' here; there are: \(names)")
         }
         options[name] = options[name] ?? []
         open = arity == .flag ? nil : (name, arity)
       } else if let taking = open {
-        options[taking.name, default: []].append(word)
+        options[taking.name, default: []].append(argument)
         if taking.arity == .one { open = nil }
       } else {
-        rest.append(word)
+        rest.append(argument)
       }
     }
-    try CommandWords.demandValue(open, in: options)
+    try CommandArguments.demandValue(open, in: options)
   }
 
   private static func demandValue(

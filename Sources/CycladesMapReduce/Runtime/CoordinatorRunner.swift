@@ -1,7 +1,8 @@
+internal import DequeModule
 internal import CycladesTransport
 
 /// The host of a `CoordinatorRunner`, which owns the workers and the output folder.
-protocol JobSurroundings: AnyObject {
+protocol CoordinatorEnvironment: AnyObject {
   func send(_ frame: Frame, to worker: WorkerID)
   /// The path to which a worker writes an attempt, or an empty string to send it to the driver.
   func path(partition: Int, attempt: Int) -> String
@@ -15,22 +16,22 @@ protocol JobSurroundings: AnyObject {
 /// Runs a `Coordinator`: turns worker messages into events, and effects into messages.
 ///
 /// Local and cluster jobs both use it.
-final class JobDriver {
-  let order: JobOrder
+final class CoordinatorRunner {
+  let spec: JobSpec
   private(set) var machine: Coordinator
-  private unowned let surroundings: any JobSurroundings
+  private unowned let environment: any CoordinatorEnvironment
   private let trace: JobTrace
   /// Whether workers push map output to the likely reducers before it is pulled.
   private let pushes: Bool
   private let started = Instant.current()
   /// Events raised while the effects of an earlier event are being carried out.
-  private var events: [CoordinatorEvent] = []
+  private var events: Deque<CoordinatorEvent> = []
   private var isStepping = false
-  private var link: LedgerLink?
+  private var jobLogClient: JobLogClient?
   /// Where each worker serves its map outputs.
   private var addresses: [WorkerID: SocketAddress] = [:]
   /// The name and start time of each worker's running task, for the trace.
-  private var orderedAt: [WorkerID: (name: String, at: Duration)] = [:]
+  private var assignedAt: [WorkerID: (name: String, at: Duration)] = [:]
   /// The bytes spilled by each worker, including lost ones.
   private var spilledBytes: [WorkerID: Int] = [:]
   private(set) var isOver = false
@@ -39,18 +40,18 @@ final class JobDriver {
   var noteDecision: (Int) -> Void = { _ in }
 
   init(
-    _ order: JobOrder, counters: [JobCounter], trace: JobTrace, pushes: Bool,
-    in surroundings: any JobSurroundings
+    _ spec: JobSpec, counters: [JobCounter], trace: JobTrace, pushes: Bool,
+    in environment: any CoordinatorEnvironment
   ) {
     self.pushes = pushes
-    self.order = order
+    self.spec = spec
     self.trace = trace
-    self.surroundings = surroundings
+    self.environment = environment
     machine = Coordinator(
-      maps: order.splits.count, partitions: order.setup.partitions,
-      patience: UInt64(order.patienceMilliseconds), badRecordLimit: order.setup.badRecordLimit,
-      counters: counters, backups: order.backups,
-      keepsParts: order.setup.goesIntoStore, describe: order.describe)
+      maps: spec.splits.count, partitions: spec.setup.partitions,
+      timeout: UInt64(spec.timeoutMilliseconds), badRecordLimit: spec.setup.badRecordLimit,
+      counters: counters, backups: spec.backups,
+      keepsParts: spec.setup.goesIntoStore, describe: spec.describe)
   }
 
   /// The tick clock, in milliseconds.
@@ -63,12 +64,12 @@ final class JobDriver {
   /// `session` identifies a driver that can continue the job with another coordinator; otherwise it
   /// is 0.
   func open(
-    _ ledger: any DecisionLog, as id: UInt64, session: UInt64 = 0, on reactor: Reactor,
+    _ jobLog: any DecisionLog, as id: UInt64, session: UInt64 = 0, on reactor: Reactor,
     begin: @escaping (JobRecord) throws -> Void
   ) {
     self.begin = begin
-    link = LedgerLink(ledger, job: id, for: self, on: reactor)
-    link?.announce(order, session: session)
+    jobLogClient = JobLogClient(jobLog, job: id, for: self, on: reactor)
+    jobLogClient?.announce(spec, session: session)
   }
 
   private var begin: (JobRecord) throws -> Void = { _ in }
@@ -77,12 +78,12 @@ final class JobDriver {
   func resume(_ record: JobRecord, grace: UInt64) {
     var effects: [CoordinatorEffect] = []
     decisionCount = record.decisionCount
-    machine.resume(record, at: JobDriver.clock, grace: grace, &effects)
+    machine.resume(record, at: CoordinatorRunner.clock, grace: grace, &effects)
     for effect in effects { carryOut(effect) }
   }
 
   /// Handles the job log's response to the announcement or to the oldest pending decision.
-  func answered(_ answer: LedgerLink.Answer) {
+  func answered(_ answer: JobLogClient.Response) {
     guard !isOver else { return }
     do {
       switch answer {
@@ -101,7 +102,7 @@ final class JobDriver {
   /// Stops the runner and closes its job log client.
   func close() {
     isOver = true
-    link?.close()
+    jobLogClient?.close()
   }
 
   // MARK: Events and effects
@@ -112,33 +113,33 @@ final class JobDriver {
     guard !isStepping else { return }
     isStepping = true
     defer { isStepping = false }
-    while !events.isEmpty {
+    while let next = events.popFirst() {
       var effects: [CoordinatorEffect] = []
-      machine.step(events.removeFirst(), &effects)
+      machine.step(next, &effects)
       for effect in effects { carryOut(effect) }
     }
   }
 
   /// Advances the clock. Call it about ten times a second.
-  func tick() { step(.tick(JobDriver.clock)) }
+  func tick() { step(.tick(CoordinatorRunner.clock)) }
 
   private func carryOut(_ effect: CoordinatorEffect) {
     switch effect {
     case .runMap(let id, let map, let attempt):
-      orderedAt[id] = ("map \(map)", trace.now)
+      assignedAt[id] = ("map \(map)", trace.now)
       send(.runMap, Attempt(task: .map(map), number: attempt), to: id) {
         let reducers = pushes ? machine.workers.map { MapSource(attempt: 0, worker: $0.id) } : []
         $0.payload =
-          MapOrder(
-            split: order.splits[map], reducers: reducers.map(peer), skips: machine.maps[map].skips
+          MapAssignment(
+            split: spec.splits[map], reducers: reducers.map(peer), skips: machine.maps[map].skips
           ).payload
       }
     case .runReduce(let id, let partition, let attempt, let sources):
-      orderedAt[id] = ("reduce \(partition)", trace.now)
+      assignedAt[id] = ("reduce \(partition)", trace.now)
       send(.runReduce, Attempt(task: .reduce(partition), number: attempt), to: id) {
         $0.payload =
-          ReduceOrder(
-            path: surroundings.path(partition: partition, attempt: attempt),
+          ReduceAssignment(
+            path: environment.path(partition: partition, attempt: attempt),
             sources: sources.map(peer)
           ).payload
       }
@@ -151,12 +152,12 @@ final class JobDriver {
       send(.forget, Attempt(task: .map(map), number: attempt), to: id)
     case .abandon(let id, let attempt): send(.abandon, attempt, to: id)
     case .log(let decision):
-      if let link { link.propose(decision) } else { step(.logged(decision)) }
+      if let jobLogClient { jobLogClient.propose(decision) } else { step(.logged(decision)) }
     case .publish(let partition, let attempt):
-      surroundings.publish(partition: partition, attempt: attempt)
+      environment.publish(partition: partition, attempt: attempt)
     case .write(let id, let partition, let attempt):
       send(.publish, Attempt(task: .reduce(partition), number: attempt), to: id)
-    case .spawn: surroundings.startWorker()
+    case .spawn: environment.startWorker()
     case .complete:
       var summary = machine.summary
       summary.spilledBytes = spilledBytes.values.reduce(0, +)
@@ -169,22 +170,22 @@ final class JobDriver {
     if case .failure(let error) = result, error.code != .ledger {
       // The job log records a cancellation differently from a failure.
       if error.code == .cancelled {
-        link?.cancel()
+        jobLogClient?.cancel()
       } else {
-        link?.propose(.ended(isComplete: false))
+        jobLogClient?.propose(.ended(isComplete: false))
       }
     }
     close()
-    surroundings.ended(result)
+    environment.ended(result)
   }
 
   private func send(
     _ kind: FrameKind, _ attempt: Attempt, to id: WorkerID, _ fill: (inout Frame) -> Void = { _ in }
   ) {
-    var frame = Frame(kind, job: order.id)
+    var frame = Frame(kind, job: spec.id)
     frame.set(attempt)
     fill(&frame)
-    surroundings.send(frame, to: id)
+    environment.send(frame, to: id)
   }
 
   private func peer(_ source: MapSource) -> PeerSource {
@@ -203,26 +204,26 @@ final class JobDriver {
 
   func lose(_ id: WorkerID) {
     addresses[id] = nil
-    orderedAt[id] = nil
+    assignedAt[id] = nil
     step(.lost(id))
   }
 
   /// Handles a crash report, which must carry the job's token.
-  func takeLastWords(_ frame: Frame, token: UInt64) throws {
-    let words = try LastWords(frame.payload)
-    guard frame.kind == .lastWords, frame.job == order.id, words.token == token else {
+  func takeCrashReport(_ frame: Frame, token: UInt64) throws {
+    let report = try CrashReport(frame.payload)
+    guard frame.kind == .crashReport, frame.job == spec.id, report.token == token else {
       throw MapReduceError(.protocolViolation, "a stranger did not say what it wants")
     }
-    step(.trapped(words.worker, frame.namedAttempt, words.record))
+    step(.trapped(report.worker, frame.namedAttempt, report.record))
   }
 
   /// Handles a message from a worker. Throws if the message is invalid.
   func take(_ frame: Frame, from id: WorkerID) throws {
-    guard frame.job == order.id else {
+    guard frame.job == spec.id else {
       throw MapReduceError(.protocolViolation, "a worker sent a frame of another job")
     }
     switch frame.kind {
-    case .alive: step(.heard(id))
+    case .heartbeat: step(.heard(id))
     case .mapDone where machine.maps.indices.contains(frame.map):
       note(id, frame)
       let report = try MapReport(frame.payload)
@@ -232,7 +233,7 @@ final class JobDriver {
       let info = try PartInfo(frame.payload)
       step(.reduceDone(id, partition: frame.partition, attempt: frame.attempt, info))
     case .published
-    where order.setup.goesIntoStore && machine.parts.indices.contains(frame.partition):
+    where spec.setup.goesIntoStore && machine.parts.indices.contains(frame.partition):
       step(.published(partition: frame.partition))
     case .failed: step(.failed(id, frame.namedAttempt, try MapReduceError(frame.payload)))
     case .gaveUp: step(.gaveUp(id, frame.namedAttempt, try MapReduceError(frame.payload)))
@@ -257,8 +258,8 @@ final class JobDriver {
   /// Records the spill count and trace event of a finished task.
   private func note(_ id: WorkerID, _ frame: Frame) {
     spilledBytes[id] = Int(clamping: frame.extra)
-    guard let order = orderedAt.removeValue(forKey: id) else { return }
-    trace.add(order.name, thread: id.rawValue, from: order.at)
+    guard let spec = assignedAt.removeValue(forKey: id) else { return }
+    trace.add(spec.name, thread: id.rawValue, from: spec.at)
   }
 
   // MARK: Progress
@@ -266,15 +267,15 @@ final class JobDriver {
   /// The finished parts, in order.
   var parts: [PartInfo] { machine.partInfos }
   /// The task trace as JSON, or an empty string if tracing is off.
-  var traceText: String { order.isTraced ? trace.text : "" }
+  var traceText: String { spec.isTraced ? trace.text : "" }
   /// The bad records, in input order.
   var badRecords: [BadRecord] { machine.maps.flatMap { $0.report?.badRecords ?? [] } }
 
   var progress: JobProgress {
-    var progress = order.progress
+    var progress = spec.progress
     progress.mapsDone = machine.mapsDone
     progress.reducesDone = machine.partsDone
-    progress.inputBytesDone = zip(machine.maps, order.splits)
+    progress.inputBytesDone = zip(machine.maps, spec.splits)
       .reduce(0) { $0 + ($1.0.report == nil ? 0 : $1.1.byteCount) }
     progress.workers = machine.workers.count
     progress.workersLost = machine.summary.workersLost

@@ -1,12 +1,12 @@
-// Last words: which record a worker process was mapping when the job's own code ended it.
+// Crash reports: which record a worker process was mapping when the job's code crashed it.
 //
-// A Swift trap is a signal that nobody can go on from. Before it takes its course, the process
-// tells its coordinator over a connection of its own what it was about, and waits until that is
-// closed: then the coordinator knows before it sees the worker end, and the record is passed over
-// by whoever maps the task next. After Dean and Ghemawat (OSDI 2004), "Skipping Bad Records".
+// A Swift trap raises a signal from which the process cannot recover. Before dying, the worker
+// sends the record's position to its coordinator on a new connection and waits for that to close.
+// The coordinator thus has the report before it sees the worker exit, and the next attempt skips
+// the record. After Dean and Ghemawat (OSDI 2004), "Skipping Bad Records".
 //
-// The one place with state of its own: a signal has no context. The handler makes only calls that
-// a handler may make, and runs on a stack of its own, since an endless recursion ends here, too.
+// The state is global because a signal handler has no context. The handler makes only
+// async-signal-safe calls, and runs on an alternate stack so that it can report a stack overflow.
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -23,14 +23,14 @@ static const int fatal[] = {SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV};
 
 static struct {
   struct sockaddr_storage address;
-  socklen_t address_length; // 0: nobody to tell
+  socklen_t address_length; // 0: disarmed
   cyc_shuffle_header name;
   uint64_t token, worker;
   const uint8_t *const *record;
   const uint8_t *window;
   uint64_t offset, path_length;
   char path[4096];
-} words;
+} report;
 static struct sigaction before[FATAL];
 static uint8_t stack[64 << 10];
 
@@ -39,29 +39,29 @@ static uint8_t *put(uint8_t *at, uint64_t word) {
   return at + sizeof word;
 }
 
-// The frame that tells it: token, worker, path behind its length, offset, signal.
+// Builds the report's frame: token, worker, length-prefixed path, offset, signal.
 static size_t compose(uint8_t *frame, uint64_t number) {
-  uint8_t *payload = frame + sizeof words.name, *at = payload;
-  at = put(at, words.token);
-  at = put(at, words.worker);
-  at = put(at, words.path_length);
-  memcpy(at, words.path, words.path_length);
-  at += words.path_length;
-  at = put(at, words.offset + (uint64_t)(*words.record - words.window));
+  uint8_t *payload = frame + sizeof report.name, *at = payload;
+  at = put(at, report.token);
+  at = put(at, report.worker);
+  at = put(at, report.path_length);
+  memcpy(at, report.path, report.path_length);
+  at += report.path_length;
+  at = put(at, report.offset + (uint64_t)(*report.record - report.window));
   at = put(at, number);
   while ((at - payload) % 8 != 0) *at++ = 0;
-  cyc_shuffle_frame_seal(frame, words.name, (size_t)(at - payload));
+  cyc_shuffle_frame_seal(frame, report.name, (size_t)(at - payload));
   return (size_t)(at - frame);
 }
 
-static void tell(int number) {
-  static uint8_t frame[sizeof words.name + sizeof words.path + 64];
-  int connection = socket(words.address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+static void send_report(int number) {
+  static uint8_t frame[sizeof report.name + sizeof report.path + 64];
+  int connection = socket(report.address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (connection < 0) return;
   struct timeval limit = {.tv_sec = 1};
   setsockopt(connection, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
   setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-  if (connect(connection, (struct sockaddr *)&words.address, words.address_length) == 0) {
+  if (connect(connection, (struct sockaddr *)&report.address, report.address_length) == 0) {
     size_t length = compose(frame, (uint64_t)number);
     uint8_t answer;
     if (send(connection, frame, length, MSG_NOSIGNAL) == (ssize_t)length)
@@ -73,12 +73,13 @@ static void tell(int number) {
 static void handle(int number, siginfo_t *info, void *context) {
   (void)context;
   for (size_t i = 0; i < FATAL; i++) sigaction(fatal[i], &before[i], NULL);
-  if (words.address_length > 0 && words.record != NULL && *words.record != NULL) tell(number);
-  // What trapped does so again, and whoever handled that before takes over.
+  if (report.address_length > 0 && report.record != NULL && *report.record != NULL)
+    send_report(number);
+  // A fault recurs on return and reaches the previous handler; a sent signal must be raised again.
   if (info->si_code <= 0) raise(number);
 }
 
-int cyc_lastwords_install(void) {
+int cyc_crash_report_install(void) {
   stack_t own = {.ss_sp = stack, .ss_size = sizeof stack};
   if (sigaltstack(&own, NULL) != 0) return -errno;
   struct sigaction action = {.sa_sigaction = handle, .sa_flags = SA_SIGINFO | SA_ONSTACK};
@@ -88,13 +89,13 @@ int cyc_lastwords_install(void) {
   return 0;
 }
 
-int cyc_lastwords_begin(
+int cyc_crash_report_begin(
   const char *host, uint16_t port, cyc_shuffle_header name, uint64_t token, uint64_t worker,
   const uint8_t *const *record) {
-  cyc_lastwords_end();
-  struct sockaddr_in *four = (struct sockaddr_in *)&words.address;
-  struct sockaddr_in6 *six = (struct sockaddr_in6 *)&words.address;
-  memset(&words.address, 0, sizeof words.address);
+  cyc_crash_report_end();
+  struct sockaddr_in *four = (struct sockaddr_in *)&report.address;
+  struct sockaddr_in6 *six = (struct sockaddr_in6 *)&report.address;
+  memset(&report.address, 0, sizeof report.address);
   socklen_t length;
   if (inet_pton(AF_INET, host, &four->sin_addr) == 1) {
     four->sin_family = AF_INET;
@@ -107,23 +108,23 @@ int cyc_lastwords_begin(
   } else {
     return -EINVAL;
   }
-  words.name = name;
-  words.token = token;
-  words.worker = worker;
-  words.record = record;
-  words.address_length = length;
+  report.name = name;
+  report.token = token;
+  report.worker = worker;
+  report.record = record;
+  report.address_length = length;
   return 0;
 }
 
-void cyc_lastwords_look(
+void cyc_crash_report_set_window(
   const char *path, size_t path_length, uint64_t offset, const uint8_t *window) {
-  words.path_length = path_length < sizeof words.path ? path_length : sizeof words.path;
-  memcpy(words.path, path, words.path_length);
-  words.offset = offset;
-  words.window = window;
+  report.path_length = path_length < sizeof report.path ? path_length : sizeof report.path;
+  memcpy(report.path, path, report.path_length);
+  report.offset = offset;
+  report.window = window;
 }
 
-void cyc_lastwords_end(void) {
-  words.address_length = 0;
-  words.record = NULL;
+void cyc_crash_report_end(void) {
+  report.address_length = 0;
+  report.record = NULL;
 }

@@ -7,9 +7,9 @@ import Testing
 @testable import CycladesJobs
 
 @Suite("The command line of a program of jobs", .timeLimit(.minutes(1)))
-struct CommandWordsTests {
-  private func words(_ text: String) throws -> CommandWords {
-    try CommandWords(text.split(separator: " ").map(String.init), JobOptions.run)
+struct CommandArgumentsTests {
+  private func words(_ text: String) throws -> CommandArguments {
+    try CommandArguments(text.split(separator: " ").map(String.init), JobOptions.run)
   }
 
   @Test("options take one word, several or none")
@@ -46,7 +46,7 @@ struct CommandWordsTests {
   @Test("nodes are listed by number, each once")
   func peers() throws {
     func replica(_ text: String) throws -> [UInt32] {
-      let words = try CommandWords(
+      let words = try CommandArguments(
         text.split(separator: " ").map(String.init), JobOptions.node)
       return try JobOptions.replica(words).peers.keys.map(\.rawValue).sorted()
     }

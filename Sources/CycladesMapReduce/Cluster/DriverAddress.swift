@@ -1,8 +1,9 @@
+internal import CycladesReplication
 internal import CycladesTransport
 
 /// The address of a job's driver: the process that submitted the job, has its input and receives
 /// its output.
-struct JobHomeAddress: Hashable, Sendable {
+struct DriverAddress: Hashable, Sendable {
   var address: SocketAddress
   /// Identifies the driver process, since a restarted driver has none of the unfinished parts. It
   /// also names the socket that passes file descriptors to local workers.
@@ -13,9 +14,9 @@ struct JobHomeAddress: Hashable, Sendable {
     self.session = session
   }
 
-  init(_ reader: inout PayloadReader) throws {
-    address = try reader.address()
-    session = try reader.word()
+  init(_ reader: inout ByteReader) throws {
+    address = try reader.readAddress()
+    session = try reader.readUInt64()
   }
 
   func write(_ writer: inout PayloadWriter) {

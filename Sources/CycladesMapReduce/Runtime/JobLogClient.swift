@@ -13,63 +13,63 @@ extension Replica: DecisionLog {}
 
 /// A coordinator's client of the job log. It sends commands one at a time and delivers the
 /// responses on the reactor in the same order.
-@safe final class LedgerLink {
+final class JobLogClient {
   /// The outcome of a request.
-  enum Answer: Sendable {
+  enum Response: Sendable {
     case record(JobRecord)
     case logged(Decision)
     case refused(MapReduceError)
   }
 
-  private enum Question: Sendable {
+  private enum Request: Sendable {
     case announce(name: String, maps: Int, partitions: Int, session: UInt64)
     case decide(Decision)
     case cancel
   }
 
-  private let questions: AsyncStream<Question>.Continuation
+  private let requests: AsyncStream<Request>.Continuation
 
   /// Keeps the runner alive until the last response. It is used only on the reactor's thread.
-  private struct Asker: @unchecked Sendable {
-    let driver: JobDriver
+  private struct Requester: @unchecked Sendable {
+    let runner: CoordinatorRunner
   }
 
-  init(_ ledger: any DecisionLog, job: UInt64, for driver: JobDriver, on reactor: Reactor) {
-    let (stream, questions) = AsyncStream.makeStream(of: Question.self)
-    self.questions = questions
-    let asker = Asker(driver: driver)
+  init(_ jobLog: any DecisionLog, job: UInt64, for runner: CoordinatorRunner, on reactor: Reactor) {
+    let (stream, requests) = AsyncStream.makeStream(of: Request.self)
+    self.requests = requests
+    let requester = Requester(runner: runner)
     let mailbox = reactor.mailbox
     Task {
       var incarnation = 0
-      for await question in stream {
-        let answer = await LedgerLink.ask(ledger, job, question, &incarnation)
+      for await request in stream {
+        let response = await JobLogClient.send(jobLog, job, request, &incarnation)
         // If the reactor has stopped, still send the queued requests, which record how the job
         // ended.
-        if !mailbox.post({ asker.driver.answered(answer) }) { questions.finish() }
+        if !mailbox.post({ requester.runner.answered(response) }) { requests.finish() }
       }
     }
   }
 
-  func announce(_ job: JobOrder, session: UInt64) {
-    questions.yield(
+  func announce(_ job: JobSpec, session: UInt64) {
+    requests.yield(
       .announce(
         name: job.setup.name, maps: job.splits.count, partitions: job.setup.partitions,
         session: session))
   }
 
-  func propose(_ decision: Decision) { questions.yield(.decide(decision)) }
+  func propose(_ decision: Decision) { requests.yield(.decide(decision)) }
 
   /// Records that the job was cancelled.
-  func cancel() { questions.yield(.cancel) }
+  func cancel() { requests.yield(.cancel) }
 
   /// Ends the stream of requests.
-  func close() { questions.finish() }
+  func close() { requests.finish() }
 
-  private static func ask(
-    _ ledger: any DecisionLog, _ job: UInt64, _ question: Question, _ incarnation: inout Int
-  ) async -> Answer {
+  private static func send(
+    _ jobLog: any DecisionLog, _ job: UInt64, _ request: Request, _ incarnation: inout Int
+  ) async -> Response {
     var writer = PayloadWriter()
-    switch question {
+    switch request {
     case .announce(let name, let maps, let partitions, let session):
       writer.put(JobLedger.Verb.announce.rawValue)
       writer.put(job)
@@ -88,8 +88,9 @@ extension Replica: DecisionLog {}
       writer.put(incarnation)
     }
     do {
-      var reader = PayloadReader(try await ledger.propose(writer.bytes))
-      switch (JobLedger.Verb(rawValue: try reader.number()), question) {
+      let reply = try await jobLog.propose(writer.bytes)
+      var reader = ByteReader(reply.rawSpan)
+      switch (JobLedger.Verb(rawValue: try reader.readCount()), request) {
       case (.done, .announce):
         let record = try JobRecord(&reader)
         incarnation = record.incarnation

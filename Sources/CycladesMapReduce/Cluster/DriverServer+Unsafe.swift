@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 import Glibc
 
@@ -6,7 +7,7 @@ import Glibc
 ///
 /// It serves only the files in the job's plan, and only to peers that know the job's token. A
 /// worker's unfinished parts are discarded when it disconnects.
-final class JobHome: Endpoint {
+final class DriverServer: Endpoint {
   private let reactor: Reactor
   private let job: UInt64
   private let partitions: Int
@@ -26,16 +27,16 @@ final class JobHome: Endpoint {
   /// The maximum number of cached file descriptors.
   private static let fileLimit = 64
 
-  init(_ order: JobOrder, folder: OutputFolder, token: UInt64, on reactor: Reactor) {
+  init(_ spec: JobSpec, folder: OutputFolder, token: UInt64, on reactor: Reactor) {
     self.reactor = reactor
     self.folder = folder
     self.token = token
     inputs = Dictionary(
-      order.splits.flatMap(\.segments).map { (Array($0.path.utf8), $0.identity) }
+      spec.splits.flatMap(\.segments).map { (Array($0.path.utf8), $0.identity) }
     ) { first, _ in first }
-    job = order.id
-    partitions = order.setup.partitions
-    syncs = order.setup.syncs
+    job = spec.id
+    partitions = spec.setup.partitions
+    syncs = spec.setup.syncs
   }
 
   deinit { for file in files.values { close(file) } }
@@ -72,8 +73,8 @@ final class JobHome: Endpoint {
   // MARK: Input
 
   private func answer(_ request: Frame, _ connection: ConnectionID) throws {
-    var reader = PayloadReader(request.payload)
-    let path = try reader.text()
+    var reader = ByteReader(request.payload.rawSpan)
+    let path = try reader.readString()
     let (offset, count) = (Int(clamping: request.extra), request.partition)
     guard let identity = inputs[Array(path.utf8)], count <= DataFrame.pieceBytes else {
       throw refusal
@@ -104,7 +105,7 @@ final class JobHome: Endpoint {
   private func open(_ path: String, _ identity: FileIdentity) throws -> Int32 {
     let name = Array(path.utf8)
     if let file = files[name] { return file }
-    if files.count >= JobHome.fileLimit {
+    if files.count >= DriverServer.fileLimit {
       for file in files.values { close(file) }
       files = [:]
     }
@@ -176,7 +177,7 @@ final class JobHome: Endpoint {
   private func fail(
     _ connection: ConnectionID, _ error: any Error, _ fill: (inout Frame) -> Void
   ) {
-    var frame = Frame(.homeFailed, job: job)
+    var frame = Frame(.driverFailed, job: job)
     fill(&frame)
     frame.payload = MapReduceError(wrapping: error).payload
     reactor.send(connection, frame)
