@@ -4,16 +4,17 @@
  *   multibulk   *2\r\n $3\r\n GET\r\n $3\r\n key\r\n       inline   GET "key"\r\n
  *                       ^^^         ^^^  arguments point here
  *
- * In place: a request is accepted whole, or it is said how many bytes to wait for. Inside a bulk
- * that is the end of the bulk, and every argument still to come adds the six bytes of the shortest
- * one ("$0\r\n\r\n"). Only in the last argument's length line any byte may be the one that was
- * missing; so a length line has to end within 32 bytes.
+ * It parses in place, and either accepts a whole request or says how many bytes to wait for. Inside
+ * a bulk that is the end of the bulk, plus six bytes for each argument still to come, which is the
+ * shortest one ("$0\r\n\r\n"). Only in the last argument's length line can any byte complete the
+ * request, so a length line must end within 32 bytes.
  *
- * How far an incomplete request was read is all that its connection keeps. When all is there, its
- * arguments are read once more, to say where they lie. So each length line is read twice, in
- * however many pieces a request comes: 20,000 values of 10 kB would else be begun 6000 times.
+ * A connection keeps only how far an incomplete request was parsed. Once it is complete, its
+ * arguments are parsed again to record their offsets. So each length line is read twice, in however
+ * many pieces the request arrives; otherwise one with 20,000 values of 10 kB would be restarted
+ * 6000 times.
  *
- * Like Redis it trusts the two bytes behind a line and behind a bulk to be CRLF and skips them: the
+ * Like Redis it trusts the two bytes after a line and after a bulk to be CRLF and skips them: the
  * lengths alone frame a request.
  *
  * Invariants: no byte at or beyond `bytes + length` is read; an argument lies wholly inside the
@@ -61,7 +62,7 @@ static line_status find_end(
   return window == LENGTH_LINE ? LINE_LONG : LINE_INCOMPLETE;
 }
 
-/* Any line, by the letter. */
+/* The general case: any length line. */
 static line_status read_any_length(
     const uint8_t *bytes, size_t length, size_t *position, int64_t *value) {
   const size_t start = *position;
@@ -75,8 +76,8 @@ static line_status read_any_length(
   return LINE_OK;
 }
 
-/* Reads the number on the line at `*position`, one past its mark, and moves behind its CRLF.
- * Numbers of one to four digits, which is nearly all of them, are read here and in line. */
+/* Reads the number on the line at `*position`, one past its mark, and moves after its CRLF. Numbers
+ * of one to four digits, which is nearly all of them, are read here and in line. */
 static inline line_status read_length(
     const uint8_t *bytes, size_t length, size_t *position, int64_t *value) {
   const uint8_t *p = bytes + *position;
@@ -192,7 +193,7 @@ static int hex_digit(uint8_t byte) {
   return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
-/* Decodes the escape behind a backslash at `*at`, as redis-cli and Redis write them. */
+/* Decodes the escape after a backslash at `*at`, as redis-cli and Redis write them. */
 static uint8_t unescape(const uint8_t *line, size_t length, size_t *at) {
   const uint8_t byte = line[*at];
   if (byte == 'x' && *at + 2 < length) {

@@ -3,7 +3,7 @@
  * compute the same owner.
  *
  * CRC-16/XMODEM: polynomial 0x1021, initial value 0, no reflection, no final xor; the check value
- * of "123456789" is 0x31c3. When a key holds a '{' and a '}' behind it with at least one byte
+ * of "123456789" is 0x31c3. When a key holds a '{' and a '}' after it with at least one byte
  * between, only the bytes between the first '{' and the first '}' after it are hashed.
  */
 #include "CCycladesRESP.h"

@@ -1,26 +1,26 @@
-// Compiling, which a script pays for as it does for running.
+// Charges a script for being compiled.
 //
-// Lua's compiler goes over a text once, but for two things that may be made to take minutes:
-//   - `and`, `or`, `break` and `elseif` are jumps whose end is not known yet. Those with the same
-//     end are a list, which is walked to its end for each that is added.
-//   - A name is looked for among the locals of the function that it is in, up to 200, and then of
-//     each function around that one.
-// So the square of the number of these words is paid for, and what is deep within functions. What
-// constants have in common is paid for in interning.c and tables.c.
+// Lua's compiler makes one pass over the source, but two things can be made to take minutes:
+//   - `and`, `or`, `break` and `elseif` emit jumps whose target is not known yet. Jumps to the same
+//     target form a list, which is walked to its end for each one added.
+//   - A name is looked up among the locals of its function, up to 200, and then among those of each
+//     enclosing function.
+// So the charge includes the square of the number of these keywords, and the nesting depth of
+// functions. Hash collisions between constants are charged in interning.c and tables.c.
 
 #ifdef CYCLADES_SCRIPTS
 
 #include "internal.h"
 
 enum {
-  // Jumps that are passed in the time of a step.
+  // Jumps walked per step.
   STEP_JUMPS = 8,
-  // What the compiler is given at a time, as it tells only then how deep it is.
+  // The bytes given to the compiler at a time. Its depth is only visible when it asks for more.
   PIECE_BYTES = 128,
-  // Bytes that are compiled in the time of a step, in functions that are as deep as usual.
+  // Bytes compiled per step, up to the usual nesting depth.
   COMPILED_BYTES = 8,
   USUAL_DEPTH = 3,
-  // Steps for a byte that is deeper, for each function around it.
+  // Steps per byte and enclosing function, beyond that depth.
   DEEP_STEPS = 6,
 };
 
@@ -42,7 +42,7 @@ static bool is_jump(const uint8_t *word, size_t length) {
   return false;
 }
 
-// Those in comments and texts as well.
+// Also counts the keywords in comments and strings.
 static uint64_t count_jumps(cyc_script_bytes text) {
   uint64_t count = 0;
   for (size_t i = 0, start; i < text.length; i++) {
@@ -52,14 +52,14 @@ static uint64_t count_jumps(cyc_script_bytes text) {
   return count;
 }
 
-// Gives the compiler the next piece, which is paid for. There are two values on the stack for each
-// function that it is in.
+// Gives the compiler the next piece, and charges for it. The stack has two values for each function
+// that the compiler is in.
 static const char *read_piece(lua_State *L, void *context, size_t *length) {
   source *s = context;
   uint64_t depth = (uint64_t)(lua_gettop(L) - s->first) / 2;
   const char *piece = (const char *)s->rest.start;
   *length = s->rest.length < PIECE_BYTES ? s->rest.length : PIECE_BYTES;
-  // In front of the first one.
+  // Depth 0 is before the first piece.
   uint64_t jumps = depth == 0 ? count_jumps(s->rest) : 0;
   cyc_script_spend(L, jumps * jumps / (2 * STEP_JUMPS));
   bool is_deep = depth > USUAL_DEPTH;

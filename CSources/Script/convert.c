@@ -26,7 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-// Tables in tables, as deep as any real reply and as a C stack bears.
+// The nesting limit of tables: enough for any real reply, and safe for the C stack.
 enum { DEPTH = 1000, VALUE_STEPS = 30 };
 
 // --------------------------------------------------------------------------------- from a reply
@@ -133,7 +133,7 @@ static void append_null(lua_State *L, cyc_script_buffer *reply) {
   cyc_script_append_text(reply, run_of(L)->script->resp3 ? "_\r\n" : "$-1\r\n");
 }
 
-// Appends a field of the table on top, if it is a text, as a line.
+// Appends a field of the table on top as a line, if it is a string.
 static bool append_field(lua_State *L, cyc_script_buffer *reply, const char *name, char mark) {
   lua_pushstring(L, name);
   lua_rawget(L, -2);
@@ -147,7 +147,7 @@ static bool append_field(lua_State *L, cyc_script_buffer *reply, const char *nam
   return text != NULL;
 }
 
-// As an integer; what has no place in one becomes the least, as on processors that Redis runs on.
+// Truncates to an integer. A number out of range becomes the least integer, as on x86.
 static long long whole(lua_Number number) {
   bool fits = number > -0x1p63 && number < 0x1p63;
   return fits ? (long long)number : INT64_MIN;
@@ -156,14 +156,14 @@ static long long whole(lua_Number number) {
 static void take(lua_State *L, cyc_script_buffer *reply, int depth);
 
 static void append_text(lua_State *L, cyc_script_buffer *reply, const char *text, size_t length) {
-  // A table may have the same text a million times.
+  // A table may hold the same string a million times.
   cyc_script_spend_bytes(L, length);
   append_number(reply, '$', (long long)length);
   cyc_script_append(reply, text, length);
   cyc_script_append_text(reply, "\r\n");
 }
 
-// A map, of which the keys count as well, or a set, which is the keys of a table.
+// Appends the table on top as a map, or its keys as a set.
 static void take_keys(lua_State *L, cyc_script_buffer *reply, int depth, bool is_map) {
   long long count = 0;
   for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) count++;
@@ -184,7 +184,7 @@ static void take_keys(lua_State *L, cyc_script_buffer *reply, int depth, bool is
   }
 }
 
-// Appends the table on top as what it says it is; false when it says nothing.
+// Appends the table on top if it has a RESP3 type field; false if it has none.
 static bool take_typed(lua_State *L, cyc_script_buffer *reply, int depth) {
   static const char *const names[] = {
     "double", "map", "set", "big_number", "verbatim_string", NULL,

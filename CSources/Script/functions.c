@@ -1,14 +1,14 @@
-// Libraries of functions, which FUNCTION LOAD keeps and FCALL calls.
+// Function libraries, which FUNCTION LOAD stores and FCALL calls.
 //
-// A call loads the library anew, in a state as if it were new, and then calls the function. So what
-// one call leaves in the library's variables no other sees: replicas that began at different times
-// would not agree on it.
+// Each call loads the library again, in a fresh state, and then calls the function. So no call sees
+// what another left in the library's variables: replicas that started at different times would
+// disagree on that.
 //
 //   registry [ "functions" ]  name -> { function, flags, description }
 //
-// The library's globals are an empty table, which passes on to another one. While it is loaded,
-// that one has nothing but `redis.register_function` and a few constants; afterwards it is that of
-// all scripts.
+// The library's globals are an empty table that forwards to another. While the library loads, that
+// one has only `redis.register_function` and a few constants; afterwards it is the globals of all
+// scripts.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -18,10 +18,10 @@
 
 static const char registry_key[] = "functions";
 
-// What is kept of a function, by its place.
+// The indices in a function's registry entry.
 enum { CALLBACK = 1, FLAGS, DESCRIPTION };
 
-// Steps to load a library that is to be kept: many may be in one entry of the log.
+// The step limit for loading a library. It is low because one log entry may load many.
 enum { LOADING_STEPS = 1000 * 1000 };
 
 // --------------------------------------------------------------------------------------- flags
@@ -52,7 +52,7 @@ static bool is_name(const char *text, size_t length) {
   return length > 0 && strspn(text, allowed) == length;
 }
 
-// Keeps a function: name, callback, flags and description are the four values on top.
+// Registers a function: name, callback, flags and description are the four values on top.
 static int keep(lua_State *L) {
   size_t length;
   cyc_script_pay_to_read(L, -4);
@@ -77,7 +77,7 @@ static int keep(lua_State *L) {
   return 0;
 }
 
-// Pushes the flags that the list on top has names of.
+// Pushes the bits of the flags that the list on top names.
 static void push_flags(lua_State *L) {
   uint32_t flags = 0;
   int count = (int)lua_objlen(L, -1);
@@ -243,7 +243,8 @@ static int read_library(lua_State *L) {
   }
   if (code != 0) {
     if (lua_istable(L, -1)) lua_getfield(L, -1, "err");
-    // It is a text: while a library is loaded, it finds no `error` to raise anything else.
+    // The error is a string: a loading library has no `error` function with which to raise anything
+    // else.
     const char *why = run_of(L)->spent ? "FUNCTION LOAD timeout" : lua_tostring(L, -1);
     snprintf(given->error, CYC_SCRIPT_ERROR_BYTES, "%s%s", refusal, why);
     return 0;

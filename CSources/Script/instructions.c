@@ -1,23 +1,23 @@
-// What instructions cost of which a single one may take long.
+// Charges for instructions, a few of which can be slow.
 //
-// An instruction takes a few nanoseconds, unless it compares long texts, or hands on as many values
-// as a call may have: `f(...)`, `return 1, g()`. Neither asks for memory. But the one takes a text
-// that is long, and the other a stack that is long. From the first of these on the hook is called
-// in front of every instruction, looks at what that one is about to do, and has the script pay.
+// An instruction takes a few nanoseconds, unless it compares long strings or passes on a variable
+// number of values: `f(...)`, `return 1, g()`. Neither allocates, but the first needs a long string
+// and the second a large stack. Once either exists, the hook runs before every instruction, decodes
+// it, and charges for its work.
 //
-// Lua tells a hook the line and not the instruction, nor what constants a function has. That is
-// read where layout.h says that it is.
+// Lua gives a hook the line, but neither the instruction nor the function's constants. They are
+// read through the structs of layout.h.
 
 #ifdef CYCLADES_SCRIPTS
 
 #include "layout.h"
 
 enum {
-  // Instructions between two calls of the hook as long as it need not look at each.
+  // Instructions between two calls of the hook, until it has to inspect each.
   PORTION = 1000,
-  // Bytes of a text that a function in C goes through one by one in the time of a step.
+  // Bytes per step of a string that a C function reads one by one.
   READ_BYTES = 16,
-  // Values that are handed on in the time of a step.
+  // Values passed on per step.
   STEP_VALUES = 8,
 };
 
@@ -32,14 +32,14 @@ enum {
   REST = 37,  // `...`
 };
 
-// The first operand that is a constant and not a register.
+// Operands from this value on are constants, not registers.
 enum { CONSTANT = 256 };
 
 typedef struct instruction {
   uint32_t operation, a, b, c;
 } instruction;
 
-// In a hook: the one that comes next.
+// In a hook: the instruction that is about to execute.
 static instruction upcoming(lua_State *L) {
   uint32_t word = thread_of(L)->next_instruction[-1];
   return (instruction){word & 0x3f, word >> 6 & 0xff, word >> 23, word >> 14 & 0x1ff};
@@ -55,7 +55,7 @@ static size_t constant_length(lua_State *L, lua_Debug *here, uint32_t index) {
 
 static size_t length_of(lua_State *L, lua_Debug *here, uint32_t operand) {
   if (operand >= CONSTANT) {
-    // It is no longer than the script, and most are short.
+    // A constant is no longer than the script, and most scripts are short.
     bool may_be_long = run_of(L)->script->text.length >= CYC_SCRIPT_LONG_TEXT;
     return may_be_long ? constant_length(L, here, operand - CONSTANT) : 0;
   }
@@ -72,14 +72,14 @@ static void on_instruction(lua_State *L, lua_Debug *here) {
     case LESS_OR_EQUAL:
       steps += (length_of(L, here, i.b) + length_of(L, here, i.c)) / STEP_BYTES;
       break;
-    // Without a number in `b` they take all values up to the top of the stack.
+    // With `b` = 0 these take all values up to the top of the stack.
     case CALL:
     case TAIL_CALL:
     case RETURN:
     case FILL:
       if (i.b == 0) steps += (uint64_t)(t->top - t->base - i.a) / STEP_VALUES;
       break;
-    // And this one, all that the function was given beyond what has a name.
+    // With `b` = 0 this copies all variable arguments.
     case REST:
       if (i.b == 0) steps += (uint64_t)(t->base - t->call->function) / STEP_VALUES;
       break;

@@ -1,11 +1,11 @@
-// How Lua keeps its texts: each once, found by a hash. This file takes the place of Lua's own.
+// String interning. Replaces Lua's lstring.c: when Lua is linked from its static archive, it gets
+// these three functions from here.
 //
-// Lua 5.1 hashes every n-th byte of a text of 32 or more. Documents that differ in a number are
-// alike in most bytes, so thousands of them would be one chain, and each new one would be compared
-// with all others. Redis changed that in the Lua that it brings along. We take the one that systems
-// have: linked from its archive, it gets these three functions from here.
+// Lua 5.1 hashes only every n-th byte of a string of 32 bytes or more. Documents that differ in one
+// number would then share a chain by the thousand, and each new one would be compared with all the
+// others. Redis patches that in its bundled Lua; Cyclades uses the system's.
 //
-// Chains can still be made long, on purpose. So a script pays for what is looked at.
+// Collisions can still be made on purpose, so a script is charged for the chain entries it visits.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -15,23 +15,23 @@
 #include <xxhash.h>
 
 enum {
-  // A phase in which chains must stay.
+  // The collector's phase in which the chains must not be rearranged (lgc.h).
   SWEEPING_TEXTS = 2,
-  // Lua hashes shorter texts as a whole.
+  // Lua hashes all bytes of shorter strings.
   PARTLY_HASHED = 32,
-  // So many texts are looked at for nothing. Where there are more, each may have to come from
-  // memory, in the time of some steps.
+  // This many chain entries are free. In a longer chain each may be a cache miss, which takes
+  // several steps.
   FREE_LOOKS = 4,
   LOOK_STEPS = 4,
-  // Of a number that becomes a text: its bytes at most, and the steps that takes.
+  // The longest string that a number converts to, and the steps for the conversion.
   NUMBER_BYTES = 24,
   NUMBER_STEPS = 10,
 };
 
-// Lua's own; raises an error.
+// Defined by Lua; raises an error.
 void *luaM_toobig(lua_State *L);
 
-// What Lua calls.
+// Called by Lua.
 void luaS_resize(lua_State *L, int chain_count);
 userdata *luaS_newudata(lua_State *L, size_t length, void *environment);
 
@@ -39,20 +39,20 @@ static common *common_of(lua_State *L) { return thread_of(L)->common; }
 
 static uint32_t hash_of(const char *bytes, size_t length) {
   if (length >= PARTLY_HASHED) return (uint32_t)XXH3_64bits(bytes, length);
-  // As Lua does it, so that tables with short keys are walked as everywhere.
+  // Lua's own hash, so that tables with short keys iterate in the usual order.
   uint32_t hash = (uint32_t)length;
   for (size_t i = length; i > 0; i--) hash ^= (hash << 5) + (hash >> 2) + (uint8_t)bytes[i - 1];
   return hash;
 }
 
-// Whether Lua has most likely just written a number.
+// Whether Lua has most likely just formatted a number.
 static bool may_be_number(const char *bytes, size_t length) {
   if (length == 0 || length > NUMBER_BYTES) return false;
   return bytes[0] <= '9' && bytes[length - 1] >= '0' && bytes[length - 1] <= '9';
 }
 
-// Pays for a text that has been put together, and is looked for. It may be there already: then it
-// takes no memory that would be paid for.
+// Charges for building and looking up a string. If it is interned already, no allocation would
+// charge for it.
 static void pay(lua_State *L, const char *bytes, size_t length, uint64_t looks) {
   uint64_t steps = length / STEP_BYTES;
   if (looks > FREE_LOOKS) steps += looks * LOOK_STEPS;
@@ -96,7 +96,7 @@ text *luaS_newlstr(lua_State *L, const char *bytes, size_t length) {
   for (; t && !has(t, hash, bytes, length); t = t->next) looks++;
   pay(L, bytes, length, looks);
   if (t) {
-    // It may be about to be swept.
+    // Resurrect a string that is about to be swept.
     if (t->marked & (all->white ^ WHITE) & WHITE) t->marked ^= WHITE;
     return t;
   }

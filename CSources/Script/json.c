@@ -1,27 +1,27 @@
-// cjson: values of Lua as JSON and back, by lua-cjson 2.1.0.
+// cjson, from lua-cjson 2.1.0. Replaces its strbuf.c.
 //
-// That library puts its texts together in memory of its own, and loses it when a script ends within
-// it. So the functions that it has for that are replaced by those here: they take the memory from
-// Lua, where it counts against the budget and is gone at the end of the run.
+// That library builds strings with malloc, and leaks them when a script ends inside it. The
+// functions here allocate from Lua instead, so the memory counts against the budget and is freed at
+// the end of the run.
 
 #ifdef CYCLADES_SCRIPTS
 
 #include "internal.h"
 
 enum {
-  // Steps that a value costs which becomes JSON.
+  // Steps per encoded value.
   VALUE_STEPS = 20,
-  // Bytes of JSON that are read, or written, in the time of a step.
+  // Bytes of JSON read or written per step.
   READ_BYTES = 4,
-  // Tables in tables, of which cjson makes JSON.
+  // The nesting limit of encoded tables.
   JSON_DEPTH = 1000,
-  // Room of a text that nothing is known of.
+  // The initial size of a buffer without a size hint.
   FIRST_ROOM = 1024,
 };
 
 // -------------------------------------------------------------------------------- texts of cjson
 
-// As it is laid out there, where bytes are added without a call as long as there is room.
+// As in cjson's strbuf.h, whose inline functions append directly while there is room.
 typedef struct json_text {
   char *bytes;
   int room, length;
@@ -30,7 +30,7 @@ typedef struct json_text {
   int unused[2];
 } json_text;
 
-// What cjson calls.
+// Called by cjson.
 void strbuf_init(json_text *t, int length);
 json_text *strbuf_new(int length);
 void strbuf_free(json_text *t);
@@ -60,7 +60,7 @@ void strbuf_free(json_text *t) {
   if (t->is_own) allocate(t, sizeof *t, 0);
 }
 
-// There is always room for a zero as well.
+// Always leaves room for a terminating NUL.
 void strbuf_resize(json_text *t, int length) {
   int more = t->room + t->room / 2;
   int room = length >= more ? length + 1 : more;
@@ -78,12 +78,12 @@ void strbuf_append_string(json_text *t, const char *bytes) {
 // ------------------------------------------------------------------------------------ functions
 
 static void pay_for_text(lua_State *L, int index) {
-  // Of a number, lua_objlen would make a text.
+  // lua_objlen would convert a number to a string.
   size_t length = lua_type(L, index) == LUA_TSTRING ? lua_objlen(L, index) : 0;
   cyc_script_spend(L, length / READ_BYTES);
 }
 
-// Pays for every value that the one on top of the stack is made of, as often as it is in there.
+// Charges for every value inside the one on top of the stack, once per occurrence.
 static void pay_for_value(lua_State *L, int depth) {
   cyc_script_spend(L, VALUE_STEPS);
   pay_for_text(L, -1);
@@ -107,7 +107,7 @@ static int decode(lua_State *L) {
   return cyc_script_go_on(L);
 }
 
-// JSON is no deeper than is paid for.
+// The depth limit must not exceed the depth that is charged for.
 static int limit_depth(lua_State *L) {
   if (!lua_isnoneornil(L, 1) && luaL_checkint(L, 1) > JSON_DEPTH) {
     return luaL_argerror(L, 1, "expected integer between 1 and 1000");
@@ -116,7 +116,8 @@ static int limit_depth(lua_State *L) {
 }
 
 int cyc_script_open_json(lua_State *L) {
-  // What makes a module without our wrappers, and what lets one value have a billion nulls in JSON.
+  // `new` would make a module without the wrappers, and sparse arrays let one value encode as a
+  // billion nulls.
   static const char *const left_out[] = {"new", "encode_sparse_array"};
   lua_pushcfunction(L, luaopen_cjson);
   lua_call(L, 0, 1);

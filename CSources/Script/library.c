@@ -1,10 +1,10 @@
-// What a script finds: `redis`, and of Lua's own libraries what does the same on every replica and
-// comes to an end.
+// The globals of a script: `redis`, and those of Lua's standard libraries that are deterministic
+// and terminate.
 //
-// Left out are files, processes, clocks, modules, coroutines, the collector, and the loading of
-// further code. Written anew are functions that may take long (string.rep, table.insert and
-// others) or would differ (tostring of a table shows its address, math.random goes on where
-// another script ended). Those that merely have to be paid for have a wrapper that does so.
+// Files, processes, clocks, modules, coroutines, the collector and the loading of further code are
+// removed. Functions that could be slow (string.rep, table.insert and others) or nondeterministic
+// (tostring shows a table's address; math.random continues from the last script) are reimplemented.
+// Those that only need to be charged for have a wrapper.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -15,24 +15,24 @@
 #include <string.h>
 
 enum {
-  // Steps that a command costs at least, beside one for each of its words.
+  // The base cost of a command, plus one step per argument.
   COMMAND_STEPS = 250,
-  // Steps that an error costs which a script catches: it has a message.
+  // The cost of a caught error, which builds a message.
   ERROR_STEPS = 20,
-  // Steps that a hash costs at least.
+  // The base cost of a SHA-1.
   HASH_STEPS = 50,
-  // Steps that a remainder costs: it is found digit by digit.
+  // The cost of fmod, which works digit by digit.
   REMAINDER_STEPS = 30,
-  // Bytes that a function puts together one by one in the time of a step.
+  // Bytes that a function builds one by one per step.
   WRITTEN_BYTES = 16,
-  // The same for numbers with a format.
+  // The same for string.format.
   FORMATTED_BYTES = 2,
 };
 
 // ---------------------------------------------------------------------------------- basic library
 
-// As Lua's, but a script that has used up its budget ends here, too. Of an error that is a table,
-// as those of redis.call are, the script gets the text.
+// As Lua's pcall, except that it cannot catch an exhausted budget. For an error that is a table, as
+// those of redis.call are, it returns the message.
 static int protected_call(lua_State *L) {
   luaL_checkany(L, 1);
   int code = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0);
@@ -56,9 +56,8 @@ static int protected_call(lua_State *L) {
   return 2;
 }
 
-// Stands before the handler of `xpcall`. When the steps are used up, Lua calls it from within the
-// hook that counts them, which is not called again meanwhile: a handler of the script's would have
-// no end.
+// Wraps the handler of `xpcall`. When the steps run out, Lua calls the handler from inside the
+// counting hook, which is disabled meanwhile, so a script's handler could run forever.
 static int handle(lua_State *L) {
   if (run_of(L)->spent) return 1;
   lua_pushvalue(L, lua_upvalueindex(1));
@@ -106,7 +105,7 @@ void cyc_script_wrap(lua_State *L, const char *name, lua_CFunction wrapper) {
 
 int cyc_script_go_on(lua_State *L) { return lua_tocfunction(L, lua_upvalueindex(2))(L); }
 
-// For functions that go through all that they are given, and texts byte by byte.
+// Wraps functions that read all their arguments, and strings byte by byte.
 static int pay_for_all(lua_State *L) {
   int count = lua_gettop(L);
   cyc_script_spend(L, (uint64_t)count);
@@ -122,14 +121,14 @@ static int format(lua_State *L) {
   return count;
 }
 
-// string.byte(text, first, last)
+// string.byte(s, first, last)
 static int byte(lua_State *L) {
   int count = cyc_script_go_on(L);
   cyc_script_spend(L, (uint64_t)count);
   return count;
 }
 
-// Has all functions of the table on top paid for.
+// Wraps every function of the table on top, to charge for it.
 static void wrap_all(lua_State *L) {
   lua_pushnil(L);
   while (lua_next(L, -2)) {
@@ -144,7 +143,7 @@ static void wrap_all(lua_State *L) {
 
 static int unpack(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
-  // Lua's own check of how many there are overflows.
+  // Lua's own check of the count overflows.
   int64_t first = luaL_optint(L, 2, 1);
   int64_t last = lua_isnoneornil(L, 3) ? (int64_t)lua_objlen(L, 1) : luaL_checkint(L, 3);
   if (last - first >= LUAI_MAXCSTACK) return luaL_error(L, "too many results to unpack");
@@ -206,8 +205,8 @@ static void forget(lua_State *L, const char *const *names) {
   }
 }
 
-// bit.tohex(number, digits): eight are the most, and the least integer has no opposite
-// (CVE-2024-31449).
+// bit.tohex(number, digits), with digits clamped to 8: the library negates it, which overflows for
+// the least integer (CVE-2024-31449).
 static int to_hex(lua_State *L) {
   if (lua_isnumber(L, 2)) {
     lua_Number digits = lua_tonumber(L, 2);
@@ -220,7 +219,7 @@ static int to_hex(lua_State *L) {
 static int open_bits(lua_State *L) {
   lua_pushcfunction(L, luaopen_bit);
   lua_call(L, 0, 1);
-  // `to_hex` takes the place of the wrapper, and calls the library's own.
+  // `to_hex` replaces the wrapper, and calls the library's function.
   lua_getfield(L, -1, "tohex");
   lua_insert(L, -2);
   wrap_all(L);
@@ -242,14 +241,14 @@ int cyc_script_fail(lua_State *L, bool raises, const char *text) {
 }
 
 bool cyc_script_pay(cyc_script_answer *answer, uint64_t steps) {
-  // Some are left for what it answers.
+  // Some steps must remain to convert the reply.
   bool is_paid = steps + COMMAND_STEPS < answer->steps;
   answer->steps = is_paid ? answer->steps - steps : 0;
   return is_paid;
 }
 
-// A text is kept once by Lua and once more when it is returned; an element, of few bytes, takes
-// about 60 there, and 50 steps.
+// A string is stored once by Lua and once more when it is returned. A small element takes about 60
+// bytes, and 50 steps.
 size_t cyc_script_room(const cyc_script_answer *answer) {
   size_t room = answer->memory / 2, steps = answer->steps + answer->steps / 4;
   return room < steps ? room : steps;
@@ -271,7 +270,7 @@ static int carry_out(lua_State *L, bool raises) {
   size_t length = 0;
   for (int i = 1; i <= count; i++) {
     if (lua_type(L, i) == LUA_TNUMBER) {
-      // With more digits than Lua's own.
+      // More digits than Lua's own conversion gives.
       char digits[64];
       snprintf(digits, sizeof digits, "%.17g", lua_tonumber(L, i));
       lua_pushstring(L, digits);
@@ -286,7 +285,7 @@ static int carry_out(lua_State *L, bool raises) {
   size_t room = run->memory;
   cyc_script_spend_bytes(L, length);
   run->memory = room;
-  // Before the command: a script that ended behind it would lose what it has just taken.
+  // Charge before the command: a script that ended right after a pop would lose the element.
   cyc_script_spend(L, COMMAND_STEPS + (uint64_t)count);
   run->answer.steps = run->steps;
   run->answer.memory = run->memory;
@@ -294,7 +293,7 @@ static int carry_out(lua_State *L, bool raises) {
                     &run->answer);
   run->steps = run->answer.steps;
   cyc_script_spend(L, run->answer.length / 16);
-  // There may be as many arguments as a stack has room for.
+  // The arguments may fill the whole stack.
   lua_settop(L, 0);
   bool is_error = cyc_script_push_reply(L, &run->answer);
   return is_error && raises ? lua_error(L) : 1;
@@ -314,7 +313,7 @@ static int status_reply(lua_State *L) {
   return 1;
 }
 
-// An error without a code, that is, of one word, gets one.
+// A message of a single word has no error code, and gets ERR.
 static int error_reply(lua_State *L) {
   if (lua_gettop(L) != 1 || lua_type(L, 1) != LUA_TSTRING) {
     return cyc_script_fail(L, false, "ERR wrong number or type of arguments");
@@ -350,7 +349,8 @@ static int set_resp(lua_State *L) {
   return 0;
 }
 
-// Says yes to what is so anyway, and writes no log: each replica would.
+// Stands in for redis.log, replicate_commands and set_repl. It logs nothing, because every replica
+// would.
 static int agree(lua_State *L) {
   lua_pushboolean(L, true);
   return 1;
@@ -410,7 +410,7 @@ void cyc_script_seal(lua_State *L, lua_CFunction missing) {
   lua_setmetatable(L, -2);
 }
 
-// Opens what few scripts use when one does, and tells of names that are wrong.
+// Opens a rarely used library on first use, and raises an error for any other unknown global.
 static int missing_global(lua_State *L) {
   const char *name = lua_tostring(L, 2);
   static const luaL_Reg libraries[] = {
@@ -424,8 +424,8 @@ static int missing_global(lua_State *L) {
   while (library->name && (!name || strcmp(name, library->name) != 0)) library++;
   lua_CFunction open = library->func;
   if (!open) return cyc_script_no_such_name(L);
-  // Libraries make globals of themselves, which `no_new_name` refuses.
-  // A script may have taken that away, and called this by itself.
+  // Libraries register themselves as globals, which `no_new_name` refuses. A script may have
+  // removed the metatable and called this function directly.
   if (!lua_getmetatable(L, LUA_GLOBALSINDEX)) lua_pushnil(L);
   lua_pushnil(L);
   lua_setmetatable(L, LUA_GLOBALSINDEX);

@@ -1,16 +1,16 @@
-// Lua's functions for lists: those of `table`.
+// The `table` library, with charges.
 //
-// Lua's own would go through a list, and call functions in C for its items, as often as a script
-// says, unpaid. `sort` does what Lua's does, comparison by comparison: functions that say of two
-// items that neither comes first show in which order it looks at them. For some lists it takes the
-// square of their length, and so it has to be paid for as it goes on.
+// Lua's own functions would loop over a list, and call C functions for its items, without any
+// charge. `sort` makes the same comparisons in the same order as Lua's, because that order is
+// visible when items compare as equal. It is quadratic for some inputs, so it is charged as it
+// runs.
 
 #ifdef CYCLADES_SCRIPTS
 
 #include "internal.h"
 
 enum {
-  // Steps that an item costs which makes room for another.
+  // Steps per item that is shifted.
   ITEM_STEPS = 5,
 };
 
@@ -93,11 +93,11 @@ static int remove_item(lua_State *L) {
 
 // ------------------------------------------------------------------------------------- sorting
 
-// Whether the item at place `a` of the stack comes before that at `b`. The script's own function
-// for that is at place 2, if it has one.
+// Whether the item at stack index `a` sorts before that at `b`. The script's comparator, if any, is
+// at index 2.
 static bool comes_before(lua_State *L, int a, int b) {
   if (lua_isnil(L, 2)) {
-    // Of a number, lua_objlen would make a text.
+    // lua_objlen would convert a number to a string.
     if (lua_type(L, a) == LUA_TSTRING) cyc_script_spend(L, lua_objlen(L, a) / STEP_BYTES);
     return lua_lessthan(L, a, b);
   }
@@ -110,20 +110,20 @@ static bool comes_before(lua_State *L, int a, int b) {
   return is_before;
 }
 
-// Pushes two items; the place of the first one.
+// Pushes two items; returns the stack index of the first.
 static int push_items(lua_State *L, int i, int j) {
   lua_rawgeti(L, 1, i);
   lua_rawgeti(L, 1, j);
   return lua_gettop(L) - 1;
 }
 
-// Pops the two on top into places `i` and `j`, the upper one into `i`.
+// Pops the two values on top into list positions `i` and `j`, the upper one into `i`.
 static void put_items(lua_State *L, int i, int j) {
   lua_rawseti(L, 1, i);
   lua_rawseti(L, 1, j);
 }
 
-// Has two items change places when the one at `j` comes before that at `i`.
+// Swaps two items if the one at `j` sorts before that at `i`.
 static void put_in_order(lua_State *L, int i, int j) {
   int at = push_items(L, i, j);
   if (comes_before(L, at + 1, at)) {
@@ -133,9 +133,9 @@ static void put_in_order(lua_State *L, int i, int j) {
   }
 }
 
-// Puts what comes before the item at `last - 1` on its left, what comes behind it on its right, and
-// itself in between; returns where that is. Those at `first` and `last` are on their sides already,
-// and stop the search, unless the script's function contradicts itself.
+// Partitions around the pivot at `last - 1`, and returns the pivot's final position. The items at
+// `first` and `last` are on their sides already and act as sentinels, unless the comparator is
+// inconsistent.
 static int divide(lua_State *L, int first, int last) {
   int i = first, j = last - 1;
   cyc_script_spend(L, (uint64_t)(last - first));
@@ -175,7 +175,7 @@ static void sort_between(lua_State *L, int first, int last) {
     push_items(L, middle, last - 1);
     put_items(L, middle, last - 1);
     middle = divide(L, first, last);
-    // The shorter side first: so the stack does not grow with the list.
+    // Recurse into the shorter side, so that the stack stays logarithmic.
     if (middle - first < last - middle) {
       sort_between(L, first, middle - 1);
       first = middle + 1;

@@ -1,18 +1,16 @@
-// Memory of scripts, and states that need not be made anew.
+// The memory of scripts: an arena with a reusable Lua state.
 //
-// To make a Lua state and fill its library takes ten times as long as a short script. So that is
-// done once, in an arena, and remembered byte for byte; in front of each run the arena is put back
-// to what it was then:
+// Creating a Lua state and its libraries takes ten times as long as a short script. So it is done
+// once per arena and saved as an image, which is copied back after each run:
 //
-//   arena   [ state, library | image: the same again | what a run adds ........ | room ]
+//   arena   [ state, libraries | image: a copy of them | allocations of a run ...... | free ]
 //
-// Small blocks come out of the arena, by size, and go back to lists; larger ones from malloc. Those
-// are on a list as well: a run may end anywhere, and frees nothing by itself.
+// Small blocks come from the arena, with a free list per size class. Large ones come from malloc
+// and are kept on a list, because a run may end anywhere without freeing anything.
 //
-// Addresses must show in nothing. But Lua walks a table whose keys are tables or functions in the
-// order of the lower halves of their addresses. So those are the same in every arena, which begins
-// where the lower half is zero. A run that fills it all, as it frees blocks of one size after the
-// other, ends as one that has no memory left.
+// Addresses must not affect any result, but Lua orders table keys that are tables or functions by
+// the low 32 bits of their addresses. Every arena therefore starts at a multiple of 4 GiB. A run
+// that fills the arena, by freeing blocks of one size class after another, ends as out of memory.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -26,14 +24,14 @@
 #include <sys/mman.h>
 
 enum {
-  // Of addresses; memory is only taken as it is used.
+  // Address space; pages are only committed as they are used.
   ARENA_BYTES = 256 << 20,
-  // What is kept of it for the next run.
+  // The part that stays resident between runs.
   KEPT_BYTES = 1 << 20,
-  // What the library takes, at most.
+  // The most that the libraries may take.
   LIBRARY_BYTES = 256 << 10,
   UNIT = 16,
-  // The largest block, in units, that comes out of the arena: a function with all it may refer to.
+  // The largest arena block, in units: a closure with the most upvalues.
   CLASSES = 33,
 };
 
@@ -46,7 +44,7 @@ typedef struct vacancy {
   struct vacancy *next;
 } vacancy;
 
-// What an image has to restore beside the bytes.
+// The allocator's state, which is restored together with the image.
 typedef struct arena_mark {
   size_t used;
   vacancy *vacant[CLASSES + 1];
@@ -71,7 +69,7 @@ static const size_t room = ARENA_BYTES - offsetof(arena, bytes);
 
 static size_t units_of(size_t size) { return (size + UNIT - 1) / UNIT; }
 
-// Of whole units, as within one a block may grow where it is.
+// Rounded up to whole units, because a block may grow in place within its last unit.
 static void *take_large(arena *a, size_t units) {
   large_block *block = malloc(sizeof *block + units * UNIT);
   assert(block);  // a replica that went on without would go its own way
@@ -80,7 +78,7 @@ static void *take_large(arena *a, size_t units) {
   return block + 1;
 }
 
-// NULL when a small block has no place in the arena.
+// NULL if a small block does not fit into the arena.
 static void *take(arena *a, size_t size) {
   size_t units = units_of(size);
   if (units <= CLASSES && a->mark.vacant[units]) {
@@ -109,7 +107,7 @@ static void give_back(arena *a, void *old, size_t size) {
   }
 }
 
-// Lua's allocator. What counts against the budget are the sizes that Lua asks for.
+// Lua's allocator. The budget is charged the sizes that Lua asks for.
 static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   arena *a = context;
   run_state *run = &a->run;
@@ -118,7 +116,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
       run->spent = cyc_script_too_large;
       return NULL;
     }
-    // A small block is soon one of many that the collector has to look at.
+    // Small blocks cost more per byte, because the collector has to visit each.
     uint64_t steps = size / (units_of(size) <= CLASSES ? UNIT : STEP_BYTES);
     run->steps -= steps < run->steps ? steps : run->steps;
     if (size >= CYC_SCRIPT_LONG_STACK && old && old == thread_of(run->state)->stack) {
@@ -132,7 +130,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
     return NULL;
   }
   run->memory += old_size - size;
-  // Lua counts on it that a block can become smaller.
+  // Lua relies on shrinking never failing.
   if (fits || (!block && size > 0)) return old;
   if (old && size > 0) memcpy(block, old, size < old_size ? size : old_size);
   if (old) give_back(a, old, old_size);
@@ -150,8 +148,8 @@ static arena *idle;
 
 static const int private = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
-// Address space for an arena, all zeros, at a multiple of 4 GiB. The place is asked for, not cut
-// out of a larger reservation, which a limit on the process' address space may not allow.
+// Maps zeroed address space for an arena, at a multiple of 4 GiB. It asks for that address
+// directly: carving it from a larger mapping could exceed a limit on the process' address space.
 static arena *reserve(void) {
   const uintptr_t step = (uintptr_t)1 << 32;
   const int access = PROT_READ | PROT_WRITE;

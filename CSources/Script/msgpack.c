@@ -1,12 +1,12 @@
-// cmsgpack: values of Lua as MessagePack and back, as in Redis.
+// cmsgpack: Lua values to MessagePack and back, as in Redis.
 //
 //   nil, booleans     1 byte
-//   numbers           the shortest integer; what is none: 4 bytes where they hold it all, or 8
-//   texts             as text, whatever bytes they are made of
-//   tables            an array where the keys are 1, 2, 3..., else a map; nil below 16 levels
+//   numbers           the shortest integer; otherwise a float if that is exact, or a double
+//   strings           str, whatever their bytes
+//   tables            an array if the keys are 1, 2, 3..., else a map; nil below 16 levels
 //
-// Written here, as a general library would allocate what the input claims to hold, and beyond the
-// budget that all replicas count alike.
+// A general library is not used, because it would allocate whatever the input claims, and outside
+// the budget that all replicas count alike.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -16,22 +16,22 @@
 #include <math.h>
 
 enum {
-  // Steps that a value costs.
+  // Steps per value.
   VALUE_STEPS = 20,
   LEVELS = 16,
 };
 
 // -------------------------------------------------------------------------------------- writing
 
-// A first byte, and a number behind it with its highest byte first.
+// Writes a tag byte and a big-endian number.
 static void put_number(lua_State *L, uint8_t first, uint64_t number, int size) {
   uint8_t bytes[9] = {first};
   for (int i = 0; i < size; i++) bytes[1 + i] = (uint8_t)(number >> 8 * (size - 1 - i));
   cyc_script_put(L, bytes, 1 + (size_t)size);
 }
 
-// A count: in the first byte below `limit`, else in two bytes behind `first`, or in four behind the
-// one that follows it.
+// Writes a count: within the tag byte below `limit`, else in two bytes after the tag `first`, or in
+// four after the next tag.
 static void put_count(lua_State *L, size_t count, uint8_t short_form, size_t limit, uint8_t first) {
   if (count < limit) {
     put_number(L, (uint8_t)(short_form | count), 0, 0);
@@ -71,7 +71,8 @@ static bool is_whole(double value, double limit) {
   return value >= -limit && value < limit && floor(value) == value;
 }
 
-// How many entries the table on top has; whether their keys are 1, 2, 3... without a gap.
+// Counts the entries of the table on top, and finds whether their keys are 1, 2, 3... without a
+// gap.
 static size_t count_entries(lua_State *L, bool *is_array) {
   size_t count = 0;
   double highest = 0;
@@ -88,7 +89,7 @@ static size_t count_entries(lua_State *L, bool *is_array) {
   return count;
 }
 
-// Takes the value on top.
+// Encodes and pops the value on top.
 static void put_value(lua_State *L, int level);
 
 static void put_table(lua_State *L, int level) {
@@ -179,7 +180,8 @@ static void push_text(lua_State *L, input *in, size_t length) {
 
 static void push_value(lua_State *L, input *in);
 
-// A value costs the input at least a byte: a count that it claims is no reason to make room.
+// Does not preallocate: the claimed count is untrusted, and each value needs at least a byte of
+// input.
 static void push_array(lua_State *L, input *in, uint64_t count) {
   lua_newtable(L);
   for (uint64_t i = 1; i <= count; i++) {

@@ -1,9 +1,8 @@
-// What Lua does with single values: compares them, takes texts for numbers, and puts messages
-// together. This file takes the place of Lua's own, as interning.c does for texts.
+// Value comparison, string-to-number conversion and message formatting. Replaces Lua's lobject.c.
 //
-// A text is taken for a number wherever Lua wants one: by an instruction, and by functions for what
-// they are given. With many digits that takes as long as thousands of instructions, and it always
-// comes by here. So here a script pays for it.
+// Lua converts a string to a number wherever it needs one: in instructions and in arguments. With
+// many digits that takes as long as thousands of instructions. Every conversion passes through
+// here, so this is where it is charged.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -15,16 +14,16 @@
 #include <stdlib.h>
 
 enum {
-  // Steps that it takes to read a number, and bytes of it that are read in the time of another one.
+  // The base cost of parsing a number, and the bytes parsed per further step.
   NUMBER_STEPS = 4,
   NUMBER_BYTES = 16,
 };
 
-// Lua's own.
+// Defined by Lua.
 void luaD_growstack(lua_State *L, int count);
 void luaV_concat(lua_State *L, int count, int last);
 
-// What Lua calls.
+// Called by Lua.
 extern const value luaO_nilobject_;
 int luaO_int2fb(unsigned count);
 int luaO_fb2int(int code);
@@ -36,7 +35,8 @@ void luaO_chunkid(char *name, const char *source, size_t size);
 
 const value luaO_nilobject_ = {.type = LUA_TNIL};
 
-// A size in the eight bits that an instruction has for it, rounded up: a power of two, and eighths.
+// Encodes a size as Lua's "floating point byte", rounding up: an exponent and three bits of
+// mantissa.
 int luaO_int2fb(unsigned count) {
   int power = 0;
   for (; count >= 16; power++) count = (count + 1) / 2;
@@ -109,7 +109,7 @@ const char *luaO_pushfstring(lua_State *L, const char *format, ...) {
   return message;
 }
 
-// Scripts have short names, behind a mark that says that they are names.
+// Scripts have short chunk names that start with `@` or `=`, so nothing needs abbreviating.
 void luaO_chunkid(char *name, const char *source, size_t size) {
   snprintf(name, size, "%s", *source == '@' || *source == '=' ? source + 1 : source);
 }

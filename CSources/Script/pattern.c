@@ -1,18 +1,18 @@
 // Lua's patterns: string.find, match, gmatch and gsub.
 //
-// They do what Lua's own do, but count what they try. A pattern with several repetitions may try
-// each way to share out the subject between them, which for some hundred bytes takes longer than
-// anybody waits:
+// They behave as Lua's own, but charge for each attempt. A pattern with several repetitions can
+// backtrack through every way to divide the subject between them, which for a few hundred bytes
+// practically never ends:
 //
 //   ("x"):rep(500):match("x*x*x*x*x*y")
 //
-// A pattern is a sequence of items, each a class of one byte with an optional mark behind it
+// A pattern is a sequence of items, each a class of one byte with an optional quantifier
 //
 //   x        one        x*  as many as fit, then fewer      x-  none, then more
 //   x?       at most one                                    x+  as x*, but at least one
 //
-// and of (), %1, %b() and %f[]. `match` takes one item after another and calls itself for the rest
-// where it may have to come back and try something else.
+// and of (), %1, %b() and %f[]. `match` takes one item after another, and recurses where it may
+// have to backtrack.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -47,7 +47,7 @@ static void count_try(matcher *m) {
   m->run->steps--;
 }
 
-// What is read in one go, of the text or of a set in the pattern.
+// Charges for bytes that are read in one go, of the subject or of a set in the pattern.
 static void count_bytes(matcher *m, size_t count) {
   if (count >= 8) cyc_script_spend(m->L, count / 8);
 }
@@ -72,7 +72,7 @@ static bool is_in_class(unsigned char byte, unsigned char name) {
   return isupper(name) ? !is_in : is_in;
 }
 
-// The end of the item at `p`, without the mark behind it.
+// The end of the item at `p`, without its quantifier.
 static const char *item_end(matcher *m, const char *p) {
   char first = *p++;
   if (first == '%') {
@@ -82,7 +82,7 @@ static const char *item_end(matcher *m, const char *p) {
   if (first != '[') return p;
   const char *start = p;
   if (p < m->pattern_end && *p == '^') p++;
-  // A bracket right behind the first one is one of the set.
+  // A closing bracket right after the opening one is a member of the set.
   for (bool is_first = true;; is_first = false) {
     if (p >= m->pattern_end) luaL_error(m->L, "malformed pattern (missing ']')");
     if (*p == ']' && !is_first) {
@@ -154,13 +154,13 @@ static const char *match_close(matcher *m, const char *s, const char *p) {
   return found;
 }
 
-// %1: what the first capture has, again. Null when it is not there.
+// %1: matches a back reference. NULL if it does not match.
 static const char *skip_capture(matcher *m, const char *s, char digit) {
   int index = digit - '1';
   if (index < 0 || index >= m->level || m->captures[index].length == OPEN) {
     luaL_error(m->L, "invalid capture index");
   }
-  // A position has no bytes that could be there again.
+  // A position capture has no bytes to match.
   if (m->captures[index].length == POSITION) return NULL;
   size_t length = (size_t)m->captures[index].length;
   count_try(m);
@@ -259,7 +259,7 @@ static const char *match_items(matcher *m, const char *s, const char *p) {
   return s;
 }
 
-// Where what matches at `s` ends; null when nothing does.
+// The end of the match at `s`; NULL if there is none.
 static const char *match(matcher *m, const char *s, const char *p) {
   if (++m->depth > DEPTH) luaL_error(m->L, "pattern too complex");
   const char *found = match_items(m, s, p);
@@ -275,7 +275,7 @@ static const char *match_anew(matcher *m, const char *s, const char *p) {
 
 // ------------------------------------------------------------------------------------- captures
 
-// Pushes a capture; the first one is all that matched where the pattern has none.
+// Pushes a capture. In a pattern without captures, the first is the whole match.
 static void push_capture(matcher *m, int index, const char *s, const char *end) {
   if (index >= m->level) {
     if (index > 0) luaL_error(m->L, "invalid capture index");
@@ -358,7 +358,7 @@ static int match_first(lua_State *L) {
   return count == 0 ? 1 : count;
 }
 
-// The iterator: subject, pattern and the offset to go on from are its upvalues.
+// The iterator: subject, pattern and the offset to continue from are its upvalues.
 static int match_next(lua_State *L) {
   lua_settop(L, 0);
   lua_pushvalue(L, lua_upvalueindex(1));
@@ -384,7 +384,7 @@ static int match_all(lua_State *L) {
   return 1;
 }
 
-// Adds the text that is to replace a match, with its captures filled in.
+// Adds the replacement string for a match, with its captures filled in.
 static void add_text(matcher *m, luaL_Buffer *out, const char *s, const char *end) {
   size_t length;
   const char *text = lua_tolstring(m->L, 3, &length);

@@ -1,21 +1,21 @@
 // One run of a script.
 //
-// Every run begins with a Lua state as if it were new: what an earlier script left, how its
-// garbage lay, or that this replica began with a snapshot, must show in nothing. See memory.c.
+// Every run starts from a fresh Lua state. Neither what an earlier script left, nor the state of
+// the collector, nor a restore from a snapshot may affect the result. See memory.c.
 //
-// The budget is counted, not timed, so that all replicas stop a script at the same instruction.
-// What it has written until then stays, as in Redis. It is spent by
-//   - the text that is compiled (compile.c)
-//   - instructions, and more by those that compare long texts or hand on many values
+// The budget is counted, not timed, so that all replicas stop a script at the same instruction. Its
+// writes until then stay, as in Redis. Steps are charged for
+//   - compiling (compile.c)
+//   - instructions, and more for those that compare long strings or pass on many values
 //     (instructions.c)
-//   - texts that are put together, or taken for numbers, and what Lua takes for one another at
-//     first (interning.c, objects.c, tables.c)
-//   - memory that is asked for, as the time to fill it
-//   - the functions of the library whose work has no other bound
-// A step is to stand for less than a tenth of a microsecond: then the budget ends within two
-// seconds.
-// An entry of the log that never ended would end the shard for good. So nothing may be added to
-// the library that can take long without spending.
+//   - building strings, converting them to numbers, and hash collisions (interning.c, objects.c,
+//     tables.c)
+//   - allocated memory, as the time to fill it
+//   - library functions whose work has no other bound
+//
+// A step should take less than 0.1 microseconds, so that a run ends within two seconds. A log entry
+// that never finished would stop its shard for good, so no function may be added to the library
+// that can run long without being charged.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -31,7 +31,7 @@ enum {
   MEMORY = 64 << 20,
 };
 
-// Lua's own.
+// Defined by Lua.
 _Noreturn void luaD_throw(lua_State *L, int error);
 
 const char cyc_script_too_long[] = "ERR the script takes more steps than a script may";
@@ -141,12 +141,12 @@ static bool find_place(lua_State *L, int level, lua_Debug *place) {
   return lua_getstack(L, level, place) && lua_getinfo(L, "Sl", place);
 }
 
-// Called where an error happens: it becomes the reply while it is still known where.
+// The error handler. It builds the reply while the location is still on the stack.
 static int on_error(lua_State *L) {
   run_state *run = run_of(L);
   lua_Debug place;
   bool is_known = find_place(L, 1, &place);
-  // Of a function of the library, the line that calls it.
+  // For a library function, report the line that called it.
   if (is_known && place.what[0] == 'C') is_known = find_place(L, 2, &place);
   const char *prefix = "";
   if (run->spent) {
@@ -178,7 +178,7 @@ static void push_list(lua_State *L, const cyc_script_bytes *items, uint32_t coun
   }
 }
 
-// Makes globals, which the script itself may not, of the two lists on top.
+// Sets KEYS and ARGV from the two lists on top, bypassing the read-only globals.
 static void name_lists(lua_State *L) {
   static const char *const names[] = {"ARGV", "KEYS"};
   for (int i = 0; i < 2; i++) {
@@ -188,7 +188,7 @@ static void name_lists(lua_State *L) {
   }
 }
 
-// Whether a word of the first line is known; what it wishes is noted.
+// Applies an option of the shebang line; false if it is unknown.
 static bool heed(run_state *run, const char *word, cyc_script_buffer *why) {
   if (strncmp(word, "flags=", 6) != 0) {
     cyc_script_append_text(why, "ERR Unknown lua shebang option: ");
@@ -209,8 +209,8 @@ static bool heed(run_state *run, const char *word, cyc_script_buffer *why) {
   return true;
 }
 
-// Takes off a first line such as "#!lua flags=no-writes"; false when it is wrong, and `why` says
-// how. The line's end stays, or errors would name the line before.
+// Strips a first line such as "#!lua flags=no-writes"; false if it is invalid, with the reason in
+// `why`. The newline stays, so that line numbers in errors are right.
 static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buffer *why) {
   static const char function[] = "#!lua function=";
   if (text->length < 2 || memcmp(text->start, "#!", 2) != 0) return true;
@@ -242,7 +242,7 @@ static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buff
   return is_fine;
 }
 
-// Pushes the script as a function; false when it is none, and `why` says so.
+// Compiles the script and pushes it as a function; false if that fails, with the reason in `why`.
 static bool load(lua_State *L, cyc_script_bytes text, cyc_script_buffer *why) {
   if (!take_shebang(run_of(L), &text, why)) return false;
   const char *start = (const char *)text.start;

@@ -1,18 +1,18 @@
-// struct: numbers and texts as the bytes of a struct in C and back, as in Redis.
+// struct: numbers and strings to the bytes of a C struct and back, as in Redis.
 //
-//   > <        highest or lowest byte first, from here on; lowest is the beginning
-//   !n         aligned to their size, up to n bytes; 8 without n
-//   b B h H    1, 2 bytes, with a sign and without
+//   > <        big-endian or little-endian from here on; little-endian at first
+//   !n         align items to their size, up to n bytes; 8 without n
+//   b B h H    1 or 2 bytes, signed and unsigned
 //   l L T      8 bytes
-//   in In      n bytes, 4 without n
+//   in In      n bytes; 4 without n
 //   f d        float, double
-//   cn         n bytes of a text, 1 without n; 0 for all of it, or for as many as the number
-//              before it says
-//   s          a text up to its first zero byte
+//   cn         n bytes of a string; 1 without n; 0 for all of it, or for as many as the
+//              preceding number says
+//   s          a NUL-terminated string
 //   x          a zero byte
 //
-// Numbers beyond what fits are cut. What C leaves undefined of that is settled as x86 has it: all
-// replicas must agree, whatever their processors.
+// Numbers that do not fit are truncated. Where C leaves that undefined, the result is that of x86:
+// all replicas must agree, whatever their processors.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -30,7 +30,7 @@ typedef struct {
   const char *next;  // in the text that describes the struct
   size_t align;
   bool is_big;
-  // Of the item that was read last:
+  // The item that was parsed last:
   char option;
   size_t size;
   size_t padding;
@@ -82,7 +82,7 @@ static bool advance(lua_State *L, format *f, size_t position) {
   return true;
 }
 
-// Heeds an option that stands for no item.
+// Applies an option that stands for no item.
 static void heed(lua_State *L, format *f) {
   switch (f->option) {
     case ' ': return;
@@ -178,7 +178,7 @@ static double number_at(const format *f, const char *start) {
   return missing < 64 ? (double)((int64_t)(value << missing) >> missing) : 0;
 }
 
-// The size that the number before it gives a text, which takes that number's place.
+// Pops the preceding number, which is the length of a `c0` string.
 static size_t size_before(lua_State *L, int count, size_t left) {
   if (count == 0 || !lua_isnumber(L, -1)) luaL_error(L, "format 'c0' needs a previous size");
   double size = lua_tonumber(L, -1);

@@ -1,13 +1,13 @@
-// How Lua keeps its tables: an array has the keys from 1 on, and nodes have all others. This file
-// takes the place of Lua's own, as interning.c does for texts.
+// Lua's tables: an array part for the keys from 1 on, and a hash part of nodes for all others.
+// Replaces Lua's ltable.c.
 //
-//   array   [ 1 | 2 | 3 | ... ]           as long as more than half of it is in use
-//   nodes   [ value, key, next | ... ]    a power of two; those with one main place are a chain
+//   array   [ 1 | 2 | 3 | ... ]           as large as it can be while more than half is in use
+//   node    [ value, key, next | ... ]    a power of two; keys of one main position are chained
 //
-// Keys are where Lua 5.1 has them, so that tables are walked in the same order as everywhere. But
-// numbers can be chosen that all have one main place, tables be emptied that are long, and arrays
-// be made whose end Lua's own code looks for from the first element on. Each instruction would then
-// take milliseconds. So a script pays for what is passed.
+// Keys are placed exactly as in Lua 5.1, so tables iterate in the usual order. But a script can
+// choose numbers that share a main position, empty a large table, or build an array whose border
+// Lua's own code searches from the first element on. Each instruction would then take milliseconds,
+// so a script is charged for the slots it visits.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -16,25 +16,25 @@
 #include <limits.h>
 
 enum {
-  // Places that are passed for nothing, and in the time of a step.
+  // The slots visited for free, and per step.
   FREE_LOOKS = 8,
   STEP_LOOKS = 2,
   METAMETHOD_STEPS = 1,
-  // The largest array, and the most nodes, as a power of two.
+  // The log2 of the largest array part and hash part.
   BITS = 26,
-  // What a key becomes when what it names was collected; Lua's own number.
+  // The type of a key whose object was collected (lobject.h).
   DEAD = 11,
-  // The mark of what the collector is through with.
+  // The mark of objects that the collector has finished (lgc.h).
   BLACK = 4,
 };
 
-// Lua's own; they raise errors, but for the collector's.
+// Defined by Lua. Only luaG_runerror raises an error.
 void luaG_runerror(lua_State *L, const char *format, ...);
 void luaC_link(lua_State *L, void *made, uint8_t type);
 void luaC_barrierback(lua_State *L, table *t);
 extern const value luaO_nilobject_;
 
-// What Lua calls.
+// Called by Lua.
 table *luaH_new(lua_State *L, int array_size, int node_count);
 void luaH_free(lua_State *L, table *t);
 void luaH_resizearray(lua_State *L, table *t, int size);
@@ -47,7 +47,7 @@ value *luaH_setstr(lua_State *L, table *t, const text *key);
 int luaH_next(lua_State *L, table *t, value *key);
 int luaH_getn(table *t);
 
-// Of tables without nodes. Nothing is ever written to it.
+// The hash part of all tables that have none. It is never written to.
 static const node no_node;
 
 static int node_count(const table *t) { return 1 << t->node_bits; }
@@ -63,14 +63,14 @@ static void pay(uint64_t looks) {
 
 // --------------------------------------------------------------------------------------- finding
 
-// The whole number that a key is; 0 when it is none that an array may have.
+// The array index that a key stands for; 0 if it is not a positive integer.
 static int index_of(const value *key) {
   if (key->type != LUA_TNUMBER || !(key->number >= 1 && key->number <= INT_MAX)) return 0;
   int index = (int)key->number;
   return index == key->number ? index : 0;
 }
 
-// Where a key is, unless that place was taken.
+// The node to which a key hashes.
 static node *main_place(const table *t, const value *key) {
   uint32_t mask = (uint32_t)node_count(t) - 1;
   uint32_t parts[2];
@@ -98,7 +98,8 @@ const value *luaH_getnum(table *t, int key) {
   return find(t, &(value){.number = key, .type = LUA_TNUMBER});
 }
 
-// What Lua asks for by itself: metamethods. A chain of a hundred tables may be one instruction.
+// Lua calls this for metamethods. One instruction can follow a chain of a hundred metatables, so
+// each lookup is charged.
 const value *luaH_getstr(table *t, const text *key) {
   uint64_t looks = 0;
   const node *n = &t->nodes[key->hash & ((uint32_t)node_count(t) - 1)];
@@ -115,7 +116,8 @@ const value *luaH_get(table *t, const value *key) {
   return index > 0 && index <= t->array_size ? &t->array[index - 1] : find(t, key);
 }
 
-// A place that is taken, and the next one is not. In a table that was made for harm it may be.
+// Finds a border: a non-nil index followed by a nil one. Unlike Lua's, it never falls back to a
+// linear search, so for a table built to overflow the search the result may not be a border.
 int luaH_getn(table *t) {
   uint64_t looks = 0;
   uint32_t taken = 0, vacant = (uint32_t)t->array_size;
@@ -139,7 +141,7 @@ int luaH_getn(table *t) {
 
 // --------------------------------------------------------------------------------------- walking
 
-// How many places there are up to a key: those of the array, and then the nodes.
+// The number of slots up to and including a key: first the array part, then the nodes.
 static int places_to(lua_State *L, const table *t, const value *key) {
   if (key->type == LUA_TNIL) return 0;
   int index = index_of(key);
@@ -155,7 +157,7 @@ static int places_to(lua_State *L, const table *t, const value *key) {
   return 0;
 }
 
-// Puts the next key and its value in the place of a key, and behind it; 0 when there is none.
+// Replaces a key with the next one, and stores its value in the following slot; 0 at the end.
 int luaH_next(lua_State *L, table *t, value *key) {
   int first = places_to(L, t, key), place = first;
   for (; place < t->array_size; place++) {
@@ -203,7 +205,7 @@ static void free_nodes(lua_State *L, node *nodes, int count) {
   if (nodes != &no_node) luaM_realloc_(L, nodes, (size_t)count * sizeof(node), 0);
 }
 
-// Puts everything where it is in a table of another size.
+// Resizes both parts, and reinserts the entries.
 static void resize(lua_State *L, table *t, int array_size, int count) {
   int old_size = t->array_size, old_count = node_count(t);
   node *old = t->nodes;
@@ -224,9 +226,10 @@ static void resize(lua_State *L, table *t, int array_size, int count) {
   free_nodes(L, old, old_count);
 }
 
-// Makes room for one more key. The array becomes as long as more than half of it is in use.
+// Makes room for one more key. The array part becomes as large as it can be with more than half in
+// use.
 static void make_room(lua_State *L, table *t, const value *key) {
-  // The whole numbers among the keys, by the least array that has them; and all keys.
+  // The integer keys, counted by the smallest array that would hold them, and all keys.
   int indices[BITS + 1] = {0}, all = 1;
   int index = index_of(key);
   if (index > 0 && index <= 1 << BITS) indices[bits_for(index)]++;
@@ -298,7 +301,7 @@ static value *insert(lua_State *L, table *t, const value *key) {
       place->next = vacant;
       place = vacant;
     } else {
-      // Who is there belongs to another chain, and makes way.
+      // The colliding node is not in its main position, so it moves to the free one.
       uint64_t looks = 0;
       for (; before->next != place; before = before->next) looks++;
       before->next = vacant;
@@ -317,7 +320,7 @@ static value *insert(lua_State *L, table *t, const value *key) {
 }
 
 static value *found_or_made(lua_State *L, table *t, const value *found, const value *key) {
-  // It may be the name of a metamethod.
+  // The key may name a metamethod, so reset the cache of absent ones.
   t->lacks = 0;
   if (found != &luaO_nilobject_) return (value *)found;
   cyc_script_end_if_spent(L);

@@ -51,10 +51,10 @@ static inline const cyc_tree *cyc_entry_trees_const(const cyc_entry *entry) {
   return (const cyc_tree *)(const void *)cyc_entry_value_const(entry);
 }
 
-/* Frees an entry; what its trees hold goes to the waste. */
+/* Frees an entry; the nodes of its trees go to the garbage list. */
 void cyc_entry_free(cyc_entry *entry, cyc_tree_waste *waste);
 
-/* Makes a key's value trees without items. */
+/* Initialises an entry's value with empty trees. */
 void cyc_entry_plant(cyc_entry *entry, const uint8_t *orders, unsigned count);
 
 /* Brings the sum of an entry up to date after its trees changed. */

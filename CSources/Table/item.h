@@ -39,7 +39,7 @@ static inline uint32_t length_size(uint32_t value) {
   return size;
 }
 
-/* Reads the item at `at`; returns the place behind it. */
+/* Reads the item at `at`; returns the place after it. */
 static inline const uint8_t *read_item(const uint8_t *at, cyc_tree_item *item) {
   item->key_length = load_length(&at);
   item->value_length = load_length(&at);

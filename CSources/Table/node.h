@@ -61,16 +61,16 @@ static inline uint32_t new_item_size(const new_item *item) {
 /* An empty leaf with room for so many bytes. */
 cyc_node *cyc_node_create(uint32_t capacity);
 
-/* Gives up one reference. What nobody holds any more goes to the waste. */
+/* Drops one reference. An unreferenced node goes to the garbage list. */
 void cyc_node_release(cyc_node *node, cyc_tree_waste *waste);
 
 /* The items below a node. */
 uint64_t cyc_node_count(const cyc_node *node);
 
-/* The functions below change what is under a slot, the place that refers to a node, by rank. They
- * put a node that only this tree has in the place of one that others share, all the way down. */
+/* The functions below edit, by rank, the subtree that `slot` points to. They copy shared nodes on
+ * the way down (copy-on-write). */
 
-/* Adds an item. A node that has to be split for it gets its halves below it. */
+/* Inserts an item. If the node has to split, it is replaced by a parent of the two halves. */
 void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item);
 
 /* Removes an item. The last one leaves an empty node. */

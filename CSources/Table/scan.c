@@ -1,9 +1,9 @@
 /*
- * Going over the keys, in the order of their places: for scans, and to count a part of them.
+ * Iterates over the keys in hash order, for scans and for counting a subset.
  *
- * A cursor is a place: whatever grows or shrinks meanwhile, all keys before it were visited, and
- * none behind it. So a part is counted in steps, too: what changes before the cursor is in its
- * sums, and what changes behind it will be.
+ * A cursor is a hash position: however the table grows or shrinks, all keys before it were visited,
+ * and none after it. A subset is counted incrementally in the same way: changes before the cursor
+ * update its sums at once, and later ones are picked up when the cursor gets there.
  */
 #include "table.h"
 
@@ -25,16 +25,16 @@ static int order(const void *a, const void *b) {
 
 enum { FEW = 4 * CYC_LANES };
 
-/* What is to be visited of a chain, in order. Nearly all have a few entries; but whoever knows the
- * seed can choose keys for one that has them all. */
+/* The entries of a chain that are to be visited, in order. Nearly all chains are short, but a
+ * client that knows the seed can put every key into one. */
 typedef struct chain {
   size_t count;
   const cyc_entry **entries;
   const cyc_entry *few[FEW];
 } chain;
 
-/* Takes in the entries at or behind `cursor`: before it are those that were visited when buckets
- * were narrower. */
+/* Collects the entries at or after `cursor`. Those before it were visited when buckets were
+ * narrower. */
 static void gather(chain *chain, const cyc_bucket *b, uint64_t cursor) {
   size_t room = FEW;
   chain->count = 0;

@@ -1,8 +1,8 @@
 /*
  * Snapshots: the table as it was at one call, read out in pieces while it changes.
  *
- * A cursor walks over the buckets in the order of positions. Behind it everything was read. In
- * front of it an entry is kept for the snapshot before it changes for the first time:
+ * A cursor walks over the buckets in hash order. Entries that it has passed were read. An entry
+ * that it has not reached is preserved for the snapshot before its first change:
  *
  *      read                cursor            not read: unchanged, or kept in the queue
  *   |----------------------------|-------------------------------------------------------|
@@ -180,7 +180,7 @@ static void walk(cyc_table *table, cyc_snapshot *snapshot) {
     for (unsigned lane = 0; lane < cyc_lanes_of(b); lane++) {
       if (b->tags[lane] == 0) continue;
       cyc_entry *entry = b->lanes[lane];
-      /* One in front of the cursor was read when buckets were narrower. */
+      /* An entry before the cursor was read when buckets were narrower. */
       if (entry->hash < snapshot->cursor || entry->epoch == table->epoch) continue;
       push(snapshot, (kept){entry, cyc_heap_deadline(&space->heap, entry), false});
     }

@@ -68,8 +68,8 @@ static void free_array(bucket *array, unsigned bits, uint64_t unmapped) {
   }
 }
 
-/* Gives back what lies in front of bucket `emptied` of `array`, when that is enough to be worth
- * a system call. */
+/* Gives back what lies before bucket `emptied` of `array`, when that is enough to be worth a system
+ * call. */
 static void unmap_emptied(bucket *array, unsigned bits, uint64_t emptied, uint64_t *unmapped) {
   if (array_bytes(bits) < MAPPED_MIN) return;
   const uint64_t end = emptied * sizeof(bucket) / UNMAP_STEP * UNMAP_STEP;
@@ -141,16 +141,16 @@ void cyc_space_warm_entry(const cyc_space *space, uint64_t hash) {
     const unsigned lane = (unsigned)__builtin_ctzll(lanes) / 8;
     if (b->tags[lane] != tag_of(hash)) continue;
     const uint8_t *entry = b->lanes[lane];
-    /* Head and key, and the small value behind them, lie in two lines or three. */
+    /* Head and key, and the small value after them, lie in two lines or three. */
     __builtin_prefetch(entry, 1);
     __builtin_prefetch(entry + 64, 1);
   }
   if (b->chained) __builtin_prefetch(b->lanes[CYC_LINK], 1);
 }
 
-/* Puts an entry into the chain that begins at `head`. When that and the next one are full, a new
- * bucket comes between them: nobody walks along a chain to its end. Whoever knows the seed can
- * choose keys for one that is as long as the table, and growing moves it as a whole. */
+/* Inserts an entry into the chain at `head`. If the first two buckets are full, a new one is linked
+ * between them, so an insertion never walks a chain. A client that knows the seed can make one
+ * chain as long as the table, and a resize moves it as a whole. */
 static void insert(cyc_space *space, bucket *head, cyc_entry *entry) {
   bucket *b = head;
   uint64_t empty = match(b, 0);
@@ -302,7 +302,7 @@ void cyc_ruin_clear(cyc_ruin **ruins, uint64_t buckets, cyc_tree_waste *waste) {
     cyc_ruin *ruin = *ruins;
     cyc_space *space = &ruin->space;
     if (space->old != NULL && ruin->cleared == 0) {
-      /* The part in front of the frontier is zeroed or unmapped. */
+      /* The part below the frontier is zeroed or unmapped. */
       const bool grows = space->bits > space->old_bits;
       ruin->cleared = space->moved << (grows ? 0 : space->old_bits - space->bits);
     }

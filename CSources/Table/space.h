@@ -43,8 +43,7 @@ void cyc_space_open(cyc_space *space);
 bool cyc_space_find(
     const cyc_space *space, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at);
 
-/* Ask for the bucket of a hash, and then, when that has come, for the entries that may be its
- * own. */
+/* Prefetch the bucket of a hash and then, once that has arrived, its candidate entries. */
 void cyc_space_warm_bucket(const cyc_space *space, uint64_t hash);
 void cyc_space_warm_entry(const cyc_space *space, uint64_t hash);
 
@@ -61,19 +60,19 @@ void cyc_space_balance(cyc_space *space);
 uint64_t cyc_space_overhead(const cyc_space *space);
 
 /* The bucket, at the head of its chain, that covers a position. `*next` becomes the first position
- * behind it, 0 when it is the last. */
+ * after it, 0 when it is the last. */
 cyc_bucket *cyc_space_bucket(const cyc_space *space, uint64_t position, uint64_t *next);
 
 /* ---- Ruins ------------------------------------------------------------------------------------*/
 
-/* A space that is given back little by little: freeing millions of entries at once would stall. */
+/* A space that is freed incrementally: freeing millions of entries at once would stall. */
 typedef struct cyc_ruin {
   cyc_space space;
   uint64_t cleared;
   struct cyc_ruin *rest;
 } cyc_ruin;
 
-/* Leaves a space to be freed; it is open no more. */
+/* Hands a space over to be freed; it must not be used again. */
 void cyc_ruin_add(cyc_ruin **ruins, cyc_space *space);
 
 /* Frees the entries of at most `buckets` buckets. */

@@ -1,11 +1,11 @@
 /*
  * The table's operations, over the buckets of space.c.
  *
- * Sums are kept exact by taking an entry out of them before it changes and putting it back in
- * afterwards. Whatever would take time in proportion to the table is done in steps that ride on
- * other calls: growing and shrinking, freeing what FLUSHALL left, removing keys that end at the
- * same moment. A key that is due is gone for every caller from that moment on, even while it waits
- * to be removed; only the count and the digest still know it, in the same way on every replica.
+ * The sums stay exact because an entry is subtracted before it changes and added back afterwards.
+ * Anything that would take time in proportion to the table is spread over other calls: resizing,
+ * freeing what FLUSHALL removed, and removing keys that expire together. An expired key is
+ * invisible to every caller at once, even while it waits to be removed; only the count and the
+ * digest still include it, identically on every replica.
  */
 #include "table.h"
 
@@ -77,7 +77,7 @@ static void balance(cyc_table *table) {
   cyc_tree_sweep(&table->waste, WASTE_STEP);
 }
 
-/* Adds an entry to the sums `times` times: once, or to take it out, once less. */
+/* Adds an entry to the sums `times` times: 1, or UINT64_MAX to subtract it. */
 static void add_to_sums(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
   if (table->part.holds != NULL) cyc_part_add(table, entry, times);
@@ -119,14 +119,14 @@ cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry)
   };
 }
 
-/* Tells of an entry that is due and about to go. */
+/* Reports an expired entry that is about to be removed. */
 static void tell_end(const cyc_table *table, cyc_place at) {
   if (table->ended == NULL) return;
   const cyc_table_item item = cyc_table_item_of(table, cyc_entry_at(at));
   table->ended(table->ended_context, &item);
 }
 
-/* Finds a key that is to be changed; one that is due is removed first. */
+/* Finds a key for writing; an expired one is removed first. */
 static bool find(
     cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
   if (!cyc_space_find(&table->space, hash, key, length, at)) return false;
@@ -139,7 +139,7 @@ static bool find(
   return false;
 }
 
-/* Finds a key that is only looked at; NULL when there is none, or one that is due. */
+/* Finds a key for reading; NULL if it is missing or expired. */
 static cyc_entry *look_up(const cyc_table *table, const uint8_t *key, uint32_t length) {
   cyc_place at;
   const uint64_t hash = cyc_entry_hash(key, length, table->seed);
@@ -198,7 +198,7 @@ static cyc_entry *reserve(cyc_table *table, cyc_place at, uint32_t capacity) {
   return entry;
 }
 
-/* Makes the entry at a place, which leaves the sums, one with room for a new value. */
+/* Subtracts an entry from the sums, and prepares it for a new value of `needed` bytes. */
 static cyc_entry *renew(
     cyc_table *table, cyc_place at, const uint8_t *key, uint32_t length, uint32_t needed) {
   cyc_entry *entry = cyc_entry_at(at);
@@ -382,9 +382,9 @@ bool cyc_table_has_expired(const cyc_table *table) {
   return heap->count != 0 && heap->timers[0].deadline <= table->time;
 }
 
-/* Has malloc sort what was freed since it last had to look for memory. glibc puts that off: after a
- * million keys had been freed, one innocent allocation sorted ten thousand pieces, which took it
- * 32 ms. The size is above those that threads keep for themselves: they would come at once. */
+/* Makes malloc sort its list of freed chunks now. glibc defers that: after a million keys had been
+ * freed, one unrelated allocation sorted ten thousand chunks, which took 32 ms. The size is above
+ * the thread cache's limit, because a cached chunk would be returned without sorting. */
 static void settle_allocator(void) {
   void *volatile piece = malloc(1536);
   free(piece);

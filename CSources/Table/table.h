@@ -42,7 +42,7 @@ struct cyc_table {
 
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry);
 
-/* Whether log time has passed an entry that is still there. */
+/* Whether an entry has expired but is not yet removed. */
 static inline bool cyc_table_is_due(const cyc_table *table, const cyc_entry *entry) {
   const cyc_heap *heap = &table->space.heap;
   return heap->count != 0 && heap->timers[0].deadline <= table->time
@@ -56,8 +56,8 @@ static inline uint32_t cyc_class_of(const cyc_table *table, const cyc_entry *ent
   return class;
 }
 
-/* Adds an entry to the sums over a part of the keys, if it is one of them, `times` times: once, or
- * to take it out, once less. */
+/* Adds an entry to the sums of the subset, if it belongs to it, `times` times: 1, or UINT64_MAX to
+ * subtract it. */
 void cyc_part_add(cyc_table *table, const cyc_entry *entry, uint64_t times);
 
 /* What is about to happen to an entry. */

@@ -28,7 +28,7 @@ static const cyc_node *first_leaf(const cyc_node *node) {
   return node;
 }
 
-/* The last child whose first key is not behind `key`, or the first child. */
+/* The last child whose first key is not after `key`, or the first child. */
 static unsigned child_of_key(const inner *node, const cyc_tree_key *key, uint64_t lead) {
   unsigned low = 0, high = node->head.fill; /* the answer is in [low, high) */
   while (high - low > 1) {
@@ -121,8 +121,8 @@ static uint64_t power(uint64_t exponent) {
   return result;
 }
 
-/* Whether the items before one are hashed rather than all: few of many, or few bytes, as a command
- * may take out one item after the other. */
+/* Whether to rehash only the items before a rank rather than mark the digest dirty: they must be
+ * few of many, or few bytes, because a command may remove one item after another. */
 static bool is_near(const cyc_tree *tree, uint64_t rank) {
   if (rank > 256) return false;
   return rank <= tree->count / 64 || rank * (tree->bytes / tree->count) <= 16 << 10;
@@ -140,7 +140,7 @@ static uint64_t digest_first(const cyc_tree *tree, uint64_t count) {
   return digest;
 }
 
-/* Takes an item in that is at `rank` of `count` items, or out of a tree that has them. */
+/* Update the digest for an item that was just inserted at `rank`, or is about to be removed. */
 static void digest_add(cyc_tree *tree, const cyc_tree_item *item, uint64_t rank) {
   if (tree->order == CYC_TREE_INDEX || tree->is_dirty) return;
   const uint64_t hash = item_hash(item);

@@ -1,18 +1,18 @@
 /*
- * Which keys are used, and which a full cache can do without.
+ * Access statistics and eviction: an approximation of LRU and LFU.
  *
- * Time is counted in periods, of which one ends when a quarter of all keys are new. An entry has
- * seven bits for it: the last period in which it was used, and `uses`, what it had earned then. A
- * period with a use earns one, up to seven, and one without costs one. Only the first use in a
+ * Time is counted in periods, each of which ends when a quarter of all keys are new. An entry has
+ * seven bits: the last period in which it was used, and `uses`, its score at that time. A period
+ * with a use adds one, up to seven, and a period without subtracts one. Only the first use in a
  * period writes to the entry.
  *
  *     period    4   5   6   7   8   9  10
  *     used     new  x   x       x
  *     merit     0   1   2   1   2   1   0
  *
- * When a key has to go, it is the one of least merit among the next WINDOW that a hand meets on its
- * way round the table. Periods count modulo 16: of a key that was not used for as long it is not
- * known any more how long, but a full cache has dropped it by then.
+ * The key to evict is the one of least merit among the next WINDOW that a clock hand meets on its
+ * way round the table. Periods count modulo 16, so the age of a key that was idle for that long is
+ * lost, but a full cache has evicted it by then.
  *
  * Simulated with Zipf's law, caches of 2 and 20 % of the keys hit up to 1.6 % more often than with
  * exact LRU. When popularity drifted, it was between 0.5 % less and 0.5 % more. The same bits as a
@@ -26,8 +26,8 @@ enum {
   BUCKETS_MAX = 256   /* of a table that was emptied, and has not shrunk yet */
 };
 
-/* Keys whose deadlines were set one after the other lie side by side in the heap, and would be
- * compared with each other alone. So the hand jumps there: by a prime, to come by all of them. */
+/* Keys whose deadlines were set one after another are adjacent in the heap, and would only be
+ * compared with each other. So the hand jumps by a prime, which still visits them all. */
 static const uint64_t STRIDE = 0x9e3779b1;
 
 typedef struct few {

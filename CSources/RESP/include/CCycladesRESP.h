@@ -8,7 +8,7 @@
  *   number.c   integers and floats in Redis' textual forms
  *   slot.c     cluster key slots
  *
- * No function allocates, keeps state, or needs a terminator behind the bytes it is given.
+ * No function allocates, keeps state, or needs a terminator after the bytes it is given.
  */
 #ifndef CCYCLADES_RESP_H
 #define CCYCLADES_RESP_H
@@ -55,7 +55,7 @@ typedef struct cyc_resp_request {
   uint8_t unexpected;
 } cyc_resp_request;
 
-/* How far a request was read that is not there as a whole; zeros for one that begins. */
+/* How far an incomplete request has been parsed; all zeros for a new one. */
 typedef struct cyc_resp_progress {
   uint32_t arguments;
   uint32_t offset;
@@ -116,7 +116,7 @@ typedef struct cyc_packed_short {
   cyc_resp_argument second;
 } cyc_packed_short;
 
-/* Decodes a packed command of one or two arguments; false when the bytes are none. */
+/* Decodes a packed command of one or two arguments; false for anything else. */
 bool cyc_packed_decode_short(const uint8_t *bytes, size_t length, cyc_packed_short *command);
 
 /* The first argument of a packed command, which most often is a key; its length is 0 when there is
@@ -139,13 +139,13 @@ size_t cyc_resp_write_double(uint8_t *out, bool resp3, double value);
 
 enum { CYC_INTEGER_MAX_BYTES = 20, CYC_DECIMAL_MAX_BYTES = 5120, CYC_FIXED_MAX_BYTES = 336 };
 
-/* Redis' strict integer: optional '-', no leading zero, no '+', no blanks, within 64 bits. */
+/* Redis' strict integer: optional '-', no leading zero, no '+', no spaces, within 64 bits. */
 bool cyc_integer_parse(const uint8_t *text, size_t length, int64_t *value);
 /* Writes at most CYC_INTEGER_MAX_BYTES digits; returns their number. */
 size_t cyc_integer_format(int64_t value, uint8_t *out);
 
-/* A score, as ZADD takes it. Lenient: what ends a range of scores, where Redis also takes an empty
- * text, leading blanks, and what lies beyond the range of a double. Never NaN. */
+/* Parses a score, as ZADD does; never NaN. Lenient parsing is for the bounds of ranges, where Redis
+ * also accepts an empty string, leading spaces and overflow. */
 bool cyc_double_parse(const uint8_t *text, size_t length, bool is_lenient, double *value);
 
 typedef enum cyc_decimal_status {
@@ -167,15 +167,15 @@ size_t cyc_fixed_format(double value, int places, bool is_trimmed, uint8_t *out)
 /* ---- Numbered databases -----------------------------------------------------------------------*/
 
 /*
- * Database 0 has its keys under their own names. A key of another one is kept under a name that
- * begins with a mark: a zero, "cycdb" and the database's number. Its own name follows.
+ * Database 0 stores keys under their own names. The other databases prefix them with a mark: a
+ * zero, "cycdb" and the database's number.
  */
 enum { CYC_DATABASE_COUNT = 16, CYC_DATABASE_MARK_SIZE = 7 };
 
-/* Writes what the names of a database begin with, if it is not 0. */
+/* Writes the prefix of a database other than 0. */
 void cyc_database_mark(uint32_t database, uint8_t out[CYC_DATABASE_MARK_SIZE]);
 
-/* The database of a key by the name under which it is kept. */
+/* The database of a key, by its stored name. */
 uint32_t cyc_database_of(const uint8_t *key, uint32_t length);
 
 /* ---- Key slots --------------------------------------------------------------------------------*/

@@ -1,13 +1,14 @@
 /*
- * A hash table from byte strings to byte strings with optional deadlines: the state of one shard.
+ * A hash table from byte strings to values with optional expiry times (deadlines): the keys of one
+ * shard.
  *
  *   table.c     the operations below
- *   scan.c      going over all keys, and counting a part of them
- *   space.c     buckets; growth and shrinking in steps
+ *   scan.c      iteration, and counting a subset of the keys
+ *   space.c     buckets; incremental growth and shrinking
  *   entry.c     one key with its value in one allocation; digests
- *   deadline.c  the heap that knows what is due
- *   snapshot.c  the table as it was, read while it changes
- *   usage.c     which keys are used, and which a full cache can do without
+ *   deadline.c  the heap of expiry times
+ *   snapshot.c  copy-on-write snapshots
+ *   usage.c     access statistics and eviction
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
  *   node.c      the nodes of their trees
  *
@@ -49,21 +50,22 @@ typedef struct cyc_table_item {
 typedef void (*cyc_table_visitor)(void *context, const cyc_table_item *item);
 
 /*
- * Asks glibc's allocator to join free blocks at once. As it comes it joins them when a large block
- * is next asked for or freed: after a million keys were removed, that one call took 230 ms. Holds
- * for the whole process, so it is for a program whose work is a store, at its start.
+ * Disables glibc's fast bins, so that freed blocks are coalesced at once. By default that waits
+ * until a large block is next allocated or freed: after a million keys were removed, that one call
+ * took 230 ms. It affects the whole process, so call it at the start of a program that mainly runs
+ * a store.
  */
 void cyc_table_tune_allocator(void);
 
-/* `seed` decides where keys lie; replicas of one shard use the same one. Whoever knows it can
- * choose keys that lie at one place, where to find one takes the longer the more there are. */
+/* `seed` seeds the hash; replicas of one shard use the same one. A client that knows it can choose
+ * colliding keys, which makes lookups linear (hash flooding). */
 cyc_table *cyc_table_create(uint64_t seed);
-/* Another seed, for an empty table. */
+/* Replaces the seed of an empty table. */
 void cyc_table_seed(cyc_table *table, uint64_t seed);
 void cyc_table_destroy(cyc_table *table);
 
-/* Sorts keys into classes below CYC_TABLE_CLASSES, whose keys the table then counts. For an empty
- * table; without it all keys are of class 0. */
+/* Sets a function that assigns each key a class below CYC_TABLE_CLASSES; the table counts the keys
+ * of each. The table must be empty. By default all keys are of class 0. */
 enum { CYC_TABLE_CLASSES = 16 };
 typedef uint32_t (*cyc_table_classifier)(const uint8_t *key, uint32_t length);
 void cyc_table_classify(cyc_table *table, cyc_table_classifier class_of);
@@ -77,20 +79,20 @@ cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class);
 /* Finds a key; the item's `key` is NULL when there is none. O(1). */
 cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_t length);
 
-/* Where a key is, for cyc_table_warm. */
+/* A key to prefetch. */
 typedef struct cyc_table_key {
   const uint8_t *bytes;
   uint32_t length;
 } cyc_table_key;
 
-/* Brings into the cache what finding these keys will touch, all of them at once: a lookup waits for
- * memory two or three times, and those of a batch can wait together. Changes nothing. */
+/* Prefetches what lookups of these keys will touch. A lookup has two or three cache misses, and
+ * those of a batch can overlap. Changes nothing. */
 void cyc_table_warm(const cyc_table *table, const cyc_table_key *keys, uint32_t count);
 
 /* A digest of a key's value and deadline, never 0; 0 when there is no such key. O(1). */
 uint64_t cyc_table_version(const cyc_table *table, const uint8_t *key, uint32_t length);
 
-/* What a key counts for in used bytes (cyc_table_state); 0 when there is no such key. O(1). */
+/* A key's share of the used bytes (cyc_table_state); 0 if it is missing. O(1). */
 uint64_t cyc_table_cost(const cyc_table *table, const uint8_t *key, uint32_t length);
 
 /* Sets value and deadline of a key. O(1) and the value's length. `value` may lie in the table, but
@@ -126,7 +128,7 @@ cyc_tree *cyc_table_open(
     uint32_t count);
 /* Adds bits to the kind of the open key. */
 void cyc_table_mark(cyc_table *table, uint8_t bits);
-/* Where the functions of trees leave nodes. */
+/* The list on which tree functions put nodes to be freed. */
 cyc_tree_waste *cyc_table_waste(cyc_table *table);
 void cyc_table_close(cyc_table *table);
 
@@ -140,46 +142,44 @@ bool cyc_table_copy(
 bool cyc_table_copy_from(
     cyc_table *table, const cyc_table *other, const uint8_t *key, uint32_t length);
 
-/* Removes every key. O(1): what they took is freed by and by, as the table is used. */
+/* Removes every key. O(1): the memory is freed incrementally, as the table is used. */
 void cyc_table_clear(cyc_table *table);
 
-/* Frees a bounded part of what waits for that; false when nothing does. */
+/* Frees a bounded part of the memory of removed keys; false when none is left. */
 bool cyc_table_sweep(cyc_table *table);
 
-/* The next time at which to call advance: the earliest deadline, or the millisecond after the
- * table's time while keys that are due wait to be removed; CYC_DEADLINE_NONE when there is nothing
- * to do. O(1). */
+/* When to call advance next: the earliest deadline, or the millisecond after the table's time while
+ * expired keys wait to be removed; CYC_DEADLINE_NONE if there is nothing to do. O(1). */
 uint64_t cyc_table_next_deadline(const cyc_table *table);
 
 /* Whether expired keys wait to be removed. O(1). */
 bool cyc_table_has_expired(const cyc_table *table);
 
-/* Moves the table's time, which never goes back. Keys with a deadline at or before it are gone for
- * every function below and above but the sums; a bounded number of them, earliest first, is
- * removed by each call. Returns how many were. */
+/* Advances the table's time, which never goes back. Keys with a deadline at or before it have
+ * expired, and are invisible to everything but the sums. Each call removes a bounded number of
+ * them, earliest first, and returns that number. */
 uint64_t cyc_table_advance(cyc_table *table, uint64_t time);
 
-/* Has every key that ends shown to `visit` before it is removed; NULL for no one. */
+/* Calls `visit` for every expired key before it is removed; NULL turns that off. */
 void cyc_table_watch_ends(cyc_table *table, cyc_table_visitor visit, void *context);
 
-/* Why a key is to stay when others have to go. */
+/* How eviction ranks keys: the key of least merit goes first. */
 typedef enum cyc_merit {
   CYC_MERIT_NONE, /* any may go */
   CYC_MERIT_USE,  /* it is used much, and lately */
   CYC_MERIT_TIME  /* its deadline is far */
 } cyc_merit;
 
-/* Among the next few keys, the one of least merit; with `ends`, of those with a deadline. Its `key`
- * is NULL when there is none. The next calls look at others, until all had their turn. Use is what
- * this table saw of it, so replicas may answer differently. O(1). */
+/* The key of least merit among the next few; with `is_volatile`, only keys with a deadline count.
+ * Its `key` is NULL if there is none. Successive calls cycle through all keys. Access statistics
+ * are local, so replicas may disagree. O(1). */
 cyc_table_item cyc_table_least(cyc_table *table, cyc_merit merit, bool ends);
 
-/* Sets the time of a table that was filled with another's keys. Keys that were due there, and not
- * yet removed, are so here. */
+/* Sets the time of a table that was restored from another, without removing expired keys. */
 void cyc_table_take_over(cyc_table *table, uint64_t time);
 
-/* The sums over all keys. Each is a function of the keys, values and deadlines alone, and not of
- * how they came to be; keys that are due and not yet removed are among them. */
+/* The sums over all keys, including expired ones that are not yet removed. Each depends only on the
+ * keys, values and deadlines, and not on their history. */
 typedef struct cyc_table_state {
   uint64_t count;
   uint64_t digest;
@@ -191,9 +191,10 @@ typedef struct cyc_table_state {
 cyc_table_state cyc_table_current(const cyc_table *table);
 
 /*
- * Sums over a part of the keys: those of which `holds` is true, given `bound`. They begin empty,
- * and each call of `count_part` takes in about `count` keys more; it is false when all were.
- * Whatever changes, they are exact for the keys taken in. NULL in place of `holds` ends that.
+ * Sums over a subset of the keys: those for which `holds` is true, given `bound`. They start empty,
+ * and each call of `count_part` visits about `count` more keys; it returns false when all are
+ * visited. The sums stay exact for the visited keys, whatever changes. Passing NULL for `holds`
+ * stops counting.
  */
 typedef bool (*cyc_table_filter)(const uint8_t *key, uint32_t length, uint32_t bound);
 void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, uint32_t bound);
@@ -201,8 +202,8 @@ bool cyc_table_count_part(cyc_table *table, uint64_t count);
 uint64_t cyc_table_part_bytes(const cyc_table *table);
 cyc_key_counts cyc_table_part_counts_of(const cyc_table *table, uint32_t class);
 
-/* Bytes of memory that the table really has, spare room, buckets, allocator's heads, and what a
- * snapshot keeps included. Depends on history. */
+/* The memory that the table has actually allocated, including spare capacity, buckets, malloc's
+ * headers and what a snapshot retains. Depends on history. */
 uint64_t cyc_table_allocated_bytes(const cyc_table *table);
 
 /*
@@ -231,7 +232,7 @@ void cyc_table_snapshot_end(cyc_table *table);
 
 /*
  * Visits keys in the order of their positions, at least `count` of them if there are as many at or
- * behind `cursor`. Returns the cursor to go on from, 0 at the end; start with 0. Keys of equal
+ * after `cursor`. Returns the cursor to continue from, 0 at the end; start with 0. Keys of equal
  * position are visited together. A key that stays in the table from the first call to the last is
  * visited exactly once, whatever happens to others and to the table's size in between. Two tables
  * with the same seed and keys visit them in the same order, yet may end a call at other places.

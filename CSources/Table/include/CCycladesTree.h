@@ -24,7 +24,7 @@ typedef enum cyc_tree_order {
   CYC_TREE_KEYED = 3,    /* as SORTED, by keys of any form */
 } cyc_tree_order;
 
-/* An empty tree is all zeros but for `order`. Packed, since it lies behind a key of any length. */
+/* An empty tree is all zeros except for `order`. Packed, because it follows a key of any length. */
 typedef struct __attribute__((packed)) cyc_tree {
   cyc_node *root;
   uint64_t count;
@@ -91,7 +91,7 @@ void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_waste *waste);
 /* Another tree with the same items. O(1). */
 cyc_tree cyc_tree_share(const cyc_tree *tree);
 
-/* Empties a tree. O(1): what it held goes to the waste. */
+/* Empties a tree. O(1): its nodes go to the garbage list. */
 void cyc_tree_drop(cyc_tree *tree, cyc_tree_waste *waste);
 
 /* Frees at most `nodes` nodes. */
@@ -101,7 +101,7 @@ void cyc_tree_sweep(cyc_tree_waste *waste, uint64_t nodes);
  * or lost items elsewhere than at its ends. */
 uint64_t cyc_tree_digest(cyc_tree *tree);
 
-/* What the tree counts for in used bytes: a function of its items alone. */
+/* The tree's share of the used bytes, which depends only on its items. */
 uint64_t cyc_tree_cost(const cyc_tree *tree);
 
 /* Reads items in order, from a rank on. */
@@ -116,8 +116,8 @@ cyc_tree_iterator cyc_tree_iterate(const cyc_tree *tree, uint64_t rank);
 /* False at the end. */
 bool cyc_tree_next(cyc_tree_iterator *iterator, cyc_tree_item *item);
 
-/* The key under which a member is sorted in a hash or set: 4 bytes of its hash, then itself. Its
- * order is the same everywhere, so a scan can go on from a position after anything. */
+/* The key that orders a member in a hash or set: 4 bytes of its hash, then the member. The order is
+ * the same on all replicas, so a scan cursor stays valid whatever changes. */
 cyc_tree_key cyc_tree_member_key(const uint8_t *bytes, uint32_t length);
 
 /* The key under which a member is sorted by its score. */
@@ -131,9 +131,9 @@ double cyc_tree_score_of(const uint8_t *key);
 const uint8_t *cyc_tree_run(
     const cyc_tree *tree, uint64_t rank, uint32_t bytes, uint32_t *items, uint32_t *byte_count);
 
-/* Appends the packed items of a run, checking every byte. Keys must be in ascending order, but for
- * those of a sequence, and in a sorted tree members'. False at the first item that is not right;
- * what was appended stays. */
+/* Appends the packed items of a run, validating every byte. Except in a sequence, keys must ascend,
+ * and in a sorted tree they must be member keys. Returns false at the first invalid item; the
+ * earlier ones stay. */
 bool cyc_tree_append_run(
     cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items);
 

@@ -1,4 +1,4 @@
-/// What access control asks of the command table.
+/// What ACLs need from the command table.
 extension Command {
   /// Redis' access categories, in Redis' order.
   package static let accessCategories = [
@@ -7,7 +7,7 @@ extension Command {
     "connection", "transaction", "scripting",
   ]
 
-  /// Those of the command, in the same order.
+  /// The command's categories, in the same order.
   package var accessCategories: [String] {
     var all = Set(categories)
     switch group {
@@ -34,7 +34,8 @@ extension Command {
     package static let changes = KeyUse(rawValue: 2)
   }
 
-  /// Whether a request looks at keys that are not among its arguments, as SORT does with BY and GET.
+  /// Whether a request looks at keys that are not among its arguments, as SORT does with BY and
+  /// GET.
   package func looksAtOtherKeys(_ arguments: borrowing Arguments) -> Bool {
     guard name.hasPrefix("sort"), arguments.count > 2 else { return false }
     for index in 2..<arguments.count - 1
@@ -44,7 +45,7 @@ extension Command {
     return false
   }
 
-  /// How the keys are used, in order; further ones as the last.
+  /// How each key is used. The last element also applies to further keys.
   package var keyUses: [KeyUse] {
     guard let keys else { return [] }
     return keys.uses.map { text in
@@ -57,6 +58,7 @@ extension Command {
 }
 
 extension RawSpan {
-  /// Whether a pattern stands for more than one key. Not a matter of characters: what follows may be one with the star.
+  /// Whether the bytes contain `*`. Bytes are compared, because a combining mark would merge with
+  /// the star into one `Character`.
   var hasStar: Bool { (0..<byteCount).contains { byte($0) == UInt8(ascii: "*") } }
 }

@@ -1,8 +1,8 @@
 extension Command {
   /// Every command, by group and name.
   ///
-  /// Codes from 128 to 149 and from 256 on are the server's commands; the others are handled in `State`. Those
-  /// from 119 to 127 stand for no command (``PackedCommand``).
+  /// The server handles the codes from 128 to 149 and from 256 on; the others have handlers in
+  /// `State/Handlers`. The codes from 118 to 127 are internal (``PackedCommand``).
   public static let all: [Command] =
     strings + bitmaps + keyspace + iteration + hashes + lists + sets + sortedSets + streams
     + hyperLogLogs + geo
@@ -409,7 +409,7 @@ extension Command.KeySpec {
     Self(first: 1, last: last, step: step, uses: [use])
   }
 
-  /// A key to store at, then keys to the end.
+  /// A destination key, then source keys up to the end.
   static func storing(_ target: String, _ sources: String) -> Self {
     Self(first: 1, last: -1, step: 1, uses: [target, sources])
   }
@@ -420,11 +420,11 @@ extension Command.KeySpec {
     return Self(first: first, last: first, step: first, count: count, uses: uses)
   }
 
-  /// The first argument, and a key to store at behind a word from some argument on.
+  /// A source key first, and a destination after STORE or STOREDIST, from some argument on.
   static func storing(from start: Int, _ source: String, _ targets: String...) -> Self {
     Self(first: 1, last: 1, step: 1, uses: [source] + targets, store: start)
   }
 
-  /// The key behind a subcommand.
+  /// The key after a subcommand.
   static let object = Self(first: 2, last: 2, step: 1, uses: ["RO"])
 }

@@ -1,5 +1,5 @@
 extension Command {
-  /// The commands for values that are strings of bits.
+  /// The bitmap commands.
   static let bitmaps: [Command] = [
     Command(
       23, "bitcount key [start end [BYTE | BIT]]", [.readOnly], keys: .one("RO access"), .bitmap,

@@ -1,4 +1,4 @@
-/// Commands that the server carries out for a connection: transactions, and publish and subscribe.
+/// Transactions and pub/sub, which the server executes for a connection.
 extension Command {
   static let transactions: [Command] = [
     Command(

@@ -11,7 +11,7 @@ extension Command {
   private static let searchComplexity =
     "O(N + log M) where N is the number of members in the cells of the map around the area, of M"
 
-  /// The commands for places, which are members of sorted sets.
+  /// The geospatial commands, which work on sorted sets.
   static let geo: [Command] = [
     Command(
       95, "geoadd key [NX | XX] [CH] (longitude latitude member)...", [.write, .denyOOM],

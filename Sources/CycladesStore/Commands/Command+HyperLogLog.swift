@@ -1,5 +1,5 @@
 extension Command {
-  /// The commands that count different elements.
+  /// The HyperLogLog commands.
   static let hyperLogLogs: [Command] = [
     Command(
       110, "pfadd key [element...]", [.write, .denyOOM, .fast], keys: .one("RW insert"),

@@ -1,4 +1,4 @@
-/// Scripts. What is called by its name is turned into its text before it gets to a shard.
+/// Scripting. EVALSHA and FCALL are resolved to the script's source before they reach a shard.
 extension Command {
   static let scripts: [Command] = [
     Command(
@@ -68,7 +68,8 @@ extension Command {
 }
 
 extension Command {
-  /// The form of a script that may use the keys given, and no other; `nil` for all but EVAL in its forms.
+  /// The variant of EVAL or EVAL_RO that is restricted to its declared keys; `nil` for other
+  /// commands.
   package var withKeysGiven: Command? {
     switch name {
     case "eval", "evalquiet": Self.evalKeys
@@ -77,7 +78,7 @@ extension Command {
     }
   }
 
-  /// The form of a script that publishes nothing; `nil` for all but EVAL.
+  /// The variant of EVAL that may not publish; `nil` for other commands.
   package var withoutPublishing: Command? { name == "eval" ? Self.evalQuiet : nil }
 
   private static let evalQuiet = scripts.first { $0.name == "evalquiet" }

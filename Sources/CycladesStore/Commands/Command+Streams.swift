@@ -42,7 +42,7 @@ extension Command {
         + "SETID key groupname id [ENTRIESREAD entries-read] | DESTROY key groupname | "
         + "CREATECONSUMER key groupname consumername | DELCONSUMER key groupname consumername | "
         + "HELP)",
-      // Not refused when memory is full: DESTROY is one of the ways out of that.
+      // Allowed when memory is full, because DESTROY frees some.
       [.write], keys: KeySpec(first: 2, last: 2, step: 1, uses: ["RW insert"]), .stream,
       since: "5.0.0", "Manages the groups of consumers of a stream",
       complexity: "O(N) where N is the number of entries delivered, for what removes them"

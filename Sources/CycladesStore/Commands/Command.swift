@@ -5,7 +5,7 @@ internal import CycladesReplication
 public final class Command: Sendable {
   /// What a command does to data and when it may run; the names are Redis' own.
   public struct Flags: OptionSet, Hashable, Sendable {
-    /// The bits.
+    /// The bits of the set.
     public let rawValue: UInt16
     /// Makes a set from its bits.
     public init(rawValue: UInt16) { self.rawValue = rawValue }
@@ -13,11 +13,11 @@ public final class Command: Sendable {
     public static let write = Flags(rawValue: 1 << 0)
     /// Never changes data: may be answered without an entry in the log.
     public static let readOnly = Flags(rawValue: 1 << 1)
-    /// May make the data larger.
+    /// May allocate, so it is rejected when memory is full.
     public static let denyOOM = Flags(rawValue: 1 << 2)
-    /// Not for scripts.
+    /// Not allowed in scripts.
     public static let noScript = Flags(rawValue: 1 << 3)
-    /// Allowed while the data is loaded.
+    /// Allowed while the data is loading.
     public static let loading = Flags(rawValue: 1 << 4)
     /// Allowed where data may be stale.
     public static let stale = Flags(rawValue: 1 << 5)
@@ -27,9 +27,9 @@ public final class Command: Sendable {
     public static let noAuth = Flags(rawValue: 1 << 7)
     /// Allowed while a script blocks the server.
     public static let allowBusy = Flags(rawValue: 1 << 8)
-    /// Waits, when there is nothing to answer with yet.
+    /// Blocks when there is nothing to return yet.
     public static let blocking = Flags(rawValue: 1 << 9)
-    /// Says in an argument how many keys it has.
+    /// The positions of its keys depend on its arguments.
     public static let movableKeys = Flags(rawValue: 1 << 10)
     /// Concerns publish and subscribe.
     public static let pubsub = Flags(rawValue: 1 << 11)
@@ -37,7 +37,7 @@ public final class Command: Sendable {
     public static let script = Flags(rawValue: 1 << 12)
   }
 
-  /// Where keys stand among the arguments; the command's name is argument 0.
+  /// The positions of the keys among the arguments; the command's name is argument 0.
   public struct KeySpec: Hashable, Sendable {
     /// The position of the first key.
     public let first: Int
@@ -45,16 +45,16 @@ public final class Command: Sendable {
     public let last: Int
     /// The distance from one key to the next.
     public let step: Int
-    /// The position of the argument that says how many keys follow right behind it, for a command
-    /// that has one. A key at `first` comes in addition.
+    /// The position of the `numkeys` argument, if the command has one. That many keys follow it, in
+    /// addition to a key at `first`.
     public let count: Int?
-    /// How each key is used, in Redis' terms, such as "RW access update"; one text for all keys, or
-    /// one per key.
+    /// How each key is used, in Redis' terms, such as "RW access update": one string for all keys,
+    /// or one per key.
     let uses: [String]
-    /// From which argument on the word STREAMS may come, for a command that has it: the first half of what
-    /// follows it are keys.
+    /// Where the search for the keyword STREAMS starts, if the command has it. The first half of
+    /// the arguments after it are keys.
     let streams: Int?
-    /// From which argument on a key may stand behind the word STORE or STOREDIST, for a command that has one.
+    /// Where the search for STORE or STOREDIST starts, if the command has them. A key follows each.
     let store: Int?
 
     init(
@@ -85,7 +85,7 @@ public final class Command: Sendable {
     case anyOne
   }
 
-  /// Who carries out a command.
+  /// Where a command is executed.
   public enum Scope: Hashable, Sendable {
     /// The server that has the connection.
     case server
@@ -111,19 +111,19 @@ public final class Command: Sendable {
   public let code: UInt16
   /// The name, in lower case.
   public let name: String
-  /// The number of arguments with the name; negative when it is the least number.
+  /// The number of arguments, including the name; negative if it is a minimum.
   public let arity: Int
-  /// What its arguments are called, and which of them may be left out or repeated.
+  /// The names of its arguments, and which are optional or repeatable.
   let arguments: [CommandSyntax.Argument]
-  /// The subcommands, in lower case, of a command that is nothing without one.
+  /// The subcommands, in lower case, of a container command.
   package let subcommands: [String]
   /// What the command does to data.
   public let flags: Flags
   /// Where its keys are; `nil` when it has none.
   public let keys: KeySpec?
-  /// Whether it is about keys, and not about channels that have slots as keys do.
+  /// Whether it has real keys, as opposed to sharded channels, which are only routed like keys.
   package var hasKeys: Bool { keys != nil && group != .pubsub }
-  /// Who carries it out.
+  /// Where it is executed.
   public let scope: Scope
   /// Its group in the documentation.
   public let group: Group
@@ -140,17 +140,17 @@ public final class Command: Sendable {
   /// The command that replaces it, if it is deprecated, and the Redis version that deprecated it.
   let replacement: (command: String, since: String)?
 
-  /// Carries out a data command on a shard.
+  /// Executes a data command on a shard.
   typealias Handler = @Sendable (inout Shard, borrowing Invocation, inout Reply) -> Void
-  /// How a shard carries it out; `nil` for what the server does.
+  /// The handler; `nil` for a command that the server executes.
   let run: Handler?
-  /// How a command takes more memory than what it brings and what its keys hold.
+  /// How a command can allocate more than its arguments and the current values take.
   enum Growth: Equatable, Sendable {
-    /// Up to an offset, its second argument, of which so many make a byte.
+    /// Up to the offset in its second argument, in units of which `perByte` make a byte.
     case offset(perByte: Int64)
     /// As the fields of BITFIELD say.
     case fields
-    /// By a bit for each pair of bytes of its two values, while it is carried out.
+    /// Temporarily, one bit for each pair of bytes of its two values.
     case pairs
   }
   let growth: Growth?
@@ -185,7 +185,7 @@ public final class Command: Sendable {
     self.run = run
   }
 
-  /// The name as Redis shows it: with the word behind it, if that is a subcommand.
+  /// The name as Redis reports it: `command|subcommand` if `word` is a subcommand.
   package func fullName(_ word: String) -> String {
     subcommands.contains(word) ? "\(name)|\(word)" : name
   }
@@ -193,8 +193,8 @@ public final class Command: Sendable {
   /// Whether the command may be answered from the applied state, without an entry in the log.
   public var isReadOnly: Bool { flags.contains(.readOnly) }
 
-  /// Whether a command that comes by itself is always answered beside the log: it goes through all keys, which
-  /// one replica had better do for all.
+  /// Whether the command, outside a transaction, always bypasses the log. It scans all keys, which
+  /// only one replica should do.
   public var avoidsLog: Bool {
     switch scope {
     case .everyShard: isReadOnly
@@ -203,17 +203,19 @@ public final class Command: Sendable {
     }
   }
 
-  /// How far beyond what it brings a command may make a value grow: a few digits of SETRANGE or SETBIT stand
-  /// for half a gigabyte.
+  /// The size to which a command may extend a value through an offset: a few digits in SETRANGE or
+  /// SETBIT can stand for half a gigabyte.
   ///
-  /// - Parameter first: the position of the first argument behind the name.
+  /// - Parameters:
+  ///   - arguments: the request.
+  ///   - first: the position of the first argument after the name.
   public func claimedByteCount(of arguments: borrowing Arguments, from first: Int = 1) -> Int {
     if growth == .fields { return BitField.claimedByteCount(of: arguments, key: first) }
     guard case .offset(let offsetsPerByte) = growth, arguments.count > first + 1,
       let offset = arguments.integer(first + 1), offset > 0
     else { return 0 }
     let end = offset / offsetsPerByte
-    // The command refuses what no value can have.
+    // The handler rejects a size that no value can have.
     return end <= StoreShard.largestValueByteCount ? Int(end) : 0
   }
 
@@ -221,7 +223,7 @@ public final class Command: Sendable {
   public func accepts(argumentCount: Int) -> Bool {
     guard arity < 0 else { return argumentCount == arity }
     guard argumentCount >= -arity else { return false }
-    // Looked into, not taken out: a copy of the key specification would have to be counted.
+    // Read the fields in place: copying the key specification would cost a retain and a release.
     guard let last = keys?.last, last < 0, let first = keys?.first, let step = keys?.step else {
       return true
     }
@@ -347,7 +349,7 @@ private struct CommandIndex: Sendable {
     var slot = Self.slot(words)
     while let command = names[slot].command {
       if names[slot].words == words {
-        // A zero byte at the end is in the words as well as none.
+        // Trailing zero bytes look like padding in the words, so compare the lengths too.
         return command.name.utf8.count == name.byteCount ? command : nil
       }
       slot = (slot + 1) % Self.size

@@ -2,7 +2,7 @@ public import CycladesReplication
 
 /// The replies of COMMAND and its subcommands, made from ``Command/all``.
 public enum CommandReplies {
-  /// Answers a COMMAND request; `arguments` are those of the request, the name first.
+  /// Appends the reply to a COMMAND request; `arguments` is the request, its name first.
   public static func append(
     _ arguments: borrowing Arguments, _ version: RESPVersion, to reply: inout Reply
   ) {

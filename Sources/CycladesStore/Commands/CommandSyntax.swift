@@ -1,24 +1,24 @@
-/// The arguments of a command, read from the line that shows its use:
+/// The arguments of a command, parsed from its usage line:
 ///
 ///     set key value [NX | XX] [GET] [EX seconds | PX milliseconds | KEEPTTL]
 ///     zadd key [NX | XX] (score member)...
 ///
-/// The first word is the name. Words in capitals, and signs, are written as they are, and one before an
-/// argument belongs to it. What is in `[ ]` may be left out, `|` separates alternatives, `( )` holds together,
-/// and what stands before `...` may be repeated. The type of an argument follows from its name; where it
-/// does not, it is behind a colon, as in `increment:double`.
+/// The first word is the name. Uppercase words and symbols are literal tokens, and a token directly
+/// before an argument belongs to it. `[ ]` marks what is optional, `|` separates alternatives, `(
+/// )` groups, and `...` repeats what precedes it. An argument's type follows from its name, or is
+/// given after a colon, as in `increment:double`.
 struct CommandSyntax: Sendable {
   /// One argument, or several that belong together.
   struct Argument: Sendable {
     enum Kind: Sendable {
       case value(name: String, type: String)
-      /// A word that is written as it is.
+      /// A literal token.
       case token
       case oneOf([Argument])
       case block([Argument])
     }
     var kind: Kind
-    /// The word that is written as it is, alone or before the argument.
+    /// The literal token, alone or before the argument.
     var token: String?
     var isOptional = false
     var isRepeated = false
@@ -27,7 +27,7 @@ struct CommandSyntax: Sendable {
   let name: String
   let arguments: [Argument]
 
-  /// The number of arguments with the name; negative when it is the least number.
+  /// The number of arguments, including the name; negative if it is a minimum.
   var arity: Int {
     let count = Self.count(arguments)
     return count.isExact ? 1 + count.least : -1 - count.least
@@ -80,7 +80,7 @@ extension CommandSyntax.Argument {
     return (least + (token == nil ? 0 : 1), isExact)
   }
 
-  /// What Redis calls the argument; groups are called by their parts here.
+  /// The argument's name in COMMAND DOCS. A group is named after its parts.
   var name: String {
     switch kind {
     case .value(let name, _): name
@@ -171,7 +171,7 @@ private struct Reader {
     return argument
   }
 
-  /// Whether a word is written as it is.
+  /// Whether a word is a literal token.
   private static func isToken(_ word: String) -> Bool { !word.first!.isLowercase }
 
   private mutating func readAlternatives() -> CommandSyntax.Argument {

@@ -3,21 +3,21 @@
 public struct GlobPattern: Sendable {
   private let pattern: [UInt8]
 
-  /// Makes a pattern; every text is one.
+  /// Makes a pattern. Every string is a valid one.
   public init(_ pattern: String) { self.pattern = Array(pattern.utf8) }
 
-  /// Makes a pattern of bytes that need not be text.
+  /// Makes a pattern from bytes, which need not be UTF-8.
   public init(_ pattern: [UInt8]) { self.pattern = pattern }
 
-  /// Whether a pattern is so long that matching could take minutes: nobody's is, but for harm.
+  /// Whether a pattern is so long that matching could take minutes. No legitimate pattern is.
   public static func isTooLong(_ pattern: RawSpan) -> Bool {
     pattern.byteCount > 1024 && pattern.hasStar
   }
 
-  /// Whether the pattern matches the whole of a text.
+  /// Whether the pattern matches a whole string.
   ///
-  /// - Complexity: O(*n* · *m*) in the lengths of text and pattern: only the last `*` is ever gone
-  ///   back to, so no pattern makes it exponential.
+  /// - Complexity: O(*n* · *m*) in the lengths of string and pattern. Matching backtracks only to
+  ///   the last `*`, so no pattern makes it exponential.
   public func matches(_ text: String) -> Bool { matches(Array(text.utf8)) }
 
   /// Whether the pattern matches the whole of some bytes.
@@ -28,8 +28,8 @@ public struct GlobPattern: Sendable {
 
   /// Whether the pattern matches the whole of some bytes.
   ///
-  /// - Parameter patience: how many bytes may be looked at once more than before; less than 0 when that was not
-  ///   enough to tell.
+  /// - Parameter backtrackBudget: the bytes that backtracking may re-examine. It is negative
+  ///   afterwards if matching was abandoned.
   func matches(_ text: [UInt8], patience: inout Int) -> Bool {
     var (p, t) = (0, 0)
     var star: (pattern: Int, text: Int)?
@@ -52,7 +52,7 @@ public struct GlobPattern: Sendable {
     return pattern[p...].allSatisfy { $0 == UInt8(ascii: "*") }
   }
 
-  /// The place behind the element at `start`, when that element matches the byte.
+  /// The position after the pattern element at `start`, if that element matches the byte.
   private func matchOne(_ byte: UInt8, at start: Int) -> Int? {
     guard start < pattern.count else { return nil }
     switch pattern[start] {

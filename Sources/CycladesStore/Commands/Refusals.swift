@@ -1,9 +1,8 @@
 public import CycladesReplication
 
-/// Refusals that do not depend on the data, with the texts of Redis 7.
+/// Errors that do not depend on the data, with the texts of Redis 7.
 extension Reply {
-  /// Appends the answer to a request whose first argument names no command; it quotes the request's
-  /// beginning.
+  /// Appends the error for an unknown command, which quotes the start of the request.
   public mutating func appendUnknownCommand(_ arguments: borrowing Arguments) {
     var quoted: [UInt8] = []
     for index in 1..<max(arguments.count, 1) {
@@ -19,15 +18,13 @@ extension Reply {
     appendError(bytes: text + quoted)
   }
 
-  /// Appends the answer to a request with the wrong number of arguments for its command, or for a
-  /// subcommand that this has.
+  /// Appends the error for a wrong number of arguments to a command or subcommand.
   public mutating func appendWrongArity(_ command: Command, _ subcommand: String? = nil) {
     let name = subcommand.map { "\(command.name)|\($0.lowercased())" } ?? command.name
     appendError("ERR wrong number of arguments for '\(name)' command")
   }
 
-  /// Appends the answer to a subcommand that its command does not have, or not with that number of
-  /// arguments.
+  /// Appends the error for an unknown subcommand, or one with a wrong number of arguments.
   public mutating func appendUnknownSubcommand(_ command: Command, _ name: RawSpan) {
     var text = Array("ERR unknown subcommand '".utf8)
     text.append(text: name, limit: 128)
@@ -35,14 +32,15 @@ extension Reply {
     appendError(bytes: text)
   }
 
-  /// Appends the answer to an option that a command of the EXPIRE family does not have.
+  /// Appends the error for an unknown option of the EXPIRE family.
   mutating func appendUnsupportedOption(_ option: RawSpan) {
     var text = Array("ERR Unsupported option ".utf8)
     text.append(text: option, limit: option.byteCount)
     appendError(bytes: text)
   }
 
-  /// Appends an error whose text may hold any byte; line ends become blanks, but those at its end go.
+  /// Appends an error that may contain any bytes. CR and LF become spaces; trailing ones are
+  /// dropped.
   mutating func appendError(bytes: [UInt8]) {
     func isLineEnd(_ byte: UInt8) -> Bool { byte == 13 || byte == 10 }
     let end = bytes.lastIndex { !isLineEnd($0) }.map { $0 + 1 } ?? 0
@@ -53,7 +51,7 @@ extension Reply {
 }
 
 extension [UInt8] {
-  /// Appends at most `limit` bytes of `text`, and none from a zero byte on.
+  /// Appends at most `limit` bytes of `text`, stopping at a zero byte.
   mutating func append(text: RawSpan, limit: Int = .max) {
     for i in 0..<Swift.min(text.byteCount, limit) {
       let byte = text.byte(i)

@@ -1,21 +1,24 @@
 public import CycladesReplication
 
-/// Puts the replies of the parts of a command together, as if one shard had carried it out.
+/// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
 ///
-/// Parts may be added in any order. When one failed, the first error added is the reply: the other
-/// parts were carried out all the same, since shards do not share a transaction.
+/// Parts may be added in any order. If a part failed, the first error added is the reply. The other
+/// parts were executed nonetheless, because there are no transactions across shards.
 public struct ReplyJoin {
   private let join: Command.Join
   private let version: RESPVersion
   private var sum: Int64 = 0
   private var error: [UInt8]?
-  /// Array elements as they came, and where the one for each key lies among them.
+  /// The array elements in order of arrival, and the range of each key's element among them.
   private var elements: [UInt8] = []
   private var places: [Range<Int>]
 
   /// Begins a reply.
   ///
-  /// - Parameter keyCount: of the whole command; of use to ``Command/Join/gather`` only.
+  /// - Parameters:
+  ///   - join: how the replies are merged.
+  ///   - version: the protocol version of the reply.
+  ///   - keyCount: the number of keys in the whole command; only ``Command/Join/gather`` needs it.
   public init(_ join: Command.Join, _ version: RESPVersion, keyCount: Int = 0) {
     self.join = join
     self.version = version
@@ -24,8 +27,10 @@ public struct ReplyJoin {
 
   /// Adds the reply of a part.
   ///
-  /// - Parameter keys: which of the command's keys the part holds, counted from 0, in the order in
-  ///   which it holds them.
+  /// - Parameters:
+  ///   - reply: the part's reply, in RESP.
+  ///   - keys: the ordinals of the part's keys within the whole command, from 0, in the part's
+  ///     order.
   public mutating func add(_ reply: RawSpan, keys: [Int] = []) {
     guard reply.byteCount > 0, reply.byte(0) != UInt8(ascii: "-") else {
       if error == nil { error = reply.array }
@@ -40,7 +45,7 @@ public struct ReplyJoin {
       elements.append(contentsOf: reply.array.dropFirst(head.end))
     case .anyOne:
       guard reply.byte(0) == UInt8(ascii: "$"), reply.byte(1) != UInt8(ascii: "-") else { return }
-      // Each of those seen so far is kept with the same probability.
+      // Reservoir sampling: each reply so far is kept with the same probability.
       sum += 1
       if Int64.random(in: 0..<sum) == 0 { elements = reply.array }
     case .sum:
@@ -99,7 +104,8 @@ public struct ReplyJoin {
     return end <= reply.byteCount ? end : nil
   }
 
-  /// The number on the line that begins at an offset, if it is one, and the place behind the line.
+  /// The number on the line that starts at an offset, if it has one, and the offset of the next
+  /// line.
   private static func line(_ reply: RawSpan, at start: Int) -> (number: Int64?, end: Int)? {
     var at = start
     while at < reply.byteCount, reply.byte(at) != UInt8(ascii: "\r") { at += 1 }

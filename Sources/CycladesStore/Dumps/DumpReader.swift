@@ -1,4 +1,4 @@
-/// Reads the bytes of a Redis dump in order, and sums them up.
+/// Reads a Redis dump (RDB) sequentially, and computes its checksum.
 ///
 /// ```
 /// length   00......                    6 bits
@@ -9,8 +9,9 @@
 /// string   length | bytes, or a form
 /// ```
 ///
-/// Numbers are little-endian but in lengths. No byte is trusted: what is read beyond the end, and a
-/// length that cannot be, is damage; and a length alone takes no memory, only the bytes that follow it do.
+/// Numbers are little-endian, except in lengths. The input is untrusted: reading past the end, or
+/// an impossible length, throws `Damage`. Memory is allocated only for bytes that actually arrive,
+/// never for a length alone.
 package struct DumpReader {
   /// What is wrong, and where.
   package struct Damage: Error, CustomStringConvertible {
@@ -28,28 +29,29 @@ package struct DumpReader {
     package var kind = Kind.corrupt
   }
 
-  /// Whether to decode as cluster version 1 does, which ignores most counts and misreads listpack elements of three
-  /// sizes. `RESTORE` entries of that version must replay with the same result, so that behaviour is frozen.
+  /// Whether to decode as cluster version 1 does, which ignores most counts and misreads listpack
+  /// elements of three sizes. `RESTORE` entries of that version must replay with the same result,
+  /// so that behaviour is frozen.
   var isLegacy = false
 
-  /// Reads on, at most that many bytes; none at the end.
+  /// Returns at most that many further bytes; none at the end.
   private let source: (Int) throws -> [UInt8]
   private var piece: [UInt8] = []
   private var position = 0
   /// The bytes before the piece.
   private var passed = 0
   private var sum = RedisChecksum()
-  /// How much of the piece is in the sum.
+  /// How much of the piece the checksum covers.
   private var summed = 0
 
-  /// What packed strings may have in all from here on: a hundred times as many bytes as they come in.
+  /// The remaining limit on decompressed bytes. LZF can expand its input a hundredfold.
   var unpackedMax = Int.max
 
   private static let pieceBytes = 1 << 18
 
   package init(_ source: @escaping (Int) throws -> [UInt8]) { self.source = source }
 
-  /// Reads a string that is a list of its own.
+  /// Reads from bytes in memory, such as a listpack.
   init(_ bytes: [UInt8], isLegacy: Bool = false) {
     self.init { _ in [] }
     piece = bytes
@@ -115,7 +117,7 @@ package struct DumpReader {
   ) throws -> Number {
     var number: Number = 0
     for index in 0..<count { number |= Number(truncatingIfNeeded: try byte()) << (8 * index) }
-    // The sign of a number of fewer bytes.
+    // Sign-extend a shorter number.
     let unused = Number.bitWidth - 8 * count
     return (number << unused) >> unused
   }
@@ -145,7 +147,7 @@ package struct DumpReader {
     }
   }
 
-  /// A number in the form of a length.
+  /// A number in length encoding.
   mutating func number() throws -> UInt64 {
     guard case .length(let number) = try head() else { throw damage("a length is missing") }
     return number
@@ -181,8 +183,8 @@ package struct DumpReader {
 
   static func digits(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
 
-  /// Undoes LZF: by turns `000lllll` and l + 1 bytes as they are, and `lllooooo [l] o`, which repeats the
-  /// l + 2 bytes that begin o + 1 before the end.
+  /// Decompresses LZF. `000lllll` is followed by l + 1 literal bytes; `lllooooo [l] o` copies l + 2
+  /// bytes from o + 1 bytes before the end of the output.
   private static func unpack(_ packed: [UInt8], to length: Int) -> [UInt8]? {
     var (bytes, index) = ([UInt8](), 0)
     func next() -> Int? {
@@ -205,7 +207,7 @@ package struct DumpReader {
       guard let low = next() else { return nil }
       let start = bytes.count - ((control & 31) << 8 | low) - 1
       guard start >= 0 else { return nil }
-      // What is repeated may reach into what this writes.
+      // The source range may overlap the bytes being written.
       for offset in 0..<repeated + 2 { bytes.append(bytes[start + offset]) }
     }
     return bytes.count == length && index == packed.count ? bytes : nil

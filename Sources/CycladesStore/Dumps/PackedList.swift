@@ -1,7 +1,7 @@
-/// Small collections, which Redis keeps, and dumps, as one string with all elements.
+/// Decodes the compact encodings of small collections: listpack, ziplist and intset.
 enum PackedList {
-  /// A few compressed bytes may say that there are millions of elements, each of which takes as much memory here as
-  /// a large one.
+  /// A few compressed bytes can stand for millions of elements, each of which costs an allocation
+  /// here.
   private static let countMax = 4 << 20
 
   private static func check(_ count: Int, _ reader: DumpReader) throws {
@@ -10,8 +10,8 @@ enum PackedList {
 
   /// Reads `u32 bytes | u16 elements | element ... | 0xff`, as Redis writes since 7.0.
   ///
-  /// An element is `head | bytes | length of both`, the last of which is for reading backwards. The head says
-  /// what follows: an integer, or a string of so many bytes.
+  /// An element is `head | bytes | length of both`, where the length is for reading backwards. The
+  /// head encodes an integer, or the length of a string.
   static func listpack(_ bytes: [UInt8], isLegacy: Bool) throws -> [[UInt8]] {
     var reader = DumpReader(bytes, isLegacy: isLegacy)
     let header = (
@@ -43,10 +43,11 @@ enum PackedList {
     }
   }
 
-  /// Reads the size that follows a listpack element: seven bits a byte, the high bit set in all but the first byte.
+  /// Reads the size that follows a listpack element: seven bits a byte, the high bit set in all but
+  /// the first byte.
   ///
-  /// At 2^14 - 1, 2^21 - 1 and 2^28 - 1, older servers such as Redis 7.0 write one byte more than newer ones: a
-  /// leading zero.
+  /// At 2^14 - 1, 2^21 - 1 and 2^28 - 1, older servers such as Redis 7.0 write one byte more than
+  /// newer ones: a leading zero.
   private static func readBackLength(_ size: Int, _ reader: inout DumpReader) throws {
     var remaining = [1 << 7, 1 << 14, 1 << 21, 1 << 28].count { size >= $0 }
     var value = Int(try reader.byte())

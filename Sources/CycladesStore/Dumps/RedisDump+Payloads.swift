@@ -35,7 +35,7 @@ extension RedisDump {
 
   /// The commands by which `RESTORE` creates a key.
   ///
-  /// - Parameter bytesMax: how much more memory than the payload they may take, about.
+  /// - Parameter bytesMax: roughly how much more memory than the payload the commands may take.
   static func commands(
     of payload: [UInt8], _ name: [UInt8],
     growingBy bytesMax: Int = StoreShard.largestValueByteCount, isLegacy: Bool = false

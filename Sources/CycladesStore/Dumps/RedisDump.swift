@@ -5,19 +5,21 @@
 /// key      { expiry } | type | string name | value
 /// ```
 ///
-/// Each key comes as the commands that recreate it. Only the end of the file proves that it is intact, so a caller
-/// that must not act on a corrupt file reads it twice.
+/// Each key comes as the commands that recreate it. Only the end of the file proves that it is
+/// intact, so a caller that must not act on a corrupt file reads it twice.
 package struct RedisDump {
   package struct Key {
     /// The number that SELECT takes.
     package var database: Int
-    /// As ``KeyName`` has it, where there is such a database.
+    /// The stored name (``KeyName``), if the database is one that Cyclades has.
     package var name: [UInt8]
     /// Milliseconds since 1970.
     package var deadline: UInt64?
-    /// The first one creates the key, the others add to it. Empty for an empty collection, which Redis skips too.
+    /// The first one creates the key, the others add to it. Empty for an empty collection, which
+    /// Redis skips too.
     package var commands: [[[UInt8]]] = []
-    /// Why Cyclades cannot store the key, such as "has hash fields with a TTL". There are no commands then.
+    /// Why Cyclades cannot store the key, such as "has hash fields with a TTL". There are no
+    /// commands then.
     package var unsupported: String?
 
     package init(_ name: [UInt8], database: Int, deadline: UInt64?) {
@@ -58,7 +60,8 @@ package struct RedisDump {
   private var keyCount = (announced: 0, read: 0)
   private var isOver = false
 
-  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are dropped.
+  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are
+  ///   dropped.
   package init(_ reader: DumpReader, now: UInt64 = 0) throws {
     decoder = ValueDecoder(reader)
     let head = String(decoding: try decoder.reader.bytes(9), as: UTF8.self)
@@ -72,7 +75,7 @@ package struct RedisDump {
   /// How many bytes were read.
   package var offset: Int { decoder.reader.offset }
 
-  /// The next key; `nil` at the end and from then on, when every byte was as it was written.
+  /// The next key; `nil` at the end, once the checksum has been verified.
   package mutating func next() throws -> Key? {
     if isOver { return nil }
     var deadline: UInt64?
@@ -141,7 +144,8 @@ package struct RedisDump {
     }
   }
 
-  /// RESIZEDB is only a hint, so more keys than it announces do no harm. Fewer mean that some are lost.
+  /// RESIZEDB is only a hint, so more keys than it announces do no harm. Fewer mean that some are
+  /// lost.
   private mutating func finishDatabase() {
     if keyCount.read < keyCount.announced {
       metadata.missingKeys.append(

@@ -1,7 +1,7 @@
 internal import CycladesReplication
 
-/// Runs the commands of a key on an empty shard, to learn whether a cluster would accept them and how much memory
-/// the key would take there.
+/// Runs the commands of a key on an empty shard, to learn whether a cluster would accept them and
+/// how much memory the key would take there.
 package final class ScratchShard {
   package enum Verdict {
     case accepted(usedBytes: Int)

@@ -13,7 +13,8 @@
 ///         | remembered | recognised
 /// ```
 ///
-/// An ID is two numbers in the form of lengths, but where it says 16 bytes: there it is big-endian.
+/// An ID is two numbers in length encoding, except where it is marked as 16 bytes: then it is
+/// big-endian.
 extension ValueDecoder {
   private struct ID: Hashable, Comparable {
     var milliseconds: UInt64
@@ -66,7 +67,7 @@ extension ValueDecoder {
       last: last.text, added: Int64(clamping: added), deleted: deleted.text)
     for _ in 0..<(try reader.length()) {
       try group(form, into: &commands) { position in
-        // As Redis estimates it: what was ever added is what there is.
+        // Redis' estimate, which assumes that no entry was ever removed.
         guard let oldest = entries.first, position >= oldest else { return 0 }
         return position == oldest ? 1 : position == last ? Int64(clamping: length) : nil
       }
@@ -85,8 +86,8 @@ extension ValueDecoder {
     _ = (try reader.number(), try reader.number())
   }
 
-  /// Reads the entries of a node. The first element says how many there are, the second how many were deleted;
-  /// then come the names of fields that most entries have.
+  /// Reads the entries of a node. It starts with the numbers of live and of deleted entries,
+  /// followed by the field names that most entries share.
   private mutating func node(
     of elements: [[UInt8]], base first: ID, into commands: inout StreamCommands,
     _ entries: inout EntryTally

@@ -2,8 +2,8 @@ internal import CycladesReplication
 
 /// Decodes the values of a dump or of a `DUMP` payload into the commands that recreate them.
 ///
-/// It reads every encoding that Redis has written since 2.6 for strings, lists, sets, hashes, sorted sets and
-/// streams, and verifies each length and count in them.
+/// It reads every encoding that Redis has written since 2.6 for strings, lists, sets, hashes,
+/// sorted sets and streams, and verifies each length and count in them.
 struct ValueDecoder {
   var reader: DumpReader
   /// Redis and Valkey give the type numbers from 22 on different meanings.
@@ -33,7 +33,8 @@ struct ValueDecoder {
     if elementBytesMax < 0 { throw reader.damage("there are too many elements", .tooLarge) }
   }
 
-  /// Notes that the current value cannot be stored. Decoding goes on, so that the next key is found.
+  /// Notes that the current value cannot be stored. Decoding goes on, so that the next key is
+  /// found.
   mutating func markUnsupported(_ reason: String) throws {
     if reader.isLegacy { throw reader.damage("the value \(reason)") }
     unsupported = reason
@@ -124,7 +125,7 @@ struct ValueDecoder {
     return strings
   }
 
-  /// Members, each with its score: as text, `u8 length | digits`, or as the bits of a double.
+  /// Members with their scores, each as a string (`u8 length | digits`) or as the bits of a double.
   private mutating func scored(asText: Bool) throws -> [[UInt8]] {
     var strings: [[UInt8]] = []
     for _ in 0..<(try reader.length()) {
@@ -146,7 +147,8 @@ struct ValueDecoder {
     return strings
   }
 
-  /// A list of nodes: ziplists, or since Redis 7.0 each a container, 1 for one large element and 2 for a listpack.
+  /// A list of nodes: ziplists, or since Redis 7.0 each a container, 1 for one large element and 2
+  /// for a listpack.
   private mutating func quicklist(hasContainers: Bool) throws -> [[UInt8]] {
     var elements: [[UInt8]] = []
     for _ in 0..<(try reader.length()) {
@@ -177,7 +179,8 @@ struct ValueDecoder {
     return pairs
   }
 
-  /// Redis 7.4: `u64 earliest expiry | length | { expiry - earliest + 1, or 0 | field | value } ...`.
+  /// Redis 7.4: `u64 earliest expiry | length | { expiry - earliest + 1, or 0 | field | value }
+  /// ...`.
   private mutating func hashTableWithTTLs() throws -> [[UInt8]] {
     let earliest = try reader.littleEndian(UInt64.self)
     var pairs: [[UInt8]] = []
@@ -189,8 +192,8 @@ struct ValueDecoder {
     return pairs
   }
 
-  /// Redis 7.4: `u64 earliest expiry | listpack of { field | value | expiry, or 0 } ...`. A hash keeps this encoding
-  /// after its last TTL was removed.
+  /// Redis 7.4: `u64 earliest expiry | listpack of { field | value | expiry, or 0 } ...`. A hash
+  /// keeps this encoding after its last TTL was removed.
   private mutating func hashListpackWithTTLs() throws -> [[UInt8]] {
     _ = try reader.littleEndian(UInt64.self)
     let elements = try packed(PackedList.listpack)

@@ -1,16 +1,16 @@
 public import CycladesReplication
 public import CycladesRing
 
-/// Which nodes the cluster has and what is wanted of each: the replicated state of one small group,
-/// beside those of the shards, that every node of the cluster holds.
+/// The cluster's membership and desired placement: the state machine of one small group, beside
+/// those of the shards, that every node replicates.
 ///
-/// With every change of the nodes it plans anew where the shards should be (``plan``), starting from the
-/// plan before it, so that little moves. It says nothing of where they are: that is decided in the log of
-/// each shard's own group, whose leader brings the plan about step by step. Nor does it give slots to a
-/// shard: that is decided in the shard's log, too, and noted here for all to know.
+/// Each change of the nodes recomputes where the shards should be (``plan``), starting from the
+/// previous plan so that little moves. The map does not say where the shards actually are: each
+/// shard's own log decides that, and its leader works towards the plan step by step. Slot ownership
+/// is also decided in the shards' logs, and only recorded here.
 ///
-/// Commands are lines of text, applied in the order of the log; a change that changes nothing is
-/// answered with OK, too, so that it may be repeated:
+/// Commands are lines of text, applied in log order. They are idempotent: a change that changes
+/// nothing also replies OK.
 ///
 ///     join 4 10.0.0.4:7300 z1  the node is there; where its peers reach it, and its zone if any
 ///     drain 4                  it should hold nothing
@@ -27,8 +27,8 @@ public import CycladesRing
 ///     origin 8241              tells this cluster from others of its name, once and for all
 ///     version 2                every node requires this cluster version: shards may use it
 ///
-/// The map also has what else all nodes must know: the libraries of functions, which come behind a zero byte, as
-/// FUNCTION DUMP answers them.
+/// The map also holds the function libraries, which every node needs. They follow the command after
+/// a zero byte, in the format of FUNCTION DUMP.
 ///
 ///     functions replace        these are there, also in the place of others of the same names
 ///     functions append         the same, but none of those names may be there
@@ -37,43 +37,46 @@ public import CycladesRing
 public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// A node of the cluster.
   public struct Node: Sendable, Equatable {
-    /// Its number.
+    /// The node's ID.
     public var id: UInt32
-    /// Where its peers reach it; empty until it said so itself.
+    /// Its peer address; empty until the node has announced it.
     public var address = ""
     /// Its share of the shards, in hundredths of the usual.
     public var weight: UInt32 = 100
-    /// It should hold nothing.
+    /// Whether it is being drained, and should hold no shards.
     public var isDraining = false
-    /// It was out of reach for longer than the cluster waits: others should hold what it had.
+    /// Whether it was unreachable for so long that its shards should be re-replicated elsewhere.
     public var isAway = false
-    /// Where it stands; replicas of a shard are spread over zones. Empty: a zone of its own.
+    /// Its failure zone. The replicas of a shard are spread over zones. Empty means a zone of its
+    /// own.
     public var zone = ""
 
     /// Whether shards may be planned on it.
     var isEligible: Bool { !isDraining && !isAway && weight > 0 }
   }
 
-  /// How many nodes must be left for one that is out of reach to be given up: with fewer its shards
-  /// would have fewer replicas than before.
+  /// The eligible nodes that must remain for an unreachable one to be replaced. With fewer, its
+  /// shards would lose replicas.
   public static let eligibleMin = 3
 
-  /// The nodes, by number.
+  /// The nodes, sorted by ID.
   public private(set) var nodes: [Node]
-  /// The ring of the nodes that may hold shards; `nil` when none may. It follows from them to the byte, so snapshots
-  /// leave it out.
+  /// The ring of the nodes that may hold shards; `nil` if none may. It is derived from the nodes,
+  /// so snapshots omit it.
   public private(set) var ring: Ring?
   /// Where the shards should be. While no node may hold any, they stay where they are.
   public private(set) var plan: ShardMap
-  /// The same as if no shard had been split, from which the plan follows: snapshots say no more.
+  /// The plan for the original shards alone. `plan` is derived from it, so snapshots store only
+  /// this.
   private var founding: ShardMap
-  /// The shards that were split, or are to be.
+  /// The splits that are done or in progress.
   public private(set) var splits: [SlotTable.Split] = []
-  /// The round of the next split: how many were cancelled, and are over.
+  /// The round of the next split: the number of splits whose cancellation is complete.
   private var round: UInt32 = 0
-  /// What FCALL can call.
+  /// The function libraries for FCALL.
   package private(set) var functions = FunctionLibraries()
-  /// A random number that tells this cluster from others of its name; `nil` until its nodes have agreed on one.
+  /// The cluster ID: a random number that distinguishes clusters of the same name. It is `nil`
+  /// until the nodes have agreed on one.
   public private(set) var origin: UInt64?
   /// The cluster version: the highest that all nodes supported at one time. It never falls.
   public private(set) var version = ClusterVersion.v1
@@ -82,13 +85,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// The most nodes a cluster may have: all of them are members of the map's group.
   public static let nodesMax = 32
-  /// How many nodes hold a shard, when there are as many.
+  /// The replication factor of a shard, given enough nodes.
   public static let replicas = 3
 
   /// The map of a new cluster.
   ///
   /// - Parameters:
-  ///   - founders: the numbers of its first nodes, the same on all of them.
+  ///   - founders: the IDs of the initial nodes, the same on all of them.
   ///   - shardCount: the number of shards, from 1 to 16384.
   public init(founders: [UInt32], shardCount: Int) {
     nodes = Set(founders).sorted().map { Node(id: $0) }
@@ -97,7 +100,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     replan()
   }
 
-  /// The node with a number.
+  /// The node with an ID.
   public func node(_ id: UInt32) -> Node? { nodes.first { $0.id == id } }
 
   /// The digest of ``ring``, in hexadecimal digits.
@@ -111,7 +114,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     place()
   }
 
-  /// Gives the shards that were split off their share of the nodes.
+  /// Adds the shards that were split off to the plan.
   private mutating func place() {
     plan = splits.contains(where: \.isDone) ? planned(splits: splits) ?? founding : founding
   }
@@ -123,8 +126,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       splits: splits)
   }
 
-  /// `nil` when no node may hold anything. Only nodes that no change could have made, from a damaged snapshot,
-  /// have no ring either.
+  /// `nil` if no node is eligible, or if a corrupt snapshot produced nodes that no command could
+  /// have.
   private func makeRing() -> Ring? {
     let eligible = nodes.filter(\.isEligible).map {
       Member(id: String($0.id), weight: Double($0.weight) / 100, zone: $0.zone)
@@ -132,8 +135,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     return eligible.isEmpty ? nil : try? ShardMap.ring(of: eligible)
   }
 
-  /// Whether a command was returned for a split that was cancelled since. What was sent behind it may have been
-  /// carried out by now, so it must not be any more.
+  /// Whether a command was returned because of a split that has since been cancelled. Later
+  /// commands may have executed by now, so this one no longer may.
   package func isOvertaken(_ command: ReturnedCommand) -> Bool {
     round > command.round
       && !splits.contains {
@@ -141,12 +144,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       }
   }
 
-  /// Whether a node could be given up without any shard having fewer replicas than before.
+  /// Whether a node could be removed without any shard losing a replica.
   public func canSpare(_ id: UInt32) -> Bool {
     nodes.count { $0.isEligible && $0.id != id } >= Self.eligibleMin
   }
 
-  /// The nodes that should vote on the map itself: the first few that stay. The others only hold it.
+  /// The voting members of the map's group: the first few nodes that are neither draining nor away.
+  /// The others are learners.
   public func voters(atMost count: Int = 5) -> [UInt32] {
     let staying = nodes.filter { !$0.isDraining && !$0.isAway }
     return (staying.isEmpty ? nodes : staying).prefix(count).map(\.id)
@@ -176,14 +180,14 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     }
   }
 
-  /// The command that brings libraries of functions.
+  /// The command that installs function libraries.
   package static func command(
     for libraries: [FunctionLibrary], _ policy: FunctionLibraries.RestorePolicy
   ) -> [UInt8] {
     Array("functions \(policy)".utf8) + [0] + FunctionLibraries.dump(of: libraries)
   }
 
-  /// Text, and what comes behind a zero byte, if anything does.
+  /// Splits bytes at the first zero into text and an optional dump.
   private static func parts(of bytes: RawSpan) -> (text: String, dump: [UInt8]?) {
     let parts = [UInt8](copying: bytes).split(
       separator: 0, maxSplits: 1, omittingEmptySubsequences: false)
@@ -287,7 +291,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard max(new.source, new.target, new.slot) < KeySlot.count else {
       throw StoreError(.badPlacement, "shards and slots are numbers below 16384")
     }
-    // Whoever chose by an old state of things chose a target that is taken, or a slot that has left the source.
+    // A request based on a stale map may name a target that is taken, or a slot that has left the
+    // source.
     guard !splits.contains(where: { $0.target == new.target }),
       !splits.contains(where: { $0.source == new.source && !$0.isDone })
     else { throw StoreError(.badPlacement, "shard \(new.source) is being split already") }
@@ -319,15 +324,16 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     nodes.sort { $0.id < $1.id }
   }
 
-  /// Answers the epoch: every node looks at its own copy, and may wait until that is as new.
+  /// Replies with the epoch. A node reads its own copy of the map, and can wait until that has
+  /// reached this epoch.
   public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     reply.appendInteger(Int64(epoch))
   }
 
   // MARK: Snapshots
 
-  /// The map as lines of text, in one part: the nodes, then the nodes of each shard. Functions, if there are any,
-  /// follow behind a zero byte.
+  /// The map as lines of text, in one part: the nodes, then the members of each shard. Function
+  /// libraries, if any, follow after a zero byte.
   public func snapshot() -> any SnapshotSource {
     var lines = ["map \(epoch)" + (origin.map { " \($0)" } ?? "")]
     for node in nodes {
@@ -349,7 +355,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     return WholeSnapshot(functions.all.isEmpty ? text : text + [0] + functions.dump)
   }
 
-  /// Reads what `snapshot` gave out.
+  /// Restores the map from a snapshot.
   ///
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
   public mutating func restore(_ part: RawSpan) throws {
@@ -365,7 +371,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     let version = popNumber("version ")
     let round = popNumber("round ")
     let head = lines[0].split(separator: " ")
-    // Maps had no origin once.
+    // The origin is missing until the nodes have agreed on one.
     guard (2...3).contains(head.count), head[0] == "map", let epoch = UInt64(head[1]),
       head.count == 2 || UInt64(head[2]) != nil
     else {
@@ -385,7 +391,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
         isCancelled: fields[3] == 2)
     }
     let nodes = try lines.dropFirst().dropLast(shards.count + splits.count).map { line in
-      // Maps had no zones once, and then no more than four fields.
+      // Builds before the first release wrote four fields, without a zone.
       let fields = line.split(separator: " ", maxSplits: 4, omittingEmptySubsequences: false)
       guard fields.count >= 4, let id = UInt32(fields[0]), let weight = UInt32(fields[1]),
         let flags = UInt8(fields[2]), flags < 4
@@ -421,7 +427,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     self.splits = splits
     self.round = round ?? 0
     self.version = clusterVersion
-    // Maps had no plan once: it followed from the nodes alone.
+    // Builds before the first release stored no plan, and derived it from the nodes.
     if members.isEmpty { return replan() }
     ring = makeRing()
     founding = ShardMap(members: members)

@@ -1,7 +1,8 @@
-/// The rules by which replicas apply their logs. A cluster has the highest version that all its nodes support.
+/// The rules by which replicas apply their logs. A cluster has the highest version that all its
+/// nodes support.
 ///
-/// Code that changes the result of `apply` compares with the version of its shard, which rises only by an entry of
-/// the shard's log, and keeps the old behaviour for the entries before that one.
+/// Code that changes the result of `apply` compares with the version of its shard, which rises only
+/// by an entry of the shard's log, and keeps the old behaviour for the entries before that one.
 public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// The number that `cyclades status` shows.
   public let rawValue: UInt32
@@ -21,8 +22,8 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
 }
 
 extension PackedCommand {
-  /// The write that raises a shard to a cluster version; idempotent. Submit it only when every replica supports
-  /// that version. A `StoreServer` does so by itself.
+  /// The write that raises a shard to a cluster version; idempotent. Submit it only when every
+  /// replica supports that version. A `StoreServer` does so by itself.
   public static func upgrade(to version: ClusterVersion) -> [UInt8] {
     pack(code: upgradeCode, [Array(String(version.rawValue).utf8)], .v2)
   }

@@ -4,18 +4,18 @@
 /// share of another. Starting from them, the plan moves leaderships along *cost-reducing paths*
 /// (Harvey, Ladner, Lovász, Tamir: Semi-matchings for bipartite graphs and load balancing, 2003):
 /// while some node *a* carries more than another node *b* would after taking one more, and a chain
-/// of shards leads from *a* to *b* - each one led by a node of the chain and replicated on the next -
-/// every shard of the chain changes its leader to the next node. When no such chain is left the
+/// of shards leads from *a* to *b* - each one led by a node of the chain and replicated on the next
+/// - every shard of the chain changes its leader to the next node. When no such chain is left the
 /// spread is optimal: sixteen shards on three nodes are led 6, 5, 5.
 ///
-/// Load is leaderships per weight. Every choice among equals goes to the lower index, hence nodes
-/// with the same input agree.
+/// Load is leaderships divided by weight. Ties go to the lower index, so nodes with the same input
+/// agree.
 enum LeaderPlan {
   /// Puts the chosen leader first in each list and leaves the order of the others alone.
   ///
   /// - Parameters:
   ///   - preferences: per shard, its replicas as indices into `weights`, the most preferred first.
-  ///   - weights: of all nodes; those of the replicas are above zero.
+  ///   - weights: the weight of each node; those of replicas are above zero.
   static func balanced(_ preferences: [[Int]], weights: [Double]) -> [[Int]] {
     var plan = Plan(preferences: preferences, weights: weights)
     while plan.improve() {}

@@ -1,16 +1,17 @@
 import CycladesRing
 
-/// Chooses the nodes that hold each shard: each node its share, and hardly a replica moves that need not.
+/// Chooses the nodes that hold each shard, so that each node gets its share and few replicas move.
 ///
-/// The plan starts from where the shards are. Replicas of nodes that may hold none go to others; then,
-/// for as long as some node *a* carries more than another node *b* would after taking one more, *b*
-/// takes one from *a*. A newcomer gets its share that way and nothing else moves; what a leaver had is
-/// spread over the others. Load is replicas per weight, and no zone has more replicas of a shard than
-/// it must.
+/// The plan starts from the current placement. Replicas on ineligible nodes go to others. Then,
+/// while some node *a* carries more than another node *b* would after taking one more, *b* takes a
+/// replica from *a*. So a new node gets its share and nothing else moves, and a leaving node's
+/// replicas are spread over the rest. Load is replicas divided by weight, and no zone has more
+/// replicas of a shard than it must.
 ///
-/// The ring has the word where loads leave a choice: the nearer a node is to a shard, the sooner it gets
-/// it. Placed by the ring alone, shards are too few to be even. With three replicas of 64 shards, one
-/// node more moves these parts of all replicas, and leaves the fullest node with so much of the average:
+/// The ring breaks ties: the nearer a node is to a shard, the sooner it gets it. The ring alone
+/// places unevenly, because there are too few shards. For 64 shards of three replicas, the table
+/// shows the share of replicas that move when a node is added, and the fullest node's load relative
+/// to the average:
 ///
 /// | nodes | ideal | by the ring alone | | by this plan | |
 /// |---|---|---|---|---|---|
@@ -24,7 +25,7 @@ struct ReplicaPlan {
   /// Per shard, the nodes that hold it, as indices.
   private(set) var holders: [[Int]]
 
-  /// Who held them before.
+  /// The holders before this plan.
   private let current: [[Int]]
   private let weights: [Double]
   /// Equal for nodes of one zone.
@@ -44,7 +45,7 @@ struct ReplicaPlan {
   init(from current: [[Int]], _ preferences: [[Int]], nodes: [Member], replicas: Int) {
     self.current = current
     weights = nodes.map(\.weight)
-    // A node without a zone is one of its own.
+    // A node without a zone is a zone of its own.
     zones = nodes.enumerated().map { index, node in
       node.zone.isEmpty ? index : nodes.firstIndex { $0.zone == node.zone }!
     }
@@ -74,7 +75,7 @@ struct ReplicaPlan {
     }!
   }
 
-  /// Whether a shard may get a replica on a node, in place of that on another if one is given.
+  /// Whether a shard may get a replica on a node, optionally replacing the one on `leaver`.
   private func hasRoom(_ shard: Int, for node: Int, inPlaceOf leaver: Int? = nil) -> Bool {
     let others = holders[shard].filter { $0 != leaver }
     return !others.contains(node)
@@ -101,7 +102,8 @@ struct ReplicaPlan {
     }
   }
 
-  /// A node and one that would carry less than it even with one more, the fullest and the emptiest first.
+  /// A node and one that would carry less than it even with one more, the fullest and the emptiest
+  /// first.
   private func widestGap(besides stuck: Set<[Int]>) -> [Int]? {
     let nodes = preferences[0].sorted()
     let takers = nodes.sorted { (loadWithOneMore($0), $0) < (loadWithOneMore($1), $1) }
@@ -114,8 +116,8 @@ struct ReplicaPlan {
     return nil
   }
 
-  /// Moves a shard, the nearest to the taker; false when there is none that may move. One that the
-  /// giver was to get goes first: nothing is there yet.
+  /// Moves the shard that is nearest to the taker; returns false if none may move. A shard that the
+  /// giver was only planned to get goes first, because no data has to be copied.
   private mutating func move(from giver: Int, to taker: Int) -> Bool {
     let shards = holders.indices.filter {
       holders[$0].contains(giver) && hasRoom($0, for: taker, inPlaceOf: giver)

@@ -1,13 +1,12 @@
 /// Where a data command goes.
 public enum Route: Hashable, Sendable {
-  /// The keys that one shard has to answer for: their positions among the command's arguments, and
-  /// which of the command's keys they are, counted from 0.
+  /// The keys of a command that belong to one shard.
   public struct Part: Hashable, Sendable {
     /// The shard.
     public let shard: Int
     /// The positions of the keys, for ``PackedCommand/part(_:_:positions:_:)``.
     public internal(set) var positions: [Int]
-    /// The numbers of the keys, for ``ReplyJoin/add(_:keys:)``.
+    /// The ordinals of the keys within the command, from 0, for ``ReplyJoin/add(_:keys:)``.
     public internal(set) var keys: [Int]
   }
 
@@ -32,7 +31,12 @@ extension SlotTable {
   ///
   /// The request must have a number of arguments that the command accepts.
   ///
-  /// - Parameter isVisited: whether a SCAN is to begin with a shard; one that it is in, it ends.
+  /// - Parameters:
+  ///   - command: the command to route.
+  ///   - arguments: the request, its name first.
+  ///   - version: the protocol version of the reply.
+  ///   - isVisited: whether a SCAN should enter a shard. It always finishes the shard that it is
+  ///     in.
   /// - Complexity: O(*k*) for *k* keys; allocates only for a command that is split.
   public func route(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
@@ -48,13 +52,13 @@ extension SlotTable {
     case .shard:
       return commonShard(command, arguments).map { .shard($0) } ?? .crossSlot
     case .keys(let join):
-      // Where a shard is about to be split, its keys are taken apart before they must be.
+      // The keys of a shard that is about to be split are separated already.
       if let shard = commonShard(command, arguments, whenSplit: true) { return .shard(shard) }
       return .parts(parts(command, arguments), join)
     }
   }
 
-  /// The shard at which a SCAN goes on, and the command for it; see ``ScanCursor``.
+  /// The shard at which a SCAN continues, and the command for it; see ``ScanCursor``.
   private func scan(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
     _ isVisited: (Int) -> Bool
@@ -67,7 +71,8 @@ extension SlotTable {
     }
     var range = slots(of: current)
     var behind = shard(behind: current, isVisited).map(slots(of:))
-    // It has passed over slots that were frozen: whoever has these in the end is to begin them anew.
+    // The scan skipped slots that were frozen. Whichever shard ends up with them must scan them
+    // from the start.
     if let split = split(of: current), given?.isOfLowerPart(of: range) == true {
       (range, behind) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
     }
@@ -77,7 +82,7 @@ extension SlotTable {
       current, PackedCommand.scan(command, arguments, from: cursor, next: next, version))
   }
 
-  /// The first of the shards behind one, in the order of their slots, that is visited.
+  /// The first visited shard after this one, in slot order.
   private func shard(behind shard: Int, _ isVisited: (Int) -> Bool) -> Int? {
     var next = slots(of: shard).upperBound
     while next < KeySlot.count {
@@ -88,8 +93,8 @@ extension SlotTable {
     return nil
   }
 
-  /// The slot that all keys of a command share, as a cluster demands; `nil` when they do not. A
-  /// request without keys, which is then in error, counts as one of slot 0: a shard says so.
+  /// The slot that all keys of a command share, as Redis Cluster requires; `nil` if they differ. An
+  /// invalid request without keys counts as slot 0, so that a shard reports the error.
   public static func commonSlot(
     _ command: Command, _ arguments: borrowing Arguments
   ) -> KeySlot? {
@@ -102,8 +107,8 @@ extension SlotTable {
     return common ?? KeySlot(clamping: 0)
   }
 
-  /// The shard of all keys of a command; `nil` when there is none, or with `whenSplit`, when there soon
-  /// will be none.
+  /// The shard that owns all keys of a command; `nil` if there is none. With `whenSplit`, also
+  /// `nil` if a running split will separate them.
   private func commonShard(
     _ command: Command, _ arguments: borrowing Arguments, whenSplit: Bool = false
   ) -> Int? {

@@ -1,24 +1,24 @@
 public import CycladesRing
 
-/// Which nodes hold a shard; ``SlotTable`` has which shard holds a key.
+/// Maps shards to the nodes that hold them; ``SlotTable`` maps keys to shards.
 ///
-/// Each shard has a place on the ring, that of its first slot. From there ``ReplicaPlan`` chooses the nodes
-/// that hold it and ``LeaderPlan`` which of them leads. All of it is a pure function: nodes with the same
-/// ring, the same number of shards and the same earlier map have the same map.
+/// A shard's position on the ring is that of its first slot. From there `ReplicaPlan` chooses its
+/// nodes and `LeaderPlan` its leader. It is a pure function: the same ring, number of shards and
+/// earlier map give the same map on every node.
 public struct ShardMap: Sendable, Equatable {
   /// The number of shards that the cluster began with.
   public let shardCount: Int
-  /// By shard: of those, and of others that have slots.
+  /// The nodes of each original shard, and of each later one that has slots.
   private let members: [Int: [String]]
 
   /// Makes the map.
   ///
   /// - Parameters:
   ///   - shardCount: from 1 to 16384; fixed when a cluster is created.
-  ///   - replicas: how many nodes hold a shard; fewer do when the ring has fewer.
-  ///   - ring: of nodes, by their ids.
-  ///   - earlier: where the shards are; what can stay there does.
-  ///   - splits: shards that got slots since have places of their own, too.
+  ///   - replicas: the replication factor, capped at the number of nodes on the ring.
+  ///   - ring: the ring of node IDs.
+  ///   - earlier: the current placement, of which as much as possible is kept.
+  ///   - splits: the splits so far, whose targets are placed too.
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
   public init(
     shardCount: Int, replicas: Int, ring: Ring, after earlier: ShardMap? = nil,
@@ -41,7 +41,8 @@ public struct ShardMap: Sendable, Equatable {
         ofPosition: UInt64(slot) << 50, count: ring.members.count, spread: .ignored)
     }
     let current = shards.enumerated().map { index, shard in
-      // Where the later ones are is not remembered: the ring tells it anew, and for little that changes little.
+      // The placement of split-off shards is not stored. It is recomputed from the ring, which
+      // changes little when the nodes do.
       shard >= shardCount
         ? Array(preferences[index].prefix(replicas))
         : (earlier?.members(of: shard) ?? []).compactMap { id in
@@ -84,11 +85,11 @@ public struct ShardMap: Sendable, Equatable {
     }
   }
 
-  /// The ids of the nodes that hold a shard: first the one that should lead it, then the others in
-  /// the order in which they came.
+  /// The IDs of the nodes that hold a shard: the preferred leader first, then the others in the
+  /// order in which they were added.
   ///
-  /// A spare shard *s* of *G*, one without slots, is where shard `s mod G` is, led by the next of its nodes: so
-  /// it has what it needs at hand when that one is split.
+  /// With *G* original shards, spare shard *s* is on the nodes of shard `s mod G`, led by the
+  /// second of them, so that the data is local when that shard is split.
   public func members(of shard: Int) -> [String] {
     if let nodes = members[shard] { return nodes }
     guard let nodes = members[shard % shardCount] else {

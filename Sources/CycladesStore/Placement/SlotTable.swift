@@ -1,10 +1,10 @@
-/// Which shard has which slots.
+/// Maps hash slots to shards.
 ///
-/// In the beginning slot *x* belongs to shard `x·G/16384` of *G*, rounded down: shards are contiguous,
-/// so that a cluster's topology is *G* ranges and not thousands. Every ``Split`` since then gave the
-/// upper part of one shard's slots to a shard that had none, so they still are.
+/// Initially slot *x* belongs to shard `x·G/16384` of *G*, rounded down. Each shard has one
+/// contiguous range, so the topology is *G* ranges and not thousands. A ``Split`` gives the upper
+/// part of a range to an empty shard, so ranges stay contiguous.
 public struct SlotTable: Sendable, Equatable {
-  /// Slots that one shard hands to another.
+  /// A migration of slots from one shard to another.
   public struct Split: Sendable, Equatable {
     /// The shard that is split.
     public var source: Int
@@ -12,26 +12,26 @@ public struct SlotTable: Sendable, Equatable {
     public var target: Int
     /// The first slot that changes hands.
     public var slot: Int
-    /// How many splits of the cluster had been cancelled when this one began. It tells this one from a cancelled
-    /// one that had the same source, or target.
+    /// The number of splits that had been cancelled when this one began. It distinguishes this
+    /// split from a cancelled one with the same source or target.
     public var round: UInt32 = 0
-    /// Whether it was decided that the target has them. Before, they are the source's.
+    /// Whether the target owns the slots. Until then the source does.
     public var isDone = false
-    /// Whether it is to be taken back, should the target not have them by then.
+    /// Whether the split is to be rolled back, unless the target owns the slots by then.
     public var isCancelled = false
 
-    /// Whether another is this split, however far either has come.
+    /// Whether both describe the same split, whatever their progress.
     package func isSame(as other: Split) -> Bool { (target, round) == (other.target, other.round) }
   }
 
   /// The number of shards that the cluster began with.
   public let foundingCount: Int
-  /// In the order in which they were begun.
+  /// The splits, in the order in which they began.
   public let splits: [Split]
   /// By shard.
   private var ranges: [Int: Range<Int>] = [:]
-  /// By slot, the shard that has it, and the one that has it when all splits are done; empty while
-  /// there were none, when it is quicker to reckon.
+  /// By slot: its owner now, and its owner once all splits are done. Both are empty before the
+  /// first split, when computing the owner is faster.
   private var owners: [UInt16] = []
   private var heirs: [UInt16] = []
 
@@ -87,7 +87,7 @@ public struct SlotTable: Sendable, Equatable {
   /// Whether a shard has given slots away.
   public func isCut(_ shard: Int) -> Bool { splits.contains { $0.isDone && $0.source == shard } }
 
-  /// Where the slots end of a shard that has given some away; `nil` of any other.
+  /// The end of a shard's slots if it has given some away; otherwise `nil`.
   package func cut(of shard: Int) -> Int? { isCut(shard) ? slots(of: shard).upperBound : nil }
 
   /// The split of a shard that is under way, if one is.
@@ -95,7 +95,9 @@ public struct SlotTable: Sendable, Equatable {
 
   /// The split that would halve a shard's slots, with the first spare shard as its target.
   ///
-  /// - Parameter spares: the numbers of the shards that began without slots.
+  /// - Parameters:
+  ///   - shard: the shard to split.
+  ///   - spares: the numbers of the shards that began without slots.
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
   public func halving(_ shard: Int, spares: Range<Int>) throws(StoreError) -> Split {
     guard let range = ranges[shard] else {

@@ -8,10 +8,10 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Shards cannot be placed as asked.
     public static var badPlacement: Code { Code(kind: .badPlacement) }
 
-    /// A library of functions cannot be kept.
+    /// A function library is invalid, or cannot be loaded.
     public static var badLibrary: Code { Code(kind: .badLibrary) }
 
-    /// The bytes of a snapshot are not what a shard wrote.
+    /// A snapshot is corrupt.
     public static var damagedSnapshot: Code { Code(kind: .damagedSnapshot) }
 
     /// The name of the code.

@@ -1,11 +1,11 @@
 internal import CCycladesRESP
 
-/// Where the arguments of a command lie, in memory that grows and is reused; and the memory for
+/// The offsets and lengths of a command's arguments, in a reusable buffer, and scratch space for
 /// arguments that had to be unquoted.
 @safe final class ArgumentList {
   private(set) var storage: UnsafeMutableBufferPointer<cyc_resp_argument>
   let scratch: UnsafeMutableBufferPointer<UInt8>
-  /// How many of them are in use.
+  /// The number of entries in use.
   var count = 0
 
   init(scratchBytes: Int = 0) {
@@ -20,7 +20,7 @@ internal import CCycladesRESP
     unsafe scratch.deallocate()
   }
 
-  /// Makes room for `capacity` arguments; forgets those there are.
+  /// Makes room for `capacity` arguments. Growing discards the current ones.
   func reserve(_ capacity: Int) {
     guard unsafe capacity > storage.count else { return }
     unsafe storage.deallocate()
@@ -35,11 +35,11 @@ internal import CCycladesRESP
   }
 }
 
-/// The arguments of one command, as views into bytes that somebody else owns.
+/// The arguments of one command, as borrowed views into the request's bytes.
 ///
-/// They keep the list of their places alive, but the list's owner may fill it anew; a stale view
-/// then shows other bytes or stops at a bound, and never leaves the memory it is a view of. As they come from
-/// a ``RequestParser`` the command's name is argument 0.
+/// The value keeps the list of offsets alive, but the list's owner may refill it. A stale view then
+/// shows other bytes or traps, and never reads outside its memory. In arguments from a
+/// ``RequestParser``, the command's name is argument 0.
 public struct Arguments: ~Escapable {
   let bytes: RawSpan
   let list: ArgumentList
@@ -57,13 +57,13 @@ public struct Arguments: ~Escapable {
     self.dropped = dropped
   }
 
-  /// The arguments but for some at the beginning, of which there must be as many.
+  /// The arguments without the first `count`, which must exist.
   @_lifetime(copy self)
   public func dropFirst(_ count: Int) -> Arguments {
     Arguments(bytes, list, skipping: skipped + count, dropping: dropped)
   }
 
-  /// Some of the arguments that follow each other, of which there must be as many.
+  /// A contiguous range of the arguments, which must exist.
   @_lifetime(copy self)
   public func slice(_ start: Int, count: Int) -> Arguments {
     precondition(start >= 0 && count >= 0 && start + count <= self.count, "no such arguments")
@@ -88,19 +88,19 @@ public struct Arguments: ~Escapable {
     }
   }
 
-  /// A copy of an argument as text; bytes that are not UTF-8 are replaced.
+  /// A copy of an argument as a string; invalid UTF-8 is replaced.
   public func string(_ index: Int) -> String {
     unsafe self[index].withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
   }
 
-  /// An argument to be shown to a person: its first bytes, and how many more there are.
+  /// An argument for display: its first bytes, and the number of bytes left out.
   package func shortened(_ index: Int, to byteCountMax: Int) -> [UInt8] {
     let excess = self[index].byteCount - byteCountMax
     let shown = self[index].extracting(first: byteCountMax).array
     return excess > 0 ? shown + Array("... (\(excess) more bytes)".utf8) : shown
   }
 
-  /// An argument as an integer in Redis' strict notation; `nil` when it is none.
+  /// An argument as an integer in Redis' strict notation; `nil` if it is not one.
   public func integer(_ index: Int) -> Int64? { self[index].integer }
 
   /// Whether an argument is `word`, in any case. `word` must be upper case ASCII.

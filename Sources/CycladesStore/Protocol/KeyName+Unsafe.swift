@@ -1,17 +1,16 @@
 internal import CCycladesRESP
 internal import CycladesReplication
 
-/// The names under which a shard keeps the keys of numbered databases.
+/// Maps the keys of numbered databases to the names under which a shard stores them.
 ///
-/// Database 0 has its keys under their own names, those of the others begin with a mark
-/// (`cyc_database_mark`). So a database is a part of the names alone: keys move, end and are watched without
-/// a word of it. Requests are given these names where they come in, and replies the own ones where a shard
-/// puts them together.
+/// Database 0 stores keys under their own names; the other databases add a prefix
+/// (`cyc_database_mark`). So migration, expiry and WATCH need not know about databases. The prefix
+/// is added where a request comes in, and stripped where a shard builds a reply.
 package enum KeyName {
   /// The number of databases.
   package static let databaseCount = Int(CYC_DATABASE_COUNT)
 
-  /// What the names of a database begin with.
+  /// The prefix of each database.
   private static let marks = (0..<databaseCount).map { database in
     if database == 0 { return [UInt8]() }
     var mark = [UInt8](repeating: 0, count: Int(CYC_DATABASE_MARK_SIZE))
@@ -19,10 +18,10 @@ package enum KeyName {
     return mark
   }
 
-  /// The name of a key of a database, as it is kept.
+  /// The stored name of a key in a database.
   package static func kept(_ name: [UInt8], in database: Int) -> [UInt8] { marks[database] + name }
 
-  /// The database of a key that is kept under a name.
+  /// The database of a stored name.
   package static func database(of kept: RawSpan) -> Int {
     unsafe kept.withUnsafeBytes { raw in
       Int(
@@ -31,16 +30,16 @@ package enum KeyName {
     }
   }
 
-  /// The database of a key that is kept under a name.
+  /// The database of a stored name.
   package static func database(of kept: [UInt8]) -> Int { database(of: kept.rawSpan) }
 
-  /// The key's own name.
+  /// The name that clients see: the stored name without its prefix.
   @_lifetime(copy kept)
   package static func own(_ kept: RawSpan) -> RawSpan {
     kept.extracting(marks[database(of: kept)].count..<kept.byteCount)
   }
 
-  /// The key's own name.
+  /// The name that clients see: the stored name without its prefix.
   package static func own(_ kept: [UInt8]) -> [UInt8] {
     Array(kept.dropFirst(marks[database(of: kept)].count))
   }
@@ -50,24 +49,24 @@ extension Command {
   fileprivate static let copyCode: UInt16 = 40
   fileprivate static let moveCode: UInt16 = 67
 
-  /// Whether the command may be about another database than the one that is selected.
+  /// Whether the command may touch a database other than the selected one.
   package var crossesDatabases: Bool { code == Self.copyCode || code == Self.moveCode }
 
-  /// The words of a request, the name first, with the keys as a database keeps them.
+  /// The words of a request, its name first, with the keys converted to their stored names.
   package func words(of arguments: borrowing Arguments, in database: Int) -> [[UInt8]] {
     var words = (0..<arguments.count).map { arguments[$0].array }
     for position in keyPositions(of: arguments) {
       words[position] = KeyName.kept(words[position], in: database)
     }
     if name == "sort" || name == "sort_ro" {
-      // Keys are found by patterns, too.
+      // The patterns of BY and GET name keys, too.
       for index in 3..<max(3, words.count)
       where (arguments.equals(index - 1, "BY") || arguments.equals(index - 1, "GET"))
         && words[index].contains(UInt8(ascii: "*"))
       { words[index] = KeyName.kept(words[index], in: database) }
     }
     if code == Self.copyCode {
-      // The last one counts. What is none is left to be refused.
+      // The last DB option wins. An invalid one is left for the handler to reject.
       for index in 4..<max(4, words.count) where arguments.equals(index - 1, "DB") {
         guard let target = arguments.integer(index),
           (0..<Int64(KeyName.databaseCount)).contains(target)
@@ -81,6 +80,6 @@ extension Command {
 }
 
 extension Reply {
-  /// Appends the own name of a key.
+  /// Appends a key's name without its database prefix.
   mutating func appendKey(_ kept: RawSpan) { appendBulk(KeyName.own(kept)) }
 }

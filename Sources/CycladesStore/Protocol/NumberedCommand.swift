@@ -1,18 +1,20 @@
 extension PackedCommand {
-  /// Begins a session of a client in the shard that has some slots: a write, answered with the session's
-  /// number, or refused when no shard has all of them.
+  /// A write that opens a client session in the shard that owns some slots. Its reply is the
+  /// session's ID, or an error if no single shard owns them all.
   public static func session(in slots: ClosedRange<Int>) -> [UInt8] {
     pack(
       code: sessionCode, [slots.lowerBound, slots.upperBound].map { Array(String($0).utf8) }, .v2)
   }
 
-  /// A command of a session, to be carried out once however often it arrives: a write, answered as
-  /// the command would be. ``ClientSessions`` has the rules.
+  /// Wraps a command of a session in a write that executes at most once, however often it is
+  /// retried, and replies as the command would.
   ///
   /// - Parameters:
-  ///   - numbers: the session, the command's sequence and the floor, as decimals; refused by the
-  ///     shard when they are none.
-  ///   - arguments: of the request, the name first; the number of them must be right.
+  ///   - numbers: the session, the command's sequence and the acknowledgement floor, in decimal.
+  ///     The shard rejects invalid ones.
+  ///   - command: the command to execute.
+  ///   - arguments: the request, its name first. The arity must be right.
+  ///   - version: the protocol version of the reply.
   public static func once(
     numbers: [[UInt8]], _ command: Command, _ arguments: borrowing Arguments,
     _ version: RESPVersion

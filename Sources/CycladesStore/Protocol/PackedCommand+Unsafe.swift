@@ -1,7 +1,7 @@
 internal import CCycladesRESP
 
-/// The form in which a command travels through the log and is applied (`CSources/RESP/packed.c` has
-/// the bytes): a numeric code, the protocol version of the reply, and the arguments behind the name.
+/// The encoding of a command in the log: a numeric code, the protocol version of the reply, and the
+/// arguments after the name. `CSources/RESP/packed.c` has the byte layout.
 public enum PackedCommand {
   /// The size of a request in packed form.
   ///
@@ -28,7 +28,7 @@ public enum PackedCommand {
     }
   }
 
-  /// What a request in packed form has before its argument `kept`, and what it has behind it.
+  /// The packed form of a request, split into the bytes before argument `kept` and those after it.
   ///
   /// - Parameter kept: the position in `arguments`, above 0.
   package static func around(
@@ -53,10 +53,14 @@ public enum PackedCommand {
     return (head, tail)
   }
 
-  /// The part of a command that concerns some of its keys, in packed form.
+  /// Packs the part of a command that concerns some of its keys.
   ///
-  /// - Parameter positions: of keys in `arguments`; each key is taken with the arguments that follow
-  ///   it up to the next key (the value, for MSET).
+  /// - Parameters:
+  ///   - command: the command to split.
+  ///   - arguments: the whole request.
+  ///   - positions: the positions of keys in `arguments`. Each key is taken with the arguments up
+  ///     to the next key (its value, for MSET).
+  ///   - version: the protocol version of the reply.
   public static func part(
     _ command: Command, _ arguments: borrowing Arguments, positions: [Int], _ version: RESPVersion
   ) -> [UInt8] {
@@ -69,7 +73,7 @@ public enum PackedCommand {
     return pack(command, arguments, selected, version)
   }
 
-  /// A request, be it one that stands behind arguments of another one, in packed form.
+  /// Packs a request, which may be nested in the arguments of another.
   public static func pack(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion
   ) -> [UInt8] {
@@ -102,9 +106,9 @@ public enum PackedCommand {
     return out
   }
 
-  /// A SCAN for one shard: the request, with its cursor as that shard understands it, and the cursor
-  /// behind it that is to be answered at the end of the shard; `nil` to have all that is left at once.
-  /// Without a cursor to go on from, the request's own one is left for the shard to refuse.
+  /// Packs a SCAN for one shard. `cursor` replaces the request's cursor; if it is `nil`, the
+  /// request's stays, for the shard to validate. `next` is the cursor to return at the end of the
+  /// shard; `nil` asks for all remaining keys at once.
   static func scan(
     _ command: Command, _ arguments: borrowing Arguments, from cursor: UInt64?, next: UInt64?,
     _ version: RESPVersion
@@ -116,7 +120,7 @@ public enum PackedCommand {
     return pack(code: command.code, words, version)
   }
 
-  /// A packed command from arguments that lie apart.
+  /// Packs a command from separate arguments.
   static func pack(code: UInt16, _ words: [[UInt8]], _ version: RESPVersion) -> [UInt8] {
     var bytes: [UInt8] = []
     var list: [cyc_resp_argument] = []
@@ -139,19 +143,19 @@ public enum PackedCommand {
       count: count)
   }
 
-  /// Notes in a packed pop that it has waited: keys that hold something else than it pops are to it as
-  /// if they were missing, while at first they are an error.
+  /// Marks a packed blocking command as a retry. It then treats keys of the wrong type as missing,
+  /// whereas the first attempt fails on them.
   package static func noteWait(in packed: inout [UInt8]) {
     packed[Int(CYC_PACKED_FLAGS)] |= UInt8(CYC_PACKED_WAITED)
   }
 
-  /// Notes in a packed script that memory was short when it was sent: commands of its that may need more
-  /// are refused, on all replicas alike.
+  /// Marks a packed script as sent while memory was full, so that all replicas reject those of its
+  /// commands that may allocate.
   package static func noteShortage(in packed: inout [UInt8]) {
     packed[Int(CYC_PACKED_FLAGS)] |= UInt8(CYC_PACKED_SHORT)
   }
 
-  /// Notes in a packed command which database it is about, where its keys do not say.
+  /// Stores the selected database in a packed command, for commands whose keys do not imply it.
   package static func note(database: Int, in packed: inout [UInt8]) {
     packed[Int(CYC_PACKED_FLAGS)] |= UInt8(database) << UInt8(CYC_PACKED_DATABASE_SHIFT)
   }

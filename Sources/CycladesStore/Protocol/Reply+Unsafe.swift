@@ -1,7 +1,7 @@
 internal import CCycladesRESP
 public import CycladesReplication
 
-/// RESP replies. Text given to a simple string or an error must not hold a line end.
+/// RESP replies. The text of a simple string or an error must not contain CR or LF.
 extension Reply {
   /// Appends a simple string, such as `+PONG`.
   public mutating func appendSimple(_ text: StaticString) {
@@ -20,14 +20,14 @@ extension Reply {
     append("\r\n")
   }
 
-  /// Appends an error whose text was built; line ends in it become blanks.
+  /// Appends an error; CR and LF in `text` become spaces.
   public mutating func appendError(_ text: String) {
     append(UInt8(ascii: "-"))
     for byte in text.utf8 { append(byte == 13 || byte == 10 ? 32 : byte) }
     append("\r\n")
   }
 
-  /// Appends the error reply to a broken request, after which the connection is to be closed.
+  /// Appends the error for a protocol violation. The caller must then close the connection.
   public mutating func append(_ violation: ProtocolViolation) {
     appendError("ERR " + violation.description)
   }
@@ -56,7 +56,7 @@ extension Reply {
     append(version == .v3 ? "_\r\n" : "$-1\r\n")
   }
 
-  /// Appends a null where an array was due: `*-1` in RESP2.
+  /// Appends a null in place of an array: `*-1` in RESP2.
   public mutating func appendNullArray(_ version: RESPVersion) {
     append(version == .v3 ? "_\r\n" : "*-1\r\n")
   }
@@ -88,8 +88,8 @@ extension Reply {
     unsafe appendWritten { unsafe cyc_resp_write_double($0, version == .v3, value) }
   }
 
-  /// Appends a double as a bulk string in either version, as ZSCAN answers scores: with the fewest
-  /// digits that stand for it when it is a whole number, else with 17.
+  /// Appends a double as a bulk string in either protocol version, as ZSCAN returns scores: whole
+  /// numbers as integers, others with 17 digits.
   mutating func appendDoubleText(_ value: Double) {
     if let whole = Int64(exactly: value), whole.magnitude < 1 << 52,
       value != 0 || value.sign == .plus

@@ -8,7 +8,7 @@ public enum RESPVersion: UInt8, Sendable {
   case v3 = 3
 }
 
-/// What a client may send at most. Every bound is inclusive and in bytes unless it says otherwise.
+/// Limits on the size of requests. Each is inclusive, and in bytes unless stated otherwise.
 public struct RequestLimits: Sendable {
   /// The number of arguments of a request, its command name included.
   public var argumentsMax: UInt32 = 1_048_576
@@ -23,38 +23,39 @@ public struct RequestLimits: Sendable {
   public init() {}
 }
 
-/// A request that breaks the protocol; after it the byte stream has no meaning any more.
+/// A protocol error, after which the rest of the byte stream cannot be parsed.
 ///
-/// Answer it with ``CycladesReplication/Reply/append(_:)-(ProtocolViolation)`` and close.
+/// Reply with ``CycladesReplication/Reply/append(_:)-(ProtocolViolation)`` and close the
+/// connection.
 public struct ProtocolViolation: Error, Hashable, Sendable, CustomStringConvertible {
   /// Redis' text, such as "Protocol error: invalid bulk length".
   public let description: String
 }
 
-/// How far a request was read that is not there as a whole; see ``RequestParser/parse(_:from:)``.
+/// How far an incomplete request has been parsed; see ``RequestParser/parse(_:from:)``.
 public struct RequestProgress: Sendable {
   fileprivate var raw = cyc_resp_progress()
 
-  /// That of a request that begins.
+  /// Makes the progress of a new request.
   public init() {}
 }
 
 /// Finds requests in received bytes, without copying them.
 ///
-/// The parser keeps nothing about a connection between calls, so one per reactor is enough. A
-/// request is parsed when it is there as a whole; until then ``Parsed/incomplete(needs:)`` says how
-/// many bytes to wait for, so that a large value is looked at twice and not once per packet.
+/// The parser keeps no per-connection state, so one per reactor is enough. Until a request is
+/// complete, ``Parsed/incomplete(needs:)`` says how many bytes to wait for, so a large value is
+/// examined twice rather than once per packet.
 ///
 /// Not thread-safe. Follows the RESP specification and the inline form of Redis 7.
 public final class RequestParser {
-  /// What the bytes begin with.
+  /// The result of parsing.
   public enum Parsed: Hashable, Sendable {
-    /// A whole request of that many bytes; ``RequestParser/arguments(of:)`` has its arguments. They
-    /// may be none, for a blank line or `*0`: such a request is skipped without a reply.
+    /// A complete request of that many bytes; ``RequestParser/arguments(of:)`` returns its
+    /// arguments. A blank line or `*0` has none, and is skipped without a reply.
     case request(byteCount: Int)
     /// The beginning of a request that has at least this many bytes.
     case incomplete(needs: Int)
-    /// Something else than a request.
+    /// A protocol error.
     case violation(ProtocolViolation)
   }
 
@@ -78,11 +79,13 @@ public final class RequestParser {
     return parse(bytes, from: &progress)
   }
 
-  /// Parses the first request in `bytes`, of which some may have been read before.
+  /// Parses the first request in `bytes`, resuming an earlier attempt.
   ///
-  /// - Parameter progress: a new one for a request that begins. When it is incomplete, to be handed in
-  ///   again with the same bytes and those that followed; when it is whole, as good as new.
-  /// - Complexity: O(*n*) in the number of arguments for all calls together that a request takes.
+  /// - Parameters:
+  ///   - bytes: the received bytes, from the start of the request.
+  ///   - progress: a new value for a new request. If the request is incomplete, pass it again with
+  ///     the same bytes and those that followed. It is reset when the request is complete.
+  /// - Complexity: O(*n*) in the number of arguments, summed over all calls for one request.
   public func parse(_ bytes: RawSpan, from progress: inout RequestProgress) -> Parsed {
     var request = cyc_resp_request()
     while true {
@@ -107,8 +110,8 @@ public final class RequestParser {
     }
   }
 
-  /// The arguments of the request found by the last ``parse(_:from:)``, which must have been given the
-  /// same bytes. They are valid until the next call of `parse`.
+  /// The arguments of the request found by the last ``parse(_:from:)``, which must have been given
+  /// the same bytes. They are valid until the next call of `parse`.
   @_lifetime(copy bytes)
   public func arguments(of bytes: RawSpan) -> Arguments {
     guard isInScratch else { return Arguments(bytes, list) }
@@ -122,7 +125,7 @@ public final class RequestParser {
   ) -> ProtocolViolation {
     var text = unsafe String(cString: cyc_resp_status_text(status))
     if status == CYC_RESP_NOT_BULK {
-      // Line ends would break the reply's framing; Redis sends them as blanks.
+      // CR and LF would break the reply's framing; Redis sends them as spaces.
       let byte = request.unexpected
       text.unicodeScalars.append(byte == 13 || byte == 10 ? " " : Unicode.Scalar(byte))
       text += "'"

@@ -1,20 +1,19 @@
 internal import CycladesReplication
 
-/// What a shard answers to a command whose keys are not its own: the command itself, to be taken to
-/// the shard that has them.
+/// A shard's reply to a command whose keys it does not own: the command itself, to be rerouted.
 ///
 /// ```
 /// | 0 | u16 shard that answers | u16 slot of a key | u32 round | packed command |
 /// ```
 ///
-/// No reply begins with a zero. So whoever sent the command need not have kept it. A round of 0 is left out; the
-/// highest bit of the slot says that there is one.
+/// No RESP reply begins with a zero byte. The sender therefore need not keep a copy of the command.
+/// A round of 0 is omitted; the highest bit of the slot says that a round follows.
 package struct ReturnedCommand {
-  /// The shard that did not carry it out.
+  /// The shard that returned the command.
   package let shard: Int
   /// The slot of its keys.
   package let slot: KeySlot
-  /// That of the shard's last move, when it answered.
+  /// The round of the shard's last migration, at the time of the reply.
   let round: UInt32
   /// The command, to be submitted as a write, or as a read when it avoids the log.
   package let packed: [UInt8]

@@ -1,4 +1,4 @@
-/// Packs a transaction: one command of one shard that carries out several, as one entry of the log.
+/// Packs a transaction: several commands for one shard, executed as one log entry.
 ///
 /// ```
 ///  packed command | code | version | argument: number of watched keys
@@ -6,10 +6,9 @@
 ///                 | arguments: packed commands
 /// ```
 ///
-/// The reply is an array of the commands' replies; a null array when a watched key is not as it was;
-/// an error when nothing was carried out. A command that fails in the middle, for example because a
-/// key has the wrong type, leaves its error in the array, and the others are carried out, as in
-/// Redis.
+/// The reply is an array of the commands' replies, a null array if a watched key has changed, or an
+/// error if nothing was executed. As in Redis, a command that fails midway, for example on a key of
+/// the wrong type, leaves its error in the array, and the others still run.
 public struct TransactionBuilder {
   private var watched: [[UInt8]] = []
   private var commands: [[UInt8]] = []
@@ -23,14 +22,13 @@ public struct TransactionBuilder {
   /// The bytes of the packed commands so far.
   public private(set) var byteCount = 0
 
-  /// Makes the transaction depend on a key: it is carried out only if the key's version is still
-  /// the one that ``PackedCommand/watch(_:)`` was answered with.
+  /// Makes the transaction depend on a key: it is executed only if the key's version is still the
+  /// one that ``PackedCommand/watch(_:)`` was answered with.
   public mutating func watch(_ key: [UInt8], version: Int64) {
     watched += [key, Array(String(version).utf8)]
   }
 
-  /// Adds a data command, whose number of arguments must be right; `arguments` are those of the
-  /// request, the name first.
+  /// Adds a data command. `arguments` is the request, its name first; the arity must be right.
   public mutating func append(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int = 0
   ) {
@@ -53,7 +51,7 @@ public struct TransactionBuilder {
 }
 
 extension PackedCommand {
-  /// Codes of what is packed without being a command of Redis.
+  /// The codes of internal commands, which Redis does not have.
   static let upgradeCode: UInt16 = 118
   static let evictCode: UInt16 = 119
   static let endsCode: UInt16 = 120
@@ -65,12 +63,12 @@ extension PackedCommand {
   static let transactionCode: UInt16 = 126
   static let watchCode: UInt16 = 127
 
-  /// Has one shard watch keys: a write, answered with an array of their versions. A key that is changed, even
-  /// if it is changed back, or that ends, has another version then.
+  /// A write that makes one shard watch keys. Its reply is an array of their versions. A key's
+  /// version changes when the key expires or is written, even if it is changed back.
   public static func watch(_ keys: [[UInt8]]) -> [UInt8] { pack(code: watchCode, keys, .v2) }
 
-  /// Asks the shard of a slot for the slot's keys: a read, answered with an array of at most `limit`
-  /// keys, or without a limit with their number. Takes time in proportion to the shard.
+  /// A read that lists at most `limit` keys of a slot, or counts them if `limit` is `nil`. It takes
+  /// time in proportion to the shard.
   public static func keys(in slot: KeySlot, limit: Int?) -> [UInt8] {
     pack(
       code: slotCode,
@@ -78,22 +76,21 @@ extension PackedCommand {
       .v2)
   }
 
-  /// Asks for the last names that streams gave: a read, answered with an array. XREAD begins with it when it
-  /// is to wait for what is new, as `$` says.
+  /// A read that returns the last entry ID of each stream. A blocking XREAD uses it to resolve `$`.
   public static func ends(of keys: [[UInt8]]) -> [UInt8] { pack(code: endsCode, keys, .v2) }
 
-  /// A command whose arguments, without its name, lie apart.
+  /// Packs a command from separate arguments, without its name.
   public static func pack(
     _ command: Command, _ words: [[UInt8]], _ version: RESPVersion
   ) -> [UInt8] {
     pack(code: command.code, words, version)
   }
 
-  /// A command for every shard, such as FLUSHALL, for one that has given slots away: it refuses the
-  /// command as it is, which comes from somebody who may not know, and leave out the shard that has
-  /// them.
+  /// Wraps an every-shard command, such as FLUSHALL, for a shard that has given slots away. That
+  /// shard rejects the bare command, because its sender may be unaware of the split and miss the
+  /// new owner.
   ///
-  /// - Parameter end: the first slot behind those of the shard.
+  /// - Parameter end: the first slot after the shard's own.
   package static func wide(_ packed: [UInt8], end: Int) -> [UInt8] {
     pack(code: wideCode, [Array(String(end).utf8), packed], .v2)
   }
@@ -103,22 +100,22 @@ extension Command {
   /// Whether a transaction may hold the command, if all that it concerns is in one shard.
   public var isTransactional: Bool { scope != .server }
 
-  /// Whether scripts may carry the command out. RESTORE, FLUSHDB and FLUSHALL may not be: who is kept from
-  /// dangerous commands would be kept from all scripts.
+  /// Whether scripts may call the command. RESTORE, FLUSHDB and FLUSHALL are excluded, or else a
+  /// user who is denied dangerous commands would have to be denied all scripts.
   package var isForScripts: Bool {
     run != nil && (keys != nil || isReadOnly) && !flags.contains(.noScript) && name != "restore"
   }
 
-  /// Whether the command waits when there is nothing to answer with yet. A shard answers it at once,
-  /// with a null; waiting is the server's.
+  /// Whether the command blocks when there is nothing to return. A shard replies with a null at
+  /// once; the server does the waiting.
   public var isBlocking: Bool { flags.contains(.blocking) }
 
-  /// Where the word BLOCK is among the options of a reader of streams.
+  /// The position of the BLOCK option of XREAD or XREADGROUP.
   package func blockPosition(_ arguments: borrowing Arguments) -> Int? {
     var index = 1
     while index < arguments.count, !arguments.equals(index, "STREAMS") {
       if arguments.equals(index, "BLOCK"), index + 1 < arguments.count { return index }
-      // The names of a group and a consumer follow, which may be any.
+      // Skip the names of the group and the consumer, which may look like options.
       index += arguments.equals(index, "GROUP") ? 3 : 1
     }
     return nil

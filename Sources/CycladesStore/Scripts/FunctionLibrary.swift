@@ -1,20 +1,20 @@
 internal import CycladesReplication
 
-/// Functions in Lua that FUNCTION LOAD keeps together and FCALL calls.
+/// A library of Lua functions, which FUNCTION LOAD stores and FCALL calls.
 package struct FunctionLibrary: Sendable, Equatable {
   package struct Function: Sendable, Equatable {
     package var name: String
     package var description: String?
-    /// What it says of itself, such as `no-writes`.
+    /// The function's flags, such as `no-writes`.
     package var flags: [String]
 
     package var onlyReads: Bool { flags.contains("no-writes") }
   }
 
   package let name: String
-  /// As it was given, with its first line: `#!lua name=NAME`.
+  /// The source, including its first line: `#!lua name=NAME`.
   package let code: [UInt8]
-  /// By name.
+  /// Sorted by name.
   package let functions: [Function]
 
   /// Loads a library by the rules of a cluster version, to see what it registers.
@@ -32,7 +32,7 @@ package struct FunctionLibrary: Sendable, Equatable {
     self.code = code
   }
 
-  /// Reads the first line of a library, behind its mark.
+  /// Parses the first line of a library, after `#!`.
   private static func name(in line: String) throws(StoreError) -> String {
     var words = line.split(separator: " ", omittingEmptySubsequences: false)[...]
     let engine = words.removeFirst()
@@ -73,32 +73,33 @@ package struct FunctionLibrary: Sendable, Equatable {
     }
   }
 
-  /// The script that calls one of the functions: shards get a call as the text that it runs, as they do when a
-  /// script is called by its name.
+  /// The script that calls one of the functions. As with EVALSHA, a shard always receives the
+  /// source.
   package func script(calling function: Function) -> [UInt8] {
     Array("#!lua function=\(function.name)".utf8)
       + code[code.firstIndex(of: UInt8(ascii: "\n"))!...]
   }
 }
 
-/// The libraries of a cluster, in which no two functions have the same name, in whatever case.
+/// The function libraries of a cluster. Function names are unique, ignoring case.
 package struct FunctionLibraries: Sendable, Equatable {
-  /// What RESTORE does about the libraries that are there.
+  /// How FUNCTION RESTORE treats existing libraries.
   package enum RestorePolicy: String, Sendable { case flush, append, replace }
 
-  /// By name.
+  /// Sorted by name.
   package private(set) var all: [FunctionLibrary] = []
-  /// The library of each function, by its name in small letters.
+  /// The index of each function's library, by its lowercase name.
   private var places: [String: Int] = [:]
 
-  /// In bytes of all libraries: every node has them in memory, and in the map's every snapshot.
+  /// The size limit of all libraries together: they are in every node's memory, and in every
+  /// snapshot of the map.
   private static let bytesMax = 1 << 20
-  /// All may be loaded for one entry of the log, each for as many steps as that may take.
+  /// One log entry may load all libraries, each up to its step limit.
   private static let countMax = 100
 
   package init() {}
 
-  /// The function of a name, in whatever case, and its library.
+  /// The function with a name, ignoring case, and its library.
   package func find(_ name: String) -> (FunctionLibrary, FunctionLibrary.Function)? {
     let name = name.lowercased()
     guard let place = places[name] else { return nil }
@@ -133,7 +134,7 @@ package struct FunctionLibraries: Sendable, Equatable {
     try set(together)
   }
 
-  /// Refuses more libraries than a cluster may have, before they are loaded.
+  /// Throws if the libraries exceed the cluster's limits. Called before they are loaded.
   static func check(_ codes: [[UInt8]]) throws(StoreError) {
     guard codes.count <= countMax, codes.reduce(0, { $0 + $1.count }) <= bytesMax else {
       throw StoreError(

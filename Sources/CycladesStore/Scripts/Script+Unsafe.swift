@@ -5,9 +5,9 @@ internal import CycladesReplication
   internal import CCycladesScript
   import Glibc
 
-  /// What is to be known of scripts before they get to a shard.
+  /// Inspects scripts before they are sent to a shard.
   package enum Script {
-    /// Whether this build can run them: with the package trait `Scripts`.
+    /// Whether this build can run scripts: it has the package trait `Scripts`.
     package static let areKnown = true
 
     /// Why the Lua that this build was linked with cannot be used; `nil` when it can.
@@ -24,7 +24,7 @@ internal import CycladesReplication
       }
     }
 
-    /// Why a text is no script, in Redis' words; `nil` when it is one.
+    /// Why a script does not compile, in Redis' words; `nil` if it does.
     package static func flaw(in text: RawSpan) -> String? {
       unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_ERROR_BYTES)) {
         error in
@@ -33,7 +33,8 @@ internal import CycladesReplication
       }
     }
 
-    /// What a library registers when it is loaded, by name; `library` begins with the end of its first line.
+    /// The functions that a library registers, sorted by name. `library` starts at the newline that
+    /// ends its first line.
     ///
     /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badLibrary``.
     static func functions(
@@ -94,8 +95,9 @@ internal import CycladesReplication
     /// EVAL script numkeys [key ...] [arg ...]
     ///
     /// - Parameters:
-    ///   - onlyWithKeysGiven: whether it is an error of the script to use another key, or to publish.
-    ///   - mayPublish: whether it is none to publish.
+    ///   - onlyWithKeysGiven: whether the script is restricted to its declared keys, and may not
+    ///     publish.
+    ///   - mayPublish: whether the script may publish.
     mutating func evaluate(
       _ call: borrowing Invocation, onlyWithKeysGiven: Bool = false, mayPublish: Bool = true,
       _ reply: inout Reply
@@ -118,7 +120,7 @@ internal import CycladesReplication
           unsafe call.arguments.bytes.withUnsafeBytes { raw in
             let words = unsafe (0..<call.count).map { index in
               let place = call.arguments.place(index)
-              // A script sees the own names of its keys.
+              // A script sees its keys without the database prefix.
               let isKey = index >= 2 && index < 2 + keyCount
               let marked = isKey ? call[index].byteCount - KeyName.own(call[index]).byteCount : 0
               let start = Int(place.offset) + marked
@@ -153,28 +155,28 @@ internal import CycladesReplication
     }
   }
 
-  /// Carries out `redis.call` for one script.
+  /// Executes `redis.call` for one script.
   @unsafe private struct ScriptCalls {
     private let shard: UnsafeMutablePointer<Shard>
     private let time: Int64
     private let slot: UInt64
     private let isLogged: Bool
-    /// A script that only reads may be in the log as well, such as within a transaction.
+    /// A read-only script can be in the log too, for example within a transaction.
     private let mayWrite: Bool
     private let isShortOfMemory: Bool
     private let bytesMax: Int
-    /// The script may choose another one for itself.
+    /// The script may change it with SELECT.
     private var database: Int
     private var hasWritten = false
-    /// Those of the keys that the script was given.
+    /// The slots of the declared keys.
     private let slots: Set<KeySlot>
-    /// The keys that the script may use; `nil`: all of these slots.
+    /// The keys that the script may use; `nil` allows any key in `slots`.
     private let keys: Set<[UInt8]>?
     private let mayPublish: Bool
     private let list = ArgumentList()
     private var reply = Reply()
 
-    /// The largest reply to one command, in bytes: more than a script has room for.
+    /// The reply limit of one command: more than fits into a script's memory.
     private static let replyBytesMax = 64 << 20
 
     init(
@@ -217,7 +219,7 @@ internal import CycladesReplication
         }
       }
       if command?.scope == .scan {
-        // In place of the cursor to answer at the end: see ``Shard/scan(_:_:)``.
+        // An empty end-of-shard cursor; see ``Shard/scan(_:_:)``.
         unsafe list.storage[words.count] = cyc_resp_argument(offset: 0, length: 0)
         unsafe list.count += 1
       }
@@ -228,8 +230,8 @@ internal import CycladesReplication
       }
     }
 
-    /// Puts the reply together, and has the script pay for what the command costs beyond the usual: before it is
-    /// carried out, or it is not.
+    /// Executes a command and builds its reply. The script is charged the command's extra cost
+    /// first, and the command does not run if the script cannot pay.
     private mutating func carryOut(
       _ command: Command?, _ arguments: borrowing Arguments, _ flags: UInt32,
       _ answer: OpaquePointer?
@@ -253,7 +255,7 @@ internal import CycladesReplication
         return unsafe reply.appendError(
           "ERR \(command.name) command is not allowed with BLOCK option from scripts")
       }
-      // What it has begun it may end: half of a change is worse than a little more memory.
+      // A script that has written may finish: half a change is worse than a little more memory.
       let mayGrow = unsafe hasWritten || flags & UInt32(CYC_SCRIPT_ALLOWS_OOM) != 0
       unsafe shard.pointee.bytesMax = bytesMax + (mayGrow ? Shard.spareBytes : 0)
       if command.flags.contains(.denyOOM),
@@ -288,7 +290,7 @@ internal import CycladesReplication
         database: database)
       guard unsafe cyc_script_pay(answer, steps(for: call)) else { return }
       unsafe hasWritten = hasWritten || !command.isReadOnly
-      // What is popped stays unless the script is sure to get it.
+      // A pop must leave its elements in place unless the script is sure to receive them.
       let start =
         if command.isReadOnly {
           unsafe reply.limitNext(Self.replyBytesMax)
@@ -299,12 +301,12 @@ internal import CycladesReplication
       unsafe run(&shard.pointee, call, &reply)
       if unsafe reply.endLimit(start) {
         unsafe reply.appendError("ERR the reply is longer than a script has room for")
-        // It was put together in vain.
+        // Charge for the reply that was built and discarded.
         _ = unsafe cyc_script_pay(answer, UInt64(Self.replyBytesMax / Shard.scriptStepBytes))
       }
     }
 
-    /// Carries out what shards know nothing of.
+    /// Executes the commands that have no handler in the shard.
     private mutating func carryOutHere(
       _ command: Command, _ arguments: borrowing Arguments, mayWrite: Bool,
       _ answer: OpaquePointer?
@@ -325,7 +327,7 @@ internal import CycladesReplication
       }
     }
 
-    /// For the rest of the script.
+    /// Selects a database for the rest of the script.
     private mutating func select(_ arguments: borrowing Arguments) {
       guard let index = arguments.integer(1) else {
         return unsafe reply.appendError("ERR value is not an integer or out of range")
@@ -337,7 +339,7 @@ internal import CycladesReplication
       unsafe reply.appendOK()
     }
 
-    /// Answers 0: how many listen is not the same for all replicas.
+    /// Replies 0, because the number of subscribers differs between replicas.
     private mutating func publish(
       _ command: Command, _ arguments: borrowing Arguments, _ answer: OpaquePointer?
     ) {
@@ -347,7 +349,7 @@ internal import CycladesReplication
       let message = Outbox.Message(
         isSharded: command.name == "spublish", channel: arguments[1].array,
         payload: arguments[2].array)
-      // They all wait in memory until the script is over.
+      // Messages stay in memory until the script ends.
       let steps = UInt64(message.channel.count + message.payload.count) / 4
       guard unsafe cyc_script_pay(answer, steps) else { return }
       unsafe shard.pointee.outbox?.append(message)
@@ -364,14 +366,14 @@ internal import CycladesReplication
       return !command.looksAtOtherKeys(arguments)
     }
 
-    /// Looks at the keys of a command; false when one of them is not the shard's for certain.
+    /// Checks the keys of a command; returns false if the shard may not own one of them.
     private mutating func admits(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
       let hasAllSlots = unsafe shard.pointee.hasAllSlots
       let keys = command.keyPositions(of: arguments)
       for position in keys {
         let slot = KeySlot(arguments[position])
         guard unsafe hasAllSlots || slots.contains(slot) else { return false }
-        // The shard has only seen the keys that the script was given.
+        // The migration has only recorded the script's declared keys.
         if !command.isReadOnly, let first = unsafe shard.pointee.changes?.firstSlot,
           slot.rawValue >= first
         {
@@ -381,7 +383,7 @@ internal import CycladesReplication
       return true
     }
 
-    /// What it takes to go through values, and to fill them with zeros.
+    /// The steps that a command costs for scanning and zero-filling values.
     private func steps(for call: borrowing Invocation) -> UInt64 {
       var steps = 0
       if Shard.mayReachFar(call.command) {

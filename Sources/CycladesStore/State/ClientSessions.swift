@@ -1,11 +1,11 @@
 internal import CycladesReplication
 
-/// The number of one command of a client's session.
+/// Identifies one command of a client session.
 struct CommandNumber: Equatable {
   var session: UInt64
-  /// 1, 2, 3, ... in the order in which the client made the commands up.
+  /// 1, 2, 3, ... in the order in which the client issued the commands.
   var sequence: UInt64
-  /// Below it the client waits for no reply any more.
+  /// The acknowledgement floor: the client no longer waits for replies to lower sequences.
   var floor: UInt64
 
   init(session: UInt64, sequence: UInt64, floor: UInt64) {
@@ -14,7 +14,7 @@ struct CommandNumber: Equatable {
     self.floor = floor
   }
 
-  /// Reads a number from the first three arguments of a packed command; `nil` when it is none.
+  /// Parses the first three arguments of a packed command; `nil` if they are invalid.
   init?(_ parts: Arguments) {
     guard let session = parts.integer(0), let sequence = parts.integer(1),
       let floor = parts.integer(2), session > 0, floor > 0, sequence >= floor
@@ -24,25 +24,26 @@ struct CommandNumber: Equatable {
   }
 }
 
-/// What a shard remembers of the clients that number their commands, so that one which is sent again,
-/// through whatever node, is carried out once.
+/// Deduplicates the commands of clients that number them, so that a retry through any node executes
+/// at most once.
 ///
-/// The rules are those of Lee, Park, Kejriwal, Matsushita, Ousterhout: *Implementing Linearizability
-/// at Large Scale and Low Latency* (SOSP 2015). Of each session the replies to commands are kept
-/// until the client says that it has them, by a greater floor. A command
+/// The rules are those of Lee, Park, Kejriwal, Matsushita, Ousterhout: *Implementing
+/// Linearizability at Large Scale and Low Latency* (SOSP 2015). A session caches its replies until
+/// the client acknowledges them by raising the floor. The commands of a session may arrive in any
+/// order.
 ///
-///  - with a reply is answered with that;
-///  - below the floor was answered before, or given up: it is late, and refused;
-///  - else is carried out. Commands of one session may arrive in any order.
+/// - A command with a cached reply gets that reply.
+/// - A command below the floor was acknowledged or abandoned, and is rejected.
+/// - Any other command is executed.
 ///
-/// A session begins with a number given out by the shard, never twice: a command of a session that
-/// has been forgotten is refused, and never taken for a new one. So forgetting is always safe, and
-/// memory has a bound: beyond `sessionsMax` the session that was used least recently goes, and when
-/// the replies kept would exceed `bytesMax`, so do those of the sessions that were used least recently.
-/// Of them only that they were given is kept, and so it is of a reply for which that makes no room.
+/// The shard assigns session IDs and never reuses one, so a command of an evicted session is
+/// rejected and never mistaken for a new one. Eviction is therefore always safe, and memory is
+/// bounded: beyond `sessionsMax` the least recently used session is evicted, and beyond `bytesMax`
+/// the cached replies of the least recently used sessions are. An evicted reply, or one that does
+/// not fit at all, leaves a marker that its command was executed.
 struct ClientSessions: Equatable {
   static let sessionsMax = 4096
-  /// Commands of a session that may be without acknowledgement.
+  /// The most unacknowledged commands that a session may have.
   static let windowMax: UInt64 = 1024
   static let bytesMax = 16 << 20
 
@@ -55,9 +56,9 @@ struct ClientSessions: Equatable {
   private struct Session: Equatable {
     var id: UInt64
     var floor: UInt64 = 1
-    /// The slot of the log at which it was used last.
+    /// The log slot of the session's last use.
     var lastSlot: UInt64
-    /// In the order of their sequences; `nil` where the reply was not kept.
+    /// Sorted by sequence; `bytes` is `nil` if the reply was evicted or did not fit.
     var replies: [(sequence: UInt64, bytes: [UInt8]?)] = []
 
     static func == (a: Session, b: Session) -> Bool {
@@ -66,16 +67,16 @@ struct ClientSessions: Equatable {
     }
   }
 
-  /// In the order of their numbers.
+  /// Sorted by ID.
   private var sessions: [Session] = []
 
-  /// The bytes that sessions and their replies take, by estimate.
+  /// The estimated memory of the sessions and their replies.
   private(set) var byteCount = 0
 
-  /// What replies take of it that are kept.
+  /// The part of `byteCount` that cached replies take.
   private var keptBytes = 0
 
-  /// The number of the session that began last.
+  /// The ID of the newest session.
   var lastID: UInt64 = 0
 
   private static let sessionBytes = 64
@@ -85,7 +86,7 @@ struct ClientSessions: Equatable {
   /// The number of sessions.
   var count: Int { sessions.count }
 
-  /// Begins a session; returns its number. At most one begins per slot and call of `open`.
+  /// Opens a session and returns its ID.
   mutating func open(slot: UInt64) -> UInt64 {
     if sessions.count == Self.sessionsMax {
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
@@ -93,14 +94,14 @@ struct ClientSessions: Equatable {
       byteCount -= Self.sessionBytes
       for reply in gone.replies { weigh(reply.bytes, -1) }
     }
-    // Slots grow, and one entry may begin several sessions.
+    // Log slots only grow, but one entry may open several sessions.
     lastID = max(lastID + 1, slot << 10)
     sessions.append(Session(id: lastID, lastSlot: slot))
     byteCount += Self.sessionBytes
     return lastID
   }
 
-  /// Judges a command, and forgets the replies below its floor.
+  /// Decides whether to execute a command, and drops the cached replies below its floor.
   ///
   /// - Complexity: O(log *s* + *w*) for *s* sessions with *w* replies kept.
   mutating func admit(_ number: CommandNumber, slot: UInt64) -> Verdict {
@@ -132,7 +133,7 @@ struct ClientSessions: Equatable {
     return .replay(bytes)
   }
 
-  /// Keeps the reply to a command that was admitted and carried out.
+  /// Caches the reply to a command that was admitted and executed.
   mutating func record(_ number: CommandNumber, reply: [UInt8]) {
     guard let index = index(of: number.session) else {
       preconditionFailure("a command was carried out without its session")
@@ -144,14 +145,14 @@ struct ClientSessions: Equatable {
     sessions[index].replies.insert((number.sequence, kept), at: place(of: number.sequence, index))
   }
 
-  /// Forgets the replies of other sessions, of those first that were used least recently, until there is room
-  /// for one of this session; false, and nothing is forgotten, when it has too many itself.
+  /// Evicts the replies of other sessions, least recently used first, until a reply of this session
+  /// fits. Returns false, and evicts nothing, if this session alone would exceed the limit.
   private mutating func makeRoom(for weight: Int, in index: Int) -> Bool {
     let own = sessions[index].replies.reduce(0) { $0 + Self.keptBytes($1.bytes) }
     guard own + weight <= Self.bytesMax else { return false }
-    // Some more, so that not every reply has to look through all sessions.
+    // Free some extra, so that not every reply has to scan all sessions.
     let end = Self.bytesMax - max(weight, Self.roomBytes)
-    // Ties are broken by the order of their numbers, the same everywhere.
+    // Ties are broken by session ID, so that all replicas agree.
     let others = sessions.indices.filter { $0 != index }
       .sorted { (sessions[$0].lastSlot, $0) < (sessions[$1].lastSlot, $1) }
     for other in others where keptBytes > end {
@@ -164,7 +165,7 @@ struct ClientSessions: Equatable {
     return true
   }
 
-  /// Counts the bytes of a reply that comes, or by -1 of one that goes.
+  /// Accounts for a reply that is added (`step` 1) or removed (-1).
   private mutating func weigh(_ reply: [UInt8]?, _ step: Int) {
     byteCount += step * (Self.replyBytes + (reply?.count ?? 0))
     keptBytes += step * Self.keptBytes(reply)
@@ -179,7 +180,7 @@ struct ClientSessions: Equatable {
     return index < sessions.count && sessions[index].id == id ? index : nil
   }
 
-  /// Where the reply to a command is, or belongs.
+  /// The index at which a command's reply is, or would be inserted.
   private func place(of sequence: UInt64, _ index: Int) -> Int {
     sessions[index].replies.partition { $0.sequence >= sequence }
   }
@@ -188,8 +189,8 @@ struct ClientSessions: Equatable {
 // MARK: - Snapshots
 
 extension ClientSessions {
-  /// Appends one session behind its mark; see ``SnapshotFormat``. Replies beyond `repliesMax` bytes
-  /// are left out as too large.
+  /// Appends one session, after its record tag; see ``SnapshotFormat``. Replies beyond `repliesMax`
+  /// bytes are written as evicted.
   func encode(
     _ index: Int, into part: inout Reply, lastSlot: UInt64? = nil, repliesMax: Int = .max
   ) {
@@ -209,7 +210,7 @@ extension ClientSessions {
     }
   }
 
-  /// Takes in one session.
+  /// Decodes and adds one session.
   mutating func decode(_ reader: inout SnapshotReader) throws(StoreError) {
     let id: UInt64 = try reader.integer()
     let floor: UInt64 = try reader.integer()
@@ -236,7 +237,7 @@ extension ClientSessions {
 }
 
 extension Array {
-  /// The first index whose element fulfils a condition that all behind it fulfil as well.
+  /// The first index whose element satisfies a predicate that all later elements satisfy too.
   fileprivate func partition(_ isBehind: (Element) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {

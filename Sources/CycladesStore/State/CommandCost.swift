@@ -1,41 +1,41 @@
 internal import CycladesReplication
 
-// What commands go through, where one follows the other and nobody else is served meanwhile, on any replica: in a
-// transaction and in a script. It is told before a command is carried out, and out of the state alone: so one that
-// is too much is refused before it has done anything, and by all replicas.
+// Estimates the work of commands in a transaction or a script, which blocks the shard on every
+// replica while it runs. The estimate is made before a command executes and depends only on the
+// replicated state, so all replicas reject an expensive command before it has any effect.
 
-/// How to tell how much a command goes through beyond what it brings, answers and removes. What it removes was paid
-/// for by who put it there.
+/// How to estimate the bytes that a command scans, apart from its arguments, its reply and what it
+/// removes. Removed data was paid for by the command that wrote it.
 private enum Reach {
-  /// Little: it finds its place in a value, however long that is, and stops when there is no room to answer.
+  /// Negligible: the command seeks within a value of any size, and stops when the reply is full.
   case none
-  /// All that the keys have which it reads.
+  /// The values of all keys that it reads.
   case values
-  /// The value of the first key if it is a string: two names may share what a collection has.
+  /// The value of the first key if it is a string. Collections are shared, not copied.
   case string
-  /// A list, which is looked at and not copied.
+  /// A list that is scanned but not copied.
   case list
-  /// The bits from one place to another, many at a time.
+  /// A range of bits, scanned a word at a time.
   case bits
   /// Every pair of bytes of two values.
   case pairs
-  /// So many items as COUNT says.
+  /// As many items as COUNT asks for.
   case step
-  /// Each item of all sets.
+  /// Every item of every set.
   case union
-  /// The smallest set, and as much in each of the others.
+  /// The smallest set, and as many lookups in each other set.
   case intersection
-  /// The first set, and as much in each of the others; or all of them.
+  /// The first set and as many lookups in each other set, or all sets if that is less.
   case difference
-  /// What a command finds out by its own ways.
+  /// Commands with an estimate of their own.
   case sort, range, places, idle, consumers
   /// All keys of the shard, or of one database.
   case keys
-  /// As much as its steps, which are known afterwards: see ``Shard/scriptBytes``.
+  /// A script, whose steps are only known afterwards: see ``Shard/scriptBytes``.
   case script
 
-  /// By the code of a command. Of those that are not named here, the fast ones go through little, and the others
-  /// through all that their keys have.
+  /// Indexed by command code. A command that is not listed here costs `.none` if it has the `fast`
+  /// flag, and `.values` otherwise.
   static let all: [Reach] = {
     var all = [Reach](repeating: .values, count: Int(Command.all.map(\.code).max() ?? 0) + 1)
     for command in Command.all where command.flags.contains(.fast) {
@@ -79,20 +79,20 @@ private enum Reach {
 }
 
 extension Shard {
-  /// What a read of all keys has to look at for one of them.
+  /// The cost of visiting one key in a scan of the keyspace.
   private static let keyBytes = 64
-  /// So many bytes are gone through in the time of a script's step.
+  /// The bytes that can be scanned in the time of one script step.
   static let scriptStepBytes = 16
-  /// So many bytes are gone through in the time in which an item is put into a collection: 0.7 microseconds, or twice
-  /// that where it has a score.
+  /// The bytes that can be scanned in the time of one insertion into a collection: 0.7
+  /// microseconds, or twice that with a score.
   static let (itemBytes, scoredItemBytes) = (256, 512)
-  /// How many bytes of a list are looked at while one is copied into another collection, and of bits.
+  /// How much cheaper it is to scan a list, or bits, than to copy them into a collection.
   private static let (listShare, bitsShare) = (4, 8)
 
-  /// Whether a command may go through more than it brings, answers and removes.
+  /// Whether a command may scan more than its arguments, its reply and what it removes.
   static func mayReachFar(_ command: Command) -> Bool { Reach.all[Int(command.code)] != .none }
 
-  /// The bytes that a command may have to go through because of what its keys hold, or of how many there are.
+  /// The bytes that a command may have to scan, given the current values and the number of keys.
   func reach(of call: borrowing Invocation) -> Int {
     switch Reach.all[Int(call.command.code)] {
     case .none: return 0
@@ -129,7 +129,7 @@ extension Shard {
     }
   }
 
-  /// How much longer than it is a command may make a value, by a few digits.
+  /// The bytes by which a command may extend a value through an offset, as SETRANGE does.
   func growth(by call: borrowing Invocation) -> Int {
     let claimed = call.command.claimedByteCount(of: call.arguments, from: 0)
     return claimed == 0 ? 0 : max(0, claimed - (table.find(call[0])?.value.byteCount ?? 0))
@@ -137,40 +137,41 @@ extension Shard {
 
   private func byteCount(_ key: RawSpan) -> Int { Int(clamping: table.usedBytes(of: key)) }
 
-  /// The items of a collection; 0 when there is none.
+  /// The number of items in a collection; 0 if the key holds none.
   private func itemCount(_ key: RawSpan) -> Int {
     guard let entry = table.find(key), entry.kind != ValueKind.string.rawValue else { return 0 }
     return Collection(entry).count
   }
 
-  /// What so many items of a collection have, if all are alike.
+  /// The size of some items of a collection, assuming that all are equally large.
   func byteCount(_ key: RawSpan, items: Int) -> Int {
     let all = itemCount(key)
     return all == 0 ? 0 : (byteCount(key) / all + 1) * min(items, all)
   }
 
-  /// What it takes to go through a value, and to look for each of its items elsewhere.
+  /// The cost of scanning a value and looking up each of its items elsewhere.
   private func lookedAt(_ key: RawSpan) -> Int { byteCount(key) + 64 * itemCount(key) }
 
-  /// What it takes to make another collection of the items that a key has, or to sort them: however short they are.
+  /// The cost of copying a key's items into another collection, or of sorting them, however short
+  /// they are.
   private func built(_ key: RawSpan) -> Int {
     guard let entry = table.find(key) else { return 0 }
     let hasScores = ValueKind(stored: entry.kind) == .sortedSet
     return itemCount(key) * (hasScores ? Self.scoredItemBytes : Self.itemBytes)
   }
 
-  /// The same where a command keeps what it finds.
+  /// As `buildCost`, but 0 for a command that does not store its result.
   private func stored(_ key: RawSpan, by call: borrowing Invocation) -> Int {
     call.command.isReadOnly ? 0 : built(key)
   }
 
-  /// The arguments that are keys, without those that are merely written over.
+  /// The positions of the key arguments, except those that are only overwritten.
   private func sources(of call: borrowing Invocation) -> [Int] {
     let uses = call.command.keys?.uses ?? []
     var (sources, number) = ([Int](), 0)
     for position in call.command.keyPositions(ofPacked: call.arguments) {
       let use = uses[min(number, uses.count - 1)]
-      // The second is what Redis says of SINTERSTORE alone.
+      // Redis describes the destination of SINTERSTORE, and no other, as "RW update".
       let isWrittenOver = use.hasPrefix("OW") || use == "RW update" && uses.count > 1
       if !isWrittenOver { sources.append(position) }
       number += 1
@@ -178,7 +179,7 @@ extension Shard {
     return sources
   }
 
-  /// What HSCAN and its like look at.
+  /// The cost of one HSCAN, SSCAN or ZSCAN.
   private func stepReach(_ call: borrowing Invocation) -> Int {
     var (count, effort) = (Int64(10), 1)
     for index in stride(from: 2, to: call.count - 1, by: 2) {
@@ -188,8 +189,8 @@ extension Shard {
     return effort * byteCount(call[0], items: Int(clamping: max(count, 0)))
   }
 
-  /// How many times as long it may take to match a pattern as to read a name: each byte may have to be looked at
-  /// again and again where there are several stars.
+  /// How much slower matching a pattern may be than reading a name: several stars cause
+  /// backtracking.
   private static func effort(_ pattern: RawSpan) -> Int {
     let stars = (0..<pattern.byteCount).count { pattern.byte($0) == UInt8(ascii: "*") }
     return stars > 1 ? max(1, pattern.byteCount / 8) : 1
@@ -198,7 +199,7 @@ extension Shard {
   private func keysReach(_ call: borrowing Invocation) -> Int {
     let (all, own) = (Int(table.count), table.count(of: call.database))
     switch call.command.name {
-    // A few of them, between which those of other databases are passed over.
+    // RANDOMKEY visits a few keys, and skips those of other databases in between.
     case "randomkey": return own == 0 ? 0 : all / own * Self.keyBytes
     case "flushdb" where own == 0 || own == all: return 0
     case "keys": return all * Self.keyBytes * Self.effort(call[0])

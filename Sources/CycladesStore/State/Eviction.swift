@@ -1,26 +1,26 @@
 internal import CycladesReplication
 
-/// What happens when keys and values take all the memory that they may: Redis' `maxmemory-policy`.
+/// The eviction policy for a full store: Redis' `maxmemory-policy`.
 ///
-/// The policies that go by use are one here: the keys go first that were used in the fewest of the last
-/// periods, as `CSources/Table/usage.c` has it.
+/// LRU and LFU behave alike here: both evict first the keys that were used in the fewest recent
+/// periods (`CSources/Table/usage.c`).
 public enum MemoryPolicy: String, CaseIterable, Sendable {
-  /// Commands that may need more are refused.
+  /// Evicts nothing, and rejects commands that may need more memory.
   case noEviction = "noeviction"
-  /// Keys that are used least go.
+  /// Evicts the least used keys.
   case allKeysLRU = "allkeys-lru"
   case allKeysLFU = "allkeys-lfu"
-  /// Any keys go.
+  /// Evicts random keys.
   case allKeysRandom = "allkeys-random"
-  /// Of the keys that expire, those go that are used least.
+  /// Evicts the least used of the keys with a TTL.
   case volatileLRU = "volatile-lru"
   case volatileLFU = "volatile-lfu"
-  /// Keys that expire go.
+  /// Evicts random keys with a TTL.
   case volatileRandom = "volatile-random"
-  /// Keys go that would expire soon.
+  /// Evicts the keys that expire soonest.
   case volatileTTL = "volatile-ttl"
 
-  /// By which nodes tell each other of it: the place among all, so new policies go to the end.
+  /// The wire encoding: the index in `allCases`, so new policies must be added at the end.
   package var number: UInt8 { UInt8(Self.allCases.firstIndex(of: self)!) }
 
   /// - Returns: `nil` when this version does not know the number.
@@ -29,7 +29,7 @@ public enum MemoryPolicy: String, CaseIterable, Sendable {
     self = Self.allCases[Int(number)]
   }
 
-  /// Whether only keys that expire may go.
+  /// Whether only keys with a TTL may be evicted.
   package var isVolatile: Bool {
     switch self {
     case .volatileLRU, .volatileLFU, .volatileRandom, .volatileTTL: true
@@ -38,22 +38,22 @@ public enum MemoryPolicy: String, CaseIterable, Sendable {
   }
 }
 
-// The leader of a shard chooses the keys, by what it saw of their use. Replicas remove them when that is
-// in the log, like all that is written.
+// The leader of a shard picks the keys to evict from its own access statistics. The eviction goes
+// through the log like any other write.
 extension StoreShard {
   private static let evictedKeysMax = 1024
 
-  /// A write that removes keys of about `byteCount` bytes in all, at most 1024 of them and a sixteenth of all;
-  /// `nil` when there are none to go. Answered with how many there were.
+  /// A write that evicts about `byteCount` bytes of keys: at most 1024 keys, and at most a
+  /// sixteenth of all. `nil` if no key can be evicted. Its reply is the number of keys removed.
   ///
-  /// - Complexity: O(1) for each of them.
+  /// - Complexity: O(1) per key.
   package func eviction(of byteCount: Int, _ policy: MemoryPolicy) -> [UInt8]? {
     guard policy != .noEviction, shard.custody.isOwner else { return nil }
     var (keys, left) = ([[UInt8]](), byteCount)
-    // More would be the same ones again.
+    // Sampling more would return the same keys again.
     for _ in 0..<min(keyCount / 16 + 1, Self.evictedKeysMax) {
       guard left > 0, let key = shard.table.dispensable(policy) else { break }
-      // What went to another shard is being removed anyway.
+      // Keys that moved to another shard are being removed anyway.
       guard shard.custody.owns(key.rawSpan) else { continue }
       left -= Int(clamping: shard.table.usedBytes(of: key.rawSpan))
       keys.append(key)

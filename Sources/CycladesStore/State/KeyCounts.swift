@@ -1,9 +1,9 @@
 internal import CCycladesTable
 
-/// How many keys there are, of one database.
+/// The number of keys in one database.
 package struct KeyCounts: Sendable, Hashable {
   package var keys = 0
-  /// Those of them that end at some time.
+  /// The keys that have a TTL.
   package var ending = 0
 
   package init() {}

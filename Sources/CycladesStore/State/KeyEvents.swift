@@ -1,8 +1,9 @@
-/// What happens to the keys of a shard, for those who listen: Redis' keyspace notifications.
+/// Collects the keyspace notifications of a shard.
 ///
-/// No part of the state: each replica notes what it applies, and its node decides whom to tell.
+/// Not replicated: each replica records what it applies, and its node decides which subscribers to
+/// notify.
 package final class KeyEvents {
-  /// What is told, in the letters of `notify-keyspace-events`.
+  /// The classes of events, as in `notify-keyspace-events`.
   package struct Kinds: OptionSet, Sendable {
     package let rawValue: UInt16
     package init(rawValue: UInt16) { self.rawValue = rawValue }
@@ -23,8 +24,8 @@ package final class KeyEvents {
     /// Events are published to the channel of their name, `__keyevent@0__:EVENT`.
     package static let byName = Kinds(rawValue: 2048)
 
-    /// Every event is noted, told or not, for clients that keep what they read. As the kind of an event: all
-    /// keys are gone.
+    /// Records every event, published or not, for client-side caching. As the kind of an event: a
+    /// flush.
     package static let changes = Kinds(rawValue: 4096)
 
     private static let all = Kinds(rawValue: 1023)
@@ -33,10 +34,10 @@ package final class KeyEvents {
       ("x", .expired), ("e", .evicted), ("t", .stream), ("d", .module), ("K", .byKey),
       ("E", .byName),
     ]
-    /// The letters that there are.
+    /// All valid flag letters.
     package static let known = "A" + letters.map { String($0.letter) }.joined()
 
-    /// Reads letters in any order; `nil` when one is unknown.
+    /// Parses flag letters in any order; `nil` if one is unknown.
     package init?(_ text: String) {
       self = []
       for letter in text {
@@ -46,32 +47,33 @@ package final class KeyEvents {
       }
     }
 
-    /// The letters, as Redis writes them.
+    /// The flag letters, as Redis prints them.
     package var text: String {
       let rest = isSuperset(of: Self.all) ? subtracting(Self.all) : self
       return (rest == self ? "" : "A")
         + Self.letters.filter { rest.contains($0.kind) }.map { String($0.letter) }.joined()
     }
 
-    /// Whether there is something to note: for caches, or both what to tell and where.
+    /// Whether events must be recorded: for client tracking, or because both a class and a channel
+    /// are enabled.
     package var areNoted: Bool {
       contains(.changes) || !isDisjoint(with: [.byKey, .byName]) && !isDisjoint(with: Self.all)
     }
   }
 
-  /// Something that happened to a key.
+  /// One keyspace event.
   package struct Event {
     package let kind: Kinds
     package let name: StaticString
     package let key: [UInt8]
   }
 
-  /// Says which of a node's shards have noted events, so that the others need not be asked.
+  /// Lists the shards of a node that have pending events, so that the others need not be polled.
   package final class Signal {
     package fileprivate(set) var shards: [UInt32] = []
     package init() {}
 
-    /// The shards that have noted some since the last call, in order.
+    /// The shards that recorded events since the last call, in ascending order.
     package func take() -> [UInt32] {
       defer { shards.removeAll(keepingCapacity: true) }
       return shards.sorted()
@@ -83,7 +85,7 @@ package final class KeyEvents {
   private let shard: UInt32
   private var events: [Event] = []
 
-  /// Notes events of these kinds; `nil` when there is none to note.
+  /// Makes a collector for these kinds; `nil` if they enable nothing.
   init?(_ kinds: Kinds, _ signal: Signal, of shard: UInt32) {
     guard kinds.areNoted else { return nil }
     self.kinds = kinds

@@ -1,13 +1,12 @@
-/// How often commands found the keys that they were to read, and how many keys have ended: what Redis calls
-/// `keyspace_hits`, `keyspace_misses` and `expired_keys`.
+/// Redis' `keyspace_hits`, `keyspace_misses` and `expired_keys`.
 ///
-/// No part of the state. All replicas carry out what is in the log, and the one that leads counts it. Of what scripts
-/// read, only GET, MGET and their kin count.
+/// Not replicated. Every replica applies the log, but only the leader counts it. Within scripts
+/// only string reads, such as GET and MGET, are counted.
 package struct KeyUse: Sendable {
   package private(set) var hits: UInt64 = 0
   package private(set) var misses: UInt64 = 0
   package private(set) var expired: UInt64 = 0
-  /// Whether this replica counts the command at hand.
+  /// Whether this replica counts the current command.
   var isCounting = false
 
   package init() {}
@@ -18,7 +17,7 @@ package struct KeyUse: Sendable {
     sum.expired += more.expired
   }
 
-  /// A command looked for a key.
+  /// Counts a hit or a miss.
   mutating func looked(found isFound: Bool) {
     guard isCounting else { return }
     if isFound { hits += 1 } else { misses += 1 }
@@ -33,7 +32,8 @@ extension StoreShard {
     set { shard.keyUse = newValue }
   }
 
-  /// Counts the keys that a command is about to read; those that look up strings count by themselves.
+  /// Counts hits and misses for the keys that a command is about to read. GET and MGET count their
+  /// own.
   func countLookups(_ command: Command, _ arguments: borrowing Arguments) {
     if command.flags.contains(.script) || command.code == Self.getCode { return }
     if command.code == Self.getManyCode { return }

@@ -1,13 +1,14 @@
 internal import CycladesReplication
 
-// Some commands make much out of little: ten bytes of SETRANGE or COPY may stand for half a gigabyte. Whoever
-// admits them cannot know how much there will be, and when memory is exhausted every replica has the entry in its
-// log, and ends again after each start. So they are looked at when they are carried out, on all replicas alike:
-// the leader says with each entry how many bytes keys and values may come to.
+// Some commands amplify: ten bytes of SETRANGE or COPY can allocate half a gigabyte. Admission
+// control cannot foresee that, and once the entry is in the log, running out of memory would crash
+// every replica, and again on each restart. So these commands are checked when they are applied,
+// identically on all replicas: with each entry the leader states a limit for the size of keys and
+// values.
 
 extension StoreShard: BoundedMachine {
-  /// Lets commands that make more than they bring have so many bytes in all, if this replica leads; `nil` is without
-  /// a bound.
+  /// Lets amplifying commands grow the data by this many bytes while this replica leads; `nil` for
+  /// no limit.
   package func bound(growth byteCount: Int?) {
     stateBytesMax = byteCount.map { UInt64(max(Int(shard.table.sums.usedBytes) + $0, 1)) } ?? 0
   }
@@ -15,12 +16,12 @@ extension StoreShard: BoundedMachine {
 
 extension Shard {
   static let boundless = Int.max / 2
-  /// What may be taken above the bound in small pieces: since the leader looked, others may have taken what there
-  /// was, and that is no reason to refuse a bit.
+  /// How far small writes may exceed the limit. Other writes may have used up the room since the
+  /// leader set it, and that should not fail a SETBIT.
   static let spareBytes = 16 << 20
   static let smallBytes = 64 << 10
 
-  /// The bytes that there are for more keys and values; may be below 0.
+  /// The bytes left for keys and values; may be negative.
   var room: Int { bytesMax - Int(table.sums.usedBytes) }
 
   /// Whether keys and values may grow by so many bytes.
@@ -28,8 +29,8 @@ extension Shard {
     growth <= 0 || growth <= room + (growth <= Self.smallBytes ? Self.spareBytes : 0)
   }
 
-  /// Whether there is memory for a value of that size in the place of what a key has; answers when there is not.
-  /// To be asked by commands that make more than they bring.
+  /// Whether a value of this size may replace the key's current one; replies with an error if not.
+  /// Amplifying commands must check this.
   func admits(size: Int, at key: RawSpan, _ reply: inout Reply) -> Bool {
     if hasRoom(for: size) || hasRoom(for: size - Int(table.usedBytes(of: key))) { return true }
     reply.appendOutOfMemory()

@@ -1,9 +1,9 @@
-/// What scripts publish, on its way to those who listen.
+/// Messages that scripts have published and that are not yet delivered to subscribers.
 ///
-/// No part of the replicated state: every replica runs a script, and the one that leads its shard tells. When
-/// the leader changes, what was published just then may be told twice, or not at all. Not thread-safe.
+/// Not replicated: every replica runs a script, but only the leader publishes. Around a failover a
+/// message may be delivered twice, or lost. Not thread-safe.
 package final class Outbox {
-  /// A message to a channel, or to a sharded one.
+  /// A message from PUBLISH or SPUBLISH.
   package struct Message {
     package let isSharded: Bool
     package let channel: [UInt8]
@@ -16,7 +16,7 @@ package final class Outbox {
 
   func append(_ message: Message) { messages.append(message) }
 
-  /// What was published since the last call, in that order.
+  /// The messages published since the last call, in order.
   package func take() -> [Message] {
     if messages.isEmpty { return [] }
     defer { messages = [] }
@@ -25,7 +25,7 @@ package final class Outbox {
 }
 
 extension StoreShard {
-  /// Where this replica's scripts publish; `nil` for nowhere, as with all replicas but the leader's.
+  /// Receives what scripts publish; `nil` on followers, which discard it.
   package var outbox: Outbox? {
     get { shard.outbox }
     set { shard.outbox = newValue }

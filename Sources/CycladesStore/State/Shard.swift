@@ -1,28 +1,28 @@
 internal import CycladesReplication
 internal import CycladesTransport
 
-/// The state that commands work on; extensions beside this file hold the commands.
+/// The state that commands operate on. The command handlers are its extensions in `Handlers`.
 struct Shard: ~Copyable {
   var table: Table
   /// The rules by which commands are applied at this position of the log.
   var clusterVersion = ClusterVersion.v1
-  /// The longest value that a command may make.
+  /// The largest value that a command may create.
   let valueBytesMax: Int
-  /// What keys and values may come to by the command at hand.
+  /// The limit on the size of all keys and values during the current command.
   var bytesMax = boundless
-  /// Whether no other shard had slots when this one was made.
+  /// Whether this was the only shard with slots when it was created.
   let isAlone: Bool
-  /// Whether every key there can be is this shard's.
+  /// Whether this shard owns the whole keyspace.
   var hasAllSlots: Bool { isAlone && !custody.isCut }
-  /// Keys that somebody on this node waits for, and those of them that were written to.
+  /// The keys on which clients of this node are blocked, and those of them that were written to.
   var awaited: Set<[UInt8]> = []
   var ready: [[UInt8]] = []
   /// Where scripts publish.
   var outbox: Outbox?
   var keyUse = KeyUse()
-  /// Counts what was drawn at random, so that the next draw differs.
+  /// Counts random draws, so that consecutive ones differ.
   var draws = DrawCount()
-  /// Which of the keys are the shard's own.
+  /// The hash slots that this shard owns.
   var custody = Custody() {
     didSet {
       isMoving = !custody.isOwner || custody.isCut || custody.leaving != nil
@@ -30,13 +30,16 @@ struct Shard: ~Copyable {
     }
   }
   var changes: ChangedKeys?
-  /// What scripts have gone through by their steps, in bytes: so it is known afterwards what one did.
+  /// The steps that scripts have taken so far, converted to bytes, for the work budget of
+  /// transactions.
   var scriptBytes = 0
-  /// Whether commands are to be looked at before they are carried out: slots come, go or went.
+  /// Whether commands must be checked against slot ownership, because a migration is running or has
+  /// run.
   private(set) var isMoving = false
 
-  /// A database's keys that no other shard has as well. Replicas may have counted more or fewer of
-  /// those; but while there are any, a command of the log that asks for the number is refused.
+  /// Counts a database's keys, without the leftovers of migrated slots. Replicas may be at
+  /// different points in counting those, but while any exist, a logged command that asks for the
+  /// number is rejected.
   func ownCounts(of database: Int) -> KeyCounts {
     guard custody.isOwner else { return KeyCounts() }
     var counts = table.counts(of: database)
@@ -44,20 +47,20 @@ struct Shard: ~Copyable {
     return counts
   }
 
-  /// Notes what a command did to a key, where somebody wants to know.
+  /// Records a keyspace event, if events are enabled.
   @inline(__always)
   func note(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
     if let events = table.events { events.note(kind, event, key) }
   }
 
-  /// As `note`, for what may have taken the last of a key, and the key with it.
+  /// As `notify`, and also records `del` if the command removed the last item and with it the key.
   func noteTaken(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
     guard let events = table.events else { return }
     events.note(kind, event, key)
     if !table.contains(key) { events.note(.generic, "del", key) }
   }
 
-  /// Notes that there may be something to pop from a key.
+  /// Signals that clients blocked on a key may be able to proceed.
   @inline(__always)
   mutating func noteReady(_ key: RawSpan) {
     if !awaited.isEmpty { noteAwaited(key) }
@@ -69,7 +72,7 @@ struct Shard: ~Copyable {
   }
 }
 
-/// A command that is being carried out. Arguments are counted without the command's name.
+/// A command being executed. Argument 0 is the first one after the command's name.
 struct Invocation: ~Escapable {
   let command: Command
   let arguments: Arguments
@@ -78,13 +81,13 @@ struct Invocation: ~Escapable {
   /// The slot of the log entry, or the last one applied.
   let slot: UInt64
   let version: RESPVersion
-  /// Whether it is carried out as a part of the log, on all replicas alike.
+  /// Whether it is applied from the log, and so must give the same result on all replicas.
   let isLogged: Bool
-  /// Whether it is a pop that found nothing before; see ``PackedCommand/noteWait(in:)``.
+  /// Whether it is the retry of a blocked command; see ``PackedCommand/noteWait(in:)``.
   let hasWaited: Bool
-  /// Whether it is a script whose commands must not need more memory.
+  /// Whether it is a script whose commands must not allocate.
   let isShortOfMemory: Bool
-  /// The database that a command without keys, or a script, is about.
+  /// The selected database, for scripts and for commands without keys.
   let database: Int
 
   @_lifetime(copy arguments)

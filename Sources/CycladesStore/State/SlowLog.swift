@@ -1,61 +1,60 @@
 internal import CycladesTransport
 
-/// The commands that took a reactor longest of late, each of which kept all others on its thread waiting:
-/// what Redis calls its slow log.
+/// Redis' slow log for one reactor: the recent commands that blocked its event loop for long.
 ///
-/// It is told of those that the shards of one reactor carried out, whoever sent them; but not of GET and plain
-/// SET, nor of those that Redis calls fast unless every command is to be kept: they are not worth two looks at the
-/// clock. It is no part of the replicated state, and nothing depends on it. Not thread-safe.
+/// It covers the commands that this reactor's shards executed, whichever node received them. GET
+/// and plain SET are never timed, and commands with the `fast` flag only if the threshold is 0:
+/// they are not worth two clock reads. Not replicated, and not thread-safe.
 package final class SlowLog {
-  /// What is kept.
+  /// The settings of the log.
   package struct Limits: Sendable {
-    /// What takes at least as many microseconds is slow; below 0 nothing is.
+    /// The threshold for a slow command; a negative one disables the log.
     package var microseconds = 10_000
-    /// The number of commands that are remembered.
+    /// The most entries to keep.
     package var count = 128
   }
 
   /// A slow command.
   package struct Entry: Sendable {
-    /// Counts the entries.
+    /// The entry's unique number.
     package var id: Int
-    /// When it was carried out, in milliseconds of log time, which is that of the leader's clock.
+    /// When it ran, in milliseconds of log time, which follows the leader's clock.
     package var time: Int64
     /// How long it took.
     package var microseconds: Int
-    /// The command's name and its arguments, shortened.
+    /// The command's name and arguments, truncated.
     package var words: [[UInt8]]
   }
 
   private static let wordsMax = 32
   private static let wordBytesMax = 128
 
-  /// What is kept from now on.
+  /// The current settings.
   package var limits = Limits() {
     didSet { entries.removeFirst(max(entries.count - limits.count, 0)) }
   }
-  /// The latest last.
+  /// Oldest first.
   package private(set) var entries: [Entry] = []
   private var nextID: Int
   private let step: Int
 
-  /// Makes an empty log, whose entries are counted from `first` on in steps, so that those of several
+  /// Makes an empty log whose IDs are `first`, `first + step`, ..., so that those of several
   /// reactors differ.
   package init(first: Int = 0, step: Int = 1) {
     nextID = first
     self.step = step
   }
 
-  /// Forgets all entries.
+  /// Removes all entries.
   package func removeAll() { entries = [] }
 
-  /// When a command begins; `nil` for one that nobody wants to know of.
+  /// The start time of a command; `nil` if it is not to be timed.
   func begin(_ command: Command) -> Instant? {
     let least = command.flags.contains(.fast) ? 0 : Int.max
     return (0...least).contains(limits.microseconds) ? .current() : nil
   }
 
-  /// A command that began at `start` is done.
+  /// Records a command that began at `start`, if it was slow.
   func note(_ call: borrowing Invocation, since start: Instant) {
     let microseconds = Int((Instant.current() - start) / .microseconds(1))
     guard microseconds >= limits.microseconds, limits.count > 0 else { return }

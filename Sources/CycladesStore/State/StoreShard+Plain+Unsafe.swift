@@ -2,16 +2,16 @@ internal import CCycladesRESP
 internal import CCycladesTable
 internal import CycladesReplication
 
-// What nearly all commands of nearly all clients are, GET of a key and SET of a key to a value, and
-// what a batch of any commands gains from being known beforehand.
+// The fast path for GET and plain SET, which are most of all traffic, and prefetching for batches.
 
 extension StoreShard {
   static let getCode = Command.named(Array("get".utf8).rawSpan)!.code
   static let getManyCode = Command.named(Array("mget".utf8).rawSpan)!.code
   private static let setCode = Command.named(Array("set".utf8).rawSpan)!.code
 
-  /// Carries out a GET, or a SET without options, by the same calls as in general but without a list
-  /// of arguments; false when it is something else, or is to be refused, and then nothing happened.
+  /// Executes a GET, or a SET without options, as the handlers would, but without building an
+  /// argument list. Returns false, with no effect, for any other command and for one that must be
+  /// rejected.
   func performPlain(
     _ bytes: RawSpan, mayWrite: Bool, isFull: @autoclosure () -> Bool, _ reply: inout Reply
   ) -> Bool {
@@ -41,7 +41,7 @@ extension StoreShard {
 extension StoreShard: WarmingMachine {
   private static let keysPerCall = 64
 
-  /// Has the table fetch what the first arguments of the commands, as keys, stand for.
+  /// Prefetches the table entry of each command's first argument, which is usually a key.
   package func warm(_ commands: RawSpan) {
     unsafe withUnsafeTemporaryAllocation(of: cyc_table_key.self, capacity: Self.keysPerCall) {
       keys in
@@ -69,7 +69,7 @@ extension StoreShard: WarmingMachine {
 extension Shard {
   private static let keysPerCall = 64
 
-  /// Has the table fetch what the keys of one command stand for: every `step`-th argument.
+  /// Prefetches the table entries of one command's keys: every `step`-th argument.
   func warm(_ arguments: Arguments, step: Int = 1) {
     guard arguments.count > step else { return }
     unsafe arguments.bytes.withUnsafeBytes { raw in

@@ -1,51 +1,54 @@
 public import CycladesReplication
 internal import CycladesTransport
 
-/// The replicated state of one shard: keys, values and deadlines, changed by packed commands.
+/// The replicated state machine of one shard: keys, values and expiry times, changed by packed
+/// commands.
 ///
-/// Deterministic as ``CycladesReplication/StateMachine`` demands: relative times count from the log
-/// time of the entry that holds the command, and a key ends when log time reaches its deadline,
-/// never by a node's clock. Commands follow Redis 7, their texts included. Not thread-safe.
+/// It is deterministic, as ``CycladesReplication/StateMachine`` requires: a TTL counts from the log
+/// time of the entry that sets it, and keys expire by log time, never by a node's clock. Commands
+/// follow Redis 7, error messages included. Not thread-safe.
 public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private let guardedShard: Guarded<Shard>
   var shard: Shard {
     _read { yield guardedShard.value }
     _modify { yield &guardedShard.value }
   }
-  /// How many replies were longer than they may be.
+  /// The number of replies that exceeded their size limit.
   private var refusedReplies = 0
   let arguments = ArgumentList()
-  /// The arguments of a transaction's command.
+  /// The arguments of a command inside a transaction.
   let inner = ArgumentList()
-  /// The arguments of a command that is to be carried out once.
+  /// The arguments of a command inside a session or every-shard wrapper.
   let wrapped = ArgumentList()
-  /// Of clients that number their commands.
+  /// Deduplicates the commands of clients that number them.
   var sessions = ClientSessions()
   private let memoryBytesMax: Int
-  /// What keys and values may come to where this replica leads; 0 is without a bound.
+  /// The limit on the size of keys and values while this replica leads; 0 for none.
   package internal(set) var stateBytesMax: UInt64 = 0
-  /// What `valueBytesMax` may be at most.
+  /// The upper bound of `valueBytesMax`.
   static let largestValueByteCount = 1 << 30
-  /// The longest element of a collection: a snapshot's part, and one that moves to another shard, holds at
-  /// least one whole.
+  /// The largest element of a collection. A part of a snapshot or of a migration must hold at least
+  /// one whole element.
   package static let elementBytesMax = 32 << 20
-  /// What ``restore(_:)`` still expects; `nil` before the first part.
+  /// The progress of ``restore(_:)``; `nil` before the first part.
   var restoration: Restoration?
-  /// Told of what takes long, where somebody wants to know.
+  /// Records slow commands, if set.
   package var slowLog: SlowLog?
-  /// The snapshot that was begun last: the table has one at a time.
+  /// The latest snapshot. The table supports one at a time.
   weak var current: ShardSnapshot?
 
   /// Makes an empty shard.
   ///
   /// - Parameters:
-  ///   - seed: of the hash table, until the log or a snapshot brings one that was drawn at random; must be
-  ///     the same for all replicas of a shard. Clients who know the seed can choose keys that collide.
+  ///   - seed: seeds the hash table until the log or a snapshot supplies a random seed. It must be
+  ///     the same on all replicas of a shard. Clients that know it can choose keys that collide.
   ///   - valueBytesMax: Redis' `proto-max-bulk-len`, at most 1 GiB.
-  ///   - memoryBytesMax: what ``usedBytes`` may reach; above it commands that may need more are
-  ///     refused. Must be the same for all replicas of a shard, for it decides what they apply.
+  ///   - memoryBytesMax: the limit on ``usedBytes``, above which commands that may allocate are
+  ///     rejected. It must be the same on all replicas of a shard, because it affects what they
+  ///     apply.
   ///   - isSpare: whether the shard has no slots until another one is split.
-  ///   - isAlone: whether it is the only one with slots, until it is split: then scripts may use any key.
+  ///   - isAlone: whether it is the only shard with slots. Until it is split, scripts may then use
+  ///     any key.
   public init(
     seed: UInt64, valueBytesMax: Int = 512 << 20, memoryBytesMax: Int = .max, isSpare: Bool = false,
     isAlone: Bool = false
@@ -67,32 +70,32 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// The number of keys.
   public var keyCount: Int { Int(shard.table.count) }
 
-  /// The number of keys of each database; none that another shard has as well, while slots move.
+  /// The number of keys in each database, without the leftovers of migrated slots.
   package var keyCounts: [KeyCounts] {
     (0..<KeyName.databaseCount).map { shard.ownCounts(of: $0) }
   }
 
-  /// The bytes that keys and values take with their share of the table, and sessions of clients with
-  /// the replies kept for them: a function of the state alone, the same on all replicas.
+  /// The accounted memory of keys, values, their share of the table, and client sessions with their
+  /// cached replies. It depends only on the state, so it is the same on all replicas.
   ///
   /// - Complexity: O(1).
   public var usedBytes: Int { Int(shard.table.sums.usedBytes) + sessions.byteCount }
 
-  /// Rather more than a snapshot has.
+  /// An estimate of a snapshot's size, on the high side.
   public var snapshotByteCount: Int? { usedBytes }
 
-  /// As ``usedBytes``, without what another shard has as well, while slots move.
+  /// As ``usedBytes``, without the leftovers of migrated slots.
   package var ownBytes: Int {
     guard shard.custody.isOwner else { return 0 }
     return usedBytes - (shard.custody.hasRemains ? shard.table.departingBytes : 0)
   }
 
-  /// The bytes of memory that this replica really has for its state, what values may grow into and
-  /// what a snapshot keeps included.
+  /// The memory that this replica has actually allocated, including spare capacity and old values
+  /// that a snapshot retains.
   public var allocatedBytes: Int { Int(shard.table.allocatedBytes) }
 
-  /// A digest of all keys, values and deadlines; equal on replicas that applied the same entries,
-  /// and on any shard of the same seed that came to the same state in another way.
+  /// A digest of all keys, values and expiry times. It is equal on replicas that applied the same
+  /// entries, and on any shard with the same seed that reached the same state another way.
   ///
   /// - Complexity: O(1).
   public var digest: UInt64 { shard.table.digest }
@@ -100,32 +103,32 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// The digest, by which replicas are compared.
   public var stateDigest: UInt64? { digest }
 
-  /// The earliest deadline of a key, or the next millisecond of log time while keys that ended wait
+  /// The earliest expiry time of a key, or the next millisecond of log time while expired keys wait
   /// to be removed.
   public var nextDeadline: UInt64? { shard.table.nextDeadline }
 
-  /// The time of the shard's log from which slots came here.
+  /// The log time of the source shard when slots migrated here.
   public var timeElsewhere: UInt64 { shard.custody.time }
 
-  /// Lets the keys end whose deadline log time has reached.
+  /// Advances log time, and expires the keys that are due.
   ///
-  /// When millions end at one moment, they are gone at once for every command, and a bounded number
-  /// of them is removed per call, so that nothing stalls; until then ``keyCount``, ``usedBytes`` and
-  /// ``digest`` reckon with them.
+  /// Expired keys are invisible to commands at once, but each call removes only a bounded number,
+  /// so that millions can expire together without a stall. Until they are removed, ``keyCount``,
+  /// ``usedBytes`` and ``digest`` include them.
   ///
-  /// - Complexity: O(log *n*) for *n* keys with a deadline.
+  /// - Complexity: O(log *n*) for *n* keys with a TTL.
   public func advance(to time: UInt64) {
     let count = shard.table.advance(to: time)
     if shard.outbox != nil { shard.keyUse.ended(count) }
   }
 
-  /// Frees some hundred keys, with no word to those who watch them; true while there are more.
+  /// Frees a few hundred keys, without keyspace events; returns true while more remain.
   public func dismantle() -> Bool {
     if shard.table.count > 0 { shard.table.removeAll() }
     return shard.table.sweep()
   }
 
-  /// Frees some hundred keys that FLUSHALL has removed.
+  /// Frees a few hundred of the keys that FLUSHALL removed.
   package func sweep() -> Bool { shard.table.sweep() }
 
   /// Applies a packed command and appends its RESP reply.
@@ -133,7 +136,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     perform(command, context, mayWrite: true, &reply)
   }
 
-  /// Answers a packed read-only command; any other is refused.
+  /// Executes a packed read-only command, and rejects any other.
   public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     perform(query, context, mayWrite: false, &reply)
   }
@@ -141,7 +144,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private func perform(
     _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) {
-    // It has the replies to commands of others, too, that came at the same moment.
+    // `reply` also holds the replies to earlier commands of the batch, which may be other clients'.
     let isFilled = reply.byteCount > replyBytesMax && !isStep(bytes)
     shard.keyUse.isCounting = !mayWrite || shard.outbox != nil
     if shard.isMoving, !admits(bytes, context, mayWrite: mayWrite, &reply) { return }
@@ -196,7 +199,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     }
   }
 
-  /// Whether it is known only when something is done how long its reply is.
+  /// Whether the size of the reply is only known after the command has taken effect.
   private static func answersAtEnd(_ code: UInt16) -> Bool {
     switch code {
     case PackedCommand.onceCode, PackedCommand.transactionCode, PackedCommand.wideCode,
@@ -206,10 +209,10 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     }
   }
 
-  /// What a command may answer behind others whose replies are long together.
+  /// The reply limit of a command once the earlier replies of its batch have used up theirs.
   private static let lastReplyBytesMax = 4096
 
-  /// Carries out one data command, whose reply may have `room` bytes at the most.
+  /// Executes one data command, whose reply may take at most `room` bytes.
   private func perform(
     _ header: PackedCommand.Header, _ arguments: Arguments, _ context: ApplyContext,
     mayWrite: Bool, room: Int = .max, _ reply: inout Reply
@@ -247,8 +250,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     if reply.endLimit(start) { refuseReply(&reply) }
   }
 
-  /// A key and one element have to fit into the largest command when a shard is split, wherever the element
-  /// came from.
+  /// The longest key. When a shard is split, a key and any one of its elements must fit into a
+  /// single command.
   static let keyBytesMax = 512 << 10
 
   private func hasLongKey(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
@@ -257,14 +260,16 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     return false
   }
 
-  /// What one command may answer, or all of a transaction, in bytes: the longest value and then some. Commands
-  /// that are sent together are answered together: when those before it took as much, none is carried out.
+  /// The reply limit of one command or a whole transaction: the largest value and a margin. A batch
+  /// shares one reply buffer; once that holds this much, later commands get only
+  /// `lastReplyBytesMax`, or are rejected.
   private var replyBytesMax: Int { shard.valueBytesMax + (1 << 20) }
 
-  /// What each command of a transaction may answer, whatever those before it did: enough for a number.
+  /// The reply space that each command of a transaction is guaranteed: enough for an integer.
   private static let leastReplyBytesMax = 64
 
-  /// In place of a reply that no memory may be large enough for. What is popped stays where it is.
+  /// Replaces a reply that exceeded its limit with an error. A pop then leaves its elements in
+  /// place.
   private func refuseReply(_ reply: inout Reply) {
     refusedReplies += 1
     reply.appendError(
@@ -273,7 +278,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   private var isFull: Bool { usedBytes > memoryBytesMax }
 
-  /// Carries a numbered command of a session out, unless it was before; ``ClientSessions`` has why.
+  /// Executes a session's command unless it is a duplicate; see ``ClientSessions``.
   private func performOnce(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {
     guard parts.count == 4, let number = CommandNumber(parts),
       let header = PackedCommand.decode(parts[3], into: wrapped)
@@ -299,8 +304,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 // MARK: - Transactions
 
 extension StoreShard {
-  /// Carries out the commands of a transaction (``TransactionBuilder`` has the form) when all watched
-  /// keys are as they were; nothing of it when it is malformed, out of memory, too much, or in vain.
+  /// Executes a transaction (``TransactionBuilder`` has the format) if no watched key has changed.
+  /// Executes none of it if it is malformed, out of memory or over the work budget.
   private func performTransaction(
     _ parts: Arguments, _ context: ApplyContext, _ version: RESPVersion, _ reply: inout Reply
   ) {
@@ -342,7 +347,7 @@ extension StoreShard {
         let command = Command.coded(header.code)
       else { preconditionFailure("a command was decoded before") }
       let arguments = Arguments(parts[index], inner)
-      // Those before it may have made it more than it was.
+      // Earlier commands of the transaction may have raised its cost.
       guard allowance.admits(cost(of: command, arguments, in: header.database)) else {
         reply.appendError(
           "ERR the commands of the transaction go through more data than those of one may")
@@ -352,13 +357,12 @@ extension StoreShard {
       let before = (shard.scriptBytes, refusedReplies)
       perform(header, arguments, context, mayWrite: true, room: room, &reply)
       allowance.take(script: shard.scriptBytes - before.0)
-      // It was put together in vain, which may not happen again and again.
+      // The reply was built and discarded. Charge for that, so that it cannot repeat indefinitely.
       if refusedReplies != before.1 { end -= room / 4 }
     }
   }
 
-  /// The bytes that a command may have to go through, or to fill with zeros, beyond what it brings, answers and
-  /// removes.
+  /// The bytes that a command may have to scan or zero-fill; see `CommandCost`.
   private func cost(of command: Command, _ arguments: Arguments, in database: Int) -> Int {
     guard Shard.mayReachFar(command) || command.growth != nil else { return 0 }
     let call = Invocation(
@@ -368,21 +372,21 @@ extension StoreShard {
   }
 }
 
-/// What the commands of a transaction may go through together, in bytes of keys and values: nobody else is served
-/// meanwhile, on any replica, and again whenever one is started.
+/// Limits the bytes of keys and values that the commands of one transaction may scan. A transaction
+/// blocks its shard on every replica, and again whenever the log is replayed.
 private struct Allowance {
   private var left = 1 << 30
 
-  /// Takes what a command costs; false when nothing was left for it. A command may cost what it does alone, and
-  /// what costs nothing is always admitted.
+  /// Charges a command's cost; returns false if the budget was already spent. So one command may
+  /// cost as much as it would outside a transaction, and a free command is always admitted.
   mutating func admits(_ cost: Int) -> Bool {
     guard cost == 0 || left > 0 else { return false }
     left -= cost
     return true
   }
 
-  /// Takes what a script turned out to go through. It counts for less: nobody could tell before, and those that follow
-  /// are not carried out when nothing is left, which leaves half of a transaction.
+  /// Charges a script after it has run, at a discount: its cost could not be known beforehand, and
+  /// exhausting the budget now would leave the transaction half executed.
   mutating func take(script cost: Int) { left -= cost / 3 }
 }
 
@@ -412,8 +416,8 @@ extension StoreShard {
 // MARK: - Events
 
 extension StoreShard {
-  /// Has events of some kinds noted for ``takeEvents()`` from now on, and `signal` told whenever there are any, by
-  /// the shard's number. Local to this replica, and not part of the state.
+  /// Starts recording these kinds of keyspace events for ``takeEvents()``. `signal` gets the
+  /// shard's number whenever events are pending. Local to this replica.
   package func noteEvents(
     _ kinds: KeyEvents.Kinds, _ signal: KeyEvents.Signal, of number: UInt32 = 0
   ) {
@@ -424,28 +428,28 @@ extension StoreShard {
     }
   }
 
-  /// What was done to keys since the last call, in that order.
+  /// The keyspace events since the last call, in order.
   package func takeEvents() -> [KeyEvents.Event] { shard.table.events?.take() ?? [] }
 }
 
 // MARK: - Waiting
 
 extension StoreShard {
-  /// Says that somebody on this node waits for something to pop from a key. Local to this replica,
-  /// and not part of the state.
+  /// Registers that a client of this node is blocked on a key. Local to this replica, and not part
+  /// of the replicated state.
   public func await(_ key: [UInt8]) { shard.awaited.insert(key) }
 
-  /// Whether a key has a value, as far as this replica knows, from which a blocking command of a group cannot pop.
+  /// Whether, on this replica, a key has the wrong type for the blocking commands of a group.
   package func holdsOther(than group: Command.Group, under key: [UInt8]) -> Bool {
     guard let entry = shard.table.find(key.rawSpan) else { return false }
     let kind = ValueKind(stored: entry.kind)
     return group == .sortedSet ? kind != .sortedSet : group == .list && kind != .list
   }
 
-  /// Ends ``await(_:)``.
+  /// Undoes ``await(_:)``.
   public func forget(_ key: [UInt8]) { shard.awaited.remove(key) }
 
-  /// The awaited keys into which a command has put something since the last call, in that order.
+  /// The awaited keys that commands have written to since the last call, in order.
   public func takeReady() -> [[UInt8]] {
     defer { shard.ready.removeAll() }
     return shard.ready

@@ -7,11 +7,11 @@ internal import CCycladesTable
 /// use.
 @safe struct Table: ~Copyable {
   let raw: OpaquePointer
-  /// What took the place of the seed that the table was made with.
+  /// The random seed that replaced the one with which the table was created.
   private(set) var drawnSeed: UInt64?
-  /// Told of every change of a key.
+  /// Tracks the changes of keys for WATCH.
   var watched = WatchedKeys()
-  /// Told of what happens to keys, where somebody wants to know: by commands, and here of keys that end.
+  /// Collects keyspace events, if enabled. Commands report their own; the table reports expiries.
   var events: KeyEvents? {
     didSet {
       guard let events else { return unsafe cyc_table_watch_ends(raw, nil, nil) }
@@ -26,7 +26,7 @@ internal import CCycladesTable
     }
   }
 
-  /// A value in the table, and when it ends.
+  /// A value in the table, and its expiry time.
   struct Entry: ~Escapable {
     let kind: UInt8
     let value: RawSpan
@@ -48,13 +48,13 @@ internal import CCycladesTable
 
   deinit { unsafe cyc_table_destroy(raw) }
 
-  /// Has another seed say where keys lie. The table must be empty.
+  /// Replaces the hash seed. The table must be empty.
   mutating func draw(seed: UInt64) {
     unsafe cyc_table_seed(raw, seed)
     drawnSeed = seed
   }
 
-  /// The sums over all keys: functions of the keys, values and deadlines alone.
+  /// Totals over all keys. They depend only on keys, values and expiry times.
   struct Sums {
     let count: UInt64
     let digest: UInt64
@@ -81,7 +81,7 @@ internal import CCycladesTable
 
   var digest: UInt64 { sums.digest }
 
-  /// Bytes of memory that the table really has; depends on history.
+  /// The memory that the table has actually allocated, which depends on its history.
   var allocatedBytes: UInt64 { unsafe cyc_table_allocated_bytes(raw) }
 
   var nextDeadline: UInt64? { unsafe Self.deadline(cyc_table_next_deadline(raw)) }
@@ -99,13 +99,13 @@ internal import CCycladesTable
       borrowing: self)
   }
 
-  /// Brings into the cache what finding these keys will touch.
+  /// Prefetches what a lookup of these keys will touch.
   func warm(_ keys: UnsafeBufferPointer<cyc_table_key>) {
     guard let first = keys.baseAddress else { return }
     unsafe cyc_table_warm(raw, first, UInt32(keys.count))
   }
 
-  /// A digest of a key's value and deadline; 0 when there is no such key.
+  /// A digest of a key's value and expiry time; 0 if the key is missing.
   func version(of key: RawSpan) -> UInt64 {
     unsafe key.withBytes { unsafe cyc_table_version(raw, $0, $1) }
   }
@@ -117,7 +117,7 @@ internal import CCycladesTable
 
   func contains(_ key: RawSpan) -> Bool { find(key) != nil }
 
-  /// When a key ends; `nil` when it does not, or is not there.
+  /// A key's expiry time; `nil` if it has no TTL or is missing.
   func deadline(of key: RawSpan) -> UInt64? { find(key)?.deadline }
 
   mutating func put(_ key: RawSpan, kind: UInt8 = 0, _ value: RawSpan, deadline: UInt64?) {
@@ -148,7 +148,7 @@ internal import CCycladesTable
     }
   }
 
-  /// Gives `target` the value and deadline of `source`, which must be another key.
+  /// Copies the value and expiry time of `source` to `target`, which must be a different key.
   ///
   /// - Returns: false when there is no `source`.
   mutating func copy(_ source: RawSpan, to target: RawSpan) -> Bool {
@@ -161,7 +161,7 @@ internal import CCycladesTable
     }
   }
 
-  /// Gives a key the value and deadline that it has in another table.
+  /// Copies a key's value and expiry time from another table.
   ///
   /// - Returns: false when it is not there.
   mutating func copy(_ key: RawSpan, from other: borrowing Table) -> Bool {
@@ -185,12 +185,12 @@ internal import CCycladesTable
 
   mutating func removeAll() { unsafe cyc_table_clear(raw) }
 
-  /// Frees a bounded part of what was removed and still takes memory; false when nothing does.
+  /// Frees a bounded part of the memory of removed keys; returns false when none is left.
   mutating func sweep() -> Bool { unsafe cyc_table_sweep(raw) }
 
-  /// Of the next few keys the one that a cache which is full would have go; `nil` when there is none.
+  /// The best key to evict among the next few; `nil` if there is none.
   ///
-  /// Depends on how keys were used here, so replicas may answer differently.
+  /// It depends on this replica's access statistics, so replicas may disagree.
   mutating func dispensable(_ policy: MemoryPolicy) -> [UInt8]? {
     let merit =
       switch policy {
@@ -203,21 +203,22 @@ internal import CCycladesTable
     return unsafe RawSpan(_unsafeStart: item.key, byteCount: Int(item.key_length)).array
   }
 
-  /// Sets the time of a table that was filled with another's keys; those that are due stay, as they did
-  /// there, until `advance` removes them.
+  /// Sets the time of a table that was restored from another. Expired keys stay, as they did there,
+  /// until `advance` removes them.
   mutating func takeOver(at time: UInt64) { unsafe cyc_table_take_over(raw, time) }
 
-  /// Lets keys end that are due at or before `time`; a bounded number of them is removed, which it returns.
+  /// Expires the keys that are due at or before `time`, removes a bounded number of them, and
+  /// returns that number.
   @discardableResult
   mutating func advance(to time: UInt64) -> UInt64 { unsafe cyc_table_advance(raw, time) }
 
   /// Visits keys in the order of their hashes, at least `count` of them if there are as many at or
-  /// behind `cursor`; start with 0.
+  /// after `cursor`; start with 0.
   ///
   /// A key that stays in the table from the first call to the last is visited exactly once, however
   /// the table grows or shrinks in between.
   ///
-  /// - Returns: the cursor to go on from, 0 at the end.
+  /// - Returns: the cursor to continue from, 0 at the end.
   func scan(
     from cursor: UInt64, count: Int, _ visit: (_ key: RawSpan, _ kind: UInt8) -> Void
   ) -> UInt64 {
@@ -239,24 +240,25 @@ internal import CCycladesTable
 
   // MARK: - Keys that leave
 
-  /// Has the keys of slots from one on counted apart as well, as `countDeparting` goes over them; `nil` ends that.
+  /// Starts a separate count of the keys from a slot on, which `countDeparting(_:)` advances; `nil`
+  /// stops it.
   mutating func countDeparting(from slot: Int?) {
     guard let slot else { return unsafe cyc_table_begin_part(raw, nil, 0) }
     unsafe cyc_table_begin_part(
       raw, { unsafe cyc_slot_of($0, Int($1)) >= $2 }, UInt32(slot))
   }
 
-  /// Goes over some keys; false when that was done with all.
+  /// Counts some more keys; returns false when all are counted.
   mutating func countDeparting(_ count: Int) -> Bool {
     unsafe cyc_table_count_part(raw, UInt64(count))
   }
 
-  /// How many of a database's keys are counted apart.
+  /// The departing keys of a database that are counted so far.
   func departingCounts(of database: Int) -> KeyCounts {
     unsafe KeyCounts(cyc_table_part_counts_of(raw, UInt32(database)))
   }
 
-  /// The bytes that all keys counted apart add to those used.
+  /// The used bytes of the departing keys that are counted so far.
   var departingBytes: Int { Int(unsafe cyc_table_part_bytes(raw)) }
 
   // MARK: - Snapshots
@@ -307,10 +309,10 @@ internal import CCycladesTable
 }
 
 extension StoreShard {
-  /// Sets the process's allocator up for a store: without it, the allocator may halt for hundreds of
+  /// Tunes the process' allocator for a store. Without it, the allocator may stall for hundreds of
   /// milliseconds after millions of keys were removed.
   ///
-  /// To be called once, early, by a program whose work is a store; it holds for the whole process.
+  /// Call it once, early, in a program that mainly runs a store. It affects the whole process.
   public static func tuneAllocator() { cyc_table_tune_allocator() }
 }
 

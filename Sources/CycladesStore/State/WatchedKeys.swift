@@ -1,13 +1,13 @@
 internal import CycladesReplication
 
-/// The keys that clients watch, and which of them changed when: replicated state beside the keys.
+/// The replicated state of WATCH: which keys are watched, and when each last changed.
 ///
-/// What a key holds does not tell whether it was changed. A counter that went up and down again is as it
-/// was; but who read it in between, and wants to write what follows from that, must not. So WATCH goes
-/// through the log, and from then on every change of the key is counted, on all replicas alike.
+/// Comparing values is not enough (the ABA problem): a counter that went up and down again looks
+/// unchanged, yet a client that read it in between must not commit. So WATCH goes through the log,
+/// and from then on all replicas count every change of the key.
 ///
-/// A client may never come back: after ten minutes a key is watched no more, or earlier when others need the
-/// room, and a transaction that rests on it is refused as if the key had changed.
+/// A client may never return. A watch therefore expires after ten minutes, or earlier if its space
+/// is needed, and a transaction that depends on it fails as if the key had changed.
 struct WatchedKeys {
   private struct Watch {
     /// The number of the key's last change.
@@ -18,34 +18,35 @@ struct WatchedKeys {
 
   private var keys: [[UInt8]: Watch] = [:]
   private var byteCount = 0
-  /// Counts over all keys, so that none that is watched anew gets a number again.
+  /// One counter for all keys, so that a key that is watched again never repeats a number.
   private var changes: UInt64 = 0
-  /// When those were last dropped that nobody can rest on any more.
+  /// When expired watches were last dropped.
   private var lookedAt: UInt64 = 0
-  /// When all keys were found to be watched since that very moment. Whoever does not know looks again.
+  /// The log time at which the table was found full of watches from that same time. Only a cache: a
+  /// replica without it checks again.
   private var fullAt: UInt64?
 
   private static let validity: UInt64 = 600_000
-  /// Of all watched keys together.
+  /// The size limit of all watches together.
   private static let bytesMax = 8 << 20
   private static let overhead = 64
 
-  /// Whether there is nothing to count, which is to be asked before every change.
+  /// Whether no key is watched. Checked before every write.
   var isEmpty: Bool { keys.isEmpty }
 
-  /// Whether any key was ever watched: the numbers go on from there, on all replicas.
+  /// Whether any key was ever watched, in which case snapshots must carry the counter.
   var hasCounted: Bool { changes > 0 }
 
   func contains(_ key: RawSpan) -> Bool { keys[key.array] != nil }
 
-  /// Whether so many keys could be watched if there were no others.
+  /// Whether these keys would fit if no others were watched.
   static func canHold(_ keys: Arguments) -> Bool {
     var byteCount = 0
     for index in 0..<keys.count { byteCount += keys[index].byteCount + overhead }
     return byteCount <= bytesMax
   }
 
-  /// Watches a key from now on; false when there are too many already that were watched at this moment.
+  /// Starts watching a key; returns false if the table is full of watches from this same log time.
   mutating func watch(_ key: RawSpan, at time: UInt64) -> Bool {
     let key = key.array
     let until = time + Self.validity
@@ -56,7 +57,7 @@ struct WatchedKeys {
     if time >= lookedAt + Self.validity { forget(until: time, at: time) }
     if byteCount + key.count + Self.overhead > Self.bytesMax, fullAt != time {
       let count = keys.count
-      // The older half goes, but nothing that is as new as this one.
+      // Evict the older half, but no watch that is as new as this one.
       let middle = keys.values.map(\.until).sorted().dropFirst(count / 2).first ?? 0
       forget(until: max(time, min(middle, until - 1)), at: time)
       if keys.count == count { fullAt = time }
@@ -89,7 +90,8 @@ struct WatchedKeys {
 
   // MARK: - Snapshots, and shards that are split
 
-  /// Appends what a record holds behind its mark, of the keys from a slot on; see ``SnapshotFormat``.
+  /// Appends the watches of the keys from a slot on, after the record's tag; see
+  /// ``SnapshotFormat``.
   func encode(from firstSlot: Int = 0, into part: inout Reply) {
     let keys = keys.filter { firstSlot == 0 || KeySlot($0.key.rawSpan).rawValue >= firstSlot }
     part.append(littleEndian: changes)
@@ -123,7 +125,7 @@ struct WatchedKeys {
 }
 
 extension Shard {
-  /// Watches keys; the reply is the version of each, by which a transaction tells whether it changed.
+  /// Watches keys, and replies with the version of each, by which a transaction detects changes.
   mutating func watch(_ keys: Arguments, at time: UInt64, _ reply: inout Reply) {
     guard WatchedKeys.canHold(keys) else {
       return reply.appendError("ERR too many keys are watched")
@@ -137,8 +139,8 @@ extension Shard {
     }
   }
 
-  /// What identifies a watched key's state, and its history since it is watched; `nil` when it is not. The
-  /// state counts as well because a key that ends is not changed by anybody.
+  /// A digest of a watched key's state and of its changes since WATCH; `nil` if it is not watched.
+  /// The state is included because an expiry does not count as a change.
   func version(ofWatched key: RawSpan, at time: UInt64) -> Int64? {
     table.watched.change(of: key, at: time).map {
       Int64(bitPattern: table.version(of: key) ^ $0 &* 0x9e37_79b9_7f4a_7c15)

@@ -10,7 +10,7 @@ struct BitField {
     case add(Int64)
   }
 
-  /// How wide an integer is, and where it is.
+  /// The type and the bit offset of a field.
   struct Place {
     let isSigned: Bool
     let bitCount: Int
@@ -19,7 +19,7 @@ struct BitField {
     /// The bytes that it touches.
     var bytes: Range<Int> { offset / 8..<(offset + bitCount + 7) / 8 }
 
-    /// Reads a type such as `u8`, and an offset in bits or, behind `#`, in integers; says what is wrong.
+    /// Parses a type such as `u8`, and an offset in bits or, after `#`, in fields.
     init(_ arguments: borrowing Arguments, at index: Int, valueBytesMax: Int) throws(PlaceError) {
       let type = arguments[index]
       guard type.byteCount > 1, [UInt8(ascii: "i"), UInt8(ascii: "u")].contains(type.byte(0)),
@@ -45,13 +45,13 @@ struct BitField {
   let action: Action
   let overflow: Overflow
 
-  /// What the integer becomes, and what is answered; `nil` when it would overflow, and that is to fail.
+  /// The field's new value and the value to reply with; `nil` on overflow in FAIL mode.
   func result(of old: Int128) -> (new: Int128, answer: Int128)? {
     let wanted: Int128
     switch action {
     case .get: return (old, old)
     case .add(let amount): wanted = old + Int128(amount)
-    // What is negative is large to Redis where there are no signs.
+    // For an unsigned field, Redis reads a negative value as a large one.
     case .set(let value):
       wanted = place.isSigned ? Int128(value) : Int128(UInt64(bitPattern: value))
     }
@@ -63,7 +63,7 @@ struct BitField {
       switch overflow {
       case .fail: return nil
       case .saturate:
-        // Redis takes what is set far below the least, by almost 64 bits, for too large.
+        // Redis treats a SET of a value almost 2^64 below the maximum as too large, not too small.
         var isAbove = wanted > most
         if case .set = action { isAbove = isAbove || most - wanted > Int64.max }
         new = isAbove ? most : least
@@ -78,7 +78,7 @@ struct BitField {
 }
 
 extension BitField.Place {
-  /// The integer in a value, behind which zeros follow.
+  /// Reads the field from a value, which is padded with zeros.
   func read(_ value: RawSpan) -> Int128 {
     let whole = bytes.reduce(Int128(0)) { sum, index in
       sum << 8 | Int128(index < value.byteCount ? value.byte(index) : 0)
@@ -88,7 +88,7 @@ extension BitField.Place {
     return isSigned && found > mask / 2 ? found - mask - 1 : found
   }
 
-  /// The bytes that it touches with another integer in them.
+  /// The bytes that the field touches, with a new integer stored in it.
   func bytes(of value: RawSpan, holding new: Int128) -> [UInt8] {
     let shift = Int128(bytes.upperBound * 8 - offset - bitCount)
     let mask = ((Int128(1) << Int128(bitCount)) - 1) << shift
@@ -101,7 +101,7 @@ extension BitField.Place {
 }
 
 extension Shard {
-  /// BITFIELD, and BITFIELD_RO, which only gets.
+  /// BITFIELD, and BITFIELD_RO, which allows only GET.
   mutating func editFields(
     _ call: borrowing Invocation, onlyReads: Bool, _ reply: inout Reply
   ) {
@@ -110,11 +110,12 @@ extension Shard {
     if isWriting, onlyReads {
       return reply.appendError("ERR BITFIELD_RO only supports the GET subcommand")
     }
-    // What is written has to be answered, and a number may take 23 bytes.
+    // Check first that the reply fits, because a write must be reported. An integer takes up to 23
+    // bytes.
     guard admits(call[0], .string, &reply), reply.hasRoom(for: 23 * fields.count) else { return }
     var (isLonger, hasChanged) = (false, false)
     if isWriting {
-      // The value reaches to the last integer that is written to, whatever becomes of it.
+      // The value grows to cover every written field, even one whose write fails.
       var end = 0
       for field in fields {
         if case .get = field.action { continue }
@@ -206,7 +207,7 @@ extension Shard {
 }
 
 extension BitField {
-  /// How long a value may have to be for what BITFIELD writes, whose key is an argument.
+  /// The size to which BITFIELD may extend a value; `key` is the position of the key argument.
   static func claimedByteCount(of arguments: borrowing Arguments, key: Int) -> Int {
     var end = 0
     for index in key + 1..<max(key + 1, arguments.count - 3)

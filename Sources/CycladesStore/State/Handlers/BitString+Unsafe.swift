@@ -1,9 +1,9 @@
-/// How strings of bits become one.
+/// The binary operations of BITOP.
 enum BitOperation { case and, or, xor }
 
-/// Strings of bits, eight bytes at a time: a value may have half a gigabyte.
+/// Bitmap scans, eight bytes at a time, because a value may have half a gigabyte.
 extension RawSpan {
-  /// How many bits are 1.
+  /// The number of set bits.
   var oneCount: Int {
     unsafe withUnsafeBytes { raw in
       var (count, index) = (0, 0)
@@ -19,7 +19,7 @@ extension RawSpan {
     }
   }
 
-  /// Where the first byte is that is not `byte`; the byte count when there is none.
+  /// The index of the first byte that is not `byte`; the byte count if there is none.
   func firstIndex(otherThan byte: UInt8) -> Int {
     let word = UInt64(byte) &* 0x0101_0101_0101_0101
     return unsafe withUnsafeBytes { raw in
@@ -36,7 +36,7 @@ extension RawSpan {
 }
 
 extension [UInt8] {
-  /// Combines the bits with those of bytes that are not more; what these lack counts as zeros.
+  /// Combines the bits with those of `other`, which must not be longer and is padded with zeros.
   mutating func combine(_ operation: BitOperation, with other: RawSpan) {
     unsafe withUnsafeMutableBytes { bits in
       unsafe other.withUnsafeBytes { other in

@@ -1,8 +1,8 @@
 internal import CycladesReplication
 
-/// Values as strings of bits, of which the first is the highest of the first byte.
+/// The bitmap commands. Bit 0 is the most significant bit of the first byte.
 extension Shard {
-  /// The place of a bit, which must be one that a value may have; answers when it is not.
+  /// Parses the bit offset; replies with an error if it is invalid or beyond the largest value.
   private func bitOffset(_ call: borrowing Invocation, _ reply: inout Reply) -> Int? {
     call.integer(
       at: 1, in: 0...Int64(valueBytesMax) * 8 - 1,
@@ -10,7 +10,7 @@ extension Shard {
     ).map { Int($0) }
   }
 
-  /// The byte that a bit is in; 0 where the value has none.
+  /// The byte that holds a bit; 0 beyond the end of the value.
   private func byte(ofBit offset: Int, _ key: RawSpan) -> UInt8 {
     guard let entry = table.find(key), offset / 8 < entry.value.byteCount else { return 0 }
     return entry.value.byte(offset / 8)
@@ -51,7 +51,7 @@ extension Shard {
     reply.appendInteger(Int64(entry.value.oneCount(in: bits)))
   }
 
-  /// The bytes that BITCOUNT or BITPOS may look at.
+  /// The bytes that BITCOUNT or BITPOS may scan.
   func bitsReach(_ call: borrowing Invocation) -> Int {
     let first = call.command.name == "bitpos" ? 2 : 1
     var reply = Reply()
@@ -78,7 +78,7 @@ extension Shard {
     if let found = entry.value.firstBit(bit == 1, in: bits) {
       reply.appendInteger(Int64(found))
     } else {
-      // Without an end, zeros follow the value.
+      // Without an end argument, the value counts as padded with zeros.
       let isOpen = bit == 0 && call.count <= 3 && !bits.isEmpty
       reply.appendInteger(isOpen ? Int64(bits.upperBound) : -1)
     }
@@ -106,14 +106,14 @@ extension Shard {
     guard admitsRepetition(call, 2..<call.count, &reply),
       admits(size: length, at: call[1], &reply)
     else { return }
-    // NOT differs from ones where a bit is 1.
+    // NOT is computed as XOR with all ones.
     var result = [UInt8](repeating: operation == nil ? 0xff : 0, count: length)
     for index in 2..<call.count {
       let step = index == 2 && operation != nil ? .or : operation ?? .xor
       if let entry = table.find(call[index]) {
         result.combine(step, with: entry.value)
       } else if step == .and {
-        // Zeros, whatever follows; a command may name a million keys that are missing.
+        // The result is all zeros. Stop here, because a command may name a million missing keys.
         result = [UInt8](repeating: 0, count: length)
         break
       }
@@ -128,11 +128,11 @@ extension Shard {
   }
 }
 
-/// What BITCOUNT and BITPOS count start and end in.
+/// The unit of the start and end arguments of BITCOUNT and BITPOS.
 private enum BitUnit {
   case byte, bit
 
-  /// The unit that an argument names, bytes without it; answers when it names none.
+  /// Parses the unit, which defaults to bytes; replies with an error if it is invalid.
   init?(_ call: borrowing Invocation, _ index: Int, _ reply: inout Reply) {
     if index >= call.count || call.arguments.equals(index, "BYTE") {
       self = .byte
@@ -155,20 +155,20 @@ private enum BitUnit {
 }
 
 extension RawSpan {
-  /// How many bits are 1 among some.
+  /// The number of set bits in a range.
   fileprivate func oneCount(in bits: Range<Int>) -> Int {
     guard !bits.isEmpty else { return 0 }
     let bytes = bits.lowerBound / 8..<(bits.upperBound + 7) / 8
-    // Whole bytes, without the ones before and behind.
+    // Count whole bytes, then subtract the bits before and after the range.
     let before = byte(bytes.lowerBound) & ~(0xff >> UInt8(bits.lowerBound % 8))
     let behind = byte(bytes.upperBound - 1) & (0xff >> UInt8((bits.upperBound - 1) % 8 + 1))
     return extracting(bytes).oneCount - before.nonzeroBitCount - behind.nonzeroBitCount
   }
 
-  /// The first bit among some that is 1, or 0.
+  /// The first bit in a range that is 1, or 0.
   fileprivate func firstBit(_ isOne: Bool, in bits: Range<Int>) -> Int? {
     guard !bits.isEmpty else { return nil }
-    /// The first such bit in a byte, from one on; 8 when there is none.
+    /// The first such bit in a byte, at or after `bit`; 8 if there is none.
     func first(in byte: Int, from bit: Int = 0) -> Int {
       let wanted = (isOne ? self.byte(byte) : ~self.byte(byte)) & (0xff >> UInt8(bit))
       return wanted.leadingZeroBitCount

@@ -1,12 +1,12 @@
 internal import CCycladesRESP
 
-/// Why two texts have no sum as floats.
+/// Why two strings cannot be added as floats.
 enum DecimalError: Error {
   case notFloat
   case notFinite
 }
 
-/// The sum of two floats in text, as INCRBYFLOAT forms it.
+/// Adds two floats in decimal notation, as INCRBYFLOAT does.
 func addDecimals(_ a: RawSpan, _ b: RawSpan) -> Result<[UInt8], DecimalError> {
   var status = CYC_DECIMAL_OK
   let digits = unsafe [UInt8](unsafeUninitializedCapacity: CYC_DECIMAL_MAX_BYTES) { out, count in
@@ -33,8 +33,8 @@ func withDecimal<R>(_ value: Int64, _ body: (RawSpan) -> R) -> R {
   }
 }
 
-/// Calls `body` with a number in fixed notation, in memory on the stack: with that many decimal places, or
-/// without the zeros at their end.
+/// Calls `body` with a number in fixed notation, in memory on the stack: with that many decimal
+/// places, or without the zeros at their end.
 func withDecimal<R>(
   _ value: Double, places: Int32, isTrimmed: Bool = false, _ body: (RawSpan) -> R
 ) -> R {
@@ -48,7 +48,7 @@ extension RawSpan {
   /// How strictly a score is read.
   enum DoubleNotation { case strict, lenient }
 
-  /// The bytes as a double that is not NaN; `nil` when they are none.
+  /// Parses the bytes as a double; `nil` if they are invalid or NaN.
   func parsedDouble(_ notation: DoubleNotation) -> Double? {
     var value = 0.0
     let isValid = unsafe withUnsafeBytes { raw in

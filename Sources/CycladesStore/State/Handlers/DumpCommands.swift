@@ -1,6 +1,6 @@
 internal import CycladesReplication
 
-/// DUMP and RESTORE: one key's value in the form that it has in a dump of Redis.
+/// DUMP and RESTORE: one key's value in Redis' RDB encoding.
 ///
 /// ```
 /// u8 type | value | u16 format | u64 CRC-64 of all before
@@ -45,7 +45,7 @@ extension Shard {
       if table.remove(call[0]) { note(.generic, "del", call[0]) }
       return reply.appendOK()
     }
-    // Apart from all others, so that the old value stays when the new one is refused.
+    // Build the key in a scratch table, so that the old value survives if the new one is rejected.
     var made = Table(seed: 0)
     swap(&table, &made)
     let refusal = make(by: commands, time: call.time, slot: call.slot, isLogged: call.isLogged)
@@ -58,7 +58,7 @@ extension Shard {
     reply.appendOK()
   }
 
-  /// Carries out the commands that make a key; an error if one is refused.
+  /// Executes the commands that create a key; returns the error reply if one fails.
   mutating func make(
     by commands: [[[UInt8]]], time: Int64, slot: UInt64, isLogged: Bool
   ) -> [UInt8]? {
@@ -83,12 +83,12 @@ extension Shard {
   }
 }
 
-/// The options of RESTORE. How lately and how often a key was used is read, and of no account.
+/// The options of RESTORE. IDLETIME and FREQ are validated and ignored.
 private struct RestoreOptions {
   var replaces = false
   var isAbsolute = false
 
-  /// Reads the options; `nil` after an error, which is then answered.
+  /// Reads the options; `nil` after replying with an error.
   init?(_ call: borrowing Invocation, _ reply: inout Reply) {
     var (idle, frequency) = (Int64?.none, Int64?.none)
     var index = 3
@@ -117,8 +117,8 @@ private struct RestoreOptions {
   }
 }
 
-/// The libraries of functions as FUNCTION DUMP answers them, which is `0xf5 | string` for each, and the end that
-/// every dump has.
+/// The format of FUNCTION DUMP: `0xf5 | string` for each library, then the trailer of every DUMP
+/// payload.
 extension FunctionLibraries {
   package var dump: [UInt8] { Self.dump(of: all) }
 
@@ -161,9 +161,9 @@ extension FunctionLibraries {
   }
 }
 
-/// Writes values in the plain forms of a dump, which every Redis since 4.0 reads.
+/// Writes values in the plain RDB encodings, which every Redis since 4.0 reads.
 private struct DumpWriter {
-  /// Of Redis 5.
+  /// The RDB version of Redis 5.
   private static let format: UInt16 = 9
 
   private var bytes: [UInt8] = []
@@ -172,7 +172,7 @@ private struct DumpWriter {
 
   private init(type: UInt8) { bytes = [type] }
 
-  /// What DUMP answers; `nil` for a stream, which has no plain form.
+  /// The reply to DUMP; `nil` for a stream, which has no plain encoding.
   static func payload(of entry: borrowing Table.Entry) -> [UInt8]? {
     var writer: DumpWriter
     switch ValueKind(stored: entry.kind) {
@@ -201,7 +201,7 @@ private struct DumpWriter {
     append(string: code.rawSpan)
   }
 
-  /// All that was written, with the format and the checksum behind it.
+  /// The bytes written, followed by the RDB version and the checksum.
   mutating func finished() -> [UInt8] {
     append(littleEndian: Self.format)
     var sum = RedisChecksum()

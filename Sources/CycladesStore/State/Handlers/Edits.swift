@@ -1,6 +1,6 @@
 internal import CycladesReplication
 
-/// Commands that compute with a value or change a part of it. They keep the key's expiry.
+/// The string commands that compute with a value or edit part of it. They keep the key's TTL.
 extension Shard {
   mutating func length(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .string, &reply) else { return }

@@ -33,9 +33,9 @@ extension Invocation {
   }
 }
 
-/// EXPIRE, TTL and their kin, and PERSIST.
+/// The EXPIRE and TTL families, and PERSIST.
 extension Shard {
-  /// Sets a key's deadline; one that log time has reached removes the key at once.
+  /// Sets a key's expiry time, or deletes the key at once if log time has reached it.
   mutating func end(_ key: RawSpan, at deadline: Int64, _ call: borrowing Invocation) {
     if deadline <= call.time {
       _ = table.remove(key)
@@ -46,7 +46,7 @@ extension Shard {
     }
   }
 
-  /// Lets a key stay; false when it does already, or is not there.
+  /// Removes a key's TTL; returns false if it has none or is missing.
   @discardableResult
   mutating func removeDeadline(_ key: RawSpan) -> Bool {
     guard table.deadline(of: key) != nil else { return false }
@@ -77,7 +77,7 @@ extension Shard {
     guard let deadline = entry.deadline else { return reply.appendInteger(-1) }
     let milliseconds =
       base == .absolute ? Int64(deadline) : max(Int64(deadline) - call.time, 0)
-    // Rounded, and without a sum that the latest deadlines would not fit into.
+    // Round without adding first, which would overflow for the latest expiry times.
     let seconds = milliseconds / 1000 + (milliseconds % 1000 >= 500 ? 1 : 0)
     reply.appendInteger(unit == .seconds ? seconds : milliseconds)
   }
@@ -88,9 +88,9 @@ extension Shard {
 }
 
 extension StoreShard: TimedMachine {
-  /// Whether a query reads a key that has ended by `time`, or may read any key.
+  /// Whether a query reads a key that has expired by `time`, or may read any key.
   package func isDue(_ query: RawSpan, by time: UInt64) -> Bool {
-    // Scripts and SORT find keys that they are not given.
+    // Scripts and SORT can read keys that are not among their arguments.
     guard let header = PackedCommand.decode(query, into: arguments),
       let command = Command.coded(header.code), command.keys != nil,
       !command.flags.contains(.script), command.name != "sort_ro"
@@ -136,7 +136,7 @@ private struct ExpiryCondition {
     }
   }
 
-  /// A key without a deadline counts as one that ends never, which no deadline is later than.
+  /// A key without a TTL counts as expiring infinitely late.
   func allows(_ deadline: Int64, replacing old: UInt64?) -> Bool {
     let current = old.map { Int64($0) }
     if ifNone && current != nil { return false }

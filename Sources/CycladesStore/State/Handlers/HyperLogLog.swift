@@ -1,12 +1,13 @@
 internal import CycladesReplication
 
-/// How many different elements there were, as 16,384 small numbers tell: about, in 12 KiB at most.
+/// A HyperLogLog sketch: estimates the number of distinct elements with 16,384 registers, in about
+/// 12 KiB at most.
 ///
-/// Each element has a hash. Fourteen of its bits choose a register, which remembers the longest run of zeros
-/// that began the others. (P. Flajolet et al., "HyperLogLog", 2007; the estimate is O. Ertl's, "New cardinality
-/// estimation algorithms for HyperLogLog sketches", 2017.)
+/// Fourteen bits of an element's hash select a register, which keeps the longest run of zeros seen
+/// at the start of the other bits. (P. Flajolet et al., "HyperLogLog", 2007; the estimator is from
+/// O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.)
 ///
-/// The value of the key is a string in Redis' own form:
+/// The key's value is a string in Redis' format:
 ///
 /// ```
 /// "HYLL" | u8 form | 3 zeros | u64 count known earlier, with its highest bit set when it is not known
@@ -17,22 +18,22 @@ struct HyperLogLog {
   static let registerCount = 1 << 14
   private static let headByteCount = 16
   static let denseByteCount = headByteCount + registerCount * 6 / 8
-  /// Longer runs are not worth it.
+  /// Beyond this size the sparse encoding is not worth it.
   private static let sparseBytesMax = 3000
 
   var registers = [UInt8](repeating: 0, count: registerCount)
 
   enum ValueError: Error {
-    /// Something else is in the string.
+    /// The string is not a HyperLogLog.
     case other
     case damaged
   }
 
   init() {}
 
-  /// Raises the registers to those of a value, where these are higher.
+  /// Merges an encoded sketch: each register becomes the maximum of both.
   ///
-  /// - Complexity: O(*n*) for the *n* bytes of the value: a run of zeros is passed over.
+  /// - Complexity: O(*n*) for the *n* bytes of the value, because runs of zeros are skipped.
   mutating func merge(_ value: RawSpan) throws(ValueError) {
     guard Self.hasHead(value), value.byte(4) == 1 || Self.isDense(value) else { throw .other }
     if Self.isDense(value) {
@@ -76,12 +77,12 @@ struct HyperLogLog {
       && value.extracting(0..<4).isEqual(to: Array("HYLL".utf8).rawSpan)
   }
 
-  /// Whether a value has a place for each register.
+  /// Whether a value has the dense encoding.
   static func isDense(_ value: RawSpan) -> Bool {
     value.byteCount == denseByteCount && value.byte(4) == 0 && hasHead(value)
   }
 
-  /// The form of its value: runs while they are few, unless it is to be dense.
+  /// The encoded value: sparse if that is short and `dense` is false, otherwise dense.
   func encoded(dense: Bool) -> [UInt8] {
     if !dense, let runs { return Self.head(form: 1) + runs }
     var bytes = Self.head(form: 0)
@@ -102,7 +103,7 @@ struct HyperLogLog {
     Array("HYLL".utf8) + [form, 0, 0, 0] + [0, 0, 0, 0, 0, 0, 0, 0x80]
   }
 
-  /// The registers as runs; `nil` when these would be long, or cannot hold one of them.
+  /// The sparse encoding; `nil` if it would be too long, or a register exceeds its range.
   private var runs: [UInt8]? {
     var runs: [UInt8] = []
     var index = 0
@@ -138,7 +139,7 @@ struct HyperLogLog {
     sum += all * Self.sigma(levels[0] / all)
     // 1 / (2 ln 2)
     let estimate = (0.721347520444481703680 * all * all / sum).rounded()
-    // Registers that no element makes, but SETRANGE may, stand for more than a number holds.
+    // SETRANGE can produce registers that no element would, and whose estimate overflows.
     return estimate < 0x1p63 ? Int64(estimate) : .max
   }
 
@@ -168,7 +169,7 @@ struct HyperLogLog {
 }
 
 extension HyperLogLog {
-  /// The register of an element, and what it is to hold at least.
+  /// The register of an element, and the least value that it must hold.
   static func place(of element: RawSpan) -> (register: Int, level: UInt8) {
     let hash = murmur(element)
     let rest = hash >> 14 | 1 << 50
@@ -220,8 +221,8 @@ extension HyperLogLog {
 }
 
 extension Shard {
-  /// Merges the sketch of a key, if there is one, into another; says whether it was dense, and answers when
-  /// there is something else.
+  /// Merges a key's sketch, if it exists, into `sketch`. Returns whether it was dense; `nil` after
+  /// replying with an error.
   private func merge(
     _ key: RawSpan, into sketch: inout HyperLogLog, _ reply: inout Reply
   ) -> Bool? {
@@ -264,7 +265,7 @@ extension Shard {
     reply.appendInteger(hasChanged ? 1 : 0)
   }
 
-  /// Changes registers in place, where each has one; returns whether there was one to change.
+  /// Updates a dense sketch in place; returns whether a register changed.
   private mutating func raiseRegisters(_ call: borrowing Invocation) -> Bool {
     var hasChanged = false
     for index in 1..<max(1, call.count) {
@@ -277,7 +278,7 @@ extension Shard {
       _ = table.write(call[0], at: change.offset, change.bytes.rawSpan)
       hasChanged = true
     }
-    // A count that somebody else may have noted is not known any more.
+    // Invalidate the cached cardinality, which a value from Redis may have.
     if hasChanged {
       table.write(call[0], at: 15, 0x80)
       note(.string, "pfadd", call[0])

@@ -1,10 +1,11 @@
 import CycladesTransport
 
-/// The commands that make one key anew in another store: the first one makes it, the others add to it, in
-/// order.
+/// Builds the commands that recreate one key in another store. The first creates it, and the others
+/// add to it, in order.
 ///
-/// A command has at most `argumentsMax` arguments behind the key, and about 1 MiB, or one element: so every
-/// store takes it that took the element. Long strings are made in pieces.
+/// A command has at most `argumentsMax` arguments after the key, and holds about 1 MiB or a single
+/// element, so any store that accepted the element accepts the command. Long strings are sent in
+/// pieces.
 package struct KeyCommands {
   private static let bytesMax = 1 << 20
 
@@ -34,18 +35,18 @@ package struct KeyCommands {
     byteCount += size
   }
 
-  /// All commands for a collection of at least one element, which ends at `deadline`, in milliseconds since
+  /// All commands for a non-empty collection that expires at `deadline`, in milliseconds since
   /// 1970.
   package func ending(at deadline: UInt64?) -> [[[UInt8]]] {
     full + [open] + Self.end(head[1], at: deadline)
   }
 
-  /// The command that lets a key end; none where it does not.
+  /// The command that sets a key's expiry time; none without one.
   package static func end(_ key: [UInt8], at deadline: UInt64?) -> [[[UInt8]]] {
     deadline.map { [[Array("PEXPIREAT".utf8), key, Array(String($0).utf8)]] } ?? []
   }
 
-  /// The commands that make a string.
+  /// The commands that recreate a string.
   package static func string(
     _ key: [UInt8], _ value: RawSpan, endingAt deadline: UInt64?
   ) -> [[[UInt8]]] {
@@ -53,7 +54,7 @@ package struct KeyCommands {
       let set = [Array("SET".utf8), key, value.array]
       return [set + (deadline.map { [Array("PXAT".utf8), Array(String($0).utf8)] } ?? [])]
     }
-    // APPEND may have made it longer than what a client may send.
+    // APPEND may have made the string longer than a request may be.
     let pieces = stride(from: 0, to: value.byteCount, by: bytesMax).map { start in
       [
         Array((start == 0 ? "SET" : "APPEND").utf8), key,
@@ -64,26 +65,26 @@ package struct KeyCommands {
   }
 }
 
-/// The commands that make a stream anew: its entries first, then what it remembers, then its groups.
+/// Builds the commands that recreate a stream: its entries, then its metadata, then its groups.
 package struct StreamCommands {
   private let key: [UInt8]
-  /// Those that add entries, in order.
+  /// The XADD commands, in order.
   private var entries: [[[UInt8]]] = []
   private var state: [[UInt8]] = []
   private var groups: [[[UInt8]]] = []
-  /// Entries that were removed, and which consumers have not acknowledged.
+  /// Entries that were deleted but are still pending.
   private var removed: [StreamID] = []
 
   package init(_ key: [UInt8]) { self.key = key }
 
-  /// In order.
+  /// All commands, in order.
   package var all: [[[UInt8]]] {
     guard !removed.isEmpty else {
-      // One that goes at once leaves a stream without entries.
+      // An entry that is trimmed at once creates an empty stream.
       let first = entries.isEmpty ? [command("XADD", [], "MAXLEN", "0", "0-1", "-", "-")] : entries
       return first + [state] + groups
     }
-    // An entry can only be delivered as long as it is there.
+    // Only an existing entry can be claimed, so deleted ones are added, claimed and deleted again.
     var (added, removals) = (entries.map { (id: Self.id($0[2]), command: $0) }, [[[UInt8]]]())
     var last = StreamID.zero
     for id in removed.sorted() where id > last {
@@ -108,12 +109,12 @@ package struct StreamCommands {
       ["XGROUP", action].map { Array($0.utf8) } + [key] + names + texts.map { Array($0.utf8) })
   }
 
-  /// Adds an entry, behind all others.
+  /// Adds an entry, after all others.
   package mutating func add(_ id: String, _ fields: [[UInt8]]) {
     entries.append(command("XADD", [Array(id.utf8)] + fields))
   }
 
-  /// Says what the stream remembers, once it has all its entries.
+  /// Sets the stream's metadata, which XSETID applies after the entries.
   package mutating func remember(last: String, added: Int64, deleted: String) {
     state = command("XSETID", [], last, "ENTRIESADDED", "\(added)", "MAXDELETEDID", deleted)
   }
@@ -127,7 +128,7 @@ package struct StreamCommands {
     appendToGroups("CREATECONSUMER", [group, consumer])
   }
 
-  /// Adds what a consumer was given and did not acknowledge, at `time`, for the `count`th time.
+  /// Adds a pending entry, which was last delivered at `time`, for the `count`th time.
   package mutating func addDelivery(
     _ id: String, to consumer: [UInt8], of group: [UInt8], time: Int64, count: Int64
   ) {

@@ -1,16 +1,16 @@
 internal import CycladesReplication
 
-/// Commands about keys as such.
+/// The generic commands on keys.
 extension Shard {
-  /// Whether a command may go through the values of some of its arguments, as often as it names each; answers
-  /// when not.
+  /// Whether a command may scan the values of these key arguments, counting repeats; replies with
+  /// an error if not.
   ///
-  /// A million times the same large value would take hours: on every replica, as the command is in the log,
-  /// and again whenever one is started.
+  /// Naming one large value a million times would take hours, on every replica and on every replay
+  /// of the log.
   func admitsRepetition(
     _ call: borrowing Invocation, _ keys: Range<Int>, _ reply: inout Reply
   ) -> Bool {
-    // Keys that differ have no more than this together.
+    // Distinct keys always stay below this.
     var left = 4 * table.sums.usedBytes + (64 << 20)
     for index in keys {
       let size = table.usedBytes(of: call[index])
@@ -28,7 +28,7 @@ extension Shard {
     remove(call.arguments, noting: .generic, "del", &reply)
   }
 
-  /// Removes keys to make room; see ``StoreShard/eviction(of:_:)``.
+  /// Evicts keys; see ``StoreShard/eviction(of:_:)``.
   mutating func evict(_ keys: Arguments, _ reply: inout Reply) {
     remove(keys, noting: .evicted, "evicted", &reply)
   }
@@ -41,13 +41,13 @@ extension Shard {
     for index in 0..<keys.count where table.remove(keys[index]) {
       removed += 1
       note(kind, event, keys[index])
-      // Who waits for entries of a group is told that there is none any more.
+      // Wake clients that are blocked in XREADGROUP, so they learn that the stream is gone.
       noteReady(keys[index])
     }
     reply.appendInteger(removed)
   }
 
-  /// Valkey's DELIFEQ: so a lock is released by who has it, and not by who had it.
+  /// Valkey's DELIFEQ, with which only the current holder of a lock can release it.
   mutating func deleteIfEqual(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .string, &reply) else { return }
     let isEqual = table.find(call[0])?.value.isEqual(to: call[1]) == true
@@ -127,7 +127,7 @@ extension Shard {
     reply.appendInteger(1)
   }
 
-  /// MOVE, which has nothing to do with slots: a key has the same one in every database.
+  /// MOVE. It is unrelated to slot migration: a key has the same slot in every database.
   mutating func changeDatabase(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let number = call[1].integer else { return reply.appendNotInteger() }
     guard Int32(exactly: number) != nil else {
@@ -145,7 +145,7 @@ extension Shard {
       return reply.appendInteger(0)
     }
     _ = table.remove(call[0])
-    // The shard has only seen the name that the command came with.
+    // The migration has only recorded the source name.
     if let first = changes?.firstSlot, KeySlot(call[0]).rawValue >= first {
       changes?.note(target.rawSpan)
     }

@@ -1,20 +1,21 @@
 internal import CycladesReplication
 
-/// What two values have in common, byte by byte in their order, though not always side by side.
+/// The longest common subsequence of two values, for LCS.
 ///
-/// The lengths of the longest common subsequences of all beginnings of both values differ by at most one from one
-/// beginning to the next. So a bit stands for each, and a word of them is worked out at once: the bit-parallel
-/// algorithm of Crochemore and others, *A fast and practical bit-vector algorithm for the longest common
-/// subsequence problem*, 2001. Redis keeps the lengths themselves, in 32 times the memory.
+/// Neighbouring cells of the usual table of lengths differ by at most one, so one bit per cell
+/// suffices, and a word of them is computed at once: the algorithm of Crochemore and others, *A
+/// fast and practical bit-vector algorithm for the longest common subsequence problem*, 2001. Redis
+/// stores the lengths themselves, in 32 times the memory.
 private struct CommonBytes {
-  /// Bytes side by side that both values have.
+  /// A contiguous match.
   struct Run {
     let first: Int
     let second: Int
     let count: Int
   }
 
-  /// A row for each byte of the shorter value, with a bit for each of the longer one; see ``gains(_:_:)``.
+  /// A row for each byte of the shorter value, with a bit for each of the longer one; see
+  /// ``gains(_:_:)``.
   private let bits: [UInt64]
   private let rowSize: Int
   private let isFirstLonger: Bool
@@ -23,7 +24,7 @@ private struct CommonBytes {
     isFirstLonger = first.byteCount > second.byteCount
     let (short, long) = isFirstLonger ? (second, first) : (first, second)
     rowSize = (long.byteCount + 63) / 64
-    // Where in the longer value each byte stands that the shorter one has.
+    // For each distinct byte of the shorter value, a mask of its positions in the longer one.
     var places = [Int](repeating: -1, count: 256)
     var kinds = 0
     for index in 0..<short.byteCount where places[Int(short.byte(index))] < 0 {
@@ -35,7 +36,7 @@ private struct CommonBytes {
       let place = places[Int(long.byte(index))]
       if place >= 0 { masks[place + index / 64] |= 1 << (index % 64) }
     }
-    // A zero is where one more byte of the longer value makes one more in common.
+    // A zero bit marks where one more byte of the longer value extends the subsequence.
     var row = [UInt64](repeating: .max, count: rowSize)
     var bits = [UInt64](repeating: 0, count: short.byteCount * rowSize)
     for index in 0..<short.byteCount {
@@ -46,21 +47,23 @@ private struct CommonBytes {
         let met = old & masks[mask + word]
         let new = old.adding(met, &carry) | (old ^ met)
         row[word] = new
-        // One more byte of the shorter value counts from where a zero came to where the next one went.
+        // One more byte of the shorter value extends it between a zero's new position and its old
+        // one.
         bits[index * rowSize + word] = isFirstLonger ? new.subtracting(old, &borrow) : ~new
       }
     }
     self.bits = bits
   }
 
-  /// Whether the first *i* + 1 bytes of the first value have more in common with *j* + 1 bytes of the second than
-  /// with *j*.
+  /// Whether the first *i* + 1 bytes of the first value have more in common with *j* + 1 bytes of
+  /// the second than with *j*.
   private func gains(_ i: Int, _ j: Int) -> Bool {
     let (row, column) = isFirstLonger ? (j, i) : (i, j)
     return bits[row * rowSize + column / 64] >> (column % 64) & 1 == 1
   }
 
-  /// The runs of the longest subsequence, the last one first; where there are several, of the one that Redis finds.
+  /// The runs of the longest subsequence, last first. Of several equally long ones, it picks the
+  /// same as Redis.
   func runs(_ first: RawSpan, _ second: RawSpan) -> [Run] {
     var (i, j, count) = (first.byteCount, second.byteCount, 0)
     var runs: [Run] = []
@@ -79,7 +82,7 @@ private struct CommonBytes {
 }
 
 extension UInt64 {
-  /// The sum with another word and what the word before has left over.
+  /// Adds with carry.
   fileprivate func adding(_ other: UInt64, _ carry: inout Bool) -> UInt64 {
     let (part, overflows) = addingReportingOverflow(other)
     let (sum, overflowsToo) = part.addingReportingOverflow(carry ? 1 : 0)
@@ -87,7 +90,7 @@ extension UInt64 {
     return sum
   }
 
-  /// The difference from another word, and from what the word before has borrowed.
+  /// Subtracts with borrow.
   fileprivate func subtracting(_ other: UInt64, _ borrow: inout Bool) -> UInt64 {
     let (part, overflows) = subtractingReportingOverflow(other)
     let (difference, overflowsToo) = part.subtractingReportingOverflow(borrow ? 1 : 0)
@@ -142,7 +145,7 @@ extension Shard {
     var runs: [CommonBytes.Run] = []
     var bytes: [UInt8] = []
     if let first = first?.value, let second = second?.value {
-      // What Redis would need for it. Here the longest such values take about 20 ms.
+      // The memory that Redis would need. The longest values that pass take about 20 ms here.
       guard 4 * (first.byteCount + 1) * (second.byteCount + 1) <= valueBytesMax else {
         return reply.appendError(
           "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")

@@ -1,14 +1,14 @@
 internal import CycladesReplication
 
-/// A pattern that a command matches with many names, or with long ones.
+/// Matches a pattern against many names, or long ones, with a limit on backtracking.
 private struct NameFilter {
   private let pattern: GlobPattern
-  /// How many bytes may be looked at again, behind a star: more for each byte of a name. Only a name that is
-  /// nearly what the pattern says at every place needs as many.
+  /// The bytes that backtracking may still re-examine. Each name adds to it in proportion to its
+  /// length. Only names that almost match at every position exhaust it.
   private var patience = 1 << 24
   private static let patiencePerByte = 16
 
-  /// Reads a pattern; `nil` when it is too long, which is then answered.
+  /// Reads a pattern; `nil` after replying with an error if it is too long.
   init?(_ pattern: RawSpan, _ reply: inout Reply) {
     guard !GlobPattern.isTooLong(pattern) else {
       reply.appendError("ERR the pattern is longer than 1 KiB")
@@ -17,14 +17,14 @@ private struct NameFilter {
     self.pattern = GlobPattern(pattern.array)
   }
 
-  /// Whether a name matches; false from when patience is at its end.
+  /// Whether a name matches; always false once the budget is exhausted.
   mutating func admits(_ name: RawSpan) -> Bool {
     if patience < 0 { return false }
     patience += Self.patiencePerByte * name.byteCount
     return pattern.matches(name.array, patience: &patience)
   }
 
-  /// Whether all names were matched to their end; answers when not.
+  /// Whether the budget sufficed for all names; replies with an error if not.
   func hasEnded(_ reply: inout Reply) -> Bool {
     if patience >= 0 { return true }
     reply.appendError("ERR it would take too long to match the pattern")
@@ -38,7 +38,7 @@ private struct ScanOptions {
   private var filter: NameFilter?
   private(set) var type: String?
 
-  /// Reads options from `start` to `end`; `nil` after an error, which is then answered.
+  /// Reads options from `start` to `end`; `nil` after replying with an error.
   init?(
     _ call: borrowing Invocation, _ range: Range<Int>, allowsType: Bool, _ reply: inout Reply
   ) {
@@ -73,12 +73,12 @@ private struct ScanOptions {
 
   mutating func admits(_ name: RawSpan) -> Bool { filter?.admits(name) ?? true }
 
-  /// Whether all names were matched to their end; answers when not.
+  /// Whether the budget sufficed for all names; replies with an error if not.
   func hasEnded(_ reply: inout Reply) -> Bool { filter?.hasEnded(&reply) ?? true }
 }
 
 extension Reply {
-  /// Appends the reply to a SCAN that has nothing to look at.
+  /// Appends the reply of a finished SCAN without elements.
   package mutating func appendScanEnd() {
     appendArray(2)
     appendBulk("0")
@@ -86,23 +86,24 @@ extension Reply {
   }
 }
 
-/// SCAN and its kin, KEYS, RANDOMKEY.
+/// The SCAN family, KEYS and RANDOMKEY.
 extension Shard {
-  /// Keys of other databases that one SCAN passes over.
+  /// The most keys of other databases that one SCAN skips.
   private static let passedMax = 10_000
 
-  /// SCAN, to which ``PackedCommand`` has added the cursor to answer at the end of this shard; or nothing,
-  /// within a script or a transaction: then all that is left comes at once, as replicas may not agree on steps.
+  /// SCAN. ``PackedCommand`` has appended the cursor to return at the end of this shard. Within a
+  /// script or a transaction that argument is empty, and all remaining keys are returned at once,
+  /// because replicas might not agree on where a step ends.
   mutating func scan(_ call: borrowing Invocation, _ reply: inout Reply) {
     let last = call[call.count - 1]
     let isWhole = last.byteCount == 0
     guard var cursor = ScanCursor(call[0]), var end = isWhole ? 0 : last.unsigned else {
       return reply.appendError("ERR invalid cursor")
     }
-    // Whoever sent it may not know that another shard has the rest.
+    // The sender may not know that another shard owns the rest.
     if custody.isCut {
       end = ScanCursor(slots: custody.end..<KeySlot.count, position: 0).rawValue
-      // Or the rest may come back, so the cursor says that it was passed over.
+      // The rest may also come back, so the cursor records that it was skipped.
       if cursor.slot < custody.end {
         cursor = ScanCursor(slots: cursor.slot..<custody.end, position: cursor.position)
       }
@@ -158,8 +159,8 @@ extension Shard {
     let keyCount = table.count(of: call.database)
     guard keyCount > 0 else { return reply.appendNull(call.version) }
     var random = makeRandom(for: call)
-    // One of the first keys behind a random position, and around again. The very first would often be the same:
-    // some have much room before them.
+    // Pick one of the first few keys after a random position, wrapping around. The very first would
+    // be biased towards keys with a large gap before them.
     let candidateCount = min(keyCount, 8)
     var candidates: [[UInt8]] = []
     for start in [random.bits(), 0] where candidates.count < candidateCount {
@@ -208,8 +209,8 @@ extension Shard {
     }
   }
 
-  /// Scans a collection: the cursor is the hash of the member to go on with. A small one is answered
-  /// as a whole, as Redis does.
+  /// Scans a collection. The cursor is the hash of the next member. As in Redis, a small collection
+  /// is returned whole.
   private func scan(
     _ call: borrowing Invocation, _ kind: ValueKind, _ reply: inout Reply,
     append: (RawSpan, RawSpan, inout Reply) -> Int
@@ -226,7 +227,7 @@ extension Shard {
         ? .max
         : start + options.count, items.count)
     if isSmall { end = items.count }
-    // Members of equal hash are answered together, so that the hash says where to go on.
+    // Members with equal hashes are returned together, so that the hash is an exact cursor.
     while end > start, end < items.count, items.position(of: end) == items.position(of: end - 1) {
       end += 1
     }
@@ -261,7 +262,7 @@ extension Shard {
     guard call.count > 1, call.arguments.equals(0, "USAGE") else {
       return reply.appendWrongArity(call.command, call.arguments.string(0))
     }
-    // Nothing is estimated, so samples are of no account.
+    // The size is exact, so SAMPLES is validated and ignored.
     for index in stride(from: 2, to: call.count, by: 2) {
       guard call.arguments.equals(index, "SAMPLES"), index + 1 < call.count else {
         return reply.appendSyntaxError()

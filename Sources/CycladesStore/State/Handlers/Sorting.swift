@@ -1,16 +1,16 @@
 internal import CycladesReplication
 
-/// What SORT is to do.
+/// The options of SORT.
 private struct SortOptions {
   var isDescending = false
   var isAlphabetic = false
   var start = 0
   var count = Int.max
-  /// Which argument is the pattern of the keys to sort by.
+  /// The position of the BY pattern.
   var by: Int?
-  /// Which arguments are the patterns of what to return.
+  /// The positions of the GET patterns.
   var gets: [Int] = []
-  /// Which argument is the key to store at.
+  /// The position of the STORE key.
   var target: Int?
 
   init?(
@@ -60,12 +60,12 @@ private struct SortOptions {
 }
 
 extension Shard {
-  /// What may be looked for to sort one key, in bytes; the search for a value counts for `searchBytes` more than
-  /// its pattern has.
+  /// The cost limit of one SORT, in bytes. Each lookup costs `searchBytes` plus the length of its
+  /// pattern.
   private static let reachMax = 2 << 30
   private static let searchBytes = 64
 
-  /// What SORT has to look for, as its patterns say: for all elements, or for those that LIMIT leaves.
+  /// The cost of SORT's lookups: BY for all elements, and GET for those that LIMIT leaves.
   func sortReach(_ call: borrowing Invocation) -> Int {
     guard let entry = table.find(call[0]), entry.kind != ValueKind.string.rawValue else { return 0 }
     let arguments = call.arguments
@@ -121,7 +121,7 @@ extension Shard {
       return
     }
     var stored: [[UInt8]] = []
-    // Of many elements with one large value each, little is there before.
+    // With GET, the result can be far larger than the source, so its size is checked as it grows.
     var foundBytes = options.gets.isEmpty ? chosen.reduce(0) { $0 + $1.count } : 0
     guard admits(size: foundBytes, at: call[target], &reply) else { return }
     for element in chosen {
@@ -150,8 +150,8 @@ extension Shard {
     reply.appendInteger(Int64(stored.count))
   }
 
-  /// The elements of a list, set or sorted set in their order, and whether they have none; answers when there is
-  /// something else.
+  /// The elements of a list, set or sorted set in their order, and whether the key is an unordered
+  /// set; replies with WRONGTYPE for another type.
   private func elements(
     _ key: RawSpan, _ reply: inout Reply
   ) -> (elements: [[UInt8]], isSet: Bool)? {
@@ -173,7 +173,7 @@ extension Shard {
     return (elements, kind == .set)
   }
 
-  /// The elements as the options say; `nil` when one has no number to sort by.
+  /// The sorted elements; `nil` if a sort key is not a number.
   private func sorted(
     _ elements: [[UInt8]], isSet: Bool, _ options: SortOptions, _ call: borrowing Invocation
   ) -> [[UInt8]]? {
@@ -183,7 +183,7 @@ extension Shard {
       guard isSet, call.isLogged else {
         return options.isDescending ? elements.reversed() : elements
       }
-      // What has no order is to have the same one on all replicas.
+      // A set has no order of its own, but all replicas must produce the same one.
       (by, isAlphabetic) = (nil, true)
     }
     func isBefore(_ a: [UInt8], _ b: [UInt8]) -> Bool { a.lexicographicallyPrecedes(b) }
@@ -193,7 +193,7 @@ extension Shard {
         sorted = elements.sorted(by: isBefore)
         return options.isDescending ? sorted.reversed() : sorted
       }
-      // What has nothing to sort by comes first.
+      // Elements without a sort key come first.
       let keyed = elements.map { ($0, value(of: call[by], for: $0)) }
       sorted = keyed.sorted { a, b in
         guard let second = b.1 else { return false }
@@ -217,8 +217,9 @@ extension Shard {
     return options.isDescending ? sorted.reversed() : sorted
   }
 
-  /// What a pattern names for an element: the element itself for `#`, else the string under the key that has
-  /// the element in place of the star, or, behind `->`, the field of a hash.
+  /// Resolves a pattern for an element. `#` is the element itself. Otherwise the element replaces
+  /// the star to form a key, and the result is that key's string or, after `->`, a field of its
+  /// hash.
   private func value(of pattern: RawSpan, for element: [UInt8]) -> [UInt8]? {
     let pattern = pattern.array
     if pattern == [UInt8(ascii: "#")] { return element }

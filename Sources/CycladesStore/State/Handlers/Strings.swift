@@ -1,9 +1,9 @@
 internal import CycladesReplication
 
-/// GET, SET and their kin.
+/// GET, SET and their variants.
 extension Shard {
-  /// Appends the value of a key, or a null; false when it is no string, which is then answered, or has no
-  /// room in the reply: then nobody else may have it, and it is to stay.
+  /// Appends a key's value, or a null. Returns false if the key has another type, or the value does
+  /// not fit into the reply; the caller must then leave the key unchanged.
   mutating func appendValue(
     of key: RawSpan, _ version: RESPVersion, _ reply: inout Reply
   ) -> Bool {
@@ -105,12 +105,12 @@ extension Shard {
     }
     let kept = options.keepsExpiry ? table.deadline(of: key) : nil
     put(key, value, deadline: deadline, or: kept, call)
-    // It may have taken the place of what somebody waits for.
+    // The string may have replaced a value that a client is blocked on.
     noteReady(key)
     if !options.returnsOld { reply.appendOK() }
   }
 
-  /// Stores a value that ends at `deadline`, when there is one, and else at `kept`.
+  /// Stores a value that expires at `deadline` if there is one, and otherwise at `kept`.
   private mutating func put(
     _ key: RawSpan, _ value: RawSpan, deadline: Int64?, or kept: UInt64? = nil,
     _ call: borrowing Invocation
@@ -174,15 +174,15 @@ struct SetOptions {
 
   private(set) var ifMissing = false
   private(set) var ifPresent = false
-  /// Which argument is the value that the key must have.
+  /// The position of the IFEQ value.
   private(set) var expected: Int?
   private(set) var returnsOld = false
   private(set) var keepsExpiry = false
   private(set) var persists = false
-  /// Which argument is a time, and how to read it.
+  /// The position of the expiry argument, and how to interpret it.
   private(set) var expiry: (argument: Int, unit: TimeUnit, base: TimeBase)?
 
-  /// Reads the options from an argument on; `nil` after a syntax error, which is then answered.
+  /// Reads the options from an argument on; `nil` after replying with a syntax error.
   init?(
     _ call: borrowing Invocation, from start: Int, family: Family, _ reply: inout Reply
   ) {
@@ -236,7 +236,7 @@ struct SetOptions {
     return true
   }
 
-  /// The deadline in milliseconds since 1970; `nil` after an error, which is then answered.
+  /// The deadline in milliseconds since 1970; `nil` after replying with an error.
   ///
   /// There must be an expiry.
   func deadline(_ call: borrowing Invocation, _ reply: inout Reply) -> Int64? {

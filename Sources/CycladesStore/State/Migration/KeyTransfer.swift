@@ -1,7 +1,7 @@
 internal import CycladesReplication
 
-/// How keys travel from one shard to another when slots move: in parts, each a whole number of records
-/// and an entry of the target's log.
+/// The format in which keys migrate between shards: parts made of whole records, each part one
+/// entry of the target's log.
 ///
 /// ```
 ///  gone     | 0 | u32 key bytes | key |                      the source has no such key
@@ -11,13 +11,13 @@ internal import CycladesReplication
 ///  watched  | 4 | as in a snapshot |                         behind all keys
 /// ```
 ///
-/// Little-endian. A piece holds a key and some of its value: bytes of a string, whole items of a
-/// collection. The one at offset 0 takes the place of whatever the key had; each record says by itself
-/// where it belongs, so nothing has to be remembered between parts.
+/// Little-endian. A piece holds a key and some of its value: bytes of a string, or whole items of a
+/// collection. The piece at offset 0 replaces the key's old value. Each record states where it
+/// belongs, so the target keeps no state between parts.
 enum KeyTransfer {
   enum Record: UInt8 { case gone, piece, sessions, client, watched }
 
-  /// Takes in the records of a part; trusts no byte of them.
+  /// Applies the records of a part, validating every byte.
   static func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
   ) throws(StoreError) {
@@ -56,7 +56,7 @@ enum KeyTransfer {
     if offset == 0 {
       _ = shard.table.remove(key)
     } else {
-      // It may have come to its end while the rest was on its way.
+      // The key may have expired while the rest was in transit.
       guard let begun = shard.table.find(key)?.kind else { return }
       guard ValueKind(stored: begun) == kind else {
         throw reader.damage("a piece that does not fit")
@@ -87,8 +87,8 @@ enum KeyTransfer {
 }
 
 extension Shard {
-  /// Appends the value of a key, or that there is none, from an offset on: about `byteCount` bytes of it,
-  /// but at least one item. Returns where to go on; `nil` when that was all.
+  /// Appends about `byteCount` bytes of a key's value from an offset, but at least one item, or a
+  /// record that the key is missing. Returns the next offset; `nil` at the end.
   func appendPiece(
     of key: RawSpan, from offset: Int, byteCount: Int, to part: inout Reply
   ) -> Int? {
@@ -126,39 +126,41 @@ extension Shard {
 }
 
 extension ClientSessions {
-  /// Replies of one session that are passed on, in bytes: beyond it they are taken for too large to be
-  /// kept, so that a session fits into an entry of the log.
+  /// The most bytes of cached replies that migrate with one session, so that it fits into a log
+  /// entry. The rest count as evicted.
   private static let repliesMax = 256 << 10
 
   /// Appends one session as a record.
   func encodeForTransfer(_ index: Int, into part: inout Reply) {
     part.append(KeyTransfer.Record.client.rawValue)
-    // The other shard's log has slots of its own, and may be far behind: none of these is the newest there.
+    // The target's log has its own slot numbers, which may be far lower. With 0, no migrated
+    // session looks newer than those opened there.
     encode(index, into: &part, lastSlot: 0, repliesMax: Self.repliesMax)
   }
 }
 
-/// The keys of slots that are leaving, read out part by part while the shard changes.
+/// Reads the keys of migrating slots part by part, while the shard keeps changing.
 ///
-/// First every key once, in the order of their hashes; then those that changed meanwhile, and again.
+/// The first pass reads every key, in hash order. Each later pass reads the keys that changed
+/// meanwhile.
 package struct DepartingKeys {
   private let firstSlot: Int
-  /// Where to go on among all keys; `nil` when all were visited.
+  /// The scan cursor of the first pass; `nil` once that is complete.
   private var position: UInt64?
   private var queue: ArraySlice<[UInt8]> = []
-  /// How often those that had changed meanwhile were taken into the queue, after all were read once.
+  /// The number of passes over changed keys so far.
   private(set) var passCount = 0
   /// How much of the first key in the queue was read.
   private var offset = 0
-  /// The sessions as they were when no key changed any more, and how many of them were read. Others begin
-  /// meanwhile, for the slots that stay.
+  /// The sessions as of the moment when the keys stopped changing, and how many of them were read.
+  /// The source goes on opening sessions for the slots that stay.
   private var departing: (sessions: ClientSessions, readCount: Int)?
 
-  /// Keys that are looked at together, and how often for one part: most may not be leaving.
+  /// The keys per scan, and the most scans per part: most keys may not be migrating.
   private static let keysPerLook = 256
   private static let looksMax = 16
 
-  /// - Parameter isWhole: whether to begin with all keys, and not with those that changed.
+  /// - Parameter isWhole: whether to begin with all keys rather than only the changed ones.
   package init(firstSlot: Int, isWhole: Bool) {
     self.firstSlot = firstSlot
     position = isWhole ? 0 : nil
@@ -170,7 +172,7 @@ package struct DepartingKeys {
       && queue.count + (store.shard.changes?.count ?? 0) <= count
   }
 
-  /// The next part, of about `byteCountTarget` bytes; empty when there is nothing to tell just now.
+  /// The next part, of about `byteCountTarget` bytes; empty if there is nothing to send right now.
   package mutating func next(of store: StoreShard, byteCountTarget: Int) -> [UInt8] {
     var part = Reply()
     var looks = 0
@@ -180,7 +182,7 @@ package struct DepartingKeys {
         looks += 1
         continue
       }
-      // What has changed since it was begun comes again, from its beginning.
+      // A key that changed while it was being read is sent again from the start.
       if offset > 0, store.shard.changes?.contains(key) == true {
         (offset, queue) = (0, queue.dropFirst())
         continue
@@ -193,15 +195,15 @@ package struct DepartingKeys {
     return part.bytes
   }
 
-  /// The next part when nothing changes any more: the rest of the keys, then the sessions of clients.
-  /// `isLast` when nothing follows.
+  /// The next part once the slots are frozen: the remaining keys, then the client sessions.
+  /// `isLast` is true if nothing follows.
   package mutating func nextOfLast(
     of store: StoreShard, byteCountTarget: Int
   ) -> (part: [UInt8], isLast: Bool) {
     var part = Reply()
     if departing == nil {
       part.append(contentsOf: next(of: store, byteCountTarget: byteCountTarget))
-      // Watched keys may take 8 MiB, for which there is no room behind a long element.
+      // Watched keys may take 8 MiB, which would not fit after a long element.
       guard isNearEnd(of: store, count: 0), part.byteCount <= byteCountTarget else {
         return (part.bytes, false)
       }
@@ -240,43 +242,44 @@ package struct DepartingKeys {
 
 /// What the leader of a shard needs to know to move slots.
 extension StoreShard {
-  /// Whether the slots from one on are not served here any more.
+  /// Whether this shard has stopped serving the slots from this one on.
   package func isFrozen(from slot: Int) -> Bool { shard.custody.end <= slot }
 
-  /// Where the slots end that are left, when keys of others still are, too; `nil` when none are.
+  /// The end of the shard's slots while keys of migrated slots are left in the table; otherwise
+  /// `nil`.
   package var endBeforeRemains: Int? { shard.custody.hasRemains ? shard.custody.end : nil }
 
-  /// Where the slots end of a shard that has given some away; `nil` of any other.
+  /// The end of the shard's slots if it has given some away; otherwise `nil`.
   package var endOfSlots: Int? { shard.custody.isCut ? shard.custody.end : nil }
 
-  /// Whether any slots are here: not of a spare shard that nothing was handed to.
+  /// Whether the shard owns any slots. A spare shard does not.
   package var hasSlots: Bool { shard.custody.isOwner }
 
-  /// The round of the split that brought them, if one did.
+  /// The round of the split that brought its slots, if one did.
   package var arrivalRound: UInt32 { shard.custody.arrivalRound }
 
-  /// What the shard's log, or that of a shard which it was a part of, began with, if it did.
+  /// The random hash seed from this shard's log, or inherited from the shard it was split from.
   var drawnSeed: UInt64? { shard.table.drawnSeed }
 
   /// The time of the log, in milliseconds since 1970.
   package var logTime: UInt64 { shard.table.sums.time }
 
-  /// Whether everything that changed since an attempt began is known here, and nobody took any of it.
+  /// Whether this replica has recorded every change since an attempt began, and none was consumed.
   package func knowsChanges(since attempt: UInt64) -> Bool {
     shard.changes?.attempt == attempt && shard.changes?.isTaken == false
   }
 
-  /// Whether changes are noted for an attempt.
+  /// Whether changes are being recorded for an attempt.
   package func notesChanges(for attempt: UInt64) -> Bool { shard.changes?.attempt == attempt }
 
-  /// Counts some more of the keys that leave; false when there is nothing left to count. To be called now and
-  /// then while slots move: ``ownBytes`` and ``keyCounts`` reckon with what was counted.
+  /// Counts some more of the migrating keys; returns false when all are counted. Call it
+  /// periodically during a migration: ``ownBytes`` and ``keyCounts`` subtract what was counted.
   package func countDeparting() -> Bool { shard.table.countDeparting(256) }
 
-  /// Some keys of slots that went to another shard, found from a position on, and where to go on.
+  /// Scans from a cursor for leftover keys of migrated slots; returns some, and the next cursor.
   package func remains(from position: UInt64, count: Int) -> (keys: [[UInt8]], next: UInt64) {
     var (keys, byteCount, next) = ([[UInt8]](), 0, position)
-    // A few at a time, for all of them have to fit into one entry of the log.
+    // A few at a time, because all of them must fit into one log entry.
     for _ in 0..<max(1, count / 16) where byteCount < 1 << 20 {
       next = shard.table.scan(from: next, count: 16) { key, _ in
         guard !shard.custody.owns(key) else { return }

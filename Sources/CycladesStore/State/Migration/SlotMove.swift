@@ -1,26 +1,26 @@
-/// Moves slots from one shard to another, step by step; ``Custody`` has the steps, and why they are safe
-/// whoever takes them, and however often.
+/// Drives a slot migration from one shard to another. ``SlotOwnership`` describes the steps, and
+/// why they are safe for any node to take, and to repeat.
 ///
-/// A value without a clock or a network: it says what to submit next, and is told the answer. Nothing of
-/// it has to survive: a successor asks both shards how far they are.
+/// It has no clock and no network: it says what to submit next, and is given the reply. None of its
+/// state needs to survive a failover, because a successor asks both shards how far they are.
 package struct SlotMove {
-  /// What comes next.
+  /// What the caller must do next.
   package enum Action {
-    /// Submit a write to the source, or the target, and tell the answer.
+    /// Submit a write to the source, or to the target, and pass the reply to `answered`.
     case source([UInt8])
     case target([UInt8])
-    /// Ask again: at once, or after a while.
+    /// Call `next` again: at once, or after a delay.
     case goOn
     case wait
     /// The target has its slots.
     case done
-    /// The source has them still, and the target nothing.
+    /// The move was cancelled: the source still has the slots, and the target has nothing.
     case undone
   }
 
   private enum Step: Equatable {
     case leave, receive, copy, freeze, finish, done
-    /// With where the source's slots ended before the move.
+    /// `end` is where the source's slots ended before the move.
     case refuse(end: Int), resume(end: Int)
     case undone
   }
@@ -29,21 +29,21 @@ package struct SlotMove {
   private let firstSlot: Int
   private let round: UInt32
   private var step = Step.leave
-  /// What the target has, if anything, is of no use.
+  /// Whether the copy must start over, discarding whatever the target has.
   private var isWhole = false
   private var attempt: UInt64 = 0
   private var isFrozen = false
   private var keys: DepartingKeys
   private var stream: UInt64 = 0
-  /// The number of the part that is under way, or comes next.
+  /// The number of the part that is in flight, or next.
   private var part: UInt64 = 0
   private var isLastPart = false
 
   private static let partBytes = 128 << 10
-  /// While slots are frozen their clients wait, and larger parts take less time in all.
+  /// Clients wait while slots are frozen, and larger parts finish sooner.
   private static let lastPartBytes = 256 << 10
-  /// When slots are frozen, no more keys are left to be sent again. Where clients change more than that during
-  /// each pass, there may be twice as many after every four.
+  /// The most changed keys that may be left to send when the slots are frozen. It doubles after
+  /// every four passes, in case clients change more than that during each.
   private var lastKeysMax: Int { 256 << (keys.passCount / 4) }
 
   package init(from firstSlot: Int, round: UInt32) {
@@ -52,15 +52,16 @@ package struct SlotMove {
     keys = DepartingKeys(firstSlot: firstSlot, isWhole: true)
   }
 
-  /// Whether nothing was agreed with the source yet.
+  /// Whether the source has not accepted the first step yet.
   package var isBeginning: Bool { step == .leave }
 
-  /// Whether the slots are being refused by the source, or are about to be.
+  /// Whether the slots are frozen at the source, or about to be.
   package var isFreezing: Bool { step == .freeze || step == .finish }
 
-  /// Takes the move back from now on, unless the target has the slots by then; while nothing is under way.
+  /// Rolls the move back, unless the target has the slots by then. Call it only while no step is in
+  /// flight.
   ///
-  /// - Parameter end: where an earlier move cut the source's slots off, or behind the last of all.
+  /// - Parameter end: the end of the source's slots after an earlier move, or the number of slots.
   package mutating func cancel(end: Int) {
     switch step {
     case .leave, .receive, .copy, .freeze, .finish: step = .refuse(end: end)
@@ -68,11 +69,11 @@ package struct SlotMove {
     }
   }
 
-  /// What to do next, while nothing is under way.
+  /// The next action. Call it only while no step is in flight.
   ///
   /// - Parameters:
-  ///   - store: a copy of the source, which may be behind its leader's.
-  ///   - mayFreeze: whether the slots may be frozen already.
+  ///   - store: a replica of the source, which may lag its leader.
+  ///   - mayFreeze: whether the slots may be frozen yet.
   package mutating func next(_ store: StoreShard, mayFreeze: Bool) -> Action {
     switch step {
     case .leave:
@@ -113,8 +114,8 @@ package struct SlotMove {
     PackedCommand.move(step, round: round)
   }
 
-  /// Takes in the answer to what was submitted: its integers, or `nil` when it was refused. What was not
-  /// answered is to be submitted again as it was.
+  /// Handles the reply to the submitted step: its integers, or `nil` for an error. A step that got
+  /// no reply must be resubmitted unchanged.
   package mutating func answered(_ numbers: [Int64]?) {
     guard let first = numbers?.first else {
       _ = beginAnew()

@@ -1,10 +1,10 @@
 internal import CycladesReplication
 
-/// Which slots a shard answers for: replicated state beside its keys. And how slots change hands.
+/// Slot ownership and migration state: which hash slots a shard serves. Replicated with its keys.
 ///
-/// A shard is split by moving its upper slots into a spare shard, which has none. Each has a log of
-/// its own, so the move is a conversation between two, carried on by whoever leads the source
-/// (`ShardSplitter`); any successor can go on from what the two logs say.
+/// A shard is split by migrating its upper slots to a spare shard, which has none. Each shard has
+/// its own log, so the migration is a protocol between two logs, driven by the source's leader
+/// (`ShardSplitter`). After a failover the new leader continues from what the two logs say.
 ///
 /// ```
 ///   source                                   target
@@ -18,57 +18,59 @@ internal import CycladesReplication
 ///     forget   the keys, a few at a time
 /// ```
 ///
-/// The last `take` is the one point at which the slots change hands: the target has them if and only
-/// if that entry is in its log. Until then the source keeps every key, and the move can be cancelled:
+/// The last `take` is the commit point: the target owns the slots if and only if that entry is in
+/// its log. Until then the source keeps every key, and the migration can be cancelled:
 ///
 /// ```
 ///                                              refuse   unless it has the slots, it will not take them
 ///     resume   they are served here again
 /// ```
 ///
-/// So the target's log has the last `take` or `refuse`, never both, and the source follows what it has.
+/// So the target's log has the last `take` or `refuse`, never both, and the source follows that
+/// decision.
 ///
-/// What comes too late is void. An attempt that another one followed cannot freeze the source, nor
-/// begin at the target; a part counts only in the order of its stream. And each step names the round of its
-/// split (``SlotTable/Split/round``): the next move of either shard after a cancelled one has a later round.
+/// Stale steps are rejected. A superseded attempt can neither freeze the source nor start at the
+/// target, and a part is accepted only in the order of its stream. Each step also names the round
+/// of its split (``SlotTable/Split/round``): after a cancellation, the next migration of either
+/// shard has a later round.
 struct Custody: Equatable {
-  /// False of a spare shard until slots were handed to it.
+  /// False for a spare shard until it has received slots.
   var isOwner = true
-  /// Slots from here on went to another shard.
+  /// The slots from here on belong to another shard.
   var end = KeySlot.count
-  /// Keys of such slots are still in the table.
+  /// Whether keys of those slots are still in the table.
   var hasRemains = false
-  /// Slots from here on are to leave, and what changes in them is noted; `nil` when none are.
+  /// The first slot that is being migrated away, and whose changes are recorded; `nil` if none is.
   var leaving: Int?
-  /// The last attempt to move slots, out of this shard or into it.
+  /// The latest migration attempt, out of this shard or into it.
   var attempt: UInt64 = 0
-  /// The last stream of parts into this shard, and how many of them it took.
+  /// The latest stream of parts into this shard, and the number of its parts applied.
   var stream: UInt64 = 0
   var taken: UInt64 = 0
-  /// The source's log time when slots were handed over: what had ended there is not to come back.
+  /// The source's log time at the handover. Keys that had expired there must not reappear here.
   var time: UInt64 = 0
-  /// Moves of earlier rounds into this shard, and out of it, are over. Once it has slots the first stays the
-  /// round that brought them.
+  /// Migrations of earlier rounds into this shard, and out of it, are over. Once the shard has
+  /// slots, `arrivalRound` stays at the round that brought them.
   var arrivalRound: UInt32 = 0
   var departureRound: UInt32 = 0
 
-  /// Whether slots went to another shard.
+  /// Whether the shard has given slots away.
   var isCut: Bool { end < KeySlot.count }
 
-  /// Slots from here on are to leave, or left keys behind; `nil` when none did.
+  /// The first slot that is migrating, or has left keys in the table; `nil` if there is none.
   var departing: Int? { hasRemains ? end : leaving }
 
-  /// Whether a key in the table is the shard's own.
+  /// Whether a key in the table belongs to this shard's slots.
   func owns(_ key: RawSpan) -> Bool { !hasRemains || KeySlot(key).rawValue < end }
 }
 
-/// The keys of slots that are to leave, written to since that began. Every replica notes them, so that
-/// a new leader can go on. But they are no part of the state: a replica that began with a snapshot has
-/// none, and what any of them has was taken from it or not.
+/// The keys of migrating slots that were written since the attempt began. Every replica records
+/// them, so that a new leader can continue. They are not replicated state: a replica restored from
+/// a snapshot has none, and only some replicas have had theirs consumed.
 struct ChangedKeys {
   let attempt: UInt64
   let firstSlot: Int
-  /// Whether somebody has taken some of the keys.
+  /// Whether some of the keys were consumed by `take`.
   var isTaken = false
   private var known: Set<[UInt8]> = []
   private var keys: [[UInt8]] = []
@@ -96,29 +98,30 @@ struct ChangedKeys {
 // MARK: - Moving
 
 extension PackedCommand {
-  /// The steps of a move; see ``Custody``. Each is answered with an array of integers, or with an error
-  /// when it comes too late.
+  /// The steps of a migration; see ``SlotOwnership``. The reply to each is an array of integers, or
+  /// an error if the step is stale.
   package enum Move {
-    /// To the source; answered with the attempt, and 1 when the slots are frozen already. With `isWhole`
-    /// that begins another attempt, too.
+    /// To the source. Replies with the attempt, and 1 if the slots are frozen already; with
+    /// `isWhole` it starts a new attempt even then.
     case leave(firstSlot: Int, isWhole: Bool)
     /// To the source.
     case freeze(firstSlot: Int, attempt: UInt64)
-    /// To the source, whose slots end at `end` now: keys of others; none when no more are left.
+    /// To the source, whose slots now end at `end`: deletes leftover keys. An empty list says that
+    /// none remain.
     case forget(end: Int, [[UInt8]])
-    /// To the target, with the seed that was drawn for the source; answered with the number of the stream, or 0
-    /// when the slots are its own already.
+    /// To the target, with the source's hash seed. Replies with the number of the stream, or 0 if
+    /// the target owns the slots already.
     case receive(attempt: UInt64, seed: UInt64?)
-    /// To the target, one part of a stream; the last one with the time of the source's log. Answered with
-    /// 1, or 0 when the slots are its own already.
+    /// To the target: one part of a stream, the last with the source's log time. Replies with 1, or
+    /// 0 if the target owns the slots already.
     case take(stream: UInt64, part: UInt64, [UInt8], time: UInt64?)
-    /// To the target; answered with 1, or 0 when the slots are its own already.
+    /// To the target. Replies with 1, or 0 if it owns the slots already.
     case refuse
-    /// To the source, when the target has refused: its slots end at `end`, as before.
+    /// To the source, after the target has refused: its slots end at `end` again.
     case resume(firstSlot: Int, end: Int)
   }
 
-  /// A step of a move, to be submitted as a write. Keys are forgotten in any round.
+  /// Packs a step, to be submitted as a write. `forget` is valid in any round.
   package static func move(_ step: Move, round: UInt32 = 0) -> [UInt8] {
     func text(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
     var words: [[UInt8]] =
@@ -143,7 +146,7 @@ extension StoreShard {
     PackedCommand.decode(bytes, into: arguments)?.code == PackedCommand.moveCode
   }
 
-  /// Carries out a step of a move.
+  /// Executes a step of a move.
   func performMove(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {
     guard parts.count > 0, parts[0].byteCount > 0,
       let round = UInt32(exactly: parts[0].extracting(1..<parts[0].byteCount).unsigned ?? 0),
@@ -168,7 +171,7 @@ extension StoreShard {
 
   private func leave(_ slot: Int, isWhole: Bool, _ round: UInt32, _ reply: inout Reply) {
     let isFrozen = shard.custody.end <= slot
-    // What an earlier split left behind would go along.
+    // Leftover keys of an earlier split would be migrated too.
     guard shard.custody.isOwner, slot > 0, slot < KeySlot.count,
       isFrozen || !shard.custody.hasRemains
     else { return stale(&reply) }
@@ -228,7 +231,7 @@ extension StoreShard {
     do {
       try KeyTransfer.take(parts[3], into: &shard, &sessions)
     } catch {
-      // What is half taken in must not be taken for whole: only another attempt can go on.
+      // A half-applied part must not pass for a complete one, so only a new attempt can continue.
       shard.custody.attempt += 1
       shard.custody.stream += 1
       drop()
@@ -239,8 +242,8 @@ extension StoreShard {
       shard.custody.isOwner = true
       shard.custody.time = time
       shard.table.advance(to: time)
-      // Sessions that begin here have numbers that the source never gives out: a client that does not know
-      // of the split may still bring one of those.
+      // Sessions opened here get IDs that the source never assigns: a client that is unaware of the
+      // split may still present one of the source's.
       sessions.lastID = max(sessions.lastID, UInt64(group) << 48)
     }
     reply.append([1])
@@ -250,7 +253,7 @@ extension StoreShard {
     guard round >= shard.custody.arrivalRound else { return reply.append([1]) }
     guard !shard.custody.isOwner else { return reply.append([0]) }
     shard.custody.arrivalRound = round + 1
-    // The next source counts its own.
+    // The next source numbers its own attempts.
     shard.custody.attempt = 0
     drop()
     reply.append([1])
@@ -269,7 +272,7 @@ extension StoreShard {
     reply.append([1])
   }
 
-  /// Forgets what was taken in.
+  /// Discards the keys and sessions received so far.
   private func drop() {
     shard.table.removeAll()
     sessions = ClientSessions()
@@ -288,22 +291,21 @@ extension Reply {
 // MARK: - Refusing
 
 extension StoreShard {
-  /// What the keys of a command have to do with the slots that are here.
+  /// Where the keys of a command are, relative to this shard's slots.
   private struct Reach {
     var isHere = false
-    /// A slot that is not.
+    /// A slot of the command that this shard does not own.
     var elsewhere: KeySlot?
-    /// It changes, or looks for, any key of the shard, and was sent by somebody who does not know that
-    /// some have left.
+    /// The command covers the whole shard, and its sender does not know that some slots have moved.
     var isStale = false
     /// It removes all keys.
     var removesAll = false
   }
 
-  /// Whether a command may be carried out here; when not, it is answered.
+  /// Whether this shard may execute a command; if not, appends the reply.
   ///
-  /// Notes what changes in slots that are about to leave. Asked only of shards that are, or were, part
-  /// of a move, so others pay nothing for it.
+  /// It also records the changes to migrating slots. It is called only on shards that are or were
+  /// part of a migration, so the others pay nothing.
   func admits(
     _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) -> Bool {
@@ -323,7 +325,8 @@ extension StoreShard {
       return false
     }
     if reach.removesAll, shard.custody.leaving != nil {
-      // What was sent is void, and noting every key would take as long as sending them.
+      // A flush invalidates all that was sent, and recording every key would cost as much as
+      // resending them. Start a new attempt.
       shard.custody.attempt += 1
       shard.custody.leaving = nil
       shard.changes = nil
@@ -354,14 +357,16 @@ extension StoreShard {
       for index in 0..<given.count { note(given[index], mayWrite: mayWrite, &reach) }
     case PackedCommand.slotCode: note(slot: 0, of: given, &reach)
     case PackedCommand.sessionCode:
-      // A shard's slots are without a gap. Heirs of all of them are to know the session.
+      // A shard's slots are contiguous, so both ends suffice. Every shard that later gets some of
+      // them must know the session.
       for index in 0..<2 { note(slot: index, of: given, &reach) }
     case PackedCommand.wideCode:
       guard given.count == 2, let inside = PackedCommand.decode(given[1], into: wrapped) else {
         return
       }
       look(at: inside, Arguments(given[1], wrapped), mayWrite: mayWrite, &reach)
-      // Whoever sends it knows where the shard's slots end, and that another one has the rest.
+      // The sender states where it believes the shard's slots end, and asks another shard for the
+      // rest.
       reach.isStale = given.integer(0) != Int64(shard.custody.end)
     default:
       guard let command = Command.coded(header.code) else { return }
@@ -372,7 +377,7 @@ extension StoreShard {
       }
       if command.scope == .scan, given.count > 0, let cursor = ScanCursor(given[0]) {
         note(KeySlot(clamping: cursor.slot), &reach)
-        // Within a transaction all that is left is to come at once.
+        // Within a transaction, SCAN must return all remaining keys at once.
         if given[given.count - 1].byteCount == 0 { reach.isStale = shard.custody.isCut }
       }
       for position in command.keyPositions(ofPacked: given) {
@@ -406,7 +411,7 @@ extension StoreShard {
 // MARK: - Snapshots
 
 extension Custody {
-  /// Appends the records behind a snapshot's head; see ``SnapshotFormat``.
+  /// Appends the records that follow a snapshot's head; see ``SnapshotFormat``.
   func encode(into part: inout Reply) {
     part.append(SnapshotFormat.Record.slots.rawValue)
     part.append(isOwner ? 1 : 0)
@@ -419,7 +424,7 @@ extension Custody {
     for round in [arrivalRound, departureRound] { part.append(littleEndian: round) }
   }
 
-  /// Reads the first record that `encode` wrote, behind its mark.
+  /// Decodes the first record that `encode` wrote, after its tag.
   init(_ reader: inout SnapshotReader) throws(StoreError) {
     let flags: (UInt8, UInt8) = (try reader.integer(), try reader.integer())
     let end: UInt32 = try reader.integer()

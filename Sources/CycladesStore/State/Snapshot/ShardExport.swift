@@ -1,12 +1,13 @@
 public import CycladesReplication
 
-/// Copies of a shard for those who keep them elsewhere.
+/// Exports of a shard, for backups and jobs.
 extension StoreShard: LendingMachine {
   package var isLent: Bool { current.map { $0.isLent && !$0.isOver } ?? false }
 
-  /// The state as of this call, like ``snapshot()``, for somebody who reads it slowly or not to the
-  /// end. It yields to the replication layer: when that takes a snapshot, the copy ends early, and
-  /// ``ShardCopy/isWhole`` stays false. `nil` while another snapshot is being read.
+  /// A point-in-time copy, like ``snapshot()``, for a reader that may be slow or stop early.
+  ///
+  /// The replication layer has priority: when it takes a snapshot, the copy is aborted and
+  /// ``ShardCopy/isWhole`` stays false. Returns `nil` while another snapshot is being read.
   public func copy() -> ShardCopy? {
     guard current?.isOver ?? true else { return nil }
     let snapshot = ShardSnapshot(self)
@@ -15,16 +16,18 @@ extension StoreShard: LendingMachine {
     return ShardCopy(snapshot)
   }
 
-  /// Takes in the next part of a snapshot; see ``restore(_:)``.
+  /// Restores the next part of a snapshot; see ``restore(_:)``.
   public func restore(part: [UInt8]) throws(StoreError) { try restore(part.rawSpan) }
 
-  /// Whether ``restore(_:)`` was given a whole snapshot.
+  /// Whether ``restore(_:)`` has received a complete snapshot.
   public var isRestored: Bool { restoration?.hasEnded == true }
 
-  /// The commands that make each key anew in another store, one key after the other: the first one
-  /// makes it, the others add to it, in order. They have at most `argumentsMax` arguments behind the key, and
-  /// about 1 MiB, or one element, so that every store takes them that took the element. What ended by the
-  /// shard's own time is left out. The shard must not be used meanwhile.
+  /// Visits, key by key, the commands that recreate each key in another store.
+  ///
+  /// The first command creates the key, and the others add to it, in order. Each has at most
+  /// `argumentsMax` arguments after the key, and holds about 1 MiB or a single element, so any
+  /// store that accepted the element accepts the command. Keys that have expired by log time are
+  /// skipped. The shard must not be used meanwhile.
   public func forEachKey(
     argumentsMax: Int = 1024, _ visit: (_ commands: [[[UInt8]]]) throws -> Void
   ) rethrows {
@@ -40,7 +43,7 @@ extension StoreShard: LendingMachine {
 }
 
 extension Shard {
-  /// The commands that make a key anew; see ``StoreShard/forEachKey(argumentsMax:_:)``.
+  /// The commands that recreate a key; see ``StoreShard/forEachKey(argumentsMax:_:)``.
   fileprivate func commands(
     _ name: RawSpan, _ kind: ValueKind, _ argumentsMax: Int
   ) -> [[[UInt8]]] {
@@ -70,21 +73,21 @@ extension Shard {
   }
 }
 
-/// A copy of a shard while it is read out.
+/// A point-in-time copy of a shard, which is read part by part.
 public final class ShardCopy {
   private let snapshot: ShardSnapshot
 
   init(_ snapshot: ShardSnapshot) { self.snapshot = snapshot }
 
-  /// The number of keys in all.
+  /// The number of keys in the copy.
   public var keyCount: Int { Int(snapshot.head.count) }
 
-  /// Appends the next part, of about `byteCountTarget` bytes; false when there is none, because all
-  /// was read, or because the copy had to yield.
+  /// Appends the next part, of about `byteCountTarget` bytes. Returns false if the copy is complete
+  /// or was aborted.
   public func next(into part: inout Reply, byteCountTarget: Int) -> Bool {
     snapshot.next(into: &part, byteCountTarget: byteCountTarget)
   }
 
-  /// Whether all was read.
+  /// Whether the copy was read completely.
   public var isWhole: Bool { snapshot.isOver && !snapshot.hasYielded }
 }

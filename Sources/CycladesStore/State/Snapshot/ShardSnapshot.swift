@@ -1,6 +1,6 @@
 public import CycladesReplication
 
-/// The snapshot of a shard: a stream of records, each part a whole number of them.
+/// The snapshot format of a shard: a stream of records, cut into parts at record boundaries.
 ///
 /// ```
 ///  head   | 0 | u8 version | u64 log time | u64 keys | u64 digest | u64 session |
@@ -19,16 +19,20 @@ public import CycladesReplication
 ///  rules  | 9 | u32 cluster version |
 /// ```
 ///
-/// Little-endian. `total` counts the bytes of a string and the items of a collection, whose pieces
-/// are whole items. The head comes first and once; after the end nothing comes. Keys come in no
-/// particular order. A value longer than a piece is continued by the records right behind it, also
-/// in the next part. Keys and digest are checked at the end, so a part that was lost is found out.
-/// The head's session is the last one that began; those that are remembered follow the head, in the
-/// order of their numbers. Version 1 had none, nor version 2 watched keys. The slots come in between, when
-/// the shard was part of a move of slots, and behind them the rounds unless both are 0; see `Custody`. Before all
-/// keys comes the seed of the table, if it was drawn; it was not where the log is older than that. The cluster
-/// version is there when it is above 1, except in copies for backups and jobs: no log goes on from those, and older
-/// releases can read them.
+/// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
+/// digest are verified at the end, which detects a lost part.
+///
+/// - Keys come in no particular order. `total` counts the bytes of a string or the items of a
+///   collection, whose pieces hold whole items. A value longer than a piece continues in the next
+///   records, which may be in the next part.
+/// - The head's session is the newest ID. The live sessions follow, sorted by ID.
+/// - `seed` precedes all keys. It is missing if the log began before seeds were random.
+/// - `slots` is present if the shard took part in a migration, followed by `rounds` unless both are
+///   0; see `SlotOwnership`.
+/// - `rules` is present above cluster version 1, except in copies for backups and jobs: no log
+///   continues from those, and the first release can then read them.
+/// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
+///   wrote them.
 enum SnapshotFormat {
   static let version: UInt8 = 3
   static let pieceBytesMax = 1 << 20
@@ -38,25 +42,26 @@ enum SnapshotFormat {
 }
 
 extension StoreShard {
-  /// The state as of this call, read out while commands go on.
+  /// A point-in-time snapshot, which can be read while commands go on.
   ///
-  /// A command that changes a key which was not read yet keeps its old value for the snapshot first:
-  /// that costs nothing when the value is replaced or removed, and a copy of that one value when it
-  /// is changed in place. Nothing takes time in proportion to the shard.
+  /// It is copy-on-write: a command that changes a key that was not read yet first keeps the old
+  /// value for the snapshot. That is free if the value is replaced or removed, and copies that one
+  /// value if it is edited in place. Nothing takes time in proportion to the shard.
   ///
-  /// At most one snapshot is alive at a time; letting go of it ends it.
+  /// At most one snapshot is alive at a time. Releasing it ends it.
   public func snapshot() -> any SnapshotSource {
-    // A copy for somebody else makes room.
+    // Abort a running export.
     current?.yield()
     let snapshot = ShardSnapshot(self)
     current = snapshot
     return snapshot
   }
 
-  /// Takes in the next part of a snapshot. The shard must be new, and made with the same seed as the other one.
+  /// Restores the next part of a snapshot. The shard must be new, and have the seed of the one that
+  /// wrote the snapshot.
   ///
-  /// - Throws: ``StoreError/Code/damagedSnapshot`` for bytes that no shard wrote; the shard is then
-  ///   of no use.
+  /// - Throws: ``StoreError/Code/damagedSnapshot`` if the bytes are corrupt. The shard is then
+  ///   unusable.
   public func restore(_ part: RawSpan) throws(StoreError) {
     if restoration == nil {
       guard keyCount == 0 else { throw StoreError(.damagedSnapshot, "the shard is not empty") }
@@ -66,7 +71,7 @@ extension StoreShard {
   }
 }
 
-/// Reads the snapshot of a shard out of its table. Ends the table's snapshot when it goes.
+/// Encodes a shard's snapshot from its table, and ends the table's snapshot when it is released.
 final class ShardSnapshot: SnapshotSource {
   private let owner: StoreShard
   let head: Table.Sums
@@ -78,12 +83,12 @@ final class ShardSnapshot: SnapshotSource {
   private var sessionsWritten = 0
   private var hasBegun = false
   private var hasEnded = false
-  /// It ended before everything was read.
+  /// Whether it was aborted before everything was read.
   private(set) var hasYielded = false
-  /// It is a copy for somebody else than the replication layer.
+  /// Whether it is an export, and not for the replication layer.
   var isLent = false
 
-  /// Whether the table is free for another one.
+  /// Whether the table is free for another snapshot.
   var isOver: Bool { hasEnded }
 
   init(_ owner: StoreShard) {
@@ -98,7 +103,7 @@ final class ShardSnapshot: SnapshotSource {
 
   deinit { yield() }
 
-  /// Ends it, if it was not read to the end.
+  /// Aborts the snapshot, unless it was read to the end.
   func yield() {
     guard !hasEnded else { return }
     hasEnded = true
@@ -164,13 +169,13 @@ final class ShardSnapshot: SnapshotSource {
   }
 }
 
-/// Builds a shard's state from the parts of a snapshot; trusts no byte of them.
+/// Rebuilds a shard's state from the parts of a snapshot, validating every byte.
 struct Restoration {
   private var head: (time: UInt64, count: UInt64, digest: UInt64)?
-  /// The value that is being taken in: its key, and how much of it is there of how much.
+  /// The partly restored value: its key, and how much of its total has arrived.
   private var open: (key: [UInt8], kind: ValueKind, taken: Int, total: Int)?
   private(set) var hasEnded = false
-  /// Not the table's before the end: what is put into it now is no change.
+  /// Installed in the table only at the end, so that restoring a key does not count as a change.
   private var watched = WatchedKeys()
 
   mutating func take(
@@ -214,7 +219,7 @@ struct Restoration {
         guard open == nil, let head, shard.table.count == head.count,
           shard.table.digest == head.digest
         else { throw reader.damage("other keys than the head announced") }
-        // Not before: keys may be among them that were due, and waited to be removed.
+        // Set the time last: the snapshot may hold expired keys that were waiting to be removed.
         shard.table.takeOver(at: head.time)
         shard.table.watched = watched
         hasEnded = true

@@ -1,16 +1,17 @@
 internal import CycladesReplication
 
-/// What collection commands have in common.
+/// Type checks and lookups that the collection commands share.
 extension Shard {
-  /// Whether a key is missing or holds a value of that kind; answers when it does not.
+  /// Whether a key is missing or has this type; replies with WRONGTYPE if not.
   func admits(_ key: RawSpan, _ kind: ValueKind, _ reply: inout Reply) -> Bool {
     guard let entry = table.find(key), ValueKind(stored: entry.kind) != kind else { return true }
     reply.appendWrongType()
     return false
   }
 
-  /// Whether a pop finds a value of that kind under a key; `nil` when there is something else, which is
-  /// then answered. To a pop that has waited that is as good as nothing.
+  /// Whether a key holds a value of this type for a blocking command. For another type it replies
+  /// with WRONGTYPE and returns `nil`, unless the command has blocked before: then the key counts
+  /// as missing.
   func offers(
     _ key: RawSpan, _ kind: ValueKind, to call: borrowing Invocation, _ reply: inout Reply
   ) -> Bool? {
@@ -21,8 +22,8 @@ extension Shard {
     return nil
   }
 
-  /// Calls `body` with the collection of a key, or `missing` when there is none; answers when the
-  /// key holds something else.
+  /// Calls `body` with a key's collection, or `missing` if there is no such key; replies with
+  /// WRONGTYPE for another type.
   func read(
     _ key: RawSpan, _ kind: ValueKind, _ reply: inout Reply,
     missing: (inout Reply) -> Void, _ body: (borrowing Collection, inout Reply) -> Void
@@ -32,7 +33,7 @@ extension Shard {
     body(Collection(entry), &reply)
   }
 
-  /// How many items the collection of a key has, which must be missing or have one.
+  /// The number of items of a key, which must be a collection or missing.
   func count(of key: RawSpan) -> Int {
     guard let entry = table.find(key) else { return 0 }
     return Collection(entry).count
@@ -44,14 +45,14 @@ extension Shard {
     return Collection(entry).contains(member)
   }
 
-  /// Whether an element of a collection may have that many bytes; answers when it may not.
+  /// Whether an element of this size is allowed; replies with an error if not.
   func admits(elementLength: Int, _ reply: inout Reply) -> Bool {
     if elementLength <= min(valueBytesMax, StoreShard.elementBytesMax) { return true }
     reply.appendError("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
     return false
   }
 
-  /// Whether all arguments from one on may be elements; answers when they may not.
+  /// Whether the arguments from `start` on are allowed as elements; replies with an error if not.
   func admitsElements(
     _ call: borrowing Invocation, from start: Int, step: Int = 1, _ reply: inout Reply
   ) -> Bool {
@@ -63,7 +64,7 @@ extension Shard {
   }
 }
 
-/// The sizes up to which Redis, as it comes, keeps a value in a compact encoding.
+/// The default limits of Redis' compact encodings.
 enum CompactLimits {
   static let fields = 512
   static let members = 128
@@ -80,7 +81,8 @@ extension Reply {
 
   mutating func appendOutOfRange() { appendError("ERR value is out of range") }
 
-  /// Whether so many elements fit in, the shortest of which takes six bytes; when not, they count as left out.
+  /// Whether this many elements, of at least six bytes each, can fit. If not, the reply counts as
+  /// over its limit.
   mutating func hasRoom(forElements count: Int) -> Bool { hasRoom(for: min(count, .max / 6) * 6) }
 
   /// Appends elements whose number is known only afterwards: `body` returns it.
@@ -100,8 +102,7 @@ extension RawSpan {
 }
 
 extension Invocation {
-  /// The number of keys that an argument states, each of which must follow; answers when it is not a
-  /// number of keys.
+  /// Parses a `numkeys` argument; replies with an error if it is invalid.
   func keyCount(at index: Int, _ reply: inout Reply) -> Int? {
     guard let count = self[index].integer, count > 0, count <= Int64(Int32.max) else {
       reply.appendError("ERR numkeys should be greater than 0")
@@ -110,7 +111,7 @@ extension Invocation {
     return Int(count)
   }
 
-  /// The integer in an argument within bounds; answers when it is none.
+  /// Parses an integer argument within a range; replies with an error if it is invalid.
   func integer(
     at index: Int, in range: ClosedRange<Int64>, or text: StaticString? = nil, _ reply: inout Reply
   ) -> Int64? {
@@ -132,12 +133,13 @@ extension Invocation {
   }
 }
 
-/// How often something was drawn at random. One slot of the log, and one millisecond, may hold many
-/// commands that draw from the same state.
+/// Counts random draws, because many commands may draw from the same state within one log slot and
+/// one millisecond.
 struct DrawCount {
-  /// Of commands that only this replica was asked.
+  /// The draws of reads, which only this replica executes.
   private var reads: UInt64 = 0
-  /// Of commands in the last slot that had any: so a replica that began with a snapshot counts alike.
+  /// The draws in the last log slot that had any. Counting per slot keeps a replica that was
+  /// restored from a snapshot in step.
   private var logged: UInt64 = 0
   private var slot: UInt64 = 0
 
@@ -153,8 +155,8 @@ struct DrawCount {
 }
 
 extension Shard {
-  /// Random numbers for a command. In the log they are the same on all replicas: they depend on the
-  /// position there, the time and the state.
+  /// A random generator for a command. For a logged command it is the same on all replicas: its
+  /// seed depends on the log position, the log time and the state.
   mutating func makeRandom(for call: borrowing Invocation) -> SharedRandom {
     SharedRandom(
       seed: table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15 ^ UInt64(bitPattern: call.time) << 20
@@ -162,7 +164,8 @@ extension Shard {
   }
 }
 
-/// A source of random numbers (SplitMix64) that its seed decides.
+/// A seeded SplitMix64 generator. Its sequence affects the replicated state, so it must never
+/// change.
 struct SharedRandom {
   private var state: UInt64
 
@@ -188,7 +191,7 @@ struct SharedRandom {
   ///
   /// - Complexity: O(*count*).
   mutating func different(_ count: Int, below bound: Int) -> [Int] {
-    // The first steps of a shuffle of all numbers, which remembers only what it moved.
+    // A partial Fisher-Yates shuffle that stores only the moved positions.
     var moved: [Int: Int] = [:]
     var numbers: [Int] = []
     numbers.reserveCapacity(count)

@@ -1,6 +1,6 @@
 internal import CCycladesTable
 
-/// What the value of a key is. The number is kept with the value, in snapshots too: never changed.
+/// The type of a value. The raw values are stored in snapshots, and must never change.
 struct ValueKind: Equatable {
   let rawValue: UInt8
 
@@ -11,7 +11,7 @@ struct ValueKind: Equatable {
   static let sortedSet = ValueKind(rawValue: 0x84)
   static let stream = ValueKind(rawValue: 0x85)
 
-  /// Set once a value has outgrown what Redis keeps in its compact encodings; see OBJECT ENCODING.
+  /// Set once a value has outgrown Redis' compact encodings; see OBJECT ENCODING.
   static let largeBit: UInt8 = 0x40
 
   /// The kind, whatever its size.
@@ -19,7 +19,7 @@ struct ValueKind: Equatable {
 
   private init(rawValue: UInt8) { self.rawValue = rawValue }
 
-  /// What TYPE answers.
+  /// The name that TYPE returns.
   var name: StaticString {
     switch self {
     case .hash: "hash"
@@ -31,11 +31,10 @@ struct ValueKind: Equatable {
     }
   }
 
-  /// Whether it is one of the kinds there are.
+  /// Whether it is a valid type.
   var isKnown: Bool { [.string, .hash, .list, .set, .sortedSet, .stream].contains(self) }
 
-  /// How the trees that such a value consists of are ordered. A sorted set has a second tree, which
-  /// is sorted by score.
+  /// The order of each tree of such a value. A sorted set has a second tree, sorted by score.
   fileprivate var orders: [UInt8] {
     let sorted = UInt8(CYC_TREE_SORTED.rawValue)
     switch self {
@@ -47,19 +46,20 @@ struct ValueKind: Equatable {
     }
   }
 
-  /// The bytes that stand before a member in its key: none in a list and in a stream.
+  /// The length of the hash that precedes a member in its tree key; 0 in lists and streams.
   fileprivate var headByteCount: Int { self == .list || self == .stream ? 0 : 4 }
 }
 
-/// The items of a collection, as they lie in the table.
+/// A read-only view of a collection in the table.
 ///
-/// Hashes, sets and sorted sets are in the order of their members' hashes, which is the same
-/// everywhere; lists in their own; the parts of a stream in that of ``StreamKey``, which are its members here.
+/// Hashes, sets and sorted sets are ordered by the hashes of their members, which is the same on
+/// all replicas. Lists keep their own order. The members of a stream are its ``StreamKey``s, in
+/// byte order.
 @safe struct Collection: ~Escapable {
   private let trees: UnsafePointer<cyc_tree>
   private let head: Int
 
-  /// The trees of an entry that has some.
+  /// Views an entry, which must hold a collection.
   @_lifetime(copy entry)
   init(_ entry: borrowing Table.Entry) {
     unsafe trees = entry.value.withUnsafeBytes {
@@ -70,7 +70,7 @@ struct ValueKind: Equatable {
 
   var count: Int { Int(unsafe trees.pointee.count) }
 
-  /// The place of a member, or where it would be.
+  /// The rank of a member, or the rank at which it would be inserted.
   func find(_ member: RawSpan) -> (rank: Int, isThere: Bool) {
     unsafe member.withTreeBytes { bytes, length in
       var key = unsafe treeKey(bytes, length, isHashed: head > 0)
@@ -92,7 +92,7 @@ struct ValueKind: Equatable {
     return Int(unsafe cyc_tree_find(trees, &key).rank)
   }
 
-  /// Where a scan is when it has reached the member at a rank.
+  /// The scan cursor of the member at a rank: its hash.
   func position(of rank: Int) -> UInt32 {
     let item = unsafe cyc_tree_at(trees, UInt64(rank))
     return unsafe UInt32(bigEndian: UnsafeRawPointer(item.key!).loadUnaligned(as: UInt32.self))
@@ -115,8 +115,8 @@ struct ValueKind: Equatable {
       RawSpan(_unsafeStart: item.value, byteCount: Int(item.value_length)), copying: self)
   }
 
-  /// Packed items from a rank on, as ``CollectionEdit/append(run:isScored:)`` takes them: as many as
-  /// lie together in `byteCount` bytes, but at least one.
+  /// Packed items from a rank on, for ``CollectionEdit/append(run:isScored:)``: as many contiguous
+  /// ones as fit into `byteCount` bytes, but at least one.
   @_lifetime(copy self)
   func run(from rank: Int, byteCount: Int) -> Run {
     var count: UInt32 = 0
@@ -128,7 +128,7 @@ struct ValueKind: Equatable {
       copying: self)
   }
 
-  /// Packed items, and how many.
+  /// Packed items and their number.
   struct Run: ~Escapable {
     let bytes: RawSpan
     let count: Int
@@ -162,7 +162,7 @@ struct ValueKind: Equatable {
   }
 }
 
-/// The members of a sorted set by score, and members of equal score by their bytes.
+/// The score order of a sorted set, with ties in byte order.
 extension Collection {
   private var ordered: UnsafePointer<cyc_tree> { unsafe trees + 1 }
 
@@ -172,7 +172,7 @@ extension Collection {
     return isThere ? value(rank).double : nil
   }
 
-  /// How many members come before one with that score, or with that score and those bytes.
+  /// The number of members before a score, or before a score and member.
   func rank(of score: Double, _ member: RawSpan? = nil) -> Int {
     func rank(_ bytes: UnsafePointer<UInt8>?, _ length: UInt32) -> Int {
       var key = unsafe cyc_tree_score_key(score, bytes, length)
@@ -182,7 +182,7 @@ extension Collection {
     return unsafe member.withTreeBytes { unsafe rank($0, $1) }
   }
 
-  /// The member at a place in the order of scores.
+  /// The member at a rank in score order.
   @_lifetime(copy self)
   func orderedMember(_ rank: Int) -> RawSpan {
     let item = unsafe cyc_tree_at(ordered, UInt64(rank))
@@ -190,12 +190,13 @@ extension Collection {
       RawSpan(_unsafeStart: item.key + 8, byteCount: Int(item.key_length) - 8), copying: self)
   }
 
-  /// The score at a place in the order of scores.
+  /// The score at a rank in score order.
   func orderedScore(_ rank: Int) -> Double {
     unsafe cyc_tree_score_of(cyc_tree_at(ordered, UInt64(rank)).key)
   }
 
-  /// Visits members in the order of scores, or from the last rank to the first, until the visitor returns false.
+  /// Visits members in the order of scores, or from the last rank to the first, until the visitor
+  /// returns false.
   func forEachOrdered(
     _ ranks: Range<Int>, isReversed: Bool = false, _ visit: (RawSpan, Double) -> Bool
   ) {
@@ -216,9 +217,9 @@ extension Collection {
   }
 }
 
-/// A collection that is being changed. No other access to the table is possible meanwhile.
+/// Mutable access to a collection, which excludes any other access to the table.
 ///
-/// Bytes that are put in must not come from the same collection.
+/// Inserted bytes must not come from the same collection.
 @safe struct CollectionEdit: ~Copyable, ~Escapable {
   let table: OpaquePointer
   let trees: UnsafeMutablePointer<cyc_tree>
@@ -233,10 +234,10 @@ extension Collection {
 
   private var isHashed: Bool { unsafe UInt32(trees.pointee.order) != CYC_TREE_KEYED.rawValue }
 
-  /// Says that the value has outgrown Redis' compact encoding.
+  /// Marks the value as having outgrown Redis' compact encoding.
   func markLarge() { unsafe cyc_table_mark(table, ValueKind.largeBit) }
 
-  /// Puts a member and its value in, or gives a member that is there another value.
+  /// Inserts a member with its value, or replaces the value.
   ///
   /// - Returns: whether the member is new.
   func put(_ member: RawSpan, _ value: RawSpan) -> Bool {
@@ -254,7 +255,7 @@ extension Collection {
     }
   }
 
-  /// Puts a member in whose value is a number, as `score(of:)` reads it.
+  /// Inserts a member whose value is a number, as `score(of:)` reads it.
   func put(_ member: RawSpan, _ number: Double) -> Bool {
     unsafe withUnsafeBytes(of: number.bitPattern.littleEndian) {
       put(member, unsafe RawSpan(_unsafeBytes: $0))
@@ -298,7 +299,7 @@ extension Collection {
     unsafe cyc_tree_remove(trees, UInt64(rank), cyc_table_waste(table))
   }
 
-  /// Adds an element to a list, in front of the one at `rank`.
+  /// Adds an element to a list, before the one at `rank`.
   func insert(_ element: RawSpan, at rank: Int) {
     unsafe element.withTreeBytes { bytes, length in
       var key = unsafe cyc_tree_key()
@@ -308,7 +309,7 @@ extension Collection {
     }
   }
 
-  /// Puts an element in the place of the one at a rank of a list.
+  /// Replaces the element at a rank of a list.
   func replace(at rank: Int, with element: RawSpan) {
     unsafe element.withTreeBytes { bytes, length in
       var key = unsafe cyc_tree_key()
@@ -318,8 +319,8 @@ extension Collection {
     }
   }
 
-  /// Gives a member of a sorted set a score. Minus zero is kept as zero: in Redis it is so up to 128 members
-  /// of up to 64 bytes, and beyond that shown as it came.
+  /// Sets the score of a sorted set's member. Negative zero is stored as zero. Redis does the same
+  /// in its compact encoding (up to 128 members of 64 bytes), and keeps the sign beyond that.
   ///
   /// - Returns: whether the member is new.
   func setScore(_ member: RawSpan, _ score: Double) -> Bool {
@@ -366,7 +367,7 @@ extension Collection {
     }
   }
 
-  /// Removes the member at a place in the order of scores.
+  /// Removes the member at a rank in score order.
   func removeOrdered(at rank: Int) {
     let item = unsafe cyc_tree_at(trees + 1, UInt64(rank))
     var key = unsafe cyc_tree_member_key(item.key + 8, item.key_length - 8)
@@ -414,10 +415,11 @@ extension Collection {
 }
 
 extension Table {
-  /// Changes the collection of a key, which must be missing or of that kind. A collection that ends
+  /// Edits the collection of a key, which must be missing or have this type. A collection that ends
   /// up empty is removed with its key.
   ///
-  /// - Returns: what `change` does; `nil`, without a call, when the key is missing and not made.
+  /// - Returns: the result of `change`; `nil`, without calling it, if the key is missing and
+  ///   `creates` is false.
   mutating func edit<R>(
     _ key: RawSpan, _ kind: ValueKind, creates: Bool, _ change: (borrowing CollectionEdit) -> R
   ) -> R? {
@@ -435,7 +437,7 @@ extension Table {
   }
 }
 
-/// The key under which a tree has a member.
+/// The tree key of a member.
 private func treeKey(
   _ bytes: UnsafePointer<UInt8>?, _ length: UInt32, isHashed: Bool
 ) -> cyc_tree_key {

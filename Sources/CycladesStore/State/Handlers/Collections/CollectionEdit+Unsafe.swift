@@ -2,10 +2,10 @@ internal import CCycladesTable
 
 /// Removal of many items at once.
 ///
-/// To take a million items out one by one halts a shard for seconds. Where most of them go, those that stay are
-/// put into a new tree, and the old one goes as a whole, as that of a key that is removed does.
+/// Removing a million items one by one would stall a shard for seconds. If most items go, the rest
+/// are copied into a new tree, and the old one is freed lazily, like that of a deleted key.
 extension CollectionEdit {
-  /// Leaves a list the elements in a range of ranks.
+  /// Trims a list to a range of ranks.
   func keep(_ ranks: Range<Int>) {
     if isMost(count - ranks.count) { return rebuild(keeping: CollectionOfOne(ranks)) }
     while count > ranks.upperBound { remove(at: count - 1) }
@@ -15,7 +15,7 @@ extension CollectionEdit {
   /// Removes the items of a list, hash or set at some ranks, which are in ascending order.
   func remove(at ranks: some BidirectionalCollection<Int>) {
     guard isMost(ranks.count) else {
-      // From the right, so that ranks not yet removed stay what they are.
+      // Backwards, so that the remaining ranks stay valid.
       for rank in ranks.reversed() { remove(at: rank) }
       return
     }
@@ -28,7 +28,7 @@ extension CollectionEdit {
     rebuild(keeping: kept)
   }
 
-  /// Removes the members at places in the order of scores.
+  /// Removes a range of ranks in score order.
   func removeOrdered(at ranks: Range<Int>) {
     guard isMost(ranks.count) else {
       for rank in ranks.reversed() { removeOrdered(at: rank) }
@@ -43,7 +43,7 @@ extension CollectionEdit {
     }
   }
 
-  /// Whether so many items are worth a new tree for the others.
+  /// Whether removing so many items makes it cheaper to rebuild the tree.
   private func isMost(_ removed: Int) -> Bool { removed > 16 && removed > count / 2 }
 
   private func rebuild(keeping ranges: some Sequence<Range<Int>>) {
@@ -55,7 +55,7 @@ extension CollectionEdit {
     }
   }
 
-  /// Empties a tree, and shows items that it had, by ranges of their ranks.
+  /// Empties a tree, and visits its former items in some ranges of ranks.
   private func take(
     _ ranges: some Sequence<Range<Int>>, of tree: UnsafeMutablePointer<cyc_tree>,
     _ visit: (cyc_tree_item) -> Void

@@ -2,16 +2,16 @@ internal import CycladesReplication
 
 /// Hashes.
 extension Shard {
-  /// Puts fields and their values, which follow an argument in turn, into a hash.
+  /// Stores the field-value pairs of a call in a hash.
   ///
-  /// - Returns: how many fields are new; `nil` after an error, which is then answered.
+  /// - Returns: how many fields are new; `nil` after replying with an error.
   private mutating func putFields(_ call: borrowing Invocation, _ reply: inout Reply) -> Int64? {
     guard call.count % 2 == 1 else {
       reply.appendWrongArity(call.command)
       return nil
     }
     guard admits(call[0], .hash, &reply) else { return nil }
-    // A field and its value lie together, and go together where the key goes.
+    // A field and its value are stored and migrated as one element.
     for index in stride(from: 1, to: call.count, by: 2)
     where !admits(elementLength: call[index].byteCount + call[index + 1].byteCount, &reply) {
       return nil
@@ -155,7 +155,7 @@ extension Shard {
   }
 
   mutating func hashIncrementByFloat(_ call: borrowing Invocation, _ reply: inout Reply) {
-    // The increment is looked at before the hash, and by itself.
+    // The increment is validated on its own, before the key's type.
     let zero = [UInt8(ascii: "0")]
     switch addDecimals(zero.rawSpan, call[2]) {
     case .success: break
@@ -181,7 +181,7 @@ extension Shard {
     }
   }
 
-  /// Gives the field that a call names a value.
+  /// Sets the field that a call names.
   private mutating func putField(_ call: borrowing Invocation, _ value: RawSpan) {
     _ = table.edit(call[0], .hash, creates: true) { edit in
       _ = edit.put(call[1], value)
@@ -213,7 +213,7 @@ extension Shard {
     }
   }
 
-  /// Appends random items: different ones for a positive count, any for a negative.
+  /// Appends random items: distinct ones for a positive count, with repetition for a negative one.
   mutating func appendRandom(
     _ call: borrowing Invocation, _ kind: ValueKind, _ count: Int64, _ reply: inout Reply,
     item: (borrowing Collection, Int, inout Reply) -> Void, head: (Int, inout Reply) -> Void

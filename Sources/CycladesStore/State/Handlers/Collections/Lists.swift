@@ -33,8 +33,8 @@ extension Shard {
     reply.appendInteger(length ?? 0)
   }
 
-  /// Takes elements from an end of a list that is there and has so many, and appends them. They stay when
-  /// the reply has no room for them.
+  /// Pops elements from an end of a list, which must have that many, and appends them. They stay in
+  /// the list if the reply has no room for them.
   private mutating func take(_ key: RawSpan, _ count: Int, _ end: ListEnd, _ reply: inout Reply) {
     if let entry = table.find(key) {
       let elements = Collection(entry)
@@ -158,7 +158,7 @@ extension Shard {
     reply.appendOK()
   }
 
-  /// The ranks of elements that equal one, at most `limit` of them, from either end.
+  /// The ranks of at most `limit` elements that equal `element`, searching from either end.
   private func matches(
     _ key: RawSpan, _ element: RawSpan, fromRight: Bool, limit: Int, scanned: Int = .max
   ) -> [Int] {
@@ -296,7 +296,8 @@ extension Shard {
     return elements.member(end == .left ? 0 : elements.count - 1).array
   }
 
-  /// Moves an element from an end of the first list to an end of the second, if there is room to answer it.
+  /// Moves an element from an end of the first list to an end of the second, if it fits into the
+  /// reply.
   private mutating func move(
     _ call: borrowing Invocation, _ from: ListEnd, _ to: ListEnd, _ reply: inout Reply
   ) {
@@ -323,8 +324,8 @@ extension Shard {
     noteReady(call[1])
   }
 
-  /// BLPOP and BRPOP: pops from the first list that is there. What is not there is waited for by the
-  /// server.
+  /// BLPOP and BRPOP: pops from the first list that exists. If none does, the server blocks the
+  /// client.
   mutating func popFirst(_ call: borrowing Invocation, _ end: ListEnd, _ reply: inout Reply) {
     guard call.hasTimeout(at: call.count - 1, &reply) else { return }
     for index in 0..<call.count - 1 {
@@ -345,7 +346,7 @@ extension Shard {
     popMany(call, from: 1, &reply)
   }
 
-  /// LMPOP, whose arguments begin at `first`, behind a timeout if that is not 0.
+  /// LMPOP and BLMPOP. `first` is the position of `numkeys`: 1 if a timeout precedes it.
   private mutating func popMany(
     _ call: borrowing Invocation, from first: Int, _ reply: inout Reply
   ) {
@@ -382,7 +383,7 @@ struct PopOptions {
     }
   }
 
-  /// What COUNT says; 1 without it, `nil` after an error, which is then answered.
+  /// Parses COUNT, which defaults to 1; `nil` after replying with an error.
   func count(_ call: borrowing Invocation, _ reply: inout Reply) -> Int? {
     var count: Int?
     var index = whereIndex + 1
@@ -403,14 +404,14 @@ struct PopOptions {
 }
 
 extension Invocation {
-  /// Whether an argument is a timeout in seconds; answers when it is none.
+  /// Whether an argument is a valid timeout in seconds; replies with an error if not.
   func hasTimeout(at index: Int, _ reply: inout Reply) -> Bool {
     let zero = [UInt8(ascii: "0")]
     if case .failure(.notFloat) = addDecimals(zero.rawSpan, self[index]) {
       reply.appendError("ERR timeout is not a float or out of range")
       return false
     }
-    // Redis counts milliseconds in 64 bits, and takes what does not fit for negative.
+    // Redis converts to 64-bit milliseconds, and treats an overflow as negative.
     let seconds = self[index].parsedDouble(.lenient) ?? -1
     guard seconds >= 0, seconds < Double(Int64.max) / 1000 else {
       reply.appendError("ERR timeout is negative")

@@ -6,7 +6,7 @@ struct MemberBuffer {
   private var ends: [Int] = []
 
   var count: Int { ends.count }
-  /// What they take as items, about.
+  /// Their approximate size as items.
   var byteCount: Int { bytes.count + 8 * ends.count }
 
   mutating func append(_ member: RawSpan) {
@@ -22,7 +22,7 @@ struct MemberBuffer {
 
 /// Sets.
 extension Shard {
-  /// Whether members are all integers, as Redis would store them in its most compact set.
+  /// Whether the set would still be an intset in Redis, given that it has this member.
   private static func isCompact(_ edit: borrowing CollectionEdit, _ member: RawSpan) -> Bool {
     member.integer != nil && edit.count <= CompactLimits.integers
   }
@@ -156,11 +156,11 @@ extension Shard {
 
 // MARK: - Algebra
 
-/// How several sets become one.
+/// How sets are combined.
 enum SetOperation {
   case union, intersection, difference
 
-  /// What is told of a key at which the result was stored.
+  /// The keyspace event for the destination key.
   fileprivate var storeEvent: StaticString {
     switch self {
     case .union: "sunionstore"
@@ -219,7 +219,7 @@ extension Shard {
     countMembers(call, keys, limit, &reply)
   }
 
-  /// Answers how many members all keys have; not more than a limit, if that is not 0.
+  /// Replies with the size of the intersection, capped at `limit` unless that is 0.
   func countMembers(
     _ call: borrowing Invocation, _ keys: Range<Int>, _ limit: Int, _ reply: inout Reply
   ) {
@@ -251,7 +251,7 @@ extension Shard {
         for (number, index) in sets.enumerated() {
           var goesOn = true
           forEach(call[index]) { member, _ in
-            // To look into a few sets is quicker than to build another one.
+            // Probing a few sets is faster than building another one.
             let isNew =
               sets.count > 4
               ? seen.add(member) : !sets[..<number].contains { contains(member, in: call[$0]) }
@@ -279,22 +279,23 @@ extension Shard {
     members.forEach(0..<members.count, visit)
   }
 
-  /// Those of the keys that are there, each once. A command may have a million others, which are not to
-  /// be looked at for every member.
+  /// The keys that exist, without duplicates. A command may name a million others, which must not
+  /// be probed for every member.
   func distinctKeys(_ call: borrowing Invocation, _ keys: Range<Int>) -> [Int] {
     var known: Set<[UInt8]> = []
     return keys.filter { table.contains(call[$0]) && known.insert(call[$0].array).inserted }
   }
 
-  /// Visits the members of the first key that no other has, and their values, until the visitor returns
-  /// false.
+  /// Visits the members of the first key that no other has, and their values, until the visitor
+  /// returns false.
   func forEachDifferent(
     _ call: borrowing Invocation, _ keys: Range<Int>, _ visit: (RawSpan, RawSpan) -> Bool
   ) {
     let first = call[keys.lowerBound]
     let others = distinctKeys(call, keys.dropFirst())
     let size = count(of: first)
-    // Looks members up in the others, or those of the others in the first: whichever are fewer.
+    // Probe the other sets for each member of the first, or the reverse: whichever takes fewer
+    // lookups.
     if size * others.count <= others.reduce(size, { $0 + count(of: call[$1]) }) {
       return forEach(first) { member, value in
         others.contains { contains(member, in: call[$0]) } || visit(member, value)
@@ -311,7 +312,7 @@ extension Shard {
     }
   }
 
-  /// Calls `body` with a collection that is in no table, and gone afterwards.
+  /// Calls `body` with a temporary collection.
   func withTemporary(_ kind: ValueKind, _ body: (borrowing CollectionEdit) -> Void) {
     var table = Table(seed: 0)
     _ = table.edit([0].rawSpan, kind, creates: true, body)
@@ -319,7 +320,7 @@ extension Shard {
 }
 
 extension Invocation {
-  /// The arguments of SINTERCARD: which are keys, and LIMIT, 0 for none.
+  /// Parses SINTERCARD: the positions of the keys, and LIMIT, which is 0 for none.
   func cardinalityArguments(_ reply: inout Reply) -> (keys: Range<Int>, limit: Int)? {
     guard let count = keyCount(at: 0, &reply) else { return nil }
     guard count <= self.count - 1 else {
@@ -330,8 +331,8 @@ extension Invocation {
     return (1..<1 + count, limit)
   }
 
-  /// What LIMIT says among the options from an argument on, of which there are no others; 0 without
-  /// it, `nil` after an error, which is then answered.
+  /// Parses the options from `start` on, of which LIMIT is the only one. Returns 0 without it, and
+  /// `nil` after replying with an error.
   func limit(from start: Int, _ reply: inout Reply) -> Int? {
     var limit = 0
     var index = start

@@ -1,6 +1,6 @@
 internal import CycladesReplication
 
-/// How the scores of a member that several sorted sets hold become one.
+/// The AGGREGATE option: how the scores of a member in several sets are combined.
 private enum Aggregate {
   case sum, min, max
 
@@ -22,7 +22,7 @@ private struct Combination {
   private(set) var aggregate = Aggregate.sum
   private(set) var withScores = false
 
-  /// Reads the options behind the keys; `nil` after an error, which is then answered.
+  /// Reads the options after the keys; `nil` after replying with an error.
   init?(
     _ call: borrowing Invocation, _ arguments: Range<Int>, _ operation: SetOperation,
     stores: Bool, _ reply: inout Reply
@@ -63,7 +63,8 @@ private struct Combination {
     }
   }
 
-  /// Puts smaller collections first, as Redis does, since the order of additions is seen in sums.
+  /// Puts smaller collections first, as Redis does: the order of floating-point additions affects
+  /// the sums.
   mutating func sortBySize(_ size: (Int) -> Int) {
     guard operation != .difference else { return }
     keys = keys.enumerated().sorted { a, b in
@@ -133,7 +134,7 @@ extension Shard {
         return true
       }
     case .union where keys.count > 1:
-      // Where members are in the result: so each is looked up once for every set that has it.
+      // Maps each member to its index in the result, so it takes one lookup per set that has it.
       withTemporary(.hash) { places in
         for key in keys {
           forEachScored(call[key.argument]) { member, score in
@@ -162,8 +163,8 @@ extension Shard {
     return result
   }
 
-  /// The keys behind their number at an argument, which must hold members or be missing; answers when
-  /// it is otherwise. Redis looks at them before it reads the options.
+  /// The keys after a `numkeys` argument, each of which must be a set, a sorted set or missing;
+  /// replies with an error otherwise. Redis checks them before it parses the options.
   private func scoredKeys(
     _ call: borrowing Invocation, at index: Int, _ reply: inout Reply
   ) -> Range<Int>? {
@@ -172,7 +173,7 @@ extension Shard {
     return keys
   }
 
-  /// Whether a key is missing or holds members, with scores or without; answers when it does not.
+  /// Whether a key is a set, a sorted set or missing; replies with WRONGTYPE if not.
   private func admitsScored(_ key: RawSpan, _ reply: inout Reply) -> Bool {
     guard let entry = table.find(key) else { return true }
     let kind = ValueKind(stored: entry.kind)
@@ -199,7 +200,7 @@ extension Shard {
 }
 
 extension Invocation {
-  /// The keys behind their number at an argument; answers when that is no number of keys.
+  /// The keys after a `numkeys` argument; replies with an error if that is invalid.
   fileprivate func scoredKeys(at index: Int, _ reply: inout Reply) -> Range<Int>? {
     guard let count = self[index].integer else {
       reply.appendNotInteger()

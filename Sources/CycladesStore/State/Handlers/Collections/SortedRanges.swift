@@ -1,10 +1,10 @@
 internal import CycladesReplication
 
-/// What a range of a sorted set is taken by.
+/// How a range of a sorted set is specified.
 enum RangeForm {
   case rank, score, bytes
 
-  /// What is told of a key from which the range was removed.
+  /// The keyspace event for removing such a range.
   fileprivate var removalEvent: StaticString {
     switch self {
     case .rank: "zremrangebyrank"
@@ -14,13 +14,13 @@ enum RangeForm {
   }
 }
 
-/// A part of a sorted set, as ranks in the order of scores.
+/// The bounds of a range of a sorted set.
 private enum RangeBounds {
   case ranks(Int64, Int64)
   case scores(ScoreBound, ScoreBound)
   case bytes(ByteBound, ByteBound)
 
-  /// Reads the bounds from two arguments; `nil` after an error, which is then answered.
+  /// Reads the bounds from two arguments; `nil` after replying with an error.
   init?(
     _ call: borrowing Invocation, _ form: RangeForm, _ low: Int, _ high: Int, _ reply: inout Reply
   ) {
@@ -77,13 +77,13 @@ private struct ScoreBound {
 
   /// How many members come before the bound.
   func rank(in members: borrowing Collection, isUpper: Bool) -> Int {
-    // An included upper end and an excluded lower one come behind the members of that score.
+    // An inclusive upper bound and an exclusive lower bound lie after the members with that score.
     guard isUpper != isExcluded else { return members.rank(of: value) }
     return value == .infinity ? members.count : members.rank(of: value.nextUp)
   }
 }
 
-/// An end of a range of members of equal score.
+/// An end of a lexicographic range.
 private struct ByteBound {
   private enum Place { case first, last, at([UInt8], isExcluded: Bool) }
   private let place: Place
@@ -125,8 +125,8 @@ private struct RangeRequest {
   var limit: Int64?
   let bounds: RangeBounds
 
-  /// Reads bounds at two arguments from `start` on and the options behind; `nil` after an error,
-  /// which is then answered.
+  /// Reads bounds at two arguments from `start` on and the options after; `nil` after replying with
+  /// an error.
   init?(
     _ call: borrowing Invocation, at start: Int, _ form: RangeForm?, isReversed: Bool?,
     stores: Bool, _ reply: inout Reply
@@ -232,7 +232,7 @@ extension Shard {
     store(result, at: call[0], "zrangestore", &reply)
   }
 
-  /// What ZRANGESTORE is to store, in bytes.
+  /// The cost of ZRANGESTORE, in bytes.
   func rangeReach(_ call: borrowing Invocation) -> Int {
     var reply = Reply()
     guard let entry = table.find(call[1]), ValueKind(stored: entry.kind) == .sortedSet,
@@ -268,12 +268,12 @@ extension Shard {
     reply.appendInteger(Int64(ranks.count))
   }
 
-  /// Replaces what a key holds by a sorted set, which is told as `event`; by nothing when there are no members.
-  /// Answers how many there are.
+  /// Replaces a key with a sorted set and records `event`, or deletes the key if there are no
+  /// members. Replies with the number of members.
   mutating func store(
     _ result: ScoredBuffer, at key: RawSpan, _ event: StaticString, _ reply: inout Reply
   ) {
-    // Each member is there twice: by its name, and by its score.
+    // Each member is stored twice: by name and by score.
     guard admits(size: 2 * result.members.byteCount, at: key, &reply) else { return }
     reply.appendInteger(Int64(result.count))
     let wasThere = table.remove(key)
@@ -305,7 +305,7 @@ struct ScoredBuffer {
     scores.append(score)
   }
 
-  /// The places of members in the order of scores, and of bytes among equal scores.
+  /// The indices of the members in score order, with ties in byte order.
   var order: [Int] {
     (0..<count).sorted { a, b in
       if scores[a] != scores[b] { return scores[a] < scores[b] }
@@ -315,7 +315,7 @@ struct ScoredBuffer {
 }
 
 extension RawSpan {
-  /// Negative, zero or positive as the bytes come before, equal or come behind others.
+  /// Compares bytes lexicographically, like `memcmp`.
   func order(to other: RawSpan) -> Int {
     for index in 0..<min(byteCount, other.byteCount) {
       let (a, b) = (byte(index), other.byte(index))

@@ -10,9 +10,9 @@ private struct AddOptions {
   var ifLess = false
   var countsChanged = false
   var increments: Bool
-  /// The first argument behind the options.
+  /// The first argument after the options.
   var first = 1
-  /// The arguments to a member, which is the last of them.
+  /// The number of arguments per member, of which the member itself is the last.
   var width: Int { hasPlaces ? 3 : 2 }
 
   init(_ call: borrowing Invocation, increments: Bool, hasPlaces: Bool) {
@@ -40,7 +40,7 @@ private struct AddOptions {
     }
   }
 
-  /// Why the options and the number of arguments do not go together.
+  /// The error if the options conflict with each other or with the number of arguments.
   func refusal(argumentCount: Int) -> StaticString? {
     let rest = argumentCount - first
     if rest % width != 0 || rest <= 0 || hasPlaces && ifMissing && ifPresent {
@@ -122,7 +122,7 @@ extension Shard {
     }
   }
 
-  /// Why an increment would leave no score.
+  /// The error if an increment would produce NaN.
   private func incrementRefusal(
     _ call: borrowing Invocation, _ options: AddOptions, _ amount: Double
   ) -> StaticString? {
@@ -224,8 +224,8 @@ extension Shard {
     take(call[0], taken, isMax: isMax, isNested: isNested, call, &reply)
   }
 
-  /// Takes members from an end of a sorted set that has so many, and appends them. They stay when the reply
-  /// has no room for them.
+  /// Pops members from an end of a sorted set, which must have that many, and appends them. They
+  /// stay in the set if the reply has no room for them.
   private mutating func take(
     _ key: RawSpan, _ count: Int, isMax: Bool, isNested: Bool, _ call: borrowing Invocation,
     _ reply: inout Reply
@@ -246,8 +246,8 @@ extension Shard {
     noteTaken(.sortedSet, isMax ? "zpopmax" : "zpopmin", key)
   }
 
-  /// BZPOPMIN and BZPOPMAX: pops from the first sorted set that is there. What is not there is
-  /// waited for by the server.
+  /// BZPOPMIN and BZPOPMAX: pops from the first sorted set that exists. If none does, the server
+  /// blocks the client.
   mutating func sortedPopFirst(_ call: borrowing Invocation, isMax: Bool, _ reply: inout Reply) {
     guard call.hasTimeout(at: call.count - 1, &reply) else { return }
     for index in 0..<call.count - 1 {
@@ -268,7 +268,7 @@ extension Shard {
     sortedPopMany(call, from: 1, &reply)
   }
 
-  /// ZMPOP, whose arguments begin at `first`, behind a timeout if that is not 0.
+  /// ZMPOP and BZMPOP. `first` is the position of `numkeys`: 1 if a timeout precedes it.
   private mutating func sortedPopMany(
     _ call: borrowing Invocation, from first: Int, _ reply: inout Reply
   ) {

@@ -1,33 +1,33 @@
 internal import CycladesReplication
 
-/// Where a command says what to look around, and how far.
+/// How a command specifies the center and the size of its search.
 enum SearchForm {
-  /// Behind words, as in GEOSEARCH.
+  /// By keywords, as in GEOSEARCH.
   case words
-  /// In the arguments behind the key, which begin with a longitude and latitude, or with a member.
+  /// By the arguments after the key, which begin with a longitude and latitude, or with a member.
   case position, member
 }
 
-/// What GEOSEARCH and its like ask for.
+/// The parsed arguments of GEOSEARCH and the GEORADIUS family.
 private struct SearchRequest {
-  /// Whether it looks around a position or a member, and where that is: nowhere when there is no key.
+  /// How the center was given, and where it is. `middle` is `nil` for a member of a missing key.
   private var center: SearchForm?
   private var middle: Place?
   private var shape: SearchArea.Shape?
-  /// The metres of the unit in which distances are answered.
+  /// The unit of distances in the reply, in metres.
   private(set) var unit = 1.0
   private(set) var withDistance = false
   private(set) var withScore = false
   private(set) var withPosition = false
   private var isDescending: Bool?
   private var count: Int?
-  /// Whether any members will do when there are more than `count`, and not only the nearest ones.
+  /// The ANY option: any `count` matches will do, not only the nearest.
   private var takesAny = false
-  /// Which argument is the key to store at.
+  /// The position of the destination key.
   private(set) var target: Int?
   private(set) var storesDistance = false
 
-  /// Reads the arguments behind the key; `nil` after an error, which is then answered.
+  /// Reads the arguments after the key; `nil` after replying with an error.
   init?(
     _ call: borrowing Invocation, _ form: SearchForm, key: Int, in shard: borrowing Shard,
     _ reply: inout Reply
@@ -43,7 +43,7 @@ private struct SearchRequest {
       }
       index += 4
     case .member:
-      // Without a key Redis does not look at the radius.
+      // If the key is missing, Redis does not validate the radius.
       guard readMember(call, index, of: key, in: shard, &reply),
         middle == nil || readCircle(call, index + 1, &reply)
       else { return nil }
@@ -136,7 +136,7 @@ private struct SearchRequest {
     return middle != nil
   }
 
-  /// A number in an argument; answers when it is none.
+  /// Parses a size; replies with an error if it is not a number.
   private func size(
     _ name: String, _ call: borrowing Invocation, _ index: Int, _ reply: inout Reply
   ) -> Double? {
@@ -175,7 +175,7 @@ private struct SearchRequest {
     return true
   }
 
-  /// Why the options do not go together.
+  /// The error if the options conflict.
   private func refusal(_ command: Command, _ form: SearchForm) -> String? {
     if target != nil, withDistance || withScore || withPosition {
       let name = form == .words ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"
@@ -195,13 +195,13 @@ private struct SearchRequest {
 // MARK: - Searching
 
 extension SearchRequest {
-  /// A member that was found, by its place in the order of scores.
+  /// A member that was found, by its rank in score order.
   struct Match {
     let rank: Int
     let distance: Double
   }
 
-  /// How many members are near enough to be looked at.
+  /// The number of members in the cells that the search scans.
   func candidateCount(in members: borrowing Collection) -> Int {
     guard let middle, let shape else { return 0 }
     var count = 0
@@ -211,7 +211,7 @@ extension SearchRequest {
     return count
   }
 
-  /// The members asked for, in the order of the answer.
+  /// The matching members, in the order of the reply.
   func matches(in members: borrowing Collection) -> [Match] {
     guard let middle, let shape else { return [] }
     let area = SearchArea(middle: middle, shape: shape)
@@ -227,7 +227,8 @@ extension SearchRequest {
         }
         rank += 1
         if takesAny { return matches.count < most }
-        // So that a few nearest ones of millions take neither their memory nor their time to sort.
+        // Prune as we go, so that finding a few nearest among millions neither stores nor sorts
+        // them all.
         if matches.count / 2 > most { matches = nearest(matches) }
         return true
       }
@@ -235,8 +236,8 @@ extension SearchRequest {
     return isSorted ? nearest(matches) : matches
   }
 
-  /// The first of the matches as they are to be sorted. Among those at the same distance, which replicas have to
-  /// agree on, the order is that of scores.
+  /// Sorts the matches and keeps the first `count`. Equal distances are ordered by score, because
+  /// replicas must agree.
   private func nearest(_ matches: [Match]) -> [Match] {
     let isDescending = isDescending ?? false
     let sorted = matches.sorted { a, b in
@@ -247,12 +248,12 @@ extension SearchRequest {
   }
 }
 
-/// Searches in sorted sets of places.
+/// Geospatial searches.
 extension Shard {
-  /// What it takes to look at a place, in bytes that are gone through.
+  /// The cost of examining one point, in bytes scanned.
   private static let placeBytes = 128
 
-  /// What a search has to look at, in bytes.
+  /// The cost of a search, in bytes.
   func placesReach(_ call: borrowing Invocation) -> Int {
     let name = call.command.name
     let form: SearchForm =
@@ -265,7 +266,7 @@ extension Shard {
     return Self.placeBytes * request.candidateCount(in: Collection(entry))
   }
 
-  /// GEOSEARCH and GEORADIUS, and what stores their results.
+  /// GEOSEARCH, GEORADIUS and their variants that store the result.
   mutating func searchPlaces(
     _ call: borrowing Invocation, _ form: SearchForm, _ reply: inout Reply
   ) {

@@ -1,8 +1,8 @@
-/// A place on Earth, in degrees.
+/// A point on Earth, in degrees.
 ///
-/// Sorted sets keep places as scores: the bits of a place's column and row on a map of 2^26 by 2^26 cells, in
-/// turn. So places whose scores are near each other are, too. Like Redis, a place that was kept is the middle
-/// of its cell.
+/// A sorted set stores a point as a score: the interleaved bits of its column and row on a map of
+/// 2^26 by 2^26 cells (a geohash). Points with close scores are therefore close to each other. As
+/// in Redis, a stored point reads back as the center of its cell.
 struct Place {
   /// How far north and south the map goes.
   static let latitudeMax = 85.05112878
@@ -11,15 +11,15 @@ struct Place {
   let longitude: Double
   let latitude: Double
 
-  /// A place on the map; `nil` beyond it.
+  /// A point on the map; `nil` outside it.
   init?(longitude: Double, latitude: Double) {
     guard abs(longitude) <= 180, abs(latitude) <= Self.latitudeMax else { return nil }
     self.longitude = longitude
     self.latitude = latitude
   }
 
-  /// The place that a member's score stands for. Any sorted set may be asked for places, so any score stands for
-  /// one: for the same as in Redis on x86-64.
+  /// The point that a score stands for. Geo commands accept any sorted set, so every score must
+  /// decode, to the same point as in Redis on x86-64.
   init(score: Double) {
     let whole = score.rounded(.towardZero)
     let bits =
@@ -30,10 +30,10 @@ struct Place {
     latitude = min(max((area.south + area.north) / 2, -Self.latitudeMax), Self.latitudeMax)
   }
 
-  /// What a member at this place has as its score.
+  /// The score of a member at this point.
   var score: Double { Double(MapCell(self, depth: MapCell.depthMax).bits) }
 
-  /// The metres to another place, along the surface of a sphere.
+  /// The great-circle distance to another point, in metres.
   func distance(to other: Place) -> Double {
     let (a, b) = (radians(latitude), radians(other.latitude))
     let u = Trigonometry.sine((b - a) / 2)
@@ -42,18 +42,18 @@ struct Place {
     return 2 * Self.earthRadius * Trigonometry.arcsine(min(square.squareRoot(), 1))
   }
 
-  /// The metres to the latitude of another place.
+  /// The north-south distance to another point, in metres.
   func distance(toLatitudeOf other: Place) -> Double {
     Self.earthRadius * abs(radians(other.latitude) - radians(latitude))
   }
 
-  /// The degrees of latitude that are so many metres.
+  /// Converts metres to degrees of latitude.
   static func degrees(metres: Double) -> Double { metres / earthRadius / (.pi / 180) }
 
   private static let digits = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
 
-  /// The geohash that others use, whose map goes to the poles. It has digits of five bits; the last one would
-  /// need more than there are.
+  /// The standard geohash, whose map reaches the poles. Each digit has five bits; the last is
+  /// always 0, because 52 bits do not fill it.
   var geohash: [UInt8] {
     let bits = MapCell(self, depth: MapCell.depthMax, latitudeMax: 90).bits
     var text: [UInt8] = []
@@ -66,17 +66,18 @@ struct Place {
 
 func radians(_ degrees: Double) -> Double { degrees * (.pi / 180) }
 
-/// A cell of the map, of which each side was halved a number of times.
+/// A cell of the map, whose sides were halved `depth` times.
 struct MapCell: Equatable {
   /// How often sides are halved for a score.
   static let depthMax = 26
 
   private let depth: Int
-  /// Counted from the west and from the south. The outermost east and north are beyond the last column and row.
+  /// Counted from the west and from the south. The map's eastern and northern edges lie one beyond
+  /// the last column and row.
   private var column: UInt32
   private var row: UInt32
 
-  /// The cell in which a place is.
+  /// The cell that contains a point.
   init(_ place: Place, depth: Int, latitudeMax: Double = Place.latitudeMax) {
     let count = Double(1 << depth)
     self.depth = depth
@@ -91,7 +92,7 @@ struct MapCell: Equatable {
     row = Self.gathered(bits)
   }
 
-  /// The bits of column and row in turn, with one of the column first.
+  /// The interleaved bits of column and row, the column's first.
   var bits: UInt64 { Self.spread(column) << 1 | Self.spread(row) }
 
   /// The scores of members in the cell; the end is not one.
@@ -100,7 +101,7 @@ struct MapCell: Equatable {
     return Double(bits << shift)..<Double((bits + 1) << shift)
   }
 
-  /// The cell so many columns to the east and rows to the north, where the map begins anew at its ends.
+  /// The cell so many columns east and rows north, wrapping around at the edges.
   func moved(east: Int, north: Int) -> MapCell {
     func moved(_ number: UInt32, _ count: Int) -> UInt32 {
       count == 0 ? number : UInt32(truncatingIfNeeded: Int(number) + count) & (1 << depth - 1)
@@ -111,7 +112,7 @@ struct MapCell: Equatable {
     return cell
   }
 
-  /// Where the cell ends, in degrees.
+  /// The cell's bounds, in degrees.
   var area: (west: Double, east: Double, south: Double, north: Double) {
     func place(_ number: UInt32, _ most: Double) -> Double {
       -most + Double(number) / Double(1 << depth) * (2 * most)
@@ -129,7 +130,7 @@ struct MapCell: Equatable {
     return UInt32(bits)
   }
 
-  /// A number's bits with a zero in front of each.
+  /// A number's bits with a zero before each.
   private static func spread(_ number: UInt32) -> UInt64 {
     var bits = UInt64(number)
     for step in (0...4).reversed() { bits = (bits | bits << (1 << step)) & masks[step] }

@@ -1,6 +1,6 @@
 internal import CycladesReplication
 
-/// Places as members of sorted sets; GEOADD is a form of ZADD.
+/// GEOPOS, GEOHASH and GEODIST. GEOADD is a form of ZADD.
 extension Shard {
   mutating func positions(_ call: borrowing Invocation, _ reply: inout Reply) {
     forEachPlace(call, &reply) { place, reply in
@@ -18,7 +18,7 @@ extension Shard {
     }
   }
 
-  /// Answers an array with an element for every member given.
+  /// Replies with an array that has one element per member argument.
   private func forEachPlace(
     _ call: borrowing Invocation, _ reply: inout Reply,
     _ append: (Place?, inout Reply) -> Void
@@ -52,7 +52,7 @@ extension Shard {
 }
 
 extension Invocation {
-  /// The place in two arguments; answers when there is none.
+  /// Parses a longitude and a latitude; replies with an error if they are invalid.
   func place(at index: Int, _ reply: inout Reply) -> Place? {
     guard let longitude = self[index].parsedDouble(.strict),
       let latitude = self[index + 1].parsedDouble(.strict)
@@ -69,7 +69,7 @@ extension Invocation {
     return nil
   }
 
-  /// The metres of the unit in an argument; answers when it is none.
+  /// Parses a unit and returns it in metres; replies with an error if it is unknown.
   func unit(at index: Int, _ reply: inout Reply) -> Double? {
     if arguments.equals(index, "M") { return 1 }
     if arguments.equals(index, "KM") { return 1000 }

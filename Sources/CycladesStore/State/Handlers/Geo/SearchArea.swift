@@ -1,4 +1,4 @@
-/// A circle or a box around a place, in metres.
+/// A circle or a box around a point, in metres.
 struct SearchArea {
   enum Shape {
     case circle(radius: Double)
@@ -10,14 +10,14 @@ struct SearchArea {
   let middle: Place
   let shape: Shape
 
-  /// The metres to a place in the area; `nil` when it is not there.
+  /// The distance of a point from the center, in metres; `nil` if it is outside the area.
   func distance(to place: Place) -> Double? {
     switch shape {
     case .circle(let radius):
       let distance = middle.distance(to: place)
       return distance <= radius ? distance : nil
     case .box(let width, let height):
-      // Along the meridian, and along the parallel of the place.
+      // Measure along the meridian, and along the point's parallel.
       guard place.distance(toLatitudeOf: middle) <= height / 2,
         let across = Place(longitude: middle.longitude, latitude: place.latitude),
         place.distance(to: across) <= width / 2
@@ -26,11 +26,10 @@ struct SearchArea {
     }
   }
 
-  /// The cells of the map that have to be looked through: the one in the middle and its neighbours, with sides
-  /// that are about as long as the area's, each of them once.
+  /// The cells to scan: the center's and its neighbours, each once, at about the size of the area.
   ///
-  /// Their order decides in which one members come that nobody sorts, and which of them ANY takes, so it is
-  /// Redis', and so are the cells, which near the poles may leave out a corner of the area.
+  /// Their order determines the order of unsorted results, and which members ANY picks. So both the
+  /// order and the cells are Redis', although near the poles they may miss a corner of the area.
   var cells: [MapCell] {
     var depth = self.depth
     var cell = MapCell(middle, depth: depth)
@@ -76,13 +75,13 @@ struct SearchArea {
       size *= 2
       depth += 1
     }
-    // Towards the poles there are fewer metres to a cell.
+    // Cells are narrower towards the poles.
     let latitude = abs(middle.latitude)
     depth -= latitude > 80 ? 2 : latitude > 66 ? 1 : 0
     return min(max(depth, 1), MapCell.depthMax)
   }
 
-  /// Where the area ends, in degrees that may be beyond the map. It must be small enough for a depth above 1.
+  /// The bounding box, in degrees that may lie outside the map. Valid only for a depth above 1.
   private var bounds: (west: Double, east: Double, south: Double, north: Double) {
     var (width, height) = (0.0, 0.0)
     switch shape {

@@ -1,9 +1,10 @@
-/// Sine, cosine and arcsine to about the last bit, and the same ones on every machine.
+/// Sine, cosine and arcsine, accurate to about the last bit and identical on every machine.
 ///
-/// Each replica works out for itself what GEOSEARCHSTORE stores, and a C library's functions differ in the last
-/// bit from one version or processor to another. Here are only operations that IEEE 754 defines to the last bit.
+/// Each replica computes for itself what GEOSEARCHSTORE stores, and a C library's results differ in
+/// the last bit between versions and processors. These use only operations that IEEE 754 defines
+/// exactly.
 enum Trigonometry {
-  /// The sine of an angle in radians, of at most half a turn.
+  /// The sine of an angle from -π to π.
   static func sine(_ angle: Double) -> Double {
     let (quarter, rest) = split(angle)
     switch quarter {
@@ -14,7 +15,7 @@ enum Trigonometry {
     }
   }
 
-  /// The cosine of an angle in radians, of at most half a turn.
+  /// The cosine of an angle from -π to π.
   static func cosine(_ angle: Double) -> Double {
     let (quarter, rest) = split(angle)
     switch quarter {
@@ -25,19 +26,20 @@ enum Trigonometry {
     }
   }
 
-  /// The angle between zero and a quarter of a turn that has a sine between 0 and 1.
+  /// The arcsine of a value from 0 to 1.
   static func arcsine(_ sine: Double) -> Double {
     guard sine > 0.5 else { return arcsineNearZero(sine) }
-    // The series is slow near 1: half of the angle that is missing there has a small sine.
+    // The series converges slowly near 1. There, use the half-angle identity on the complement,
+    // whose sine is small.
     let missing = 2 * arcsineNearZero(((1 - sine) / 2).squareRoot())
     return quarterTurn - (missing - quarterTurnRest)
   }
 
   private static let quarterTurn = Double.pi / 2
-  /// What a quarter of a turn has beyond the digits of a double.
+  /// The part of π/2 that a double cannot hold.
   private static let quarterTurnRest = 6.123233995736766e-17
 
-  /// The nearest number of quarters of a turn, and the rest, which is at most half of one.
+  /// Splits an angle into the nearest multiple of π/2 and a remainder of at most π/4.
   private static func split(_ angle: Double) -> (quarter: Double, rest: Double) {
     let quarter = (angle / quarterTurn).rounded()
     return (quarter, angle - quarter * quarterTurn - quarter * quarterTurnRest)
@@ -49,14 +51,14 @@ enum Trigonometry {
 
   private static func arcsineNearZero(_ x: Double) -> Double { x + x * series(arcsines, x * x) }
 
-  /// The sum of the factors times *z*, *z*², *z*³ and so on; the factor of the highest power is the first.
+  /// Evaluates a polynomial without a constant term by Horner's rule, highest coefficient first.
   private static func series(_ factors: [Double], _ z: Double) -> Double {
     var sum = 0.0
     for factor in factors { sum = (sum + factor) * z }
     return sum
   }
 
-  // Taylor's series without their first terms, as far as a double can tell.
+  // The Taylor coefficients after the first term, as far as they matter for a double.
 
   private static let sines = factors(8) { -1 / (2 * $0 * (2 * $0 + 1)) }
   private static let cosines = factors(8) { -1 / (2 * $0 * (2 * $0 - 1)) }

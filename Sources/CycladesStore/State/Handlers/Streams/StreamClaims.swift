@@ -1,8 +1,8 @@
 internal import CycladesReplication
 
-/// Taking over what was delivered to other consumers.
+/// XCLAIM and XAUTOCLAIM.
 extension Shard {
-  /// What XCLAIM says of the entries that it takes over.
+  /// The options of XCLAIM.
   private struct ClaimOptions {
     var last = StreamID.zero
     var time: Int64
@@ -96,7 +96,7 @@ extension Shard {
     }
   }
 
-  /// An entry that is gone cannot be taken over, nor is it pending any more.
+  /// Drops a deleted entry from the pending list, because it cannot be claimed.
   private mutating func forget(
     _ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery?, _ key: RawSpan
   ) {
@@ -126,7 +126,7 @@ extension Shard {
     while index < call.count {
       if index + 1 < call.count, call.arguments.equals(index, "COUNT") {
         index += 1
-        // As many as Redis would have memory for.
+        // The same upper bound as in Redis.
         guard
           let count = call.integer(
             at: index, in: 1...Int64.max / 16, or: "ERR COUNT must be > 0", &reply)
@@ -183,10 +183,10 @@ extension Shard {
     for id in gone { reply.append(id) }
   }
 
-  /// What it takes to look at a pending entry, in bytes that are gone through.
+  /// The cost of examining a pending entry, in bytes scanned.
   private static let pendingBytes = 128
 
-  /// What XAUTOCLAIM may look at, in bytes: ten entries for each that it may take over, or all that are pending.
+  /// The cost of XAUTOCLAIM: ten entries for each that it may claim, but at most all pending ones.
   func claimReach(_ call: borrowing Invocation) -> Int {
     guard let entry = table.find(call[0]), ValueKind(stored: entry.kind) == .stream else {
       return 0
@@ -199,8 +199,8 @@ extension Shard {
     return Self.pendingBytes * min(pending, 10 * Int(min(max(limit, 0), Int64(pending))))
   }
 
-  /// What XINFO and XPENDING look at, in bytes: groups and consumers, all that is pending where it has to be idle,
-  /// or the whole stream.
+  /// The cost of XINFO and XPENDING: the groups and consumers, all pending entries with IDLE, or
+  /// the whole stream with FULL.
   func consumersReach(_ call: borrowing Invocation) -> Int {
     let isInfo = call.command.name == "xinfo"
     let key = isInfo ? 1 : 0
@@ -219,7 +219,7 @@ extension Shard {
     return Self.pendingBytes * stream.groupsAndConsumers.count
   }
 
-  /// The first entry from one on that is pending in a group.
+  /// The first pending entry of a group at or after `start`.
   private func firstPending(_ group: [UInt8], from start: StreamID?, _ key: RawSpan) -> StreamID? {
     guard let start else { return nil }
     return look(at: key) { stream in

@@ -1,8 +1,8 @@
 internal import CycladesReplication
 
 extension Collection {
-  /// The commands that make a stream anew: its entries, what it remembers, its groups with their consumers, and
-  /// what was delivered to them.
+  /// The commands that recreate a stream: its entries, metadata, groups, consumers and pending
+  /// entries.
   func streamCommands(_ key: [UInt8]) -> [[[UInt8]]] {
     let state = stream
     var commands = StreamCommands(key)

@@ -3,7 +3,7 @@ internal import CycladesReplication
 /// XGROUP and its subcommands.
 extension Shard {
   mutating func group(_ call: borrowing Invocation, _ reply: inout Reply) {
-    /// Whether there are as many arguments as the subcommand takes; answers when not.
+    /// Whether there are as many arguments as the subcommand takes; replies with an error if not.
     func hasArguments(_ least: Int, exactly: Bool, _ reply: inout Reply) -> Bool {
       if call.count == least || !exactly && call.count > least { return true }
       reply.appendWrongArity(call.command, call.arguments.string(0))
@@ -49,7 +49,8 @@ extension Shard {
     }
   }
 
-  /// Whether the key holds a stream, with the group if that must be there; answers when not.
+  /// Whether the key holds a stream, and the group too if `mustExist`; replies with an error if
+  /// not.
   private func admitsGroup(
     _ call: borrowing Invocation, mustExist: Bool, _ reply: inout Reply
   ) -> Bool {
@@ -65,7 +66,7 @@ extension Shard {
     return false
   }
 
-  /// What comes behind the name in CREATE and SETID.
+  /// The options after the ID in CREATE and SETID.
   private struct GroupOptions {
     var isMaking = false
     var read: Int64?
@@ -139,7 +140,7 @@ extension Shard {
   }
 
   private mutating func removeGroup(_ key: RawSpan, _ group: [UInt8]) -> Bool {
-    // From the last section to the first, so that ranks stay what they are.
+    // Remove the last section first, so that the other ranks stay valid.
     let sections = look(at: key) { stream -> [Range<Int>]? in
       guard stream.group(group) != nil else { return nil }
       return StreamKey.sections(of: group).map { stream.ranks(of: $0) }
@@ -150,12 +151,12 @@ extension Shard {
       _ = edit.remove(StreamKey.group(group).rawSpan)
     }
     note(.stream, "xgroup-destroy", key)
-    // Who waits for entries of the group is told that it is gone.
+    // Wake clients that are blocked on the group, so they learn that it is gone.
     noteReady(key)
     return true
   }
 
-  /// Removes a consumer with all that was delivered to it; returns how much that was.
+  /// Removes a consumer and its pending entries; returns their number.
   private mutating func removeConsumer(
     _ consumer: [UInt8], of group: [UInt8], _ key: RawSpan
   ) -> Int64 {
@@ -173,13 +174,13 @@ extension Shard {
 }
 
 extension Reply {
-  /// Says that there is no such group; the arguments are its key and its name.
+  /// Appends NOGROUP; `key` and `group` are argument positions.
   mutating func appendNoGroup(_ call: borrowing Invocation, key: Int, group: Int) {
     appendQuoting(
       "NOGROUP No such consumer group ", call[group], " for key name ", call[key], "")
   }
 
-  /// Says that there is no such key, or that it has no such group.
+  /// Appends NOGROUP for a missing key or group.
   mutating func appendNoKeyOrGroup(_ key: RawSpan, _ group: RawSpan, _ rest: String = "") {
     appendQuoting("NOGROUP No such key ", key, " or consumer group ", group, rest)
   }
@@ -196,7 +197,7 @@ extension Reply {
   }
 }
 
-/// What was delivered to consumers and not acknowledged.
+/// XACK and XPENDING.
 extension Shard {
   mutating func acknowledge(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .stream, &reply) else { return }
@@ -259,7 +260,7 @@ extension Shard {
 }
 
 extension Collection {
-  /// Where the items of a section are that are about entries from one name to another.
+  /// The ranks of a section's items whose IDs lie in an inclusive range.
   func ranks(
     of section: [UInt8], from start: StreamID, through end: StreamID = .max
   ) -> Range<Int> {
@@ -273,7 +274,7 @@ extension Collection {
 }
 
 extension Reply {
-  /// Appends how much is pending, from where to where, and with whom.
+  /// Appends the summary of XPENDING: the count, the first and last ID, and the count per consumer.
   fileprivate mutating func appendSummary(
     of group: [UInt8], _ stream: borrowing Collection, _ version: RESPVersion
   ) {
@@ -301,7 +302,8 @@ extension Reply {
 }
 
 extension Collection {
-  /// Visits the consumers of a group: name, when each was last seen, and how much is pending with it.
+  /// Visits the consumers of a group, with the time each was last seen and its number of pending
+  /// entries.
   func forEachConsumer(
     of group: [UInt8], _ visit: (_ name: [UInt8], _ seen: Int64, _ pending: Int) -> Void
   ) {

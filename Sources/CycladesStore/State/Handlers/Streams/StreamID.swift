@@ -1,7 +1,7 @@
 internal import CycladesReplication
 
-/// What names an entry of a stream: `milliseconds-sequence`. Entries are in the order of their names, and a
-/// new one comes behind all there ever were.
+/// The ID of a stream entry: `milliseconds-sequence`. Entries are sorted by ID, and a new ID is
+/// greater than all earlier ones.
 struct StreamID: Comparable {
   var milliseconds: UInt64 = 0
   var sequence: UInt64 = 0
@@ -13,13 +13,13 @@ struct StreamID: Comparable {
     (a.milliseconds, a.sequence) < (b.milliseconds, b.sequence)
   }
 
-  /// The name right behind this one; `nil` when it is the last.
+  /// The next ID; `nil` after the greatest.
   var next: StreamID? {
     if sequence < .max { return StreamID(milliseconds: milliseconds, sequence: sequence + 1) }
     return milliseconds < .max ? StreamID(milliseconds: milliseconds + 1) : nil
   }
 
-  /// The name right before this one; `nil` when it is the first.
+  /// The previous ID; `nil` before the least.
   var previous: StreamID? {
     if sequence > 0 { return StreamID(milliseconds: milliseconds, sequence: sequence - 1) }
     return milliseconds > 0 ? StreamID(milliseconds: milliseconds - 1, sequence: .max) : nil
@@ -29,7 +29,7 @@ struct StreamID: Comparable {
 }
 
 extension StreamID {
-  /// Reads a name; where only milliseconds are given, the sequence is `missing`.
+  /// Parses an ID. If only milliseconds are given, the sequence is `missing`.
   init?(_ text: RawSpan, missing: UInt64 = 0) {
     let dash = (0..<text.byteCount).first { text.byte($0) == UInt8(ascii: "-") }
     guard let milliseconds = text.extracting(0..<(dash ?? text.byteCount)).plainNumber else {
@@ -42,7 +42,7 @@ extension StreamID {
     self.sequence = sequence
   }
 
-  /// Reads an argument as a name; answers when it is none.
+  /// Parses an argument as an ID; replies with an error if it is invalid.
   init?(_ call: borrowing Invocation, _ index: Int, _ reply: inout Reply) {
     guard let id = StreamID(call[index]) else {
       reply.appendInvalidStreamID()
@@ -51,8 +51,8 @@ extension StreamID {
     self = id
   }
 
-  /// Reads an end of a range, with `-` and `+` for the first and the last name, and `(` before one that is not
-  /// in it; answers when it is none.
+  /// Parses a bound of a range: an ID, `-` or `+` for the least or greatest, or `(` and an
+  /// exclusive ID. Replies with an error if it is invalid.
   init?(_ call: borrowing Invocation, _ index: Int, isStart: Bool, _ reply: inout Reply) {
     let text = call[index]
     let isOpen = text.byteCount > 1 && text.byte(0) == UInt8(ascii: "(")
@@ -81,7 +81,7 @@ extension StreamID {
 extension RawSpan {
   /// The bytes as an unsigned number, leading zeros allowed.
   fileprivate var plainNumber: UInt64? {
-    // Redis lets blanks and a plus come before.
+    // Redis accepts leading whitespace and a plus sign.
     let first = (0..<byteCount).first { !(9...13 ~= byte($0) || byte($0) == 32) } ?? 0
     let start = first < byteCount && byte(first) == UInt8(ascii: "+") ? first + 1 : first
     guard byteCount > start, byteCount < 64 else { return nil }
@@ -101,14 +101,14 @@ extension RawSpan {
     (offset..<offset + byteCount).reduce(0) { $0 << 8 | UInt64(byte($1)) }
   }
 
-  /// The name in sixteen bytes from an offset on.
+  /// The ID in the sixteen bytes at an offset.
   func streamID(at offset: Int) -> StreamID {
     StreamID(milliseconds: bigEndian(at: offset), sequence: bigEndian(at: offset + 8))
   }
 }
 
 extension [UInt8] {
-  /// Appends an integer's bytes, most significant first, so that they are in the order of the numbers.
+  /// Appends an integer in big-endian order, so that byte order is numeric order.
   mutating func append(bigEndian value: UInt64, byteCount: Int = 8) {
     for index in (0..<byteCount).reversed() {
       append(UInt8(truncatingIfNeeded: value >> (8 * UInt64(index))))

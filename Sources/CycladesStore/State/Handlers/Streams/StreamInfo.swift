@@ -75,7 +75,7 @@ extension Shard {
       }
     }
     let (state, entries) = (stream.stream, stream.entries())
-    // Redis keeps entries in blocks of a hundred, in a tree of its own.
+    // Redis stores entries in blocks of a hundred, in a radix tree.
     let blocks = (entries.count + 99) / 100
     reply.appendMap(isFull ? 9 : 10, call.version)
     reply.appendField("length", entries.count)
@@ -127,7 +127,7 @@ extension Shard {
 }
 
 extension Collection {
-  /// The groups of a stream, by name.
+  /// The groups of a stream, sorted by name.
   var groups: [(name: [UInt8], group: StreamGroup)] {
     var groups: [(name: [UInt8], group: StreamGroup)] = []
     forEach(ranks(of: StreamKey.groups)) { key, value in
@@ -154,7 +154,7 @@ extension Reply {
     append(id)
   }
 
-  /// Appends how far a group is, and how much is before it: a null where that cannot be told.
+  /// Appends a group's last delivered ID, entries read and lag; a null for what is unknown.
   fileprivate mutating func appendProgress(
     of group: StreamGroup, _ stream: borrowing Collection, _ version: RESPVersion
   ) {
@@ -174,7 +174,7 @@ extension Reply {
     }
   }
 
-  /// Appends how much is pending in a section, and the first of it.
+  /// Appends the number of pending entries in a section, and the first `limit` of them.
   fileprivate mutating func appendPending(
     _ section: [UInt8], of group: [UInt8], _ stream: borrowing Collection, _ limit: Int,
     namesConsumer: Bool

@@ -1,7 +1,7 @@
 internal import CycladesReplication
 
-/// The keys under which a stream has its parts. All are in one tree, sorted by their bytes; so each section
-/// lies together, and what belongs to a group or a consumer in it:
+/// The keys of a stream's parts. All are in one tree in byte order, so each section is contiguous,
+/// and within it the items of each group and consumer:
 ///
 /// ```
 /// 0                                         the stream as a whole: always there, and first
@@ -12,7 +12,7 @@ internal import CycladesReplication
 /// 5 u32 size, group | u32 size, consumer | id    ... and to whom
 /// ```
 ///
-/// Numbers begin with their highest byte. Trees count their items, so no section needs a counter.
+/// Numbers are big-endian. Trees count their items, so no section needs a counter.
 enum StreamKey {
   static let whole: [UInt8] = [0]
   static let entries: [UInt8] = [1]
@@ -41,7 +41,7 @@ enum StreamKey {
     join(owned(group, consumer), id)
   }
 
-  /// All that belongs to a group but itself, the last section first.
+  /// The prefixes of a group's consumers and pending entries, the last section first.
   static func sections(of group: [UInt8]) -> [[UInt8]] { [5, 4, 3].map { section($0, group) } }
 
   private static func section(_ number: UInt8, _ group: [UInt8]) -> [UInt8] {
@@ -57,11 +57,11 @@ enum StreamKey {
   }
 }
 
-/// What a stream remembers beside its entries.
+/// A stream's metadata.
 struct StreamState {
-  /// The last name that was given.
+  /// The last ID that was generated.
   var last = StreamID.zero
-  /// The last entry that XDEL removed.
+  /// The greatest ID that XDEL removed.
   var deleted = StreamID.zero
   /// How many entries were ever added.
   var added: Int64 = 0
@@ -83,11 +83,11 @@ struct StreamState {
   }
 }
 
-/// How far a group of consumers is.
+/// The position of a consumer group.
 struct StreamGroup {
   /// The last entry that was delivered.
   var last: StreamID
-  /// How many of all entries ever added that was; `nil` when it cannot be told.
+  /// The number of entries ever added up to that one; `nil` if unknown.
   var read: Int64?
 
   init(last: StreamID, read: Int64?) { (self.last, self.read) = (last, read) }
@@ -109,7 +109,7 @@ struct StreamGroup {
   }
 }
 
-/// An entry that was delivered to a consumer and not acknowledged.
+/// A pending entry: delivered to a consumer, and not yet acknowledged.
 struct StreamDelivery {
   var consumer: [UInt8]
   /// When it was delivered last, in milliseconds of log time, and how often.
@@ -143,9 +143,9 @@ struct StreamDelivery {
 extension Collection {
   var stream: StreamState { count > 0 ? StreamState(value(0)) : StreamState() }
 
-  /// Where the parts are whose keys begin in a way.
+  /// The ranks of the parts whose keys have a prefix.
   func ranks(of prefix: [UInt8]) -> Range<Int> {
-    // The first key behind all of them.
+    // The first key after all of them.
     var end = prefix
     while let byte = end.popLast() {
       if byte < .max {
@@ -156,25 +156,25 @@ extension Collection {
     return find(prefix.rawSpan).rank..<find(end.rawSpan).rank
   }
 
-  /// Where all groups are, and behind them the consumers of each.
+  /// The ranks of all groups, and of the consumers that follow them.
   var groupsAndConsumers: Range<Int> {
     ranks(of: StreamKey.groups).lowerBound..<ranks(of: StreamKey.allConsumers).upperBound
   }
 
-  /// Where entries are from one name to another, both included.
+  /// The ranks of the entries in an inclusive range of IDs.
   func entries(from start: StreamID = .zero, through end: StreamID = .max) -> Range<Int> {
     let first = find(StreamKey.entry(start).rawSpan).rank
     let (last, isThere) = find(StreamKey.entry(end).rawSpan)
     return first..<Swift.max(first, last + (isThere ? 1 : 0))
   }
 
-  /// The name at the end of a key.
+  /// The ID at the end of a part's key.
   func id(at rank: Int) -> StreamID {
     let key = member(rank)
     return key.streamID(at: key.byteCount - 16)
   }
 
-  /// The name of the first entry; zero when there is none.
+  /// The ID of the first entry; zero if there is none.
   var firstID: StreamID {
     let entries = entries()
     return entries.isEmpty ? .zero : id(at: entries.lowerBound)
@@ -192,36 +192,39 @@ extension Collection {
 }
 
 extension Shard {
-  /// Notes that a consumer is about to be made, unless it is there.
+  /// Records the keyspace event for a consumer that is about to be created, unless it exists.
   func noteConsumer(_ consumer: [UInt8], _ group: [UInt8], _ key: RawSpan) {
     guard table.events != nil, !contains(StreamKey.consumer(group, consumer).rawSpan, in: key)
     else { return }
     note(.stream, "xgroup-createconsumer", key)
   }
 
-  /// Whether the names of a group and a consumer may have that many bytes together; answers when they may not.
+  /// Whether a group's and a consumer's names may be this long together; replies with an error if
+  /// not.
   ///
-  /// Both are kept twice with each entry that was delivered.
+  /// Both are stored twice with each pending entry.
   func admits(nameLength: Int, _ reply: inout Reply) -> Bool {
     if nameLength <= 1 << 10 { return true }
     reply.appendError("ERR the names of a group and a consumer may have 1 KiB together")
     return false
   }
 
-  /// How many entries there is memory to deliver. For a few there always is: who takes them in makes room.
+  /// The number of pending entries that memory allows. A few are always allowed, because consuming
+  /// entries is how clients free memory.
   func deliveriesMax(to consumer: [UInt8], of group: [UInt8]) -> Int {
     max(room, Self.smallBytes) / (2 * (group.count + consumer.count) + 64)
   }
 
-  /// What `body` finds in the stream of a key, which must hold one or nothing; `nil` when there is none.
+  /// Calls `body` with the stream of a key, which must hold one or be missing; `nil` if it is
+  /// missing.
   ///
-  /// Nothing can be changed while somebody looks: what a command is to change it finds out first.
+  /// The table cannot change during the call, so a command reads first and edits afterwards.
   func look<R>(at key: RawSpan, _ body: (borrowing Collection) -> R?) -> R? {
     guard let entry = table.find(key) else { return nil }
     return body(Collection(entry))
   }
 
-  /// Appends an entry that is there, or its name alone.
+  /// Appends an existing entry, or only its ID.
   func appendEntry(_ id: StreamID, of key: RawSpan, isBrief: Bool, _ reply: inout Reply) {
     if isBrief { return reply.append(id) }
     guard let entry = table.find(key) else { return }
@@ -233,7 +236,7 @@ extension Shard {
 extension CollectionEdit {
   func put(_ key: [UInt8], _ value: [UInt8]) { _ = put(key.rawSpan, value.rawSpan) }
 
-  /// Notes to whom an entry was delivered, in place of an earlier delivery.
+  /// Records the delivery of an entry, replacing an earlier one.
   func deliver(
     _ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery, insteadOf old: StreamDelivery?
   ) {
@@ -244,13 +247,13 @@ extension CollectionEdit {
     put(StreamKey.owned(group, delivery.consumer, id), [])
   }
 
-  /// Forgets that an entry was delivered.
+  /// Removes an entry from the pending lists.
   func settle(_ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery) {
     _ = remove(StreamKey.pending(group, id).rawSpan)
     _ = remove(StreamKey.owned(group, delivery.consumer, id).rawSpan)
   }
 
-  /// Notes that a consumer was there; so it is made.
+  /// Updates a consumer's seen time, and creates the consumer if needed.
   func see(_ consumer: [UInt8], _ group: [UInt8], at time: Int64) {
     var seen: [UInt8] = []
     seen.append(bigEndian: UInt64(bitPattern: time))
@@ -258,7 +261,8 @@ extension CollectionEdit {
   }
 }
 
-/// What an entry holds: how many words, then each behind its size, in four bytes.
+/// The encoding of an entry's fields and values: their number, then each with its length first.
+/// Numbers take four bytes.
 enum StreamFields {
   static func encode(_ call: borrowing Invocation, from first: Int) -> [UInt8] {
     var bytes: [UInt8] = []
@@ -286,7 +290,7 @@ enum StreamFields {
 }
 
 extension Reply {
-  /// Appends an entry: its name, and its fields and their values in turn.
+  /// Appends an entry: its ID, then its fields and values.
   mutating func appendEntry(_ id: StreamID, _ fields: RawSpan) {
     appendArray(2)
     append(id)
@@ -294,7 +298,7 @@ extension Reply {
     StreamFields.forEach(fields) { appendBulk($0) }
   }
 
-  /// Appends the entries at some ranks, or the other way round.
+  /// Appends the entries at a range of ranks, optionally reversed.
   mutating func appendEntries(
     _ stream: borrowing Collection, _ ranks: Range<Int>, isReversed: Bool = false
   ) {

@@ -6,10 +6,10 @@ private struct StreamReading {
   var group: [UInt8]?
   var consumer: [UInt8] = []
   var acknowledges = false
-  /// Where keys are, and as many names behind them.
+  /// The positions of the keys. As many IDs follow them.
   var keys = 0..<0
 
-  /// When nothing was there at first and no count is given, so many entries come at once.
+  /// The default COUNT of a read that has blocked.
   private static let waitedLimit = 1000
 
   init?(_ call: borrowing Invocation, isGroup: Bool, _ reply: inout Reply) {
@@ -80,7 +80,7 @@ extension Invocation {
   }
 }
 
-/// Reading what is new in streams, alone or as one of a group.
+/// XREAD and XREADGROUP.
 extension Shard {
   mutating func readStreams(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let reading = StreamReading(call, isGroup: false, &reply),
@@ -118,7 +118,8 @@ extension Shard {
 
   private func last(of key: RawSpan) -> StreamID { look(at: key) { $0.stream.last } ?? .zero }
 
-  /// The names that `$` stands for, of streams that somebody begins to wait for: zero where there is none.
+  /// Replies with the last ID of each stream, which is what `$` stands for; zero for a missing
+  /// stream.
   func appendEnds(_ keys: borrowing Arguments, _ reply: inout Reply) {
     reply.appendArray(keys.count)
     for index in 0..<keys.count {
@@ -134,7 +135,7 @@ extension Shard {
     guard let reading = StreamReading(call, isGroup: true, &reply), let group = reading.group,
       admitsRepetition(call, reading.keys, &reply)
     else { return }
-    // Where to go on in what was delivered to the consumer; `nil` for what nobody has.
+    // Where to start in the consumer's pending entries; `nil` for `>`, which asks for new ones.
     var starts: [StreamID?] = []
     for index in reading.keys {
       let name = index + reading.keys.count
@@ -174,7 +175,7 @@ extension Shard {
     }
   }
 
-  /// Appends what was delivered to a consumer before, and counts that as another delivery.
+  /// Appends a consumer's pending entries, and counts that as another delivery.
   private mutating func repeatDeliveries(
     _ key: RawSpan, _ group: [UInt8], _ reading: StreamReading, from start: StreamID,
     _ call: borrowing Invocation, _ reply: inout Reply
@@ -209,8 +210,8 @@ extension Shard {
     }
   }
 
-  /// Delivers to a consumer what nobody in its group has, and appends it behind `count` other streams; false
-  /// when there is nothing, or no room for it.
+  /// Delivers new entries to a consumer, and appends them after `count` other streams. Returns
+  /// false if there are none, or the reply has no room.
   private mutating func deliver(
     _ key: RawSpan, _ group: [UInt8], _ reading: StreamReading, _ call: borrowing Invocation,
     after count: Int, _ reply: inout Reply
@@ -253,8 +254,8 @@ extension Shard {
 }
 
 extension Collection {
-  /// How many of all entries that were ever added come up to a name; `nil` when that cannot be told, since some
-  /// were removed from between the others.
+  /// The number of entries ever added up to an ID; `nil` if deletions in the middle make that
+  /// unknown.
   func distance(to id: StreamID) -> Int64? {
     let (state, entries) = (stream, entries())
     if state.added == 0 { return 0 }
@@ -265,7 +266,7 @@ extension Collection {
     return state.added &- Int64(entries.count) &+ (id == first ? 1 : 0)
   }
 
-  /// Whether XDEL may have removed entries behind a name.
+  /// Whether XDEL may have removed entries at or after an ID.
   func hasGaps(from start: StreamID) -> Bool {
     let deleted = stream.deleted
     return deleted != .zero && !entries().isEmpty && firstID <= deleted && start <= deleted
@@ -273,7 +274,7 @@ extension Collection {
 }
 
 extension Reply {
-  /// Appends streams with what was found in them; `body` returns how many there are. A null when there are none.
+  /// Appends the streams that `body` writes and counts, or a null if there are none.
   fileprivate mutating func appendStreams(
     _ version: RESPVersion, _ body: (inout Reply) -> Int
   ) {

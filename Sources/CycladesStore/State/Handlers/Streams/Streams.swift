@@ -1,30 +1,31 @@
 internal import CycladesReplication
 
-/// How XADD and XTRIM are to shorten a stream.
+/// The trimming options of XADD and XTRIM.
 private struct StreamTrim {
   enum Rule {
-    /// So many entries are to be left.
+    /// MAXLEN: keep this many entries.
     case length(Int64)
-    /// No entry before this one is to be left.
+    /// MINID: keep no entry before this one.
     case first(StreamID)
   }
 
   var rule: Rule?
-  /// How many entries may go at once; `nil` without a bound.
+  /// The most entries to remove at once; `nil` for no limit.
   var limit: Int64?
   var isMaking = true
-  /// The first argument behind the options.
+  /// The first argument after the options.
   var end = 1
 
-  /// With `~` entries go in whole blocks, counted from the first that was ever added, and not more than a
-  /// hundred of them: as in Redis as it comes.
+  /// With `~`, entries are removed in whole blocks, counted from the first entry ever added, and by
+  /// default at most a hundred blocks, as with Redis' default settings.
   static let blockLength: UInt64 = 100
   private static let usualLimit: Int64 = 10_000
 
   private(set) var isApproximate = false
   private var given: Int64?
 
-  /// Reads the options in front of the name of a new entry, or all of XTRIM; answers when one is wrong.
+  /// Parses the options before XADD's ID, or all options of XTRIM; replies with an error if one is
+  /// invalid.
   init?(_ call: borrowing Invocation, isAdding: Bool, _ reply: inout Reply) {
     while end < call.count {
       let hasMore = end + 1 < call.count
@@ -65,7 +66,7 @@ private struct StreamTrim {
     if limit == 0 { limit = nil }
   }
 
-  /// Whether the options go together; answers when they do not.
+  /// Whether the options are compatible; replies with an error if not.
   func isSound(isAdding: Bool, _ reply: inout Reply) -> Bool {
     guard rule != nil || isAdding && given ?? 0 == 0 else {
       reply.appendError(
@@ -83,7 +84,7 @@ private struct StreamTrim {
 }
 
 extension Invocation {
-  /// An integer that is not negative; answers when it is none.
+  /// Parses a non-negative integer; replies with an error if it is invalid.
   func count(at index: Int, or text: StaticString, _ reply: inout Reply) -> Int64? {
     guard let value = self[index].integer else {
       reply.appendNotInteger()
@@ -97,7 +98,7 @@ extension Invocation {
   }
 }
 
-/// Streams: entries that are added at the end, and stay in order.
+/// XADD, XTRIM, XDEL, XLEN, XRANGE and XSETID.
 extension Shard {
   mutating func addEntry(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let trim = StreamTrim(call, isAdding: true, &reply) else { return }
@@ -129,7 +130,7 @@ extension Shard {
     let fields = StreamFields.encode(call, from: first)
     guard admits(elementLength: fields.count, &reply) else { return }
     state.last = id
-    // What XSETID said may be as large as a number can be.
+    // Wrapping, because XSETID may have set the largest value.
     state.added &+= 1
     _ = table.edit(call[0], .stream, creates: true) { edit in
       edit.put(StreamKey.whole, state.bytes)
@@ -141,10 +142,10 @@ extension Shard {
     noteReady(call[0])
   }
 
-  /// The name that XADD is to give.
+  /// The ID argument of XADD.
   private enum WantedID: Equatable {
     case any
-    /// The next one at some time.
+    /// The next sequence within a millisecond.
     case at(UInt64)
     case exactly(StreamID)
 
@@ -180,7 +181,7 @@ extension Shard {
     }
   }
 
-  /// Removes entries from the beginning of a stream that is there; returns how many.
+  /// Trims the start of a stream; returns the number of entries removed.
   private mutating func shorten(_ key: RawSpan, _ trim: StreamTrim) -> Int64 {
     guard let rule = trim.rule else { return 0 }
     let found = look(at: key) { stream -> (first: Int, count: Int64)? in
@@ -310,7 +311,7 @@ extension Shard {
 }
 
 extension Invocation {
-  /// All arguments from one on as names of entries; answers when one is none.
+  /// Parses the arguments from `first` on as IDs; replies with an error if one is invalid.
   func streamIDs(from first: Int, _ reply: inout Reply) -> [StreamID]? {
     var ids: [StreamID] = []
     for index in first..<count {
