@@ -24,10 +24,10 @@ enum {
   DEEP_STEPS = 6,
 };
 
-typedef struct source {
+typedef struct reader {
   cyc_script_bytes rest;
   int first;  // place on the stack that the compiler uses
-} source;
+} reader;
 
 static bool is_of_word(uint8_t c) {
   uint8_t lower = c | 32;
@@ -43,11 +43,11 @@ static bool is_jump(const uint8_t *word, size_t length) {
 }
 
 // Also counts the keywords in comments and strings.
-static uint64_t count_jumps(cyc_script_bytes text) {
+static uint64_t count_jumps(cyc_script_bytes source) {
   uint64_t count = 0;
-  for (size_t i = 0, start; i < text.length; i++) {
-    for (start = i; i < text.length && is_of_word(text.start[i]);) i++;
-    if (i > start) count += is_jump(text.start + start, i - start);
+  for (size_t i = 0, start; i < source.length; i++) {
+    for (start = i; i < source.length && is_of_word(source.start[i]);) i++;
+    if (i > start) count += is_jump(source.start + start, i - start);
   }
   return count;
 }
@@ -55,7 +55,7 @@ static uint64_t count_jumps(cyc_script_bytes text) {
 // Gives the compiler the next piece, and charges for it. The stack has two values for each function
 // that the compiler is in.
 static const char *read_piece(lua_State *L, void *context, size_t *length) {
-  source *s = context;
+  reader *s = context;
   uint64_t depth = (uint64_t)(lua_gettop(L) - s->first) / 2;
   const char *piece = (const char *)s->rest.start;
   *length = s->rest.length < PIECE_BYTES ? s->rest.length : PIECE_BYTES;
@@ -69,8 +69,8 @@ static const char *read_piece(lua_State *L, void *context, size_t *length) {
   return piece;
 }
 
-int cyc_script_compile(lua_State *L, cyc_script_bytes text, const char *name) {
-  source s = {text, lua_gettop(L)};
+int cyc_script_compile(lua_State *L, cyc_script_bytes source, const char *name) {
+  reader s = {source, lua_gettop(L)};
   return lua_load(L, read_piece, &s, name);
 }
 

@@ -7,7 +7,7 @@
 //   simple string  { ok = text }     true        1
 //   error          { err = text }    table       as on the left, or an array up to its first nil
 //
-//   RESP3, behind redis.setresp(3), and in the same form back
+//   RESP3, after redis.setresp(3), and in the same form back
 //   null           nil
 //   boolean        boolean
 //   double         { double = number }
@@ -122,7 +122,7 @@ static void append_line(cyc_script_buffer *reply, char mark, const char *text, s
   for (size_t i = start; i < reply->length; i++) {
     if (reply->bytes[i] == '\r' || reply->bytes[i] == '\n') reply->bytes[i] = ' ';
   }
-  cyc_script_append_text(reply, "\r\n");
+  cyc_script_append_string(reply, "\r\n");
 }
 
 void cyc_script_take_error(cyc_script_buffer *reply, const char *text, size_t length) {
@@ -130,7 +130,7 @@ void cyc_script_take_error(cyc_script_buffer *reply, const char *text, size_t le
 }
 
 static void append_null(lua_State *L, cyc_script_buffer *reply) {
-  cyc_script_append_text(reply, run_of(L)->script->resp3 ? "_\r\n" : "$-1\r\n");
+  cyc_script_append_string(reply, run_of(L)->script->resp3 ? "_\r\n" : "$-1\r\n");
 }
 
 // Appends a field of the table on top as a line, if it is a string.
@@ -155,12 +155,12 @@ static long long whole(lua_Number number) {
 
 static void take(lua_State *L, cyc_script_buffer *reply, int depth);
 
-static void append_text(lua_State *L, cyc_script_buffer *reply, const char *text, size_t length) {
+static void append_bulk(lua_State *L, cyc_script_buffer *reply, const char *text, size_t length) {
   // A table may hold the same string a million times.
   cyc_script_spend_bytes(L, length);
   append_number(reply, '$', (long long)length);
   cyc_script_append(reply, text, length);
-  cyc_script_append_text(reply, "\r\n");
+  cyc_script_append_string(reply, "\r\n");
 }
 
 // Appends the table on top as a map, or its keys as a set.
@@ -200,18 +200,18 @@ static bool take_typed(lua_State *L, cyc_script_buffer *reply, int depth) {
       char digits[64];
       length = (size_t)snprintf(digits, sizeof digits, "%.17g", lua_tonumber(L, -1));
       if (resp3) append_line(reply, ',', digits, length);
-      else append_text(L, reply, digits, length);
+      else append_bulk(L, reply, digits, length);
     } else if ((i == 1 || i == 2) && type == LUA_TTABLE) {
       take_keys(L, reply, depth, i == 1);
     } else if (i == 3 && type == LUA_TSTRING) {
       const char *text = lua_tolstring(L, -1, &length);
       cyc_script_spend_bytes(L, length);
       if (resp3) append_line(reply, '(', text, length);
-      else append_text(L, reply, text, length);
+      else append_bulk(L, reply, text, length);
     } else if (i == 4 && type == LUA_TTABLE) {
       lua_getfield(L, -1, "string");
       const char *text = luaL_optlstring(L, -1, "", &length);
-      append_text(L, reply, text, length);
+      append_bulk(L, reply, text, length);
       lua_pop(L, 1);
     } else {
       is_known = false;
@@ -250,7 +250,7 @@ static void take(lua_State *L, cyc_script_buffer *reply, int depth) {
   switch (lua_type(L, -1)) {
     case LUA_TSTRING:
       text = lua_tolstring(L, -1, &length);
-      append_text(L, reply, text, length);
+      append_bulk(L, reply, text, length);
       break;
     case LUA_TNUMBER: append_number(reply, ':', whole(lua_tonumber(L, -1))); break;
     case LUA_TTABLE: take_table(L, reply, depth); break;

@@ -53,7 +53,7 @@ static bool is_name(const char *text, size_t length) {
 }
 
 // Registers a function: name, callback, flags and description are the four values on top.
-static int keep(lua_State *L) {
+static int add_function(lua_State *L) {
   size_t length;
   cyc_script_pay_to_read(L, -4);
   const char *name = lua_tolstring(L, -4, &length);
@@ -130,7 +130,7 @@ static int register_named(lua_State *L) {
     lua_replace(L, 4);
     lua_pop(L, 1);
   }
-  return keep(L);
+  return add_function(L);
 }
 
 // redis.register_function(name, callback)
@@ -155,7 +155,7 @@ static int register_function(lua_State *L) {
   }
   lua_pushnil(L);
   lua_pushnil(L);
-  return keep(L);
+  return add_function(L);
 }
 
 // -------------------------------------------------------------------------------------- loading
@@ -225,7 +225,7 @@ typedef struct reading {
   char *error;
 } reading;
 
-static cyc_script_bytes text_at(lua_State *L, int index) {
+static cyc_script_bytes string_at(lua_State *L, int index) {
   cyc_script_bytes text = {0};
   text.start = (const uint8_t *)lua_tolstring(L, index, &text.length);
   return text;
@@ -233,7 +233,7 @@ static cyc_script_bytes text_at(lua_State *L, int index) {
 
 static int read_library(lua_State *L) {
   const reading *given = lua_touserdata(L, 1);
-  cyc_script_bytes text = run_of(L)->script->text;
+  cyc_script_bytes text = run_of(L)->script->source;
   const char *refusal = "Error compiling function: ";
   int code = cyc_script_compile(L, text, "@user_function");
   if (code == 0) {
@@ -255,9 +255,9 @@ static int read_library(lua_State *L) {
     lua_rawgeti(L, -1, FLAGS);
     lua_rawgeti(L, -2, DESCRIPTION);
     const cyc_script_function function = {
-      .name = text_at(L, -4),
+      .name = string_at(L, -4),
       .flags = (uint32_t)lua_tonumber(L, -2),
-      .description = text_at(L, -1),
+      .description = string_at(L, -1),
     };
     given->found(given->context, &function);
     lua_pop(L, 3);
@@ -270,7 +270,7 @@ bool cyc_script_read_library(cyc_script_bytes text, bool uses_native_math, void 
                              cyc_script_found *found, char *error) {
   error[0] = 0;
   reading given = {context, found, error};
-  const cyc_script script = {.text = text, .uses_native_math = uses_native_math};
+  const cyc_script script = {.source = text, .uses_native_math = uses_native_math};
   cyc_script_try(read_library, script, &given, LOADING_STEPS, error);
   return error[0] == 0;
 }

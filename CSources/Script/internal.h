@@ -21,19 +21,19 @@ typedef struct cyc_script_answer {
 } cyc_script_buffer;
 
 void cyc_script_append(cyc_script_buffer *buffer, const void *bytes, size_t length);
-void cyc_script_append_text(cyc_script_buffer *buffer, const char *text);
+void cyc_script_append_string(cyc_script_buffer *buffer, const char *text);
 
 // One run. It is the user data of Lua's allocator.
 typedef struct cyc_script_run_state {
   lua_State *state;
   const cyc_script *script;
-  uint64_t steps;  // that are left
-  size_t memory;   // bytes that are left
-  const char *spent;  // what the script has used up, if anything: then no pcall of its goes on
+  uint64_t steps;  // remaining
+  size_t memory;   // remaining bytes
+  const char *spent;  // the error of an exhausted budget, which pcall cannot catch
   bool is_watched_closely;  // see instructions.c
   uint32_t flags;     // the script's own
-  cyc_script_bytes function;  // of a library, that is to be called
-  bool is_loading;    // the library, which registers its functions meanwhile
+  cyc_script_bytes function;  // the library function to call
+  bool is_loading;    // a library is registering its functions
   uint64_t random;
   cyc_script_buffer answer;  // of redis.call
   cyc_script_buffer reply;
@@ -45,7 +45,7 @@ typedef struct cyc_script_arena arena;
 enum { STEP_BYTES = 64 };
 
 // Once a string or the stack has this many bytes, every instruction is inspected.
-enum { CYC_SCRIPT_LONG_TEXT = 8 << 10, CYC_SCRIPT_LONG_STACK = 4 << 10 };
+enum { CYC_SCRIPT_LONG_STRING = 8 << 10, CYC_SCRIPT_LONG_STACK = 4 << 10 };
 
 // The run on this thread, if any.
 extern _Thread_local run_state *cyc_script_running;
@@ -87,10 +87,10 @@ void cyc_script_spend(lua_State *L, uint64_t steps);
 void cyc_script_spend_bytes(lua_State *L, size_t length);
 // Build a string piece by piece, and charge for it. It uses the buffer of redis.call, which must
 // not be called meanwhile.
-void cyc_script_begin_text(lua_State *L);
+void cyc_script_begin_string(lua_State *L);
 void cyc_script_put(lua_State *L, const void *bytes, size_t length);
 // Pushes the string, and refunds the buffer's memory.
-void cyc_script_end_text(lua_State *L);
+void cyc_script_end_string(lua_State *L);
 // Ends the script when it has used up its budget.
 void cyc_script_stop_if_spent(lua_State *L);
 
@@ -133,7 +133,7 @@ static inline double cyc_script_number(uint64_t bits, size_t size) {
 // Parts of `cyc_script_check_runtime`: whether Lua's threads and instructions, and its strings, are
 // laid out as layout.h says, and whether the library for JSON is the one that json.c knows.
 bool cyc_script_check_layout(lua_State *L);
-bool cyc_script_check_texts(lua_State *L);
+bool cyc_script_check_strings(lua_State *L);
 bool cyc_script_check_json(lua_State *L);
 
 // Fills the globals of a new state.
@@ -149,7 +149,7 @@ void cyc_script_open_lists(lua_State *L);
 // first upvalue as its own first, so cyc_script_call_wrapped can run the original in the same call
 // frame. Errors then name the script's line, and not the wrapper.
 void cyc_script_wrap(lua_State *L, const char *name, lua_CFunction wrapper);
-int cyc_script_go_on(lua_State *L);
+int cyc_script_call_wrapped(lua_State *L);
 
 // Raises an error in Redis' form, or returns it to redis.pcall.
 int cyc_script_fail(lua_State *L, bool raises, const char *text);

@@ -16,13 +16,13 @@
 
 enum {
   // The collector's phase in which the chains must not be rearranged (lgc.h).
-  SWEEPING_TEXTS = 2,
+  GCSsweepstring = 2,
   // Lua hashes all bytes of shorter strings.
   PARTLY_HASHED = 32,
   // This many chain entries are free. In a longer chain each may be a cache miss, which takes
   // several steps.
-  FREE_LOOKS = 4,
-  LOOK_STEPS = 4,
+  FREE_PROBES = 4,
+  PROBE_STEPS = 4,
   // The longest string that a number converts to, and the steps for the conversion.
   NUMBER_BYTES = 24,
   NUMBER_STEPS = 10,
@@ -32,10 +32,8 @@ enum {
 void *luaM_toobig(lua_State *L);
 
 // Called by Lua.
-void luaS_resize(lua_State *L, int chain_count);
-userdata *luaS_newudata(lua_State *L, size_t length, void *environment);
-
-static common *common_of(lua_State *L) { return thread_of(L)->common; }
+void luaS_resize(lua_State *L, int size);
+Udata *luaS_newudata(lua_State *L, size_t length, void *environment);
 
 static uint32_t hash_of(const char *bytes, size_t length) {
   if (length >= PARTLY_HASHED) return (uint32_t)XXH3_64bits(bytes, length);
@@ -53,83 +51,83 @@ static bool may_be_number(const char *bytes, size_t length) {
 
 // Charges for building and looking up a string. If it is interned already, no allocation would
 // charge for it.
-static void pay(lua_State *L, const char *bytes, size_t length, uint64_t looks) {
+static void pay(lua_State *L, const char *bytes, size_t length, uint64_t probes) {
   uint64_t steps = length / STEP_BYTES;
-  if (looks > FREE_LOOKS) steps += looks * LOOK_STEPS;
+  if (probes > FREE_PROBES) steps += probes * PROBE_STEPS;
   if (may_be_number(bytes, length)) steps += NUMBER_STEPS;
   if (steps == 0) return;
   cyc_script_count(steps);
   cyc_script_end_if_spent(L);
-  if (length >= CYC_SCRIPT_LONG_TEXT) cyc_script_watch_closely(L);
+  if (length >= CYC_SCRIPT_LONG_STRING) cyc_script_watch_closely(L);
 }
 
-void luaS_resize(lua_State *L, int chain_count) {
-  common *all = common_of(L);
-  text_table *old = &all->texts;
-  if (all->phase == SWEEPING_TEXTS) return;
-  size_t size = (size_t)chain_count * sizeof(text *);
-  text **chains = luaM_realloc_(L, NULL, 0, size);
-  memset(chains, 0, size);
-  for (int i = 0; i < old->chain_count; i++) {
-    for (text *t = old->chains[i], *next; t; t = next) {
+void luaS_resize(lua_State *L, int size) {
+  global_State *g = G(L);
+  stringtable *old = &g->strt;
+  if (g->gcstate == GCSsweepstring) return;
+  size_t byte_count = (size_t)size * sizeof(TString *);
+  TString **chains = luaM_realloc_(L, NULL, 0, byte_count);
+  memset(chains, 0, byte_count);
+  for (int i = 0; i < old->size; i++) {
+    for (TString *t = old->hash[i], *next; t; t = next) {
       next = t->next;
-      text **chain = &chains[t->hash & (uint32_t)(chain_count - 1)];
+      TString **chain = &chains[t->hash & (uint32_t)(size - 1)];
       t->next = *chain;
       *chain = t;
     }
   }
-  luaM_realloc_(L, old->chains, (size_t)old->chain_count * sizeof(text *), 0);
-  old->chains = chains;
-  old->chain_count = chain_count;
+  luaM_realloc_(L, old->hash, (size_t)old->size * sizeof(TString *), 0);
+  old->hash = chains;
+  old->size = size;
 }
 
-static bool has(const text *t, uint32_t hash, const char *bytes, size_t length) {
-  return t->hash == hash && t->length == length && memcmp(t + 1, bytes, length) == 0;
+static bool has(const TString *t, uint32_t hash, const char *bytes, size_t length) {
+  return t->hash == hash && t->len == length && memcmp(t + 1, bytes, length) == 0;
 }
 
-text *luaS_newlstr(lua_State *L, const char *bytes, size_t length) {
-  common *all = common_of(L);
+TString *luaS_newlstr(lua_State *L, const char *bytes, size_t length) {
+  global_State *g = G(L);
   uint32_t hash = hash_of(bytes, length);
-  text **chain = &all->texts.chains[hash & (uint32_t)(all->texts.chain_count - 1)];
-  text *t = *chain;
-  uint64_t looks = 0;
-  for (; t && !has(t, hash, bytes, length); t = t->next) looks++;
-  pay(L, bytes, length, looks);
+  TString **chain = &g->strt.hash[hash & (uint32_t)(g->strt.size - 1)];
+  TString *t = *chain;
+  uint64_t probes = 0;
+  for (; t && !has(t, hash, bytes, length); t = t->next) probes++;
+  pay(L, bytes, length, probes);
   if (t) {
     // Resurrect a string that is about to be swept.
-    if (t->marked & (all->white ^ WHITE) & WHITE) t->marked ^= WHITE;
+    if (t->marked & (g->currentwhite ^ WHITEBITS) & WHITEBITS) t->marked ^= WHITEBITS;
     return t;
   }
-  if (length > SIZE_MAX - sizeof(text) - 1) luaM_toobig(L);
-  t = luaM_realloc_(L, NULL, 0, sizeof(text) + length + 1);
-  *t = (text){NULL, LUA_TSTRING, all->white & WHITE, 0, hash, length};
+  if (length > SIZE_MAX - sizeof(TString) - 1) luaM_toobig(L);
+  t = luaM_realloc_(L, NULL, 0, sizeof(TString) + length + 1);
+  *t = (TString){NULL, LUA_TSTRING, g->currentwhite & WHITEBITS, 0, hash, length};
   memcpy(t + 1, bytes, length);
   ((char *)(t + 1))[length] = 0;
   t->next = *chain;
   *chain = t;
-  all->texts.count++;
-  if (all->texts.count > (uint32_t)all->texts.chain_count && all->texts.chain_count <= INT_MAX / 2)
-    luaS_resize(L, all->texts.chain_count * 2);
+  g->strt.nuse++;
+  if (g->strt.nuse > (uint32_t)g->strt.size && g->strt.size <= INT_MAX / 2)
+    luaS_resize(L, g->strt.size * 2);
   return t;
 }
 
-userdata *luaS_newudata(lua_State *L, size_t length, void *environment) {
-  common *all = common_of(L);
-  if (length > SIZE_MAX - sizeof(userdata)) luaM_toobig(L);
-  userdata *u = luaM_realloc_(L, NULL, 0, sizeof *u + length);
-  *u = (userdata){NULL, LUA_TUSERDATA, all->white & WHITE, NULL, environment, length};
-  u->next = all->main_thread->next;
-  all->main_thread->next = u;
+Udata *luaS_newudata(lua_State *L, size_t length, void *environment) {
+  global_State *g = G(L);
+  if (length > SIZE_MAX - sizeof(Udata)) luaM_toobig(L);
+  Udata *u = luaM_realloc_(L, NULL, 0, sizeof *u + length);
+  *u = (Udata){NULL, LUA_TUSERDATA, g->currentwhite & WHITEBITS, NULL, environment, length};
+  u->next = g->mainthread->next;
+  g->mainthread->next = u;
   return u;
 }
 
-bool cyc_script_check_texts(lua_State *L) {
-  common *all = common_of(L);
+bool cyc_script_check_strings(lua_State *L) {
+  global_State *g = G(L);
   uint32_t count = 0;
-  for (int i = 0; i < all->texts.chain_count; i++) {
-    for (text *t = all->texts.chains[i]; t; t = t->next) count++;
+  for (int i = 0; i < g->strt.size; i++) {
+    for (TString *t = g->strt.hash[i]; t; t = t->next) count++;
   }
-  return count == all->texts.count && all->main_thread == (object *)(void *)L;
+  return count == g->strt.nuse && g->mainthread == L;
 }
 
 #endif

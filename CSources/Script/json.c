@@ -16,68 +16,68 @@ enum {
   // The nesting limit of encoded tables.
   JSON_DEPTH = 1000,
   // The initial size of a buffer without a size hint.
-  FIRST_ROOM = 1024,
+  STRBUF_DEFAULT_SIZE = 1024,
 };
 
-// -------------------------------------------------------------------------------- texts of cjson
+// --------------------------------------------------------------------------------------- strbuf
 
 // As in cjson's strbuf.h, whose inline functions append directly while there is room.
-typedef struct json_text {
-  char *bytes;
-  int room, length;
-  int growth;
-  int is_own;  // was made by `strbuf_new`
-  int unused[2];
-} json_text;
+typedef struct strbuf_t {
+  char *buf;
+  int size, length;
+  int increment;
+  int dynamic;  // was made by `strbuf_new`
+  int reallocs, debug;
+} strbuf_t;
 
 // Called by cjson.
-void strbuf_init(json_text *t, int length);
-json_text *strbuf_new(int length);
-void strbuf_free(json_text *t);
-void strbuf_resize(json_text *t, int length);
-void strbuf_append_string(json_text *t, const char *bytes);
+void strbuf_init(strbuf_t *t, int length);
+strbuf_t *strbuf_new(int length);
+void strbuf_free(strbuf_t *t);
+void strbuf_resize(strbuf_t *t, int length);
+void strbuf_append_string(strbuf_t *t, const char *bytes);
 
 static void *allocate(void *old, size_t old_size, size_t size) {
   return luaM_realloc_(cyc_script_running->state, old, old_size, size);
 }
 
-void strbuf_init(json_text *t, int length) {
-  *t = (json_text){.room = length > 0 ? length + 1 : FIRST_ROOM};
-  t->bytes = allocate(NULL, 0, (size_t)t->room);
-  t->bytes[0] = 0;
+void strbuf_init(strbuf_t *t, int length) {
+  *t = (strbuf_t){.size = length > 0 ? length + 1 : STRBUF_DEFAULT_SIZE};
+  t->buf = allocate(NULL, 0, (size_t)t->size);
+  t->buf[0] = 0;
 }
 
-json_text *strbuf_new(int length) {
-  json_text *t = allocate(NULL, 0, sizeof *t);
+strbuf_t *strbuf_new(int length) {
+  strbuf_t *t = allocate(NULL, 0, sizeof *t);
   strbuf_init(t, length);
-  t->is_own = true;
+  t->dynamic = true;
   return t;
 }
 
-void strbuf_free(json_text *t) {
-  if (t->bytes) allocate(t->bytes, (size_t)t->room, 0);
-  t->bytes = NULL;
-  if (t->is_own) allocate(t, sizeof *t, 0);
+void strbuf_free(strbuf_t *t) {
+  if (t->buf) allocate(t->buf, (size_t)t->size, 0);
+  t->buf = NULL;
+  if (t->dynamic) allocate(t, sizeof *t, 0);
 }
 
 // Always leaves room for a terminating NUL.
-void strbuf_resize(json_text *t, int length) {
-  int more = t->room + t->room / 2;
+void strbuf_resize(strbuf_t *t, int length) {
+  int more = t->size + t->size / 2;
   int room = length >= more ? length + 1 : more;
-  t->bytes = allocate(t->bytes, (size_t)t->room, (size_t)room);
-  t->room = room;
+  t->buf = allocate(t->buf, (size_t)t->size, (size_t)room);
+  t->size = room;
 }
 
-void strbuf_append_string(json_text *t, const char *bytes) {
+void strbuf_append_string(strbuf_t *t, const char *bytes) {
   int length = (int)strlen(bytes);
-  if (length >= t->room - t->length) strbuf_resize(t, t->length + length);
-  memcpy(t->bytes + t->length, bytes, (size_t)length);
+  if (length >= t->size - t->length) strbuf_resize(t, t->length + length);
+  memcpy(t->buf + t->length, bytes, (size_t)length);
   t->length += length;
 }
 
 // ------------------------------------------------------------------------------------ functions
 
-static void pay_for_text(lua_State *L, int index) {
+static void pay_for_string(lua_State *L, int index) {
   // lua_objlen would convert a number to a string.
   size_t length = lua_type(L, index) == LUA_TSTRING ? lua_objlen(L, index) : 0;
   cyc_script_spend(L, length / READ_BYTES);
@@ -86,12 +86,12 @@ static void pay_for_text(lua_State *L, int index) {
 // Charges for every value inside the one on top of the stack, once per occurrence.
 static void pay_for_value(lua_State *L, int depth) {
   cyc_script_spend(L, VALUE_STEPS);
-  pay_for_text(L, -1);
+  pay_for_string(L, -1);
   if (!lua_istable(L, -1) || depth > JSON_DEPTH) return;
   luaL_checkstack(L, 2, "excessive nesting");
   lua_pushnil(L);
   while (lua_next(L, -2)) {
-    pay_for_text(L, -2);
+    pay_for_string(L, -2);
     pay_for_value(L, depth + 1);
     lua_pop(L, 1);
   }
@@ -99,12 +99,12 @@ static void pay_for_value(lua_State *L, int depth) {
 
 static int encode(lua_State *L) {
   if (lua_gettop(L) == 1) pay_for_value(L, 0);
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 static int decode(lua_State *L) {
   if (lua_isstring(L, 1)) cyc_script_spend(L, lua_objlen(L, 1) / READ_BYTES);
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 // The depth limit must not exceed the depth that is charged for.
@@ -112,7 +112,7 @@ static int limit_depth(lua_State *L) {
   if (!lua_isnoneornil(L, 1) && luaL_checkint(L, 1) > JSON_DEPTH) {
     return luaL_argerror(L, 1, "expected integer between 1 and 1000");
   }
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 int cyc_script_open_json(lua_State *L) {

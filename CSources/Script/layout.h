@@ -1,127 +1,143 @@
 #ifndef CYCLADES_SCRIPT_LAYOUT_H
 #define CYCLADES_SCRIPT_LAYOUT_H
 
-// How Lua 5.1.5 lays out what the files have to know that take the place of
-// its own, or look into it, and tells nobody.
-// It is the last version of 5.1; `cyc_script_check_runtime` makes sure that it is the one.
+// The private structs of Lua 5.1.5, for the files that replace or inspect its internals. Names of
+// types and fields are those of lobject.h and lstate.h, so that the code can be compared with
+// Lua's. Unions that only force alignment are left out.
+//
+// 5.1.5 is the last release of 5.1; `cyc_script_check_runtime` verifies that it is the one linked.
 
 #include "internal.h"
 
-// How everything begins that Lua collects.
-#define OBJECT \
-  void *next;  \
-  uint8_t type, marked
+// ------------------------------------------------------------------------------------- lobject.h
 
-// The marks of what nobody has seen yet in this round of collecting garbage, and in the last one.
-enum { WHITE = 3 };
+// The start of every collectable object.
+#define CommonHeader \
+  void *next;        \
+  uint8_t tt, marked
 
-typedef struct object {
-  OBJECT;
-} object;
+// The collector's two whites: not yet reached in this cycle, and in the last one (lgc.h).
+enum { WHITEBITS = 3 };
 
-// Its bytes follow.
-typedef struct text {
-  OBJECT;
-  uint8_t is_reserved;
+typedef struct GCheader {
+  CommonHeader;
+} GCheader;
+
+typedef union Value {
+  const void *gc;  // also `p`, a light userdata
+  double n;
+  int b;
+} Value;
+
+typedef struct TValue {
+  Value value;
+  int tt;
+} TValue;
+
+// The string's bytes follow.
+typedef struct TString {
+  CommonHeader;
+  uint8_t reserved;
   uint32_t hash;
-  size_t length;
-} text;
+  size_t len;
+} TString;
 
-typedef struct userdata {
-  OBJECT;
-  void *metatable, *environment;
-  size_t length;
-} userdata;
+typedef struct Udata {
+  CommonHeader;
+  void *metatable, *env;
+  size_t len;
+} Udata;
 
-typedef struct text_table {
-  text **chains;
-  uint32_t count;
-  int chain_count;
-} text_table;
+// Only the first fields.
+typedef struct Proto {
+  CommonHeader;
+  const TValue *k;  // constants
+} Proto;
 
-// What all threads of a state share; the parts in between are of no concern here.
-typedef struct common {
-  text_table texts;
-  lua_Alloc allocate;
-  void *context;
-  uint8_t white, phase;
-  int swept;
-  void *objects, *lists[5], *buffer;
-  size_t buffer_sizes[2], memory[4];
-  int pace[2];
-  lua_CFunction panic;
-  void *registry[2];
-  object *main_thread;
-} common;
-
-typedef struct value {
+// The first fields of CClosure (`f`) and LClosure (`p`).
+typedef struct Closure {
+  CommonHeader;
+  uint8_t isC, nupvalues;
+  void *gclist, *env;
   union {
-    const void *object;
-    double number;
-    int truth;
+    const Proto *p;
+    lua_CFunction f;
   };
-  int type;
-} value;
+} Closure;
 
-// How the record of a call begins. Between the two are arguments that have no name.
-typedef struct call {
-  value *base, *function;
-} call;
+// Lua has `next` inside the key, as `i_key.nk.next`, at the same offset.
+typedef struct Node {
+  TValue i_val, i_key;
+  struct Node *next;
+} Node;
 
-// How a lua_State begins.
-typedef struct thread {
-  OBJECT;
-  uint8_t status;
-  value *top, *base;
-  common *common;
-  call *call;
-  const uint32_t *next_instruction;
-  value *last, *stack;
-} thread;
-
-typedef struct node {
-  value value, key;
-  struct node *next;
-} node;
-
-typedef struct table {
-  OBJECT;
-  uint8_t lacks;  // metamethods, a bit for each, that it was seen not to have
-  uint8_t node_bits;
+typedef struct Table {
+  CommonHeader;
+  uint8_t flags;  // a bit for each metamethod that is known to be absent
+  uint8_t lsizenode;
   void *metatable;
-  value *array;
-  node *nodes;
-  node *vacant;  // behind those that may never have had a key
-  void *gray;
-  int array_size;
-} table;
+  TValue *array;
+  Node *node;
+  Node *lastfree;  // every node that never had a key is before this one
+  void *gclist;
+  int sizearray;
+} Table;
 
-// How a function begins, and its code, which others may share.
-typedef struct code {
-  OBJECT;
-  const value *constants;
-} code;
+// -------------------------------------------------------------------------------------- lstate.h
 
-typedef struct function {
-  OBJECT;
-  uint8_t is_native, upvalue_count;
-  void *gray, *globals;
-  union {
-    const code *code;
-    lua_CFunction native;
-  };
-} function;
+typedef struct stringtable {
+  TString **hash;
+  uint32_t nuse;
+  int size;
+} stringtable;
 
-// Made in interning.c; raises an error.
-text *luaS_newlstr(lua_State *L, const char *bytes, size_t length);
+// What all threads of a state share. Only the first fields.
+typedef struct global_State {
+  stringtable strt;
+  lua_Alloc frealloc;
+  void *ud;
+  uint8_t currentwhite, gcstate;
+  int sweepstrgc;
+  void *rootgc, *sweepgc, *gray, *grayagain, *weak, *tmudata;
+  struct {
+    char *buffer;
+    size_t n, buffsize;
+  } buff;
+  size_t GCthreshold, totalbytes, estimate, gcdept;
+  int gcpause, gcstepmul;
+  lua_CFunction panic;
+  TValue l_registry;
+  lua_State *mainthread;
+} global_State;
 
-static inline thread *thread_of(lua_State *L) { return (thread *)(void *)L; }
+// Only the first fields. Variable arguments lie between `func` and `base`.
+typedef struct CallInfo {
+  TValue *base, *func;
+} CallInfo;
 
-// Of values that are not nil.
-static inline bool is_same(const value *a, const value *b) {
-  if (a->type != b->type) return false;
-  if (a->type == LUA_TNUMBER) return a->number == b->number;
-  return a->type == LUA_TBOOLEAN ? a->truth == b->truth : a->object == b->object;
+// Completes the type that lua.h declares. Only the first fields.
+struct lua_State {
+  CommonHeader;
+  uint8_t status;
+  TValue *top, *base;
+  global_State *l_G;
+  CallInfo *ci;
+  const uint32_t *savedpc;
+  TValue *stack_last, *stack;
+};
+
+#define G(L) ((L)->l_G)
+
+// --------------------------------------------------------------------------------------- helpers
+
+// Defined in interning.c; may raise an error.
+TString *luaS_newlstr(lua_State *L, const char *bytes, size_t length);
+
+// Raw equality of two values that are not nil.
+static inline bool is_same(const TValue *a, const TValue *b) {
+  if (a->tt != b->tt) return false;
+  if (a->tt == LUA_TNUMBER) return a->value.n == b->value.n;
+  return a->tt == LUA_TBOOLEAN ? a->value.b == b->value.b : a->value.gc == b->value.gc;
 }
 
 #endif

@@ -103,27 +103,27 @@ void cyc_script_wrap(lua_State *L, const char *name, lua_CFunction wrapper) {
   lua_setfield(L, -2, name);
 }
 
-int cyc_script_go_on(lua_State *L) { return lua_tocfunction(L, lua_upvalueindex(2))(L); }
+int cyc_script_call_wrapped(lua_State *L) { return lua_tocfunction(L, lua_upvalueindex(2))(L); }
 
 // Wraps functions that read all their arguments, and strings byte by byte.
 static int pay_for_all(lua_State *L) {
   int count = lua_gettop(L);
   cyc_script_spend(L, (uint64_t)count);
   for (int i = 1; i <= count; i++) cyc_script_pay_to_read(L, i);
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 // string.format(format, ...)
 static int format(lua_State *L) {
   for (int i = lua_gettop(L); i > 0; i--) cyc_script_pay_to_read(L, i);
-  int count = cyc_script_go_on(L);
+  int count = cyc_script_call_wrapped(L);
   cyc_script_spend(L, lua_objlen(L, -1) / FORMATTED_BYTES);
   return count;
 }
 
 // string.byte(s, first, last)
 static int byte(lua_State *L) {
-  int count = cyc_script_go_on(L);
+  int count = cyc_script_call_wrapped(L);
   cyc_script_spend(L, (uint64_t)count);
   return count;
 }
@@ -148,7 +148,7 @@ static int unpack(lua_State *L) {
   int64_t last = lua_isnoneornil(L, 3) ? (int64_t)lua_objlen(L, 1) : luaL_checkint(L, 3);
   if (last - first >= LUAI_MAXCSTACK) return luaL_error(L, "too many results to unpack");
   if (last >= first) cyc_script_spend(L, (uint64_t)(last - first + 1));
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 static int repeat(lua_State *L) {
@@ -198,7 +198,7 @@ static int seed(lua_State *L) {
   return 0;
 }
 
-static void forget(lua_State *L, const char *const *names) {
+static void remove_fields(lua_State *L, const char *const *names) {
   for (; *names; names++) {
     lua_pushnil(L);
     lua_setfield(L, -2, *names);
@@ -259,7 +259,7 @@ void cyc_script_answer_with(cyc_script_answer *answer, const uint8_t *reply, siz
   cyc_script_append(answer, reply, length);
 }
 
-static int carry_out(lua_State *L, bool raises) {
+static int execute(lua_State *L, bool raises) {
   run_state *run = run_of(L);
   int count = lua_gettop(L);
   if (count == 0) {
@@ -299,9 +299,9 @@ static int carry_out(lua_State *L, bool raises) {
   return is_error && raises ? lua_error(L) : 1;
 }
 
-static int call(lua_State *L) { return carry_out(L, true); }
+static int call(lua_State *L) { return execute(L, true); }
 
-static int try_call(lua_State *L) { return carry_out(L, false); }
+static int try_call(lua_State *L) { return execute(L, false); }
 
 static int status_reply(lua_State *L) {
   if (lua_gettop(L) != 1 || lua_type(L, 1) != LUA_TSTRING) {
@@ -351,7 +351,7 @@ static int set_resp(lua_State *L) {
 
 // Stands in for redis.log, replicate_commands and set_repl. It logs nothing, because every replica
 // would.
-static int agree(lua_State *L) {
+static int return_true(lua_State *L) {
   lua_pushboolean(L, true);
   return 1;
 }
@@ -364,9 +364,9 @@ static void open_redis(lua_State *L) {
     {"error_reply", error_reply},
     {"sha1hex", sha1hex},
     {"setresp", set_resp},
-    {"log", agree},
-    {"replicate_commands", agree},
-    {"set_repl", agree},
+    {"log", return_true},
+    {"replicate_commands", return_true},
+    {"set_repl", return_true},
     {NULL, NULL},
   };
   static const struct {
@@ -462,7 +462,7 @@ int cyc_script_open_library(lua_State *L) {
   open(L, luaopen_math);
 
   lua_pushvalue(L, LUA_GLOBALSINDEX);
-  forget(L, left_out);
+  remove_fields(L, left_out);
   lua_pushcfunction(L, protected_call);
   lua_setfield(L, -2, "pcall");
   lua_pushcfunction(L, handled_call);
@@ -473,7 +473,7 @@ int cyc_script_open_library(lua_State *L) {
   cyc_script_wrap(L, "unpack", unpack);
 
   lua_getfield(L, -1, "string");
-  forget(L, left_out_of_string);
+  remove_fields(L, left_out_of_string);
   for (const char *const *name = read_whole; *name; name++) cyc_script_wrap(L, *name, pay_for_all);
   cyc_script_wrap(L, "byte", byte);
   cyc_script_wrap(L, "format", format);
@@ -484,7 +484,7 @@ int cyc_script_open_library(lua_State *L) {
 
   lua_getfield(L, -1, "table");
   cyc_script_open_lists(L);
-  forget(L, left_out_of_table);
+  remove_fields(L, left_out_of_table);
   lua_pop(L, 1);
 
   lua_getfield(L, -1, "math");

@@ -53,7 +53,7 @@ static int for_each_in_order(lua_State *L) {
 static int concat(lua_State *L) {
   size_t separator = lua_type(L, 2) == LUA_TSTRING ? lua_objlen(L, 2) : 0;
   if (lua_istable(L, 1)) cyc_script_spend(L, lua_objlen(L, 1) * (1 + separator / 16));
-  return cyc_script_go_on(L);
+  return cyc_script_call_wrapped(L);
 }
 
 // table.insert(table, position, value)
@@ -136,7 +136,7 @@ static void put_in_order(lua_State *L, int i, int j) {
 // Partitions around the pivot at `last - 1`, and returns the pivot's final position. The items at
 // `first` and `last` are on their sides already and act as sentinels, unless the comparator is
 // inconsistent.
-static int divide(lua_State *L, int first, int last) {
+static int partition(lua_State *L, int first, int last) {
   int i = first, j = last - 1;
   cyc_script_spend(L, (uint64_t)(last - first));
   lua_rawgeti(L, 1, j);
@@ -174,7 +174,7 @@ static void sort_between(lua_State *L, int first, int last) {
     if (last - first == 2) return;
     push_items(L, middle, last - 1);
     put_items(L, middle, last - 1);
-    middle = divide(L, first, last);
+    middle = partition(L, first, last);
     // Recurse into the shorter side, so that the stack stays logarithmic.
     if (middle - first < last - middle) {
       sort_between(L, first, middle - 1);

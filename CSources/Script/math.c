@@ -108,7 +108,7 @@ void cyc_script_redirect_math(lua_State *L) {
   static const luaL_Reg functions[] = {UNARY_FUNCTIONS(ENTRY) ENTRY(atan2)};
   for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
     lua_getfield(L, -1, functions[i].name);
-    ((function *)lua_topointer(L, -1))->native = functions[i].func;
+    ((Closure *)lua_topointer(L, -1))->f = functions[i].func;
     lua_pop(L, 1);
   }
 }

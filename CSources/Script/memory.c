@@ -40,14 +40,14 @@ typedef struct large_block {
   struct large_block *previous;
 } large_block;
 
-typedef struct vacancy {
-  struct vacancy *next;
-} vacancy;
+typedef struct free_block {
+  struct free_block *next;
+} free_block;
 
 // The allocator's state, which is restored together with the image.
 typedef struct arena_mark {
   size_t used;
-  vacancy *vacant[CLASSES + 1];
+  free_block *vacant[CLASSES + 1];
 } arena_mark;
 
 struct cyc_script_arena {
@@ -72,7 +72,7 @@ static size_t units_of(size_t size) { return (size + UNIT - 1) / UNIT; }
 // Rounded up to whole units, because a block may grow in place within its last unit.
 static void *take_large(arena *a, size_t units) {
   large_block *block = malloc(sizeof *block + units * UNIT);
-  assert(block);  // a replica that went on without would go its own way
+  assert(block);  // a replica that continued without it would diverge
   *block = (large_block){a->large.next, &a->large};
   block->next->previous = a->large.next = block;
   return block + 1;
@@ -82,7 +82,7 @@ static void *take_large(arena *a, size_t units) {
 static void *take(arena *a, size_t size) {
   size_t units = units_of(size);
   if (units <= CLASSES && a->mark.vacant[units]) {
-    vacancy *block = a->mark.vacant[units];
+    free_block *block = a->mark.vacant[units];
     a->mark.vacant[units] = block->next;
     return block;
   }
@@ -93,7 +93,7 @@ static void *take(arena *a, size_t size) {
   return block;
 }
 
-static void give_back(arena *a, void *old, size_t size) {
+static void release(arena *a, void *old, size_t size) {
   uint8_t *at = old;
   if (at < a->bytes || at >= a->bytes + room) {
     large_block *block = (large_block *)old - 1;
@@ -101,7 +101,7 @@ static void give_back(arena *a, void *old, size_t size) {
     block->previous->next = block->next;
     free(block);
   } else if (units_of(size) <= CLASSES) {
-    vacancy *block = old;
+    free_block *block = old;
     block->next = a->mark.vacant[units_of(size)];
     a->mark.vacant[units_of(size)] = block;
   }
@@ -119,7 +119,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
     // Small blocks cost more per byte, because the collector has to visit each.
     uint64_t steps = size / (units_of(size) <= CLASSES ? UNIT : STEP_BYTES);
     run->steps -= steps < run->steps ? steps : run->steps;
-    if (size >= CYC_SCRIPT_LONG_STACK && old && old == thread_of(run->state)->stack) {
+    if (size >= CYC_SCRIPT_LONG_STACK && old && old == run->state->stack) {
       cyc_script_watch_closely(run->state);
     }
   }
@@ -133,7 +133,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   // Lua relies on shrinking never failing.
   if (fits || (!block && size > 0)) return old;
   if (old && size > 0) memcpy(block, old, size < old_size ? size : old_size);
-  if (old) give_back(a, old, old_size);
+  if (old) release(a, old, old_size);
   return block;
 }
 
@@ -199,7 +199,7 @@ void cyc_script_end(lua_State *L) {
   arena *a = (arena *)run_of(L);
   cyc_script_running = NULL;
   freelocale(uselocale(outer_locale));
-  while (a->large.next != &a->large) give_back(a, a->large.next + 1, 0);
+  while (a->large.next != &a->large) release(a, a->large.next + 1, 0);
   free(a->run.answer.bytes);
   if (a->mark.used > KEPT_BYTES) {
     int code = madvise((uint8_t *)a + KEPT_BYTES, ARENA_BYTES - KEPT_BYTES, MADV_DONTNEED);

@@ -42,7 +42,7 @@ static void put_count(lua_State *L, size_t count, uint8_t short_form, size_t lim
   }
 }
 
-static void put_text(lua_State *L, const char *text, size_t length) {
+static void put_string(lua_State *L, const char *text, size_t length) {
   if (length >= 32 && length <= UINT8_MAX) {
     put_number(L, 0xd9, length, 1);
   } else {
@@ -127,7 +127,7 @@ static void put_value(lua_State *L, int level) {
   } else if (type == LUA_TSTRING) {
     size_t length;
     const char *text = lua_tolstring(L, -1, &length);
-    put_text(L, text, length);
+    put_string(L, text, length);
   } else if (type == LUA_TBOOLEAN) {
     put_number(L, lua_toboolean(L, -1) ? 0xc3 : 0xc2, 0, 0);
   } else if (type == LUA_TTABLE && level < LEVELS) {
@@ -141,13 +141,13 @@ static void put_value(lua_State *L, int level) {
 static int pack(lua_State *L) {
   int count = lua_gettop(L);
   if (count == 0) return luaL_argerror(L, 0, "MessagePack pack needs input.");
-  cyc_script_begin_text(L);
+  cyc_script_begin_string(L);
   for (int i = 1; i <= count; i++) {
     luaL_checkstack(L, 1, "in function pack");
     lua_pushvalue(L, i);
     put_value(L, 0);
   }
-  cyc_script_end_text(L);
+  cyc_script_end_string(L);
   return 1;
 }
 
@@ -173,7 +173,7 @@ static uint64_t take_number(lua_State *L, input *in, int size) {
   return number;
 }
 
-static void push_text(lua_State *L, input *in, size_t length) {
+static void push_string(lua_State *L, input *in, size_t length) {
   const uint8_t *bytes = take(L, in, length);
   lua_pushlstring(L, (const char *)bytes, length);
 }
@@ -207,7 +207,7 @@ static void push_value(lua_State *L, input *in) {
   switch (first) {
     case 0x80 ... 0x8f: push_map(L, in, first & 15); break;
     case 0x90 ... 0x9f: push_array(L, in, first & 15); break;
-    case 0xa0 ... 0xbf: push_text(L, in, first & 31); break;
+    case 0xa0 ... 0xbf: push_string(L, in, first & 31); break;
     case 0xc0: lua_pushnil(L); break;
     case 0xc2:
     case 0xc3: lua_pushboolean(L, first == 0xc3); break;
@@ -221,9 +221,9 @@ static void push_value(lua_State *L, input *in) {
     case 0xd2: lua_pushnumber(L, (int32_t)take_number(L, in, 4)); break;
     case 0xcf:  // has a sign to Redis, too
     case 0xd3: lua_pushnumber(L, (lua_Number)(int64_t)take_number(L, in, 8)); break;
-    case 0xd9: push_text(L, in, take_number(L, in, 1)); break;
-    case 0xda: push_text(L, in, take_number(L, in, 2)); break;
-    case 0xdb: push_text(L, in, take_number(L, in, 4)); break;
+    case 0xd9: push_string(L, in, take_number(L, in, 1)); break;
+    case 0xda: push_string(L, in, take_number(L, in, 2)); break;
+    case 0xdb: push_string(L, in, take_number(L, in, 4)); break;
     case 0xdc: push_array(L, in, take_number(L, in, 2)); break;
     case 0xdd: push_array(L, in, take_number(L, in, 4)); break;
     case 0xde: push_map(L, in, take_number(L, in, 2)); break;

@@ -24,16 +24,16 @@ void luaD_growstack(lua_State *L, int count);
 void luaV_concat(lua_State *L, int count, int last);
 
 // Called by Lua.
-extern const value luaO_nilobject_;
+extern const TValue luaO_nilobject_;
 int luaO_int2fb(unsigned count);
 int luaO_fb2int(int code);
-int luaO_rawequalObj(const value *a, const value *b);
+int luaO_rawequalObj(const TValue *a, const TValue *b);
 int luaO_str2d(const char *bytes, double *number);
 const char *luaO_pushvfstring(lua_State *L, const char *format, va_list given);
 const char *luaO_pushfstring(lua_State *L, const char *format, ...);
 void luaO_chunkid(char *name, const char *source, size_t size);
 
-const value luaO_nilobject_ = {.type = LUA_TNIL};
+const TValue luaO_nilobject_ = {.tt = LUA_TNIL};
 
 // Encodes a size as Lua's "floating point byte", rounding up: an exponent and three bits of
 // mantissa.
@@ -45,8 +45,8 @@ int luaO_int2fb(unsigned count) {
 
 int luaO_fb2int(int code) { return code < 8 ? code : (code % 8 + 8) << (code / 8 - 1); }
 
-int luaO_rawequalObj(const value *a, const value *b) {
-  return a->type == LUA_TNIL ? b->type == LUA_TNIL : is_same(a, b);
+int luaO_rawequalObj(const TValue *a, const TValue *b) {
+  return a->tt == LUA_TNIL ? b->tt == LUA_TNIL : is_same(a, b);
 }
 
 int luaO_str2d(const char *bytes, double *number) {
@@ -62,43 +62,41 @@ int luaO_str2d(const char *bytes, double *number) {
 
 // ------------------------------------------------------------------------------------- messages
 
-static void push(lua_State *L, value v) {
-  thread *t = thread_of(L);
-  if (t->last - t->top <= 1) luaD_growstack(L, 1);
-  *t->top++ = v;
+static void push(lua_State *L, TValue v) {
+  if (L->stack_last - L->top <= 1) luaD_growstack(L, 1);
+  *L->top++ = v;
 }
 
-static void push_text(lua_State *L, const char *bytes, size_t length) {
-  push(L, (value){.object = luaS_newlstr(L, bytes, length), .type = LUA_TSTRING});
+static void push_string(lua_State *L, const char *bytes, size_t length) {
+  push(L, (TValue){.value.gc = luaS_newlstr(L, bytes, length), .tt = LUA_TSTRING});
 }
 
 const char *luaO_pushvfstring(lua_State *L, const char *format, va_list given) {
   int count = 0;
   for (;; count += 2) {
     const char *mark = strchrnul(format, '%');
-    push_text(L, format, (size_t)(mark - format));
+    push_string(L, format, (size_t)(mark - format));
     if (*mark == 0) break;
-    const char *text = "%";
+    const char *piece = "%";
     char letter[2] = {0};
-    if (mark[1] == 's') text = va_arg(given, const char *);
-    if (!text) text = "(null)";
+    if (mark[1] == 's') piece = va_arg(given, const char *);
+    if (!piece) piece = "(null)";
     if (mark[1] == 'c') {
       letter[0] = (char)va_arg(given, int);
-      text = letter;
+      piece = letter;
     }
     if (mark[1] == 'd') {
-      push(L, (value){.number = va_arg(given, int), .type = LUA_TNUMBER});
+      push(L, (TValue){.value.n = va_arg(given, int), .tt = LUA_TNUMBER});
     } else if (mark[1] == 'f') {
-      push(L, (value){.number = va_arg(given, double), .type = LUA_TNUMBER});
+      push(L, (TValue){.value.n = va_arg(given, double), .tt = LUA_TNUMBER});
     } else {
-      push_text(L, text, strlen(text));
+      push_string(L, piece, strlen(piece));
     }
     format = mark + 2;
   }
-  thread *t = thread_of(L);
-  if (count > 0) luaV_concat(L, count + 1, (int)(t->top - t->base) - 1);
-  t->top -= count;
-  return (const char *)((const text *)t->top[-1].object + 1);
+  if (count > 0) luaV_concat(L, count + 1, (int)(L->top - L->base) - 1);
+  L->top -= count;
+  return (const char *)((const TString *)L->top[-1].value.gc + 1);
 }
 
 const char *luaO_pushfstring(lua_State *L, const char *format, ...) {

@@ -188,8 +188,8 @@ static const char *skip_balanced(matcher *m, const char *s, const char *p) {
 // %f[set]: between a byte outside of the set and one in it; the subject's ends count as zeros.
 static bool is_frontier(matcher *m, const char *s, const char *p, const char *end) {
   unsigned char before = s == m->start ? 0 : (unsigned char)s[-1];
-  unsigned char behind = s == m->end ? 0 : (unsigned char)*s;
-  return !is_in_set(before, p, end - 1) && is_in_set(behind, p, end - 1);
+  unsigned char after = s == m->end ? 0 : (unsigned char)*s;
+  return !is_in_set(before, p, end - 1) && is_in_set(after, p, end - 1);
 }
 
 static const char *match_most(matcher *m, const char *s, const char *p, const char *end) {
@@ -267,7 +267,7 @@ static const char *match(matcher *m, const char *s, const char *p) {
   return found;
 }
 
-static const char *match_anew(matcher *m, const char *s, const char *p) {
+static const char *start_match(matcher *m, const char *s, const char *p) {
   count_try(m);
   m->level = 0;
   return match(m, s, p);
@@ -336,7 +336,7 @@ static int find_or_match(lua_State *L, bool is_find) {
   bool is_anchored = p < m.pattern_end && *p == '^';
   if (is_anchored) p++;
   do {
-    const char *end = match_anew(&m, s, p);
+    const char *end = start_match(&m, s, p);
     if (!end) continue;
     if (!is_find) return push_captures(&m, s, end, true);
     lua_pushinteger(L, s - m.start + 1);
@@ -366,7 +366,7 @@ static int match_next(lua_State *L) {
   const char *p;
   matcher m = begin(L, &p);
   for (const char *s = m.start + lua_tointeger(L, lua_upvalueindex(3)); s <= m.end; s++) {
-    const char *end = match_anew(&m, s, p);
+    const char *end = start_match(&m, s, p);
     if (!end) continue;
     lua_pushinteger(L, end - m.start + (end == s));
     lua_replace(L, lua_upvalueindex(3));
@@ -385,7 +385,7 @@ static int match_all(lua_State *L) {
 }
 
 // Adds the replacement string for a match, with its captures filled in.
-static void add_text(matcher *m, luaL_Buffer *out, const char *s, const char *end) {
+static void add_string(matcher *m, luaL_Buffer *out, const char *s, const char *end) {
   size_t length;
   const char *text = lua_tolstring(m->L, 3, &length);
   count_bytes(m, 8 * length);
@@ -409,7 +409,7 @@ static void add_text(matcher *m, luaL_Buffer *out, const char *s, const char *en
 static void add_replacement(matcher *m, luaL_Buffer *out, const char *s, const char *end) {
   lua_State *L = m->L;
   int type = lua_type(L, 3);
-  if (type == LUA_TSTRING || type == LUA_TNUMBER) return add_text(m, out, s, end);
+  if (type == LUA_TSTRING || type == LUA_TNUMBER) return add_string(m, out, s, end);
   if (type == LUA_TFUNCTION) {
     lua_pushvalue(L, 3);
     lua_call(L, push_captures(m, s, end, true), 1);
@@ -441,7 +441,7 @@ static int replace(lua_State *L) {
   const char *s = m.start;
   lua_Integer count = 0;
   while (count < most) {
-    const char *end = match_anew(&m, s, p);
+    const char *end = start_match(&m, s, p);
     if (end) {
       count++;
       add_replacement(&m, &out, s, end);

@@ -50,7 +50,7 @@ void cyc_script_append(cyc_script_buffer *buffer, const void *bytes, size_t leng
   buffer->length += length;
 }
 
-void cyc_script_append_text(cyc_script_buffer *buffer, const char *text) {
+void cyc_script_append_string(cyc_script_buffer *buffer, const char *text) {
   cyc_script_append(buffer, text, strlen(text));
 }
 
@@ -83,14 +83,14 @@ void cyc_script_spend_bytes(lua_State *L, size_t length) {
   cyc_script_spend(L, length / STEP_BYTES);
 }
 
-void cyc_script_begin_text(lua_State *L) { run_of(L)->answer.length = 0; }
+void cyc_script_begin_string(lua_State *L) { run_of(L)->answer.length = 0; }
 
 void cyc_script_put(lua_State *L, const void *bytes, size_t length) {
   cyc_script_spend_bytes(L, length);
   cyc_script_append(&run_of(L)->answer, bytes, length);
 }
 
-void cyc_script_end_text(lua_State *L) {
+void cyc_script_end_string(lua_State *L) {
   cyc_script_buffer *text = &run_of(L)->answer;
   lua_pushlstring(L, text->length > 0 ? (char *)text->bytes : "", text->length);
   run_of(L)->memory += text->length;
@@ -104,7 +104,7 @@ const char *cyc_script_check_runtime(void) {
   lua_State *L = luaL_newstate();
   assert(L);
   const char *fault = NULL;
-  if (!cyc_script_check_layout(L) || !cyc_script_check_texts(L)) {
+  if (!cyc_script_check_layout(L) || !cyc_script_check_strings(L)) {
     fault = "the Lua library was built with another memory layout";
   } else if (!cyc_script_check_json(L)) {
     fault = "the lua-cjson library is not version 2.1.0";
@@ -119,13 +119,13 @@ const char *cyc_script_check_runtime(void) {
 static void refuse(run_state *run, const char *text, size_t length, const char *source, int line) {
   cyc_script_buffer whole = {0};
   cyc_script_append(&whole, text, length);
-  cyc_script_append_text(&whole, " script: ");
+  cyc_script_append_string(&whole, " script: ");
   if (run->function.length > 0) {
     cyc_script_append(&whole, run->function.start, run->function.length);
   } else {
     char name[CYC_SCRIPT_NAME_BYTES];
-    cyc_script_name(run->script->text, name);
-    cyc_script_append_text(&whole, name);
+    cyc_script_name(run->script->source, name);
+    cyc_script_append_string(&whole, name);
   }
   if (source) {
     char place[LUA_IDSIZE + 32];
@@ -179,7 +179,7 @@ static void push_list(lua_State *L, const cyc_script_bytes *items, uint32_t coun
 }
 
 // Sets KEYS and ARGV from the two lists on top, bypassing the read-only globals.
-static void name_lists(lua_State *L) {
+static void set_keys_and_argv(lua_State *L) {
   static const char *const names[] = {"ARGV", "KEYS"};
   for (int i = 0; i < 2; i++) {
     lua_pushstring(L, names[i]);
@@ -189,10 +189,10 @@ static void name_lists(lua_State *L) {
 }
 
 // Applies an option of the shebang line; false if it is unknown.
-static bool heed(run_state *run, const char *word, cyc_script_buffer *why) {
+static bool apply_option(run_state *run, const char *word, cyc_script_buffer *why) {
   if (strncmp(word, "flags=", 6) != 0) {
-    cyc_script_append_text(why, "ERR Unknown lua shebang option: ");
-    cyc_script_append_text(why, word);
+    cyc_script_append_string(why, "ERR Unknown lua shebang option: ");
+    cyc_script_append_string(why, word);
     return false;
   }
   char *rest = NULL;
@@ -200,8 +200,8 @@ static bool heed(run_state *run, const char *word, cyc_script_buffer *why) {
   for (; name; name = strtok_r(NULL, ",", &rest)) {
     uint32_t flag = cyc_script_flag(name);
     if (flag == 0) {
-      cyc_script_append_text(why, "ERR Unexpected flag in script shebang: ");
-      cyc_script_append_text(why, name);
+      cyc_script_append_string(why, "ERR Unexpected flag in script shebang: ");
+      cyc_script_append_string(why, name);
       return false;
     }
     run->flags |= flag;
@@ -216,7 +216,7 @@ static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buff
   if (text->length < 2 || memcmp(text->start, "#!", 2) != 0) return true;
   const uint8_t *end = memchr(text->start, '\n', text->length);
   if (!end) {
-    cyc_script_append_text(why, "ERR Invalid script shebang");
+    cyc_script_append_string(why, "ERR Invalid script shebang");
     return false;
   }
   size_t length = (size_t)(end - text->start);
@@ -231,10 +231,10 @@ static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buff
     const char *word = strtok_r(line, " ", &rest);
     is_fine = !strcmp(word, "#!lua");
     if (!is_fine) {
-      cyc_script_append_text(why, "ERR Unexpected engine in script shebang: ");
-      cyc_script_append_text(why, word);
+      cyc_script_append_string(why, "ERR Unexpected engine in script shebang: ");
+      cyc_script_append_string(why, word);
     }
-    while (is_fine && (word = strtok_r(NULL, " ", &rest))) is_fine = heed(run, word, why);
+    while (is_fine && (word = strtok_r(NULL, " ", &rest))) is_fine = apply_option(run, word, why);
     free(line);
   }
   text->start += length;
@@ -250,8 +250,8 @@ static bool load(lua_State *L, cyc_script_bytes text, cyc_script_buffer *why) {
   const char *source = run_of(L)->function.length > 0 ? "@user_function" : "@user_script";
   if (!is_compiled && cyc_script_compile(L, text, source) == 0) return true;
   if (run_of(L)->spent) cyc_script_stop_if_spent(L);
-  cyc_script_append_text(why, "ERR Error compiling script (new function): ");
-  cyc_script_append_text(why, is_compiled ? "compiled code is not taken" : lua_tostring(L, -1));
+  cyc_script_append_string(why, "ERR Error compiling script (new function): ");
+  cyc_script_append_string(why, is_compiled ? "compiled code is not taken" : lua_tostring(L, -1));
   return false;
 }
 
@@ -260,7 +260,7 @@ static int perform(lua_State *L) {
   const cyc_script *script = run->script;
   lua_pushcfunction(L, on_error);
   int handler = lua_gettop(L);
-  if (!load(L, script->text, &run->answer)) {
+  if (!load(L, script->source, &run->answer)) {
     cyc_script_take_error(&run->reply, (char *)run->answer.bytes, run->answer.length);
     return 0;
   }
@@ -268,13 +268,13 @@ static int perform(lua_State *L) {
   bool is_library = run->function.length > 0;
   int code = is_library ? cyc_script_register(L, handler) : 0;
   if (code == 0 && is_library && !cyc_script_push_function(L)) {
-    cyc_script_append_text(&run->reply, "-ERR Function not found\r\n");
+    cyc_script_append_string(&run->reply, "-ERR Function not found\r\n");
     return 0;
   }
   if (code == 0) {
     push_list(L, script->keys, script->key_count);
     push_list(L, script->arguments, script->argument_count);
-    if (!is_library) name_lists(L);
+    if (!is_library) set_keys_and_argv(L);
     code = lua_pcall(L, is_library ? 2 : 0, 1, handler);
   }
   // An error has become the reply in the handler, unless there was no memory to call it.
@@ -309,7 +309,7 @@ void cyc_script_name(cyc_script_bytes text, char *name) {
 static int compile(lua_State *L) {
   char *error = lua_touserdata(L, 1);
   cyc_script_buffer *why = &run_of(L)->answer;
-  if (!load(L, run_of(L)->script->text, why)) {
+  if (!load(L, run_of(L)->script->source, why)) {
     snprintf(error, CYC_SCRIPT_ERROR_BYTES, "%.*s", (int)why->length, (char *)why->bytes);
   }
   return 0;
@@ -327,7 +327,7 @@ void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t
 
 bool cyc_script_check(cyc_script_bytes text, char *error) {
   error[0] = 0;
-  cyc_script_try(compile, (cyc_script){.text = text}, error, STEPS, error);
+  cyc_script_try(compile, (cyc_script){.source = text}, error, STEPS, error);
   return error[0] == 0;
 }
 

@@ -83,7 +83,7 @@ static bool advance(lua_State *L, format *f, size_t position) {
 }
 
 // Applies an option that stands for no item.
-static void heed(lua_State *L, format *f) {
+static void apply_option(lua_State *L, format *f) {
   switch (f->option) {
     case ' ': return;
     case '<': f->is_big = false; return;
@@ -129,8 +129,8 @@ static int pack(lua_State *L) {
   format f = begin(L);
   int argument = 2;
   size_t position = 0;
-  lua_pushnil(L);  // what is there behind the last argument
-  cyc_script_begin_text(L);
+  lua_pushnil(L);  // a sentinel after the last argument
+  cyc_script_begin_string(L);
   while (advance(L, &f, position)) {
     cyc_script_put(L, zeros, f.padding);
     position += f.padding + f.size;
@@ -154,10 +154,10 @@ static int pack(lua_State *L) {
         position++;
       }
     } else {
-      heed(L, &f);
+      apply_option(L, &f);
     }
   }
-  cyc_script_end_text(L);
+  cyc_script_end_string(L);
   return 1;
 }
 
@@ -219,7 +219,7 @@ static int unpack(lua_State *L) {
       f.size = (size_t)(end - start) + 1;
       count++;
     } else if (f.option != 'x') {
-      heed(L, &f);
+      apply_option(L, &f);
     }
     position += f.size;
   }
@@ -234,7 +234,7 @@ static int size(lua_State *L) {
     position += f.padding + f.size;
     luaL_argcheck(L, f.option != 's', 1, "option 's' has no fixed size");
     luaL_argcheck(L, f.option != 'c' || f.size > 0, 1, "option 'c0' has no fixed size");
-    if (!isalnum((unsigned char)f.option)) heed(L, &f);
+    if (!isalnum((unsigned char)f.option)) apply_option(L, &f);
   }
   lua_pushinteger(L, (lua_Integer)position);
   return 1;

@@ -111,14 +111,14 @@ cyc_entry *cyc_entry_clone(const cyc_entry *entry) {
   return clone;
 }
 
-void cyc_entry_free(cyc_entry *entry, cyc_tree_waste *waste) {
+void cyc_entry_free(cyc_entry *entry, cyc_tree_garbage *garbage) {
   for (unsigned i = 0; i < cyc_entry_tree_count(entry); i++) {
-    cyc_tree_drop(&cyc_entry_trees(entry)[i], waste);
+    cyc_tree_drop(&cyc_entry_trees(entry)[i], garbage);
   }
   free(entry);
 }
 
-void cyc_entry_plant(cyc_entry *entry, const uint8_t *orders, unsigned count) {
+void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned count) {
   assert(count * sizeof(cyc_tree) <= entry->capacity);
   for (unsigned i = 0; i < count; i++) {
     cyc_entry_trees(entry)[i] = (cyc_tree){.order = orders[i]};

@@ -26,19 +26,19 @@ static inner *inner_create(uint16_t level) {
   return node;
 }
 
-void cyc_node_release(cyc_node *node, cyc_tree_waste *waste) {
+void cyc_node_release(cyc_node *node, cyc_tree_garbage *garbage) {
   if (--node->references != 0) return;
   /* An inner node's union is unused, a leaf's contents are of no more interest. */
-  node->next = waste->nodes;
-  waste->nodes = node;
+  node->next = garbage->nodes;
+  garbage->nodes = node;
 }
 
-void cyc_tree_sweep(cyc_tree_waste *waste, uint64_t nodes) {
-  while (waste->nodes != NULL && nodes-- > 0) {
-    cyc_node *node = waste->nodes;
-    waste->nodes = node->next;
+void cyc_tree_sweep(cyc_tree_garbage *garbage, uint64_t nodes) {
+  while (garbage->nodes != NULL && nodes-- > 0) {
+    cyc_node *node = garbage->nodes;
+    garbage->nodes = node->next;
     for (unsigned i = 0; node->level != 0 && i < node->fill; i++) {
-      cyc_node_release(AS_INNER(node)->children[i], waste);
+      cyc_node_release(AS_INNER(node)->children[i], garbage);
     }
     free(node);
   }
@@ -249,7 +249,7 @@ static bool is_small(const cyc_node *node) {
 }
 
 /* Joins two neighbouring children when they fit into one. */
-static void merge(inner *node, unsigned left, cyc_tree_waste *waste) {
+static void merge(inner *node, unsigned left, cyc_tree_garbage *garbage) {
   if (left + 1 >= node->head.fill) return;
   const cyc_node *a = node->children[left], *b = node->children[left + 1];
   const bool fits = a->level == 0 ? (uint64_t)a->used + b->used <= LEAF_MERGED
@@ -271,12 +271,12 @@ static void merge(inner *node, unsigned left, cyc_tree_waste *waste) {
       joined->counts[joined->head.fill++] = AS_INNER(b)->counts[i];
     }
   }
-  cyc_node_release(node->children[left + 1], waste);
+  cyc_node_release(node->children[left + 1], garbage);
   shift_children(node, left + 1, -1);
   note_child(node, left);
 }
 
-void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_waste *waste) {
+void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage) {
   if (own(slot)->level == 0) {
     const uint8_t *items = AS_LEAF(*slot)->items, *at = skip_items(items, rank);
     const uint32_t size = (uint32_t)(skip_items(at, 1) - at);
@@ -286,14 +286,14 @@ void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_waste *waste) {
   inner *node = AS_INNER(*slot);
   unsigned i = 0;
   while (rank >= node->counts[i]) rank -= node->counts[i++];
-  cyc_node_remove(&node->children[i], rank, waste);
+  cyc_node_remove(&node->children[i], rank, garbage);
   note_child(node, i);
   if (node->counts[i] == 0) {
-    cyc_node_release(node->children[i], waste);
+    cyc_node_release(node->children[i], garbage);
     shift_children(node, i, -1);
   } else if (is_small(node->children[i])) {
-    merge(node, i, waste);
-    if (i > 0) merge(node, i - 1, waste);
+    merge(node, i, garbage);
+    if (i > 0) merge(node, i - 1, garbage);
   }
 }
 
@@ -327,7 +327,7 @@ void cyc_node_replace(cyc_node **slot, uint64_t rank, const uint8_t *value, uint
 
 /* ---- Invariants -------------------------------------------------------------------------------*/
 
-bool cyc_node_is_sound(const cyc_node *node) {
+bool cyc_node_is_valid(const cyc_node *node) {
   if (node->references == 0 || node->fill == 0) return false;
   if (node->level == 0) {
     const uint8_t *items = AS_LEAF(node)->items;
@@ -337,7 +337,7 @@ bool cyc_node_is_sound(const cyc_node *node) {
   const inner *parent = AS_INNER(node);
   for (unsigned i = 0; i < node->fill; i++) {
     const cyc_node *child = parent->children[i];
-    if (child->level + 1 != node->level || !cyc_node_is_sound(child)
+    if (child->level + 1 != node->level || !cyc_node_is_valid(child)
         || parent->counts[i] != cyc_node_count(child) || parent->leads[i] != lead_of_node(child)) {
       return false;
     }

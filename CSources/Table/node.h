@@ -27,7 +27,7 @@ struct cyc_node {
     struct {
       uint32_t used, capacity; /* bytes */
     };
-    cyc_node *next; /* in the waste */
+    cyc_node *next; /* in the garbage */
   };
 };
 
@@ -62,7 +62,7 @@ static inline uint32_t new_item_size(const new_item *item) {
 cyc_node *cyc_node_create(uint32_t capacity);
 
 /* Drops one reference. An unreferenced node goes to the garbage list. */
-void cyc_node_release(cyc_node *node, cyc_tree_waste *waste);
+void cyc_node_release(cyc_node *node, cyc_tree_garbage *garbage);
 
 /* The items below a node. */
 uint64_t cyc_node_count(const cyc_node *node);
@@ -74,12 +74,12 @@ uint64_t cyc_node_count(const cyc_node *node);
 void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item);
 
 /* Removes an item. The last one leaves an empty node. */
-void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_waste *waste);
+void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage);
 
 /* Gives an item another value, in its leaf however long it is. */
 void cyc_node_replace(cyc_node **slot, uint64_t rank, const uint8_t *value, uint32_t length);
 
 /* Checks the invariants of a node and of all below it. */
-bool cyc_node_is_sound(const cyc_node *node);
+bool cyc_node_is_valid(const cyc_node *node);
 
 #endif

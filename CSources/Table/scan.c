@@ -79,7 +79,7 @@ void cyc_part_add(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
   part->used += times * cyc_entry_cost(entry);
   counts->keys += times;
-  if (deadline != CYC_DEADLINE_NONE) counts->ending += times;
+  if (deadline != CYC_DEADLINE_NONE) counts->expiring += times;
 }
 
 void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, uint32_t bound) {
@@ -120,7 +120,7 @@ uint64_t cyc_table_scan(
     chain chain;
     gather(&chain, bucket, cursor);
     for (size_t i = 0; i < chain.count; i++) {
-      if (cyc_table_is_due(table, chain.entries[i])) continue;
+      if (cyc_table_is_expired(table, chain.entries[i])) continue;
       const cyc_table_item item = cyc_table_item_of(table, chain.entries[i]);
       visit(context, &item);
     }

@@ -36,7 +36,7 @@ typedef struct kept {
 struct cyc_snapshot {
   cyc_space taken;   /* when all keys were removed since */
   bool has_taken;
-  bool walked;       /* the cursor is behind the last bucket */
+  bool walked;       /* the cursor is past the last bucket */
   bool is_head_read; /* the queue's head was read to its end */
   uint64_t cursor;
   uint64_t offset; /* bytes, or items, of the head's value that were read */
@@ -72,17 +72,17 @@ static void push(cyc_snapshot *snapshot, kept item) {
   }
 }
 
-static void drop(cyc_snapshot *snapshot, kept item, cyc_tree_waste *waste) {
+static void drop(cyc_snapshot *snapshot, kept item, cyc_tree_garbage *garbage) {
   if (item.owned) {
     snapshot->kept_bytes -= cyc_entry_bytes(item.entry);
-    cyc_entry_free(item.entry, waste);
+    cyc_entry_free(item.entry, garbage);
   } else {
     item.entry->pinned = 0;
   }
 }
 
-static void pop(cyc_snapshot *snapshot, cyc_tree_waste *waste) {
-  drop(snapshot, snapshot->queue[snapshot->head++], waste);
+static void pop(cyc_snapshot *snapshot, cyc_tree_garbage *garbage) {
+  drop(snapshot, snapshot->queue[snapshot->head++], garbage);
   snapshot->count--;
   snapshot->offset = 0;
   snapshot->is_head_read = false;
@@ -192,7 +192,7 @@ static void walk(cyc_table *table, cyc_snapshot *snapshot) {
 bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *piece) {
   assert(bytes != 0);
   cyc_snapshot *snapshot = table->snapshot;
-  if (snapshot->is_head_read) pop(snapshot, &table->waste);
+  if (snapshot->is_head_read) pop(snapshot, &table->garbage);
   while (snapshot->count == 0) {
     if (snapshot->walked) return false;
     walk(table, snapshot);
@@ -230,9 +230,9 @@ bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *
 void cyc_table_snapshot_end(cyc_table *table) {
   cyc_snapshot *snapshot = table->snapshot;
   if (snapshot == NULL) return;
-  while (snapshot->count != 0) pop(snapshot, &table->waste);
+  while (snapshot->count != 0) pop(snapshot, &table->garbage);
   free(snapshot->queue);
-  if (snapshot->has_taken) cyc_ruin_add(&table->ruins, &snapshot->taken);
+  if (snapshot->has_taken) cyc_retired_add(&table->retired, &snapshot->taken);
   free(snapshot);
   table->snapshot = NULL;
 }

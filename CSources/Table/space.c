@@ -131,11 +131,11 @@ bool cyc_space_find(
   }
 }
 
-void cyc_space_warm_bucket(const cyc_space *space, uint64_t hash) {
+void cyc_space_prefetch_bucket(const cyc_space *space, uint64_t hash) {
   __builtin_prefetch(bucket_of(space, hash), 1);
 }
 
-void cyc_space_warm_entry(const cyc_space *space, uint64_t hash) {
+void cyc_space_prefetch_entry(const cyc_space *space, uint64_t hash) {
   const bucket *b = bucket_of(space, hash);
   for (uint64_t lanes = match(b, tag_of(hash)); lanes != 0; lanes &= lanes - 1) {
     const unsigned lane = (unsigned)__builtin_ctzll(lanes) / 8;
@@ -277,19 +277,19 @@ uint64_t cyc_space_overhead(const cyc_space *space) {
       + (uint64_t)space->heap.capacity * sizeof(cyc_timer);
 }
 
-/* ---- Ruins ------------------------------------------------------------------------------------*/
+/* ---- Retired spaces ---------------------------------------------------------------------------*/
 
-void cyc_ruin_add(cyc_ruin **ruins, cyc_space *space) {
-  cyc_ruin *ruin = cyc_table_allocate(NULL, sizeof *ruin);
+void cyc_retired_add(cyc_retired **retired, cyc_space *space) {
+  cyc_retired *item = cyc_table_allocate(NULL, sizeof *item);
   cyc_heap_clear(&space->heap);
-  *ruin = (cyc_ruin){.space = *space, .rest = *ruins};
-  *ruins = ruin;
+  *item = (cyc_retired){.space = *space, .rest = *retired};
+  *retired = item;
 }
 
-static void free_bucket(bucket *head, cyc_tree_waste *waste) {
+static void free_bucket(bucket *head, cyc_tree_garbage *garbage) {
   for (bucket *b = head; b != NULL;) {
     for (unsigned lane = 0; lane < cyc_lanes_of(b); lane++) {
-      if (b->tags[lane] != 0) cyc_entry_free(b->lanes[lane], waste);
+      if (b->tags[lane] != 0) cyc_entry_free(b->lanes[lane], garbage);
     }
     bucket *next = b->chained ? b->lanes[CYC_LINK] : NULL;
     if (b != head) free(b);
@@ -297,33 +297,33 @@ static void free_bucket(bucket *head, cyc_tree_waste *waste) {
   }
 }
 
-void cyc_ruin_clear(cyc_ruin **ruins, uint64_t buckets, cyc_tree_waste *waste) {
-  while (*ruins != NULL && buckets > 0) {
-    cyc_ruin *ruin = *ruins;
-    cyc_space *space = &ruin->space;
-    if (space->old != NULL && ruin->cleared == 0) {
+void cyc_retired_free(cyc_retired **retired, uint64_t buckets, cyc_tree_garbage *garbage) {
+  while (*retired != NULL && buckets > 0) {
+    cyc_retired *item = *retired;
+    cyc_space *space = &item->space;
+    if (space->old != NULL && item->cleared == 0) {
       /* The part below the frontier is zeroed or unmapped. */
       const bool grows = space->bits > space->old_bits;
-      ruin->cleared = space->moved << (grows ? 0 : space->old_bits - space->bits);
+      item->cleared = space->moved << (grows ? 0 : space->old_bits - space->bits);
     }
     bucket *array = space->old != NULL ? space->old : space->now;
     const unsigned bits = space->old != NULL ? space->old_bits : space->bits;
-    while (buckets > 0 && ruin->cleared < UINT64_C(1) << bits) {
-      free_bucket(&array[ruin->cleared++], waste);
+    while (buckets > 0 && item->cleared < UINT64_C(1) << bits) {
+      free_bucket(&array[item->cleared++], garbage);
       buckets--;
     }
-    if (ruin->cleared < UINT64_C(1) << bits) {
-      unmap_emptied(array, bits, ruin->cleared, &space->unmapped);
+    if (item->cleared < UINT64_C(1) << bits) {
+      unmap_emptied(array, bits, item->cleared, &space->unmapped);
       return;
     }
     free_array(array, bits, space->unmapped);
-    ruin->cleared = 0;
+    item->cleared = 0;
     space->unmapped = 0;
     if (space->old != NULL) {
       space->old = NULL;
     } else {
-      *ruins = ruin->rest;
-      free(ruin);
+      *retired = item->rest;
+      free(item);
     }
   }
 }

@@ -44,8 +44,8 @@ bool cyc_space_find(
     const cyc_space *space, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at);
 
 /* Prefetch the bucket of a hash and then, once that has arrived, its candidate entries. */
-void cyc_space_warm_bucket(const cyc_space *space, uint64_t hash);
-void cyc_space_warm_entry(const cyc_space *space, uint64_t hash);
+void cyc_space_prefetch_bucket(const cyc_space *space, uint64_t hash);
+void cyc_space_prefetch_entry(const cyc_space *space, uint64_t hash);
 
 /* Adds an entry whose key is not there. */
 void cyc_space_insert(cyc_space *space, cyc_entry *entry);
@@ -63,19 +63,19 @@ uint64_t cyc_space_overhead(const cyc_space *space);
  * after it, 0 when it is the last. */
 cyc_bucket *cyc_space_bucket(const cyc_space *space, uint64_t position, uint64_t *next);
 
-/* ---- Ruins ------------------------------------------------------------------------------------*/
+/* ---- Retired spaces ---------------------------------------------------------------------------*/
 
 /* A space that is freed incrementally: freeing millions of entries at once would stall. */
-typedef struct cyc_ruin {
+typedef struct cyc_retired {
   cyc_space space;
   uint64_t cleared;
-  struct cyc_ruin *rest;
-} cyc_ruin;
+  struct cyc_retired *rest;
+} cyc_retired;
 
 /* Hands a space over to be freed; it must not be used again. */
-void cyc_ruin_add(cyc_ruin **ruins, cyc_space *space);
+void cyc_retired_add(cyc_retired **retired, cyc_space *space);
 
 /* Frees the entries of at most `buckets` buckets. */
-void cyc_ruin_clear(cyc_ruin **ruins, uint64_t buckets, cyc_tree_waste *waste);
+void cyc_retired_free(cyc_retired **retired, uint64_t buckets, cyc_tree_garbage *garbage);
 
 #endif

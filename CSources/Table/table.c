@@ -14,13 +14,13 @@
 #include <string.h>
 
 enum {
-  DUE_STEP = 256,    /* keys removed by one call of advance */
+  EXPIRE_STEP = 256,    /* keys removed by one call of advance */
   SETTLE_STEP = 64,  /* keys after which malloc sorts what was freed */
-  RUIN_STEP = 4,     /* buckets of ruins freed by one insertion or removal */
-  RUIN_SWEEP = 128,  /* and by one sweep */
-  WASTE_STEP = 8,    /* tree nodes freed by one change */
-  WASTE_SWEEP = 256, /* and by one sweep */
-  WARM_STEP = 64     /* keys that are looked up side by side */
+  RETIRED_STEP = 4,     /* retired buckets freed by one insertion or removal */
+  RETIRED_SWEEP = 128,  /* and by one sweep */
+  GARBAGE_STEP = 8,    /* tree nodes freed by one change */
+  GARBAGE_SWEEP = 256, /* and by one sweep */
+  PREFETCH_STEP = 64     /* keys that are looked up side by side */
 };
 
 cyc_table *cyc_table_create(uint64_t seed) {
@@ -38,15 +38,15 @@ void cyc_table_seed(cyc_table *table, uint64_t seed) {
 void cyc_table_destroy(cyc_table *table) {
   if (table == NULL) return;
   cyc_table_snapshot_end(table);
-  cyc_ruin_add(&table->ruins, &table->space);
-  cyc_ruin_clear(&table->ruins, UINT64_MAX, &table->waste);
-  cyc_tree_sweep(&table->waste, UINT64_MAX);
+  cyc_retired_add(&table->retired, &table->space);
+  cyc_retired_free(&table->retired, UINT64_MAX, &table->garbage);
+  cyc_tree_sweep(&table->garbage, UINT64_MAX);
   free(table);
 }
 
 void cyc_table_clear(cyc_table *table) {
   assert(table->open.bucket == NULL);
-  if (!cyc_snapshot_take_space(table)) cyc_ruin_add(&table->ruins, &table->space);
+  if (!cyc_snapshot_take_space(table)) cyc_retired_add(&table->retired, &table->space);
   cyc_space_open(&table->space);
   table->digest = 0;
   table->used = 0;
@@ -66,22 +66,22 @@ cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class) {
 }
 
 bool cyc_table_sweep(cyc_table *table) {
-  cyc_ruin_clear(&table->ruins, RUIN_SWEEP, &table->waste);
-  cyc_tree_sweep(&table->waste, WASTE_SWEEP);
-  return table->ruins != NULL || table->waste.nodes != NULL;
+  cyc_retired_free(&table->retired, RETIRED_SWEEP, &table->garbage);
+  cyc_tree_sweep(&table->garbage, GARBAGE_SWEEP);
+  return table->retired != NULL || table->garbage.nodes != NULL;
 }
 
 static void balance(cyc_table *table) {
   cyc_space_balance(&table->space);
-  cyc_ruin_clear(&table->ruins, RUIN_STEP, &table->waste);
-  cyc_tree_sweep(&table->waste, WASTE_STEP);
+  cyc_retired_free(&table->retired, RETIRED_STEP, &table->garbage);
+  cyc_tree_sweep(&table->garbage, GARBAGE_STEP);
 }
 
 /* Adds an entry to the sums `times` times: 1, or UINT64_MAX to subtract it. */
 static void add_to_sums(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
   if (table->part.holds != NULL) cyc_part_add(table, entry, times);
-  if (deadline != CYC_DEADLINE_NONE) table->counts[cyc_class_of(table, entry)].ending += times;
+  if (deadline != CYC_DEADLINE_NONE) table->counts[cyc_class_of(table, entry)].expiring += times;
   table->digest += times * cyc_entry_digest(entry, deadline);
   table->used += times * cyc_entry_cost(entry);
   table->space.entry_bytes += times * cyc_entry_bytes(entry);
@@ -103,7 +103,7 @@ static void remove_at(cyc_table *table, cyc_place at) {
   const bool is_taken = cyc_snapshot_preserve(table, entry, CYC_LEAVES);
   cyc_heap_set(&table->space.heap, entry, CYC_DEADLINE_NONE);
   cyc_space_vacate(&table->space, entry->hash, at);
-  if (!is_taken) cyc_entry_free(entry, &table->waste);
+  if (!is_taken) cyc_entry_free(entry, &table->garbage);
   balance(table);
 }
 
@@ -120,21 +120,21 @@ cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry)
 }
 
 /* Reports an expired entry that is about to be removed. */
-static void tell_end(const cyc_table *table, cyc_place at) {
-  if (table->ended == NULL) return;
+static void report_expiry(const cyc_table *table, cyc_place at) {
+  if (table->on_expiry == NULL) return;
   const cyc_table_item item = cyc_table_item_of(table, cyc_entry_at(at));
-  table->ended(table->ended_context, &item);
+  table->on_expiry(table->on_expiry_context, &item);
 }
 
 /* Finds a key for writing; an expired one is removed first. */
 static bool find(
     cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
   if (!cyc_space_find(&table->space, hash, key, length, at)) return false;
-  if (!cyc_table_is_due(table, cyc_entry_at(*at))) {
+  if (!cyc_table_is_expired(table, cyc_entry_at(*at))) {
     cyc_usage_note(table, cyc_entry_at(*at));
     return true;
   }
-  tell_end(table, *at);
+  report_expiry(table, *at);
   remove_at(table, *at);
   return false;
 }
@@ -145,7 +145,7 @@ static cyc_entry *look_up(const cyc_table *table, const uint8_t *key, uint32_t l
   const uint64_t hash = cyc_entry_hash(key, length, table->seed);
   if (!cyc_space_find(&table->space, hash, key, length, &at)) return NULL;
   cyc_entry *entry = cyc_entry_at(at);
-  return cyc_table_is_due(table, entry) ? NULL : entry;
+  return cyc_table_is_expired(table, entry) ? NULL : entry;
 }
 
 cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_t length) {
@@ -155,15 +155,15 @@ cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_
   return cyc_table_item_of(table, entry);
 }
 
-void cyc_table_warm(const cyc_table *table, const cyc_table_key *keys, uint32_t count) {
-  uint64_t hashes[WARM_STEP];
-  for (uint32_t first = 0; first < count; first += WARM_STEP) {
-    const uint32_t step = count - first < WARM_STEP ? count - first : WARM_STEP;
+void cyc_table_prefetch(const cyc_table *table, const cyc_table_key *keys, uint32_t count) {
+  uint64_t hashes[PREFETCH_STEP];
+  for (uint32_t first = 0; first < count; first += PREFETCH_STEP) {
+    const uint32_t step = count - first < PREFETCH_STEP ? count - first : PREFETCH_STEP;
     for (uint32_t i = 0; i < step; i++) {
       hashes[i] = cyc_entry_hash(keys[first + i].bytes, keys[first + i].length, table->seed);
-      cyc_space_warm_bucket(&table->space, hashes[i]);
+      cyc_space_prefetch_bucket(&table->space, hashes[i]);
     }
-    for (uint32_t i = 0; i < step; i++) cyc_space_warm_entry(&table->space, hashes[i]);
+    for (uint32_t i = 0; i < step; i++) cyc_space_prefetch_entry(&table->space, hashes[i]);
   }
 }
 
@@ -215,7 +215,7 @@ static cyc_entry *renew(
     return fresh;
   }
   for (unsigned i = 0; i < cyc_entry_tree_count(entry); i++) {
-    cyc_tree_drop(&cyc_entry_trees(entry)[i], &table->waste);
+    cyc_tree_drop(&cyc_entry_trees(entry)[i], &table->garbage);
   }
   entry->kind = 0;
   /* Memory is kept unless the new value would leave more than half of it unused. */
@@ -233,7 +233,7 @@ void cyc_table_put(
   const uint64_t hash = cyc_entry_hash(key, length, table->seed);
   cyc_place at;
   const bool is_new = !cyc_space_find(&table->space, hash, key, length, &at);
-  if (!is_new && cyc_table_is_due(table, cyc_entry_at(at))) tell_end(table, at);
+  if (!is_new && cyc_table_is_expired(table, cyc_entry_at(at))) report_expiry(table, at);
   cyc_entry *entry = is_new ? add(table, hash, key, length, value_length)
                             : renew(table, at, key, length, value_length);
   cyc_usage_note(table, entry);
@@ -309,7 +309,7 @@ cyc_tree *cyc_table_open(
   assert(kind & CYC_KIND_TREES);
   cyc_entry *entry = add(table, hash, key, length, (uint32_t)(count * sizeof(cyc_tree)));
   entry->kind = kind;
-  cyc_entry_plant(entry, orders, count);
+  cyc_entry_init_trees(entry, orders, count);
   const bool found = cyc_space_find(&table->space, hash, key, length, &table->open);
   assert(found);
   (void)found;
@@ -321,8 +321,8 @@ void cyc_table_mark(cyc_table *table, uint8_t bits) {
   cyc_entry_at(table->open)->kind |= bits;
 }
 
-cyc_tree_waste *cyc_table_waste(cyc_table *table) {
-  return &table->waste;
+cyc_tree_garbage *cyc_table_garbage(cyc_table *table) {
+  return &table->garbage;
 }
 
 void cyc_table_close(cyc_table *table) {
@@ -337,7 +337,7 @@ void cyc_table_close(cyc_table *table) {
   } else if (table->is_open_new) {
     balance(table);
   } else {
-    cyc_tree_sweep(&table->waste, WASTE_STEP);
+    cyc_tree_sweep(&table->garbage, GARBAGE_STEP);
   }
 }
 
@@ -394,14 +394,14 @@ uint64_t cyc_table_advance(cyc_table *table, uint64_t time) {
   if (time > table->time) table->time = time;
   const cyc_heap *heap = &table->space.heap;
   uint64_t removed = 0;
-  while (removed < DUE_STEP && heap->count != 0 && heap->timers[0].deadline <= table->time) {
+  while (removed < EXPIRE_STEP && heap->count != 0 && heap->timers[0].deadline <= table->time) {
     const cyc_entry *due = heap->timers[0].entry;
     cyc_place at;
     const bool found = cyc_space_find(
         &table->space, due->hash, due->bytes, due->key_length, &at);
     assert(found);
     (void)found;
-    tell_end(table, at);
+    report_expiry(table, at);
     remove_at(table, at);
     removed++;
     if (removed % SETTLE_STEP == 0) settle_allocator();
@@ -410,9 +410,9 @@ uint64_t cyc_table_advance(cyc_table *table, uint64_t time) {
   return removed;
 }
 
-void cyc_table_watch_ends(cyc_table *table, cyc_table_visitor visit, void *context) {
-  table->ended = visit;
-  table->ended_context = context;
+void cyc_table_on_expiry(cyc_table *table, cyc_table_visitor visit, void *context) {
+  table->on_expiry = visit;
+  table->on_expiry_context = context;
 }
 
 void cyc_table_take_over(cyc_table *table, uint64_t time) { table->time = time; }
@@ -431,8 +431,8 @@ cyc_table_state cyc_table_current(const cyc_table *table) {
 uint64_t cyc_table_allocated_bytes(const cyc_table *table) {
   uint64_t bytes = sizeof *table + table->space.entry_bytes + cyc_space_overhead(&table->space)
       + cyc_snapshot_bytes(table);
-  for (const cyc_ruin *ruin = table->ruins; ruin != NULL; ruin = ruin->rest) {
-    bytes += ruin->space.entry_bytes + cyc_space_overhead(&ruin->space);
+  for (const cyc_retired *item = table->retired; item != NULL; item = item->rest) {
+    bytes += item->space.entry_bytes + cyc_space_overhead(&item->space);
   }
   return bytes;
 }

@@ -26,14 +26,14 @@ struct cyc_table {
   cyc_table_classifier class_of; /* NULL: all keys are of class 0 */
   cyc_key_counts counts[CYC_TABLE_CLASSES];
   cyc_part part;
-  cyc_table_visitor ended; /* told of keys that end; NULL for nobody */
-  void *ended_context;
+  cyc_table_visitor on_expiry; /* called for expired keys; may be NULL */
+  void *on_expiry_context;
   uint64_t arrivals;   /* keys that are new in this period */
   uint64_t hand;       /* where the next keys are that may have to go (usage.c) */
   uint64_t timer_hand; /* the same among those with a deadline */
   uint8_t period;
-  cyc_ruin *ruins;
-  cyc_tree_waste waste;
+  cyc_retired *retired;
+  cyc_tree_garbage garbage;
   cyc_place open; /* the entry whose trees are being changed */
   bool is_open_new;
   cyc_snapshot *snapshot; /* NULL when none is being read */
@@ -43,7 +43,7 @@ struct cyc_table {
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry);
 
 /* Whether an entry has expired but is not yet removed. */
-static inline bool cyc_table_is_due(const cyc_table *table, const cyc_entry *entry) {
+static inline bool cyc_table_is_expired(const cyc_table *table, const cyc_entry *entry) {
   const cyc_heap *heap = &table->space.heap;
   return heap->count != 0 && heap->timers[0].deadline <= table->time
       && cyc_heap_deadline(heap, entry) <= table->time;

@@ -33,13 +33,13 @@ static unsigned child_of_key(const inner *node, const cyc_tree_key *key, uint64_
   unsigned low = 0, high = node->head.fill; /* the answer is in [low, high) */
   while (high - low > 1) {
     const unsigned middle = (low + high) / 2;
-    bool is_behind = node->leads[middle] > lead;
+    bool is_after = node->leads[middle] > lead;
     if (node->leads[middle] == lead) {
       cyc_tree_item item;
       read_item(AS_LEAF(first_leaf(node->children[middle]))->items, &item);
-      is_behind = compare(&item, key) > 0;
+      is_after = compare(&item, key) > 0;
     }
-    if (is_behind) high = middle;
+    if (is_after) high = middle;
     else low = middle;
   }
   return low;
@@ -195,18 +195,18 @@ void cyc_tree_insert(
   digest_add(tree, &added, rank);
 }
 
-void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_waste *waste) {
+void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage) {
   const cyc_tree_item item = cyc_tree_at(tree, rank);
   digest_remove(tree, &item, rank);
   tree->bytes -= length_size(item.key_length) + length_size(item.value_length)
       + (uint64_t)item.key_length + item.value_length;
   cyc_node *root = tree->root;
-  cyc_node_remove(&root, rank, waste);
+  cyc_node_remove(&root, rank, garbage);
   tree->count--;
   while (root != NULL && (tree->count == 0 || (root->level != 0 && root->fill == 1))) {
     cyc_node *below = tree->count == 0 ? NULL : AS_INNER(root)->children[0];
     if (below != NULL) below->references++;
-    cyc_node_release(root, waste);
+    cyc_node_release(root, garbage);
     root = below;
   }
   tree->root = root;
@@ -221,12 +221,12 @@ static uint64_t digest_share(const cyc_tree *tree, uint64_t rank) {
 
 void cyc_tree_exchange(
     cyc_tree *tree, uint64_t rank, const cyc_tree_key *key, const uint8_t *value,
-    uint32_t value_length, cyc_tree_waste *waste) {
+    uint32_t value_length, cyc_tree_garbage *garbage) {
   const uint64_t digest = tree->digest - digest_share(tree, rank);
   const uint8_t is_dirty = tree->is_dirty;
   tree->is_dirty = 1; /* neither step is to reckon with a digest */
   cyc_tree_insert(tree, rank, key, value, value_length);
-  cyc_tree_remove(tree, rank + 1, waste);
+  cyc_tree_remove(tree, rank + 1, garbage);
   tree->is_dirty = is_dirty;
   tree->digest = digest + digest_share(tree, rank);
 }
@@ -239,7 +239,7 @@ static bool is_crowded(const cyc_tree *tree, uint64_t rank, uint32_t more) {
 
 void cyc_tree_replace(
     cyc_tree *tree, uint64_t rank, const uint8_t *value, uint32_t value_length,
-    cyc_tree_waste *waste) {
+    cyc_tree_garbage *garbage) {
   assert(tree->order == CYC_TREE_SORTED || tree->order == CYC_TREE_KEYED);
   cyc_tree_item item = cyc_tree_at(tree, rank);
   const uint32_t old = item.value_length;
@@ -248,7 +248,7 @@ void cyc_tree_replace(
     uint8_t *bytes = cyc_table_allocate(NULL, item.key_length);
     memcpy(bytes, item.key, item.key_length);
     const cyc_tree_key key = {.tail = bytes, .tail_length = item.key_length};
-    cyc_tree_exchange(tree, rank, &key, value, value_length, waste);
+    cyc_tree_exchange(tree, rank, &key, value, value_length, garbage);
     free(bytes);
     return;
   }
@@ -267,8 +267,8 @@ cyc_tree cyc_tree_share(const cyc_tree *tree) {
   return *tree;
 }
 
-void cyc_tree_drop(cyc_tree *tree, cyc_tree_waste *waste) {
-  if (tree->root != NULL) cyc_node_release(tree->root, waste);
+void cyc_tree_drop(cyc_tree *tree, cyc_tree_garbage *garbage) {
+  if (tree->root != NULL) cyc_node_release(tree->root, garbage);
   *tree = (cyc_tree){.order = tree->order};
 }
 
@@ -344,7 +344,7 @@ bool cyc_tree_append_run(
   return true;
 }
 
-bool cyc_tree_is_sound(const cyc_tree *tree) {
+bool cyc_tree_is_valid(const cyc_tree *tree) {
   if (tree->root == NULL) return tree->count == 0 && tree->bytes == 0;
-  return cyc_node_is_sound(tree->root) && cyc_node_count(tree->root) == tree->count;
+  return cyc_node_is_valid(tree->root) && cyc_node_count(tree->root) == tree->count;
 }

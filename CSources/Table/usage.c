@@ -43,28 +43,28 @@ void cyc_usage_note_new(cyc_table *table, cyc_entry *entry) {
   entry->period = table->period & (CYC_PERIODS - 1);
 }
 
-static void look_at(few *few, const cyc_entry *entry) {
+static void add_sample(few *few, const cyc_entry *entry) {
   if (few->count == LOOKED_AT_MAX) return;
   __builtin_prefetch(entry);
   few->entries[few->count++] = entry;
 }
 
-static void look_at_next(cyc_table *table, few *few, unsigned window) {
+static void sample_all(cyc_table *table, few *few, unsigned window) {
   for (unsigned i = 0; i < BUCKETS_MAX && few->count < window; i++) {
     for (const cyc_bucket *b = cyc_space_bucket(&table->space, table->hand, &table->hand);
          b != NULL; b = b->chained ? b->lanes[CYC_LINK] : NULL) {
       for (unsigned lane = 0; lane < cyc_lanes_of(b); lane++) {
-        if (b->tags[lane] != 0) look_at(few, b->lanes[lane]);
+        if (b->tags[lane] != 0) add_sample(few, b->lanes[lane]);
       }
     }
   }
 }
 
-static void look_at_next_ending(cyc_table *table, few *few, unsigned window) {
+static void sample_volatile(cyc_table *table, few *few, unsigned window) {
   const cyc_heap *heap = &table->space.heap;
   while (few->count < window && few->count < heap->count) {
     table->timer_hand = (table->timer_hand + STRIDE) % heap->count;
-    look_at(few, heap->timers[table->timer_hand].entry);
+    add_sample(few, heap->timers[table->timer_hand].entry);
   }
 }
 
@@ -75,13 +75,13 @@ static uint64_t merit_of(const cyc_table *table, const cyc_entry *entry, cyc_mer
   return CYC_PERIODS + entry->uses - passed;
 }
 
-cyc_table_item cyc_table_least(cyc_table *table, cyc_merit merit, bool ends) {
+cyc_table_item cyc_table_eviction_candidate(cyc_table *table, cyc_merit merit, bool is_volatile) {
   few few = {.count = 0};
   const unsigned window = merit == CYC_MERIT_NONE ? 1 : WINDOW;
-  if (ends) {
-    look_at_next_ending(table, &few, window);
+  if (is_volatile) {
+    sample_volatile(table, &few, window);
   } else {
-    look_at_next(table, &few, window);
+    sample_all(table, &few, window);
   }
   if (few.count == 0) return (cyc_table_item){0};
   unsigned least = 0;

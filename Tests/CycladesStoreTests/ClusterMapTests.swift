@@ -52,7 +52,7 @@ struct ClusterMapTests {
     #expect(map == makeMap(1, 2))
   }
 
-  @Test("a library loads by the rules of the map's version", .enabled(if: Script.areKnown))
+  @Test("a library loads by the rules of the map's version", .enabled(if: Script.isSupported))
   func libraryVersion() throws {
     // The portable `^` of version 2 costs steps, so only version 1 finishes this loop.
     let code = """
@@ -75,7 +75,7 @@ struct ClusterMapTests {
     #expect(try copy(map).functions.find("f") != nil)
   }
 
-  @Test("functions are part of the map, and of its snapshots", .enabled(if: Script.areKnown))
+  @Test("functions are part of the map, and of its snapshots", .enabled(if: Script.isSupported))
   func functions() throws {
     var map = makeMap(1, 2, 3)
     let code = "#!lua name=a\nredis.register_function('f', function() return 1 end)"

@@ -263,7 +263,7 @@ struct OverfullReplyTests {
   }
 
   @Test(
-    "is not taken by scripts either", .enabled(if: Script.areKnown),
+    "is not taken by scripts either", .enabled(if: Script.isSupported),
     arguments: [["GETDEL", "k"], ["GETSET", "k", "v"], ["SET", "k", "v", "GET"]])
   func strings(words: [String]) {
     let call = Harness()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import CycladesStore
 
-@Suite("Functions", .enabled(if: Script.areKnown))
+@Suite("Functions", .enabled(if: Script.isSupported))
 struct FunctionLibraryTests {
   private func library(_ name: String, _ functions: String...) throws -> FunctionLibrary {
     let lines = functions.map {

@@ -48,7 +48,7 @@ struct MemoryBoundTests {
     #expect(replies.hasPrefix("*30\r\n:1\r\n") && replies.hasSuffix(refusal))
     #expect(harness.shard.usedBytes <= 1 << 20)
     for number in 0..<30 { _ = harness("DEL", "copy\(number)") }
-    guard Script.areKnown else { return }
+    guard Script.isSupported else { return }
     let text = "return redis.call('set', KEYS[1], string.rep('x', 100000))"
     for number in 0..<30 { _ = harness("EVAL", text, "1", "made\(number)") }
     #expect(harness("EVAL", text, "1", "last").hasPrefix("-OOM"))

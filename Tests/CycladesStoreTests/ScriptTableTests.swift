@@ -8,7 +8,7 @@ import Testing
 /// Texts as keys are left out: our own hash chooses their places, and those of the keys that make way for them.
 @Suite(
   "Tables of scripts, against redis-server",
-  .enabled(if: RedisServer.isInstalled && Script.areKnown))
+  .enabled(if: RedisServer.isInstalled && Script.isSupported))
 struct ScriptTableTests {
   @Test("they are walked as in Redis, whatever was put in and taken out", arguments: 1...2)
   func tables(seed: UInt64) throws {
@@ -26,7 +26,7 @@ struct ScriptTableTests {
 /// contradict themselves.
 @Suite(
   "Sorting in scripts, against redis-server",
-  .enabled(if: RedisServer.isInstalled && Script.areKnown))
+  .enabled(if: RedisServer.isInstalled && Script.isSupported))
 struct ScriptSortTests {
   @Test("lists come out as in Redis, whatever function is to compare them")
   func lists() throws {

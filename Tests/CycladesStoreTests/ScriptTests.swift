@@ -506,7 +506,7 @@ struct ScriptTests {
     let choice = "return " + String(repeating: "x or ", count: 50_000) + "y"
     #expect(steps(choice) == nil)
     #expect(
-      Script.flaw(in: Array(choice.utf8).rawSpan)
+      Script.compileError(in: Array(choice.utf8).rawSpan)
         == "ERR the script takes more steps than a script may")
     let locals = "function f() local " + Array(repeating: "a", count: 190).joined(separator: ",")
     let names = " x = x" + String(repeating: "+x", count: 30_000)
@@ -673,9 +673,9 @@ struct ScriptTests {
   func names() {
     #expect(
       Script.name(of: Array("return 1".utf8).rawSpan) == "e0e1f9fabfc9d4800c877a703b823ac0578ff8db")
-    #expect(Script.flaw(in: Array("return 1".utf8).rawSpan) == nil)
+    #expect(Script.compileError(in: Array("return 1".utf8).rawSpan) == nil)
     #expect(
-      Script.flaw(in: Array("return ((".utf8).rawSpan)
+      Script.compileError(in: Array("return ((".utf8).rawSpan)
         == "ERR Error compiling script (new function): user_script:1: unexpected symbol near '<eof>'"
     )
   }

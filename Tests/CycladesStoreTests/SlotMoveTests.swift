@@ -176,11 +176,11 @@ private final class SplitWorld {
   }
 
   func clear(_ check: () -> Void = {}) {
-    guard let end = sources[0].endBeforeRemains else { return }
+    guard let end = sources[0].endWithLeftoverKeys else { return }
     #expect(end == Self.firstSlot)
     var position: UInt64 = 0
     repeat {
-      let found = sources[0].remains(from: position, count: 100)
+      let found = sources[0].leftoverKeys(from: position, count: 100)
       position = found.next
       _ = applyToSource(PackedCommand.move(.forget(end: end, found.keys)))
       check()

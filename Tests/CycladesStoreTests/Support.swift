@@ -164,7 +164,7 @@ final class Harness {
     let call = Invocation(
       command: command, arguments: parser.arguments(of: span).dropFirst(1), time: 0, slot: 0,
       version: .v2, isLogged: true)
-    return shard.shard.reach(of: call) + shard.shard.growth(by: call)
+    return shard.shard.cost(of: call) + shard.shard.growth(by: call)
   }
 
   /// Runs a command given as words and returns the reply as text.

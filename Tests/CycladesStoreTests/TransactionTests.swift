@@ -249,7 +249,7 @@ struct TransactionTests {
     var part = Reply()
     parent.shard.shard.table.watched.encode(from: KeySlot.count, into: &part)
     let bytes = part.bytes
-    var reader = SnapshotReader(bytes.rawSpan)
+    var reader = ByteReader(bytes.rawSpan)
     let call = Harness()
     call.shard.shard.table.watched = try WatchedKeys(&reader)
     let copy = try restored(call)

@@ -41,7 +41,7 @@ static void run(const char *text, size_t length, const uint8_t *data, size_t siz
   size_t half = size / 2;
   cyc_script_bytes arguments[] = {{data, half}, {data + half, size - half}};
   cyc_script script = {
-      .text = {(const uint8_t *)text, length}, .arguments = arguments, .argument_count = 2,
+      .source = {(const uint8_t *)text, length}, .arguments = arguments, .argument_count = 2,
       .call = call};
   size_t reply_size;
   uint8_t *reply = cyc_script_run(&script, &reply_size);
@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   run((const char *)data, size, data, size);
   run(PROBE, sizeof PROBE - 1, data, size);
   static const char text[] = "local t = {} for k in pairs(_G) do t[#t + 1] = k end return #t";
-  cyc_script script = {.text = {(const uint8_t *)text, sizeof text - 1}, .call = call};
+  cyc_script script = {.source = {(const uint8_t *)text, sizeof text - 1}, .call = call};
   size_t length;
   uint8_t *reply = cyc_script_run(&script, &length);
   static uint8_t first[16];

@@ -106,9 +106,9 @@ static void measure_tree(const char *name, uint32_t items, uint32_t size, bool i
       bytes_an_item, taken / items * 1e3);
   if (found == items) printf(", lookup %.0f ns", (now() - begun) / items * 1e3);
   printf("\n");
-  cyc_tree_waste waste = {NULL};
-  cyc_tree_drop(&tree, &waste);
-  cyc_tree_sweep(&waste, UINT64_MAX);
+  cyc_tree_garbage garbage = {NULL};
+  cyc_tree_drop(&tree, &garbage);
+  cyc_tree_sweep(&garbage, UINT64_MAX);
 }
 
 int main(int count, char **arguments) {

@@ -55,7 +55,7 @@ static void take(cyc_table *copy, const cyc_table_piece *piece) {
       ORDERS[item->kind == LIST ? 1 : trees == 2 ? 2 : item->kind == STREAM ? 3 : 0], trees);
   uint32_t items;
   if (!cyc_tree_append_run(tree, piece->bytes, piece->byte_count, &items)) abort();
-  if (items != piece->count || !cyc_tree_is_sound(tree)) abort();
+  if (items != piece->count || !cyc_tree_is_valid(tree)) abort();
   cyc_table_close(copy);
   cyc_table_set_deadline(copy, item->key, item->key_length, item->deadline);
 }
@@ -63,7 +63,7 @@ static void take(cyc_table *copy, const cyc_table_piece *piece) {
 static void change_sorted(
     cyc_table *table, program *input, uint8_t kind, const uint8_t *key, uint32_t length) {
   cyc_tree *tree = cyc_table_open(table, key, length, kind, ORDERS[kind == HASH ? 0 : 3], 1);
-  cyc_tree_waste *waste = cyc_table_waste(table);
+  cyc_tree_garbage *garbage = cyc_table_garbage(table);
   for (uint32_t i = draw(input, 60) + 1; i > 0; i--) {
     uint8_t field[4];
     const uint32_t number = draw(input, 3000);
@@ -72,10 +72,10 @@ static void change_sorted(
     const cyc_tree_found found = cyc_tree_find(tree, &member);
     const uint32_t size = number % 97 == 0 ? 3000 : number % 50;
     if (!found.is_there) cyc_tree_insert(tree, found.rank, &member, bytes_of, size);
-    else if (number % 3 != 0) cyc_tree_remove(tree, found.rank, waste);
-    else cyc_tree_replace(tree, found.rank, bytes_of, (size + number) % 300, waste);
+    else if (number % 3 != 0) cyc_tree_remove(tree, found.rank, garbage);
+    else cyc_tree_replace(tree, found.rank, bytes_of, (size + number) % 300, garbage);
   }
-  if (!cyc_tree_is_sound(tree)) abort();
+  if (!cyc_tree_is_valid(tree)) abort();
   cyc_table_close(table);
 }
 
@@ -88,12 +88,13 @@ static void change_list(cyc_table *table, program *input, const uint8_t *key, ui
     const cyc_tree_key item = {.tail = bytes_of + size, .tail_length = size};
     const uint64_t there = rank == tree->count ? rank - 1 : rank;
     if (tree->count == 0 || size % 4 < 2) cyc_tree_insert(tree, rank, &item, NULL, 0);
-    else if (size % 4 == 2) cyc_tree_exchange(tree, there, &item, NULL, 0, cyc_table_waste(table));
-    else cyc_tree_remove(tree, there, cyc_table_waste(table));
+    else if (size % 4 == 2)
+      cyc_tree_exchange(tree, there, &item, NULL, 0, cyc_table_garbage(table));
+    else cyc_tree_remove(tree, there, cyc_table_garbage(table));
   }
   const uint64_t kept = cyc_tree_digest(tree);
   tree->is_dirty = 1; /* what was kept up to date is what is computed anew */
-  if (kept != cyc_tree_digest(tree) || !cyc_tree_is_sound(tree)) abort();
+  if (kept != cyc_tree_digest(tree) || !cyc_tree_is_valid(tree)) abort();
   cyc_table_close(table);
 }
 
@@ -103,7 +104,7 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
   const uint32_t length = 4 + number % 9;
   memcpy(key, &number, sizeof number);
   const cyc_table_key keys[] = {{key, length}, {bytes_of, number}};
-  cyc_table_warm(table, keys, 2);
+  cyc_table_prefetch(table, keys, 2);
   const cyc_table_item item = cyc_table_get(table, key, length);
   const uint64_t deadline = choice % 3 == 0 ? *time + draw(input, 50) + 1 : CYC_DEADLINE_NONE;
   if (choice < 20) {
@@ -121,7 +122,7 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
     cyc_table_remove(table, key, length);
   } else if (choice < 78) {
     const bool ends = number % 2 == 0;
-    const cyc_table_item least = cyc_table_least(table, choice % 3, ends);
+    const cyc_table_item least = cyc_table_eviction_candidate(table, choice % 3, ends);
     if (least.key == NULL) return;
     if (ends && least.deadline == CYC_DEADLINE_NONE) abort();
     memcpy(key, least.key, least.key_length);

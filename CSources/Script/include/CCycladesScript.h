@@ -40,7 +40,7 @@ enum { CYC_SCRIPT_REDIS_VERSION = 0x07000f };
 enum {
   CYC_SCRIPT_ONLY_READS = 1, /* no-writes */
   CYC_SCRIPT_ALLOWS_OOM = 2, /* allow-oom */
-  CYC_SCRIPT_READS_RESP3 = 1 << 16, /* not said, but done: redis.setresp(3) */
+  CYC_SCRIPT_READS_RESP3 = 1 << 16, /* set by redis.setresp(3) */
 };
 
 /* The name of a flag by its bit number, from 0; NULL after the last one. */
@@ -64,9 +64,9 @@ size_t cyc_script_room(const cyc_script_answer *answer);
 /* Copies a command's reply, which is in RESP3 if the flags say so. */
 void cyc_script_answer_with(cyc_script_answer *answer, const uint8_t *reply, size_t length);
 
-/* `text` may be a library; the first line names the function to call, as "#!lua function=NAME". */
+/* `source` may be a library; its first line then names the function: "#!lua function=NAME". */
 typedef struct cyc_script {
-  cyc_script_bytes text;
+  cyc_script_bytes source;
   const cyc_script_bytes *keys;
   uint32_t key_count;
   const cyc_script_bytes *arguments;
@@ -93,11 +93,11 @@ uint8_t *cyc_script_run(cyc_script *script, size_t *length);
 
 /* The name by which EVALSHA knows a script: its SHA-1 in 40 hexadecimal digits, and a zero. */
 enum { CYC_SCRIPT_NAME_BYTES = 41 };
-void cyc_script_name(cyc_script_bytes text, char *name);
+void cyc_script_name(cyc_script_bytes source, char *name);
 
 /* Whether a script compiles. If not, `error` gets the reason in Redis' words, NUL-terminated. */
 enum { CYC_SCRIPT_ERROR_BYTES = 512 };
-bool cyc_script_check(cyc_script_bytes text, char *error);
+bool cyc_script_check(cyc_script_bytes source, char *error);
 
 /* A function that a library registers. */
 typedef struct cyc_script_function {
@@ -111,7 +111,7 @@ typedef void cyc_script_found(void *context, const cyc_script_function *function
 
 /* Loads a library, without its first line, to see what it registers. If that fails, `error` gets
  * the reason, as above. */
-bool cyc_script_read_library(cyc_script_bytes text, bool uses_native_math, void *context,
+bool cyc_script_read_library(cyc_script_bytes source, bool uses_native_math, void *context,
                              cyc_script_found *found, char *error);
 
 #endif

@@ -72,7 +72,7 @@ void cyc_table_classify(cyc_table *table, cyc_table_classifier class_of);
 
 typedef struct cyc_key_counts {
   uint64_t keys;
-  uint64_t ending; /* those with a deadline */
+  uint64_t expiring; /* those with a deadline */
 } cyc_key_counts;
 cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class);
 
@@ -87,7 +87,7 @@ typedef struct cyc_table_key {
 
 /* Prefetches what lookups of these keys will touch. A lookup has two or three cache misses, and
  * those of a batch can overlap. Changes nothing. */
-void cyc_table_warm(const cyc_table *table, const cyc_table_key *keys, uint32_t count);
+void cyc_table_prefetch(const cyc_table *table, const cyc_table_key *keys, uint32_t count);
 
 /* A digest of a key's value and deadline, never 0; 0 when there is no such key. O(1). */
 uint64_t cyc_table_version(const cyc_table *table, const uint8_t *key, uint32_t length);
@@ -118,7 +118,7 @@ bool cyc_table_remove(cyc_table *table, const uint8_t *key, uint32_t length);
 /*
  * Values that consist of trees. `open` gives access to those of a key, to change them; `close` ends
  * it, and removes the key when its first tree is empty. In between no other function of the table
- * may be called but `mark` and `waste`.
+ * may be called but `mark` and `garbage`.
  *
  * Without the key, `count` empty trees of the given orders are made; with a count of 0, NULL is
  * returned and nothing is open. A key that is there must have trees.
@@ -129,7 +129,7 @@ cyc_tree *cyc_table_open(
 /* Adds bits to the kind of the open key. */
 void cyc_table_mark(cyc_table *table, uint8_t bits);
 /* The list on which tree functions put nodes to be freed. */
-cyc_tree_waste *cyc_table_waste(cyc_table *table);
+cyc_tree_garbage *cyc_table_garbage(cyc_table *table);
 void cyc_table_close(cyc_table *table);
 
 /* Gives `target`, another key, the value and deadline of a key; false when there is none. O(1) for
@@ -161,19 +161,19 @@ bool cyc_table_has_expired(const cyc_table *table);
 uint64_t cyc_table_advance(cyc_table *table, uint64_t time);
 
 /* Calls `visit` for every expired key before it is removed; NULL turns that off. */
-void cyc_table_watch_ends(cyc_table *table, cyc_table_visitor visit, void *context);
+void cyc_table_on_expiry(cyc_table *table, cyc_table_visitor visit, void *context);
 
 /* How eviction ranks keys: the key of least merit goes first. */
 typedef enum cyc_merit {
-  CYC_MERIT_NONE, /* any may go */
-  CYC_MERIT_USE,  /* it is used much, and lately */
-  CYC_MERIT_TIME  /* its deadline is far */
+  CYC_MERIT_NONE, /* all keys are equal */
+  CYC_MERIT_USE,  /* frequent and recent use */
+  CYC_MERIT_TIME  /* a late deadline */
 } cyc_merit;
 
 /* The key of least merit among the next few; with `is_volatile`, only keys with a deadline count.
  * Its `key` is NULL if there is none. Successive calls cycle through all keys. Access statistics
  * are local, so replicas may disagree. O(1). */
-cyc_table_item cyc_table_least(cyc_table *table, cyc_merit merit, bool ends);
+cyc_table_item cyc_table_eviction_candidate(cyc_table *table, cyc_merit merit, bool is_volatile);
 
 /* Sets the time of a table that was restored from another, without removing expired keys. */
 void cyc_table_take_over(cyc_table *table, uint64_t time);

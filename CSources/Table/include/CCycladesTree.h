@@ -58,9 +58,9 @@ typedef struct cyc_tree_found {
 } cyc_tree_found;
 
 /* Nodes that are no longer needed and wait to be freed, a bounded number at a time. */
-typedef struct cyc_tree_waste {
+typedef struct cyc_tree_garbage {
   cyc_node *nodes;
-} cyc_tree_waste;
+} cyc_tree_garbage;
 
 /* Looks a key up in a sorted tree. O(log n). */
 cyc_tree_found cyc_tree_find(const cyc_tree *tree, const cyc_tree_key *key);
@@ -77,25 +77,25 @@ void cyc_tree_insert(
 /* Replaces the value of an item of a sorted or keyed tree. The bytes must not lie in this tree. */
 void cyc_tree_replace(
     cyc_tree *tree, uint64_t rank, const uint8_t *value, uint32_t value_length,
-    cyc_tree_waste *waste);
+    cyc_tree_garbage *garbage);
 
 /* Puts an item in the place of the one at a rank; in a sorted tree its key must be the same. The
  * bytes must not lie in this tree. O(log n). */
 void cyc_tree_exchange(
     cyc_tree *tree, uint64_t rank, const cyc_tree_key *key, const uint8_t *value,
-    uint32_t value_length, cyc_tree_waste *waste);
+    uint32_t value_length, cyc_tree_garbage *garbage);
 
 /* Removes the item at a rank. */
-void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_waste *waste);
+void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage);
 
 /* Another tree with the same items. O(1). */
 cyc_tree cyc_tree_share(const cyc_tree *tree);
 
 /* Empties a tree. O(1): its nodes go to the garbage list. */
-void cyc_tree_drop(cyc_tree *tree, cyc_tree_waste *waste);
+void cyc_tree_drop(cyc_tree *tree, cyc_tree_garbage *garbage);
 
 /* Frees at most `nodes` nodes. */
-void cyc_tree_sweep(cyc_tree_waste *waste, uint64_t nodes);
+void cyc_tree_sweep(cyc_tree_garbage *garbage, uint64_t nodes);
 
 /* The digest of the items, and for a sequence of their order. O(1), but O(n) after a sequence got
  * or lost items elsewhere than at its ends. */
@@ -138,6 +138,6 @@ bool cyc_tree_append_run(
     cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items);
 
 /* Checks the invariants; for tests and fuzzers. */
-bool cyc_tree_is_sound(const cyc_tree *tree);
+bool cyc_tree_is_valid(const cyc_tree *tree);
 
 #endif

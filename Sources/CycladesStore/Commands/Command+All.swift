@@ -66,7 +66,7 @@ extension Command {
       since: "7.0.0", "Finds the longest sequence of bytes that two values have, gaps left out",
       complexity: "O(N M) where N and M are the lengths of the values",
       growth: .pairs
-    ) { $0.findCommonBytes($1, &$2) },
+    ) { $0.longestCommonSubsequence($1, &$2) },
     Command(
       12, "mget key...",
       [.readOnly, .fast], keys: .toEnd("RO access"), scope: .keys(.gather), .string,

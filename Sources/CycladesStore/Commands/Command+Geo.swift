@@ -18,7 +18,7 @@ extension Command {
       keys: .one("RW update"), .geo,
       since: "3.2.0", "Adds places to a sorted set, or moves them",
       complexity: "O(M log N) where M is the number of places given"
-    ) { $0.sortedAdd($1, hasPlaces: true, &$2) },
+    ) { $0.sortedAdd($1, hasCoordinates: true, &$2) },
     Command(
       96, "geodist key member1 member2 [M | KM | FT | MI]", [.readOnly], keys: .one("RO access"),
       .geo,
@@ -42,13 +42,13 @@ extension Command {
       since: "3.2.0", "Returns or stores the places within a distance",
       complexity: searchComplexity,
       replacement: ("`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument", "6.2.0")
-    ) { $0.searchPlaces($1, .position, &$2) },
+    ) { $0.geoSearch($1, .position, &$2) },
     Command(
       100, "georadius_ro key longitude latitude radius \(around)", [.readOnly],
       keys: .one("RO access"), .geo,
       since: "3.2.10", "Returns the places within a distance", complexity: searchComplexity,
       replacement: ("`GEOSEARCH` with the `BYRADIUS` argument", "6.2.0")
-    ) { $0.searchPlaces($1, .position, &$2) },
+    ) { $0.geoSearch($1, .position, &$2) },
     Command(
       101, "georadiusbymember key member radius \(around) [STORE key] [STOREDIST key]",
       [.write, .denyOOM, .movableKeys],
@@ -58,22 +58,22 @@ extension Command {
       replacement: (
         "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments", "6.2.0"
       )
-    ) { $0.searchPlaces($1, .member, &$2) },
+    ) { $0.geoSearch($1, .member, &$2) },
     Command(
       102, "georadiusbymember_ro key member radius \(around)", [.readOnly],
       keys: .one("RO access"), .geo,
       since: "3.2.10", "Returns the places within a distance from a member",
       complexity: searchComplexity,
       replacement: ("`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments", "6.2.0")
-    ) { $0.searchPlaces($1, .member, &$2) },
+    ) { $0.geoSearch($1, .member, &$2) },
     Command(
       103, "geosearch key \(area) \(details)", [.readOnly], keys: .one("RO access"), .geo,
       since: "6.2.0", "Returns the places in a circle or a box", complexity: searchComplexity
-    ) { $0.searchPlaces($1, .words, &$2) },
+    ) { $0.geoSearch($1, .words, &$2) },
     Command(
       104, "geosearchstore destination source \(area) [STOREDIST]", [.write, .denyOOM],
       keys: .two("OW update", "RO access"), .geo,
       since: "6.2.0", "Stores the places in a circle or a box", complexity: searchComplexity
-    ) { $0.searchPlaces($1, .words, &$2) },
+    ) { $0.geoSearch($1, .words, &$2) },
   ]
 }

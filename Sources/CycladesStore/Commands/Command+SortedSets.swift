@@ -81,7 +81,7 @@ extension Command {
       232, "zlexcount key min max", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
       since: "2.8.9", "Counts the members in a range of bytes",
       complexity: "O(log N)"
-    ) { $0.sortedCountRange($1, .bytes, &$2) },
+    ) { $0.sortedCountRange($1, .lex, &$2) },
     Command(
       233, "zmpop numkeys key... (MIN | MAX) [COUNT count]",
       [.write, .movableKeys], keys: .counted(at: 1, "RW access delete"),
@@ -124,7 +124,7 @@ extension Command {
       since: "2.8.9", "Returns the members in a range of bytes",
       complexity: "O(log N + M) where M is the number of members returned",
       replacement: ("`ZRANGE` with the `BYLEX` argument", "6.2.0")
-    ) { $0.sortedRange($1, .bytes, isReversed: false, &$2) },
+    ) { $0.sortedRange($1, .lex, isReversed: false, &$2) },
     Command(
       240, "zrangebyscore key min:double max:double [WITHSCORES] [LIMIT (offset count)]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
@@ -152,7 +152,7 @@ extension Command {
       244, "zremrangebylex key min max", [.write], keys: .one("RW delete"), .sortedSet,
       since: "2.8.9", "Removes the members in a range of bytes",
       complexity: "O(M log N) where M is the number of members removed"
-    ) { $0.sortedRemoveRange($1, .bytes, &$2) },
+    ) { $0.sortedRemoveRange($1, .lex, &$2) },
     Command(
       245, "zremrangebyrank key start stop", [.write], keys: .one("RW delete"), .sortedSet,
       since: "2.0.0", "Removes the members in a range of places",
@@ -177,7 +177,7 @@ extension Command {
       since: "2.8.9", "Returns the members in a range of bytes, last ones first",
       complexity: "O(log N + M) where M is the number of members returned",
       replacement: ("`ZRANGE` with the `REV` and `BYLEX` arguments", "6.2.0")
-    ) { $0.sortedRange($1, .bytes, isReversed: true, &$2) },
+    ) { $0.sortedRange($1, .lex, isReversed: true, &$2) },
     Command(
       249, "zrevrangebyscore key max:double min:double [WITHSCORES] [LIMIT (offset count)]",
       [.readOnly], keys: .one("RO access"), .sortedSet,

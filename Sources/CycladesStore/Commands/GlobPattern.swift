@@ -22,15 +22,15 @@ public struct GlobPattern: Sendable {
 
   /// Whether the pattern matches the whole of some bytes.
   public func matches(_ text: [UInt8]) -> Bool {
-    var patience = Int.max
-    return matches(text, patience: &patience)
+    var backtrackBudget = Int.max
+    return matches(text, backtrackBudget: &backtrackBudget)
   }
 
   /// Whether the pattern matches the whole of some bytes.
   ///
   /// - Parameter backtrackBudget: the bytes that backtracking may re-examine. It is negative
   ///   afterwards if matching was abandoned.
-  func matches(_ text: [UInt8], patience: inout Int) -> Bool {
+  func matches(_ text: [UInt8], backtrackBudget: inout Int) -> Bool {
     var (p, t) = (0, 0)
     var star: (pattern: Int, text: Int)?
     while t < text.count {
@@ -41,8 +41,8 @@ public struct GlobPattern: Sendable {
         p = next
         t += 1
       } else if let last = star {
-        patience -= t - last.text
-        if patience < 0 { return false }
+        backtrackBudget -= t - last.text
+        if backtrackBudget < 0 { return false }
         star = (last.pattern, last.text + 1)
         (p, t) = (last.pattern, last.text + 1)
       } else {

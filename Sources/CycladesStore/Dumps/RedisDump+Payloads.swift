@@ -13,7 +13,7 @@ extension RedisDump {
   }
 
   /// Whether a payload has the right checksum, and a format that is not too new.
-  static func isSound(_ payload: [UInt8]) -> Bool {
+  static func isValid(_ payload: [UInt8]) -> Bool {
     guard payload.count >= trailerBytes else { return false }
     var sum = RedisChecksum()
     sum.add(payload.dropLast(8))
@@ -52,7 +52,8 @@ extension RedisDump {
 
   /// Gives a key the value of a payload, or marks it as unsupported.
   ///
-  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are dropped.
+  /// - Parameter now: hash fields that expired by this time, in milliseconds since 1970, are
+  ///   dropped.
   /// - Returns: what was skipped because Cyclades has no use for it.
   package static func decode(
     _ payload: [UInt8], into key: inout Key, now: UInt64
@@ -60,7 +61,7 @@ extension RedisDump {
     var decoder = decoder(of: payload, isLegacy: false)
     decoder.now = now
     do {
-      guard isSound(payload) else {
+      guard isValid(payload) else {
         throw DumpReader.Damage(description: "the DUMP payload has a wrong version or checksum")
       }
       key.commands = try decoder.commands(try decoder.reader.byte(), key.name, key.deadline)

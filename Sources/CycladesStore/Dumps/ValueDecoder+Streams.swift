@@ -7,10 +7,11 @@
 ///                    | length | { ID of 16 bytes | u64 time | times delivered } ...
 ///                    | length | { string consumer | u64 seen | since 7.2: u64 active
 ///                                 | length | { ID of 16 bytes } ... } ...
-///                    | since 8.8: length | { ID of 16 bytes, of what no consumer has any more } ... } ...
-/// since 8.6, of messages sent twice:
-///         time to remember | how many | length | { string producer | length | { string name | ID } ... } ...
-///         | remembered | recognised
+///                    | since 8.8: length | { ID of 16 bytes without a consumer } ... } ...
+/// since 8.6, for idempotent XADD:
+///         retention | capacity
+///         | length | { string producer | length | { string name | ID } ... } ...
+///         | IDs added | duplicates
 /// ```
 ///
 /// An ID is two numbers in length encoding, except where it is marked as 16 bytes: then it is
@@ -20,7 +21,7 @@ extension ValueDecoder {
     var milliseconds: UInt64
     var sequence: UInt64
 
-    var text: String { "\(milliseconds)-\(sequence)" }
+    var string: String { "\(milliseconds)-\(sequence)" }
 
     static func < (one: ID, other: ID) -> Bool {
       (one.milliseconds, one.sequence) < (other.milliseconds, other.sequence)
@@ -64,7 +65,7 @@ extension ValueDecoder {
       (deleted, added) = (try id(), try reader.number())
     }
     commands.remember(
-      last: last.text, added: Int64(clamping: added), deleted: deleted.text)
+      last: last.string, added: Int64(clamping: added), deleted: deleted.string)
     for _ in 0..<(try reader.length()) {
       try group(form, into: &commands) { position in
         // Redis' estimate, which assumes that no entry was ever removed.
@@ -133,14 +134,14 @@ extension ValueDecoder {
       let (size, announcedSize) = (index - start, try next())
       try reader.verify(
         announcedSize == DumpReader.digits(size),
-        "stream entry \(id.text) has a wrong element count")
+        "stream entry \(id.string) has a wrong element count")
       if flags & 1 != 0 {
         deleted += 1
         continue
       }
       try reader.verify(
-        entries.last.map { $0 < id } ?? true, "stream entry \(id.text) is out of order")
-      commands.add(id.text, pairs)
+        entries.last.map { $0 < id } ?? true, "stream entry \(id.string) is out of order")
+      commands.add(id.string, pairs)
       live += 1
       (entries.first, entries.last) = (entries.first ?? id, id)
     }
@@ -158,11 +159,11 @@ extension ValueDecoder {
     let name = try reader.string()
     let last = try id()
     let read = form >= 19 ? Int64(bitPattern: try reader.number()) : estimate(last)
-    commands.addGroup(name, last: last.text, read: read)
+    commands.addGroup(name, last: last.string, read: read)
     var deliveries: [ID: (time: Int64, count: Int64)] = [:]
     for _ in 0..<(try reader.length()) {
       let id = try Self.fullID(&reader)
-      try reader.verify(deliveries[id] == nil, "stream entry \(id.text) is pending twice")
+      try reader.verify(deliveries[id] == nil, "stream entry \(id.string) is pending twice")
       deliveries[id] = (try reader.littleEndian(), Int64(clamping: try reader.number()))
     }
     var (unowned, consumers) = (Set(deliveries.keys), Set<[UInt8]>())
@@ -176,9 +177,9 @@ extension ValueDecoder {
         guard let delivery = deliveries[id] else {
           throw reader.damage("a consumer has an entry that its group did not deliver")
         }
-        try reader.verify(unowned.remove(id) != nil, "stream entry \(id.text) has two consumers")
+        try reader.verify(unowned.remove(id) != nil, "stream entry \(id.string) has two consumers")
         commands.addDelivery(
-          id.text, to: consumer, of: name, time: delivery.time, count: delivery.count)
+          id.string, to: consumer, of: name, time: delivery.time, count: delivery.count)
       }
     }
     if form >= 27, case let released = try reader.length(), released > 0 {

@@ -58,20 +58,20 @@ struct ValueDecoder {
     switch type {
     case 0:
       let value = try reader.string()
-      return KeyCommands.string(name, value.rawSpan, endingAt: deadline)
+      return KeyCommands.string(name, value.rawSpan, expiringAt: deadline)
     case 7:
       let module = try skipModuleData()
       try markUnsupported("has the module type \(module)")
       return []
     case 15, 19, 21, 26, 27:
-      return try stream(name, form: type) + KeyCommands.end(name, at: deadline)
+      return try stream(name, form: type) + KeyCommands.expiry(name, at: deadline)
     case 1: (command, elements) = ("RPUSH", try strings(1))
     case 10: (command, elements) = ("RPUSH", try packed(PackedList.ziplist))
     case 14, 18: (command, elements) = ("RPUSH", try quicklist(hasContainers: type == 18))
     case 2: (command, elements) = ("SADD", try strings(1))
     case 11: (command, elements) = ("SADD", try packed(PackedList.integers))
     case 20: (command, elements) = ("SADD", try packed(PackedList.listpack))
-    case 3, 5: (command, elements) = ("ZADD", try scored(asText: type == 3))
+    case 3, 5: (command, elements) = ("ZADD", try scored(asString: type == 3))
     case 12: (command, elements) = ("ZADD", try packed(PackedList.ziplist))
     case 17: (command, elements) = ("ZADD", try packed(PackedList.listpack))
     case 4: (command, elements) = ("HSET", try strings(2))
@@ -82,7 +82,8 @@ struct ValueDecoder {
     case 25 where !isValkey: (command, elements) = ("HSET", try hashListpackWithTTLs())
     default: throw unknown(type)
     }
-    return elements.isEmpty ? [] : try collection(command, name, elements).ending(at: deadline)
+    return elements.isEmpty
+      ? [] : try collection(command, name, elements).finished(expiringAt: deadline)
   }
 
   private func unknown(_ type: UInt8) -> DumpReader.Damage {
@@ -126,11 +127,11 @@ struct ValueDecoder {
   }
 
   /// Members with their scores, each as a string (`u8 length | digits`) or as the bits of a double.
-  private mutating func scored(asText: Bool) throws -> [[UInt8]] {
+  private mutating func scored(asString: Bool) throws -> [[UInt8]] {
     var strings: [[UInt8]] = []
     for _ in 0..<(try reader.length()) {
       strings.append(try reader.string())
-      if asText {
+      if asString {
         let length = try reader.byte()
         switch length {
         case 255: strings.append(Array("-inf".utf8))

@@ -12,28 +12,28 @@ public import CycladesRing
 /// Commands are lines of text, applied in log order. They are idempotent: a change that changes
 /// nothing also replies OK.
 ///
-///     join 4 10.0.0.4:7300 z1  the node is there; where its peers reach it, and its zone if any
+///     join 4 10.0.0.4:7300 z1  adds a node, with its peer address and optional zone
 ///     drain 4                  it should hold nothing
 ///     up 4                     it should hold its share again
 ///     weight 4 250             its share, in hundredths of the usual
-///     replace 2 4              4 gets what 2 had: its weight; and 2 should hold nothing
-///     away 4                   it was out of reach for long: others should hold what it had
-///     back 4                   it is there again
+///     replace 2 4              4 takes over the weight of 2, and 2 is drained
+///     away 4                   it was unreachable for long: re-replicate its shards
+///     back 4                   it is reachable again
 ///     remove 4                 it is gone for good; only after `drain`
 ///     split 3 16 3584          shard 3 should hand its slots from 3584 on to 16, a spare one
 ///     moved 16                 shard 16 has its slots
 ///     cancel 3                 shard 3 should keep its slots, unless it is too late for that
 ///     kept 16 0                it has, and 16 is spare again; with the round of the split
-///     origin 8241              tells this cluster from others of its name, once and for all
+///     origin 8241              sets the cluster ID, once
 ///     version 2                every node requires this cluster version: shards may use it
 ///
 /// The map also holds the function libraries, which every node needs. They follow the command after
 /// a zero byte, in the format of FUNCTION DUMP.
 ///
-///     functions replace        these are there, also in the place of others of the same names
-///     functions append         the same, but none of those names may be there
-///     functions flush          these are there, and no others
-///     functions delete name    this one is not there
+///     functions replace        adds libraries, replacing those of the same names
+///     functions append         adds libraries; fails if a name exists
+///     functions flush          replaces all libraries
+///     functions delete name    removes a library
 public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// A node of the cluster.
   public struct Node: Sendable, Equatable {

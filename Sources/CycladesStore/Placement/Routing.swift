@@ -66,24 +66,24 @@ extension SlotTable {
     let given = ScanCursor(arguments[1])
     var current = shard(of: KeySlot(clamping: given?.slot ?? 0))
     if let given, given.position == 0, !isVisited(current) {
-      guard let first = shard(behind: current, isVisited) else { return .nothing }
+      guard let first = shard(after: current, isVisited) else { return .nothing }
       current = first
     }
     var range = slots(of: current)
-    var behind = shard(behind: current, isVisited).map(slots(of:))
+    var following = shard(after: current, isVisited).map(slots(of:))
     // The scan skipped slots that were frozen. Whichever shard ends up with them must scan them
     // from the start.
     if let split = split(of: current), given?.isOfLowerPart(of: range) == true {
-      (range, behind) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
+      (range, following) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
     }
     let cursor = given?.adapted(to: range).rawValue
-    let next = behind.map { ScanCursor(slots: $0, position: 0).rawValue } ?? 0
+    let next = following.map { ScanCursor(slots: $0, position: 0).rawValue } ?? 0
     return .packed(
       current, PackedCommand.scan(command, arguments, from: cursor, next: next, version))
   }
 
   /// The first visited shard after this one, in slot order.
-  private func shard(behind shard: Int, _ isVisited: (Int) -> Bool) -> Int? {
+  private func shard(after shard: Int, _ isVisited: (Int) -> Bool) -> Int? {
     var next = slots(of: shard).upperBound
     while next < KeySlot.count {
       let candidate = self.shard(of: KeySlot(clamping: next))
@@ -112,26 +112,26 @@ extension SlotTable {
   private func commonShard(
     _ command: Command, _ arguments: borrowing Arguments, whenSplit: Bool = false
   ) -> Int? {
-    var common: (shard: Int, heir: Int)?
+    var common: (shard: Int, futureOwner: Int)?
     for position in command.keyPositions(of: arguments) {
       let slot = KeySlot(arguments[position])
       let shard = shard(of: slot)
-      let heir = whenSplit ? heir(of: slot) : shard
-      if let common, common.heir != heir { return nil }
-      common = (shard, heir)
+      let futureOwner = whenSplit ? futureOwner(of: slot) : shard
+      if let common, common.futureOwner != futureOwner { return nil }
+      common = (shard, futureOwner)
     }
     return common?.shard ?? 0
   }
 
   private func parts(_ command: Command, _ arguments: borrowing Arguments) -> [Route.Part] {
     var parts: [Route.Part] = []
-    var partOfHeir: [Int: Int] = [:]
+    var partOfOwner: [Int: Int] = [:]
     for (key, position) in command.keyPositions(of: arguments).enumerated() {
       let slot = KeySlot(arguments[position])
-      let heir = heir(of: slot)
-      let part = partOfHeir[heir] ?? parts.count
+      let futureOwner = futureOwner(of: slot)
+      let part = partOfOwner[futureOwner] ?? parts.count
       if part == parts.count {
-        partOfHeir[heir] = part
+        partOfOwner[futureOwner] = part
         parts.append(Route.Part(shard: shard(of: slot), positions: [], keys: []))
       }
       parts[part].positions.append(position)

@@ -33,7 +33,7 @@ public struct SlotTable: Sendable, Equatable {
   /// By slot: its owner now, and its owner once all splits are done. Both are empty before the
   /// first split, when computing the owner is faster.
   private var owners: [UInt16] = []
-  private var heirs: [UInt16] = []
+  private var futureOwners: [UInt16] = []
 
   /// The table of a cluster that began with so many shards, and was split since.
   ///
@@ -49,10 +49,10 @@ public struct SlotTable: Sendable, Equatable {
     }
     guard !splits.isEmpty else { return }
     owners = (0..<KeySlot.count).map { UInt16($0 * foundingCount / KeySlot.count) }
-    heirs = owners
+    futureOwners = owners
     for split in splits {
-      for slot in split.slot..<KeySlot.count where Int(heirs[slot]) == split.source {
-        heirs[slot] = UInt16(split.target)
+      for slot in split.slot..<KeySlot.count where Int(futureOwners[slot]) == split.source {
+        futureOwners[slot] = UInt16(split.target)
         if split.isDone { owners[slot] = UInt16(split.target) }
       }
       guard split.isDone, let range = ranges[split.source] else { continue }
@@ -77,8 +77,8 @@ public struct SlotTable: Sendable, Equatable {
   public func shard(of key: RawSpan) -> Int { shard(of: KeySlot(key)) }
 
   /// The shard that has a slot when all splits that were begun are done.
-  func heir(of slot: KeySlot) -> Int {
-    heirs.isEmpty ? shard(of: slot) : Int(heirs[Int(slot.rawValue)])
+  func futureOwner(of slot: KeySlot) -> Int {
+    futureOwners.isEmpty ? shard(of: slot) : Int(futureOwners[Int(slot.rawValue)])
   }
 
   /// The slots of a shard; none of a spare one.

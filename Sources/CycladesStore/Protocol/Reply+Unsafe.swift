@@ -90,7 +90,7 @@ extension Reply {
 
   /// Appends a double as a bulk string in either protocol version, as ZSCAN returns scores: whole
   /// numbers as integers, others with 17 digits.
-  mutating func appendDoubleText(_ value: Double) {
+  mutating func appendBulkDouble(_ value: Double) {
     if let whole = Int64(exactly: value), whole.magnitude < 1 << 52,
       value != 0 || value.sign == .plus
     {

@@ -31,17 +31,15 @@ package struct ReturnedCommand {
 
   /// The command in a reply; `nil` when it is a real reply.
   package init?(_ reply: RawSpan) {
-    guard reply.byteCount > 5, reply.byte(0) == 0 else { return nil }
-    func number(_ bytes: Range<Int>) -> Int {
-      bytes.reversed().reduce(0) { $0 << 8 | Int(reply.byte($1)) }
-    }
-    let marked = UInt16(number(3..<5))
-    let headBytes = marked & Self.hasRound == 0 ? 5 : 9
-    guard reply.byteCount > headBytes else { return nil }
-    shard = number(1..<3)
+    var reader = ByteReader(reply)
+    guard reader.read(UInt8.self) == 0, let shard = reader.read(UInt16.self),
+      let marked = reader.read(UInt16.self),
+      let round = marked & Self.hasRound == 0 ? 0 : reader.read(UInt32.self), !reader.isAtEnd
+    else { return nil }
+    self.shard = Int(shard)
     slot = KeySlot(clamping: Int(marked & ~Self.hasRound))
-    round = UInt32(number(5..<headBytes))
-    packed = reply.extracting(headBytes..<reply.byteCount).array
+    self.round = round
+    packed = reply.extracting(reader.offset..<reply.byteCount).array
   }
 
   static func append(

@@ -54,8 +54,8 @@ extension PackedCommand {
   /// The codes of internal commands, which Redis does not have.
   static let upgradeCode: UInt16 = 118
   static let evictCode: UInt16 = 119
-  static let endsCode: UInt16 = 120
-  static let wideCode: UInt16 = 121
+  static let lastIDsCode: UInt16 = 120
+  static let everyShardCode: UInt16 = 121
   static let moveCode: UInt16 = 122
   static let slotCode: UInt16 = 123
   static let sessionCode: UInt16 = 124
@@ -77,7 +77,7 @@ extension PackedCommand {
   }
 
   /// A read that returns the last entry ID of each stream. A blocking XREAD uses it to resolve `$`.
-  public static func ends(of keys: [[UInt8]]) -> [UInt8] { pack(code: endsCode, keys, .v2) }
+  public static func ends(of keys: [[UInt8]]) -> [UInt8] { pack(code: lastIDsCode, keys, .v2) }
 
   /// Packs a command from separate arguments, without its name.
   public static func pack(
@@ -92,7 +92,7 @@ extension PackedCommand {
   ///
   /// - Parameter end: the first slot after the shard's own.
   package static func wide(_ packed: [UInt8], end: Int) -> [UInt8] {
-    pack(code: wideCode, [Array(String(end).utf8), packed], .v2)
+    pack(code: everyShardCode, [Array(String(end).utf8), packed], .v2)
   }
 }
 

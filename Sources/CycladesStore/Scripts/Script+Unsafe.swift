@@ -8,7 +8,7 @@ internal import CycladesReplication
   /// Inspects scripts before they are sent to a shard.
   package enum Script {
     /// Whether this build can run scripts: it has the package trait `Scripts`.
-    package static let areKnown = true
+    package static let isSupported = true
 
     /// Why the Lua that this build was linked with cannot be used; `nil` when it can.
     package static var runtimeFault: String? {
@@ -16,19 +16,19 @@ internal import CycladesReplication
     }
 
     /// The name by which EVALSHA knows a script, its SHA-1 in hexadecimal digits.
-    package static func name(of text: RawSpan) -> String {
+    package static func name(of source: RawSpan) -> String {
       unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_NAME_BYTES)) {
         name in
-        unsafe withBytes(text) { unsafe cyc_script_name($0, name.baseAddress) }
+        unsafe withBytes(source) { unsafe cyc_script_name($0, name.baseAddress) }
         return unsafe String(cString: name.baseAddress!)
       }
     }
 
     /// Why a script does not compile, in Redis' words; `nil` if it does.
-    package static func flaw(in text: RawSpan) -> String? {
+    package static func compileError(in source: RawSpan) -> String? {
       unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_ERROR_BYTES)) {
         error in
-        let isFine = unsafe withBytes(text) { unsafe cyc_script_check($0, error.baseAddress) }
+        let isFine = unsafe withBytes(source) { unsafe cyc_script_check($0, error.baseAddress) }
         return isFine ? nil : unsafe String(cString: error.baseAddress!)
       }
     }
@@ -41,7 +41,7 @@ internal import CycladesReplication
       of library: ArraySlice<UInt8>, version: ClusterVersion
     ) throws(StoreError) -> [FunctionLibrary.Function] {
       var functions: [FunctionLibrary.Function] = []
-      let flaw: String? = unsafe withUnsafeMutablePointer(to: &functions) { functions in
+      let failure: String? = unsafe withUnsafeMutablePointer(to: &functions) { functions in
         unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_ERROR_BYTES))
         { error in
           let isFine = unsafe withBytes(library.span.bytes) { bytes in
@@ -56,14 +56,14 @@ internal import CycladesReplication
           return isFine ? nil : unsafe String(cString: error.baseAddress!)
         }
       }
-      if let flaw { throw StoreError(.badLibrary, flaw) }
+      if let failure { throw StoreError(.badLibrary, failure) }
       return functions.sorted { $0.name < $1.name }
     }
 
     private static func withBytes<Result>(
-      _ text: RawSpan, _ body: (cyc_script_bytes) -> Result
+      _ source: RawSpan, _ body: (cyc_script_bytes) -> Result
     ) -> Result {
-      unsafe text.withUnsafeBytes { unsafe body(cyc_script_bytes($0)) }
+      unsafe source.withUnsafeBytes { unsafe body(cyc_script_bytes($0)) }
     }
   }
 
@@ -73,15 +73,15 @@ internal import CycladesReplication
         start: bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), length: bytes.count)
     }
 
-    fileprivate var text: String {
+    fileprivate var string: String {
       unsafe String(decoding: UnsafeBufferPointer(start: start, count: length), as: UTF8.self)
     }
   }
 
   extension FunctionLibrary.Function {
     fileprivate init(_ function: cyc_script_function) {
-      unsafe name = function.name.text
-      unsafe description = function.description.start == nil ? nil : function.description.text
+      unsafe name = function.name.string
+      unsafe description = function.description.start == nil ? nil : function.description.string
       flags = []
       var bit: UInt32 = 0
       while let name = unsafe cyc_script_flag_name(bit) {
@@ -129,7 +129,7 @@ internal import CycladesReplication
             }
             unsafe words.withUnsafeBufferPointer { words in
               var script = unsafe cyc_script()
-              unsafe script.text = words[0]
+              unsafe script.source = words[0]
               unsafe script.keys = words.baseAddress! + 2
               unsafe script.key_count = UInt32(keyCount)
               unsafe script.arguments = words.baseAddress! + 2 + keyCount
@@ -140,7 +140,7 @@ internal import CycladesReplication
               unsafe script.context = UnsafeMutableRawPointer(calls)
               unsafe script.call = { context, words, count, flags, answer in
                 let calls = unsafe context!.assumingMemoryBound(to: ScriptCalls.self)
-                unsafe calls.pointee.carryOut(
+                unsafe calls.pointee.execute(
                   UnsafeBufferPointer(start: words, count: Int(count)), flags, answer)
               }
               var length = 0
@@ -196,7 +196,7 @@ internal import CycladesReplication
       unsafe self.mayPublish = mayPublish
     }
 
-    mutating func carryOut(
+    mutating func execute(
       _ words: UnsafeBufferPointer<cyc_script_bytes>, _ flags: UInt32, _ answer: OpaquePointer?
     ) {
       unsafe list.reserve(words.count + 1)
@@ -224,7 +224,7 @@ internal import CycladesReplication
         unsafe list.count += 1
       }
       unsafe reply.removeAll()
-      unsafe carryOut(command, Arguments(bytes.rawSpan, list), flags, answer)
+      unsafe execute(command, Arguments(bytes.rawSpan, list), flags, answer)
       unsafe reply.bytes.withUnsafeBufferPointer {
         unsafe cyc_script_answer_with(answer, $0.baseAddress, $0.count)
       }
@@ -232,7 +232,7 @@ internal import CycladesReplication
 
     /// Executes a command and builds its reply. The script is charged the command's extra cost
     /// first, and the command does not run if the script cannot pay.
-    private mutating func carryOut(
+    private mutating func execute(
       _ command: Command?, _ arguments: borrowing Arguments, _ flags: UInt32,
       _ answer: OpaquePointer?
     ) {
@@ -245,7 +245,7 @@ internal import CycladesReplication
       }
       let mayWrite = unsafe mayWrite && flags & UInt32(CYC_SCRIPT_ONLY_READS) == 0
       guard let run = command.run, command.isForScripts else {
-        return unsafe carryOutHere(command, arguments, mayWrite: mayWrite, answer)
+        return unsafe executeBuiltIn(command, arguments, mayWrite: mayWrite, answer)
       }
       guard command.isReadOnly || mayWrite else {
         return unsafe reply.appendError(
@@ -307,7 +307,7 @@ internal import CycladesReplication
     }
 
     /// Executes the commands that have no handler in the shard.
-    private mutating func carryOutHere(
+    private mutating func executeBuiltIn(
       _ command: Command, _ arguments: borrowing Arguments, mayWrite: Bool,
       _ answer: OpaquePointer?
     ) {
@@ -386,8 +386,8 @@ internal import CycladesReplication
     /// The steps that a command costs for scanning and zero-filling values.
     private func steps(for call: borrowing Invocation) -> UInt64 {
       var steps = 0
-      if Shard.mayReachFar(call.command) {
-        steps += unsafe shard.pointee.reach(of: call) / Shard.scriptStepBytes
+      if Shard.mayBeCostly(call.command) {
+        steps += unsafe shard.pointee.cost(of: call) / Shard.scriptStepBytes
       }
       if call.command.growth != nil { steps += unsafe shard.pointee.growth(by: call) / 64 }
       return UInt64(steps)
@@ -395,10 +395,10 @@ internal import CycladesReplication
   }
 #else
   package enum Script {
-    package static let areKnown = false
+    package static let isSupported = false
     package static var runtimeFault: String? { nil }
-    package static func name(of text: RawSpan) -> String { "" }
-    package static func flaw(in text: RawSpan) -> String? { nil }
+    package static func name(of source: RawSpan) -> String { "" }
+    package static func compileError(in source: RawSpan) -> String? { nil }
 
     static func functions(
       of library: ArraySlice<UInt8>, version: ClusterVersion

@@ -92,7 +92,7 @@ struct ClientSessions: Equatable {
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       let gone = sessions.remove(at: oldest)
       byteCount -= Self.sessionBytes
-      for reply in gone.replies { weigh(reply.bytes, -1) }
+      for reply in gone.replies { account(reply.bytes, -1) }
     }
     // Log slots only grow, but one entry may open several sessions.
     lastID = max(lastID + 1, slot << 10)
@@ -113,7 +113,7 @@ struct ClientSessions: Equatable {
       sessions[index].floor = number.floor
       let kept = sessions[index].replies.firstIndex { $0.sequence >= number.floor }
       let end = kept ?? sessions[index].replies.count
-      for reply in sessions[index].replies[..<end] { weigh(reply.bytes, -1) }
+      for reply in sessions[index].replies[..<end] { account(reply.bytes, -1) }
       sessions[index].replies.removeSubrange(..<end)
     }
     guard number.sequence >= sessions[index].floor else {
@@ -138,35 +138,35 @@ struct ClientSessions: Equatable {
     guard let index = index(of: number.session) else {
       preconditionFailure("a command was carried out without its session")
     }
-    let weight = Self.keptBytes(reply)
-    let fits = keptBytes + weight <= Self.bytesMax || makeRoom(for: weight, in: index)
+    let size = Self.keptBytes(reply)
+    let fits = keptBytes + size <= Self.bytesMax || makeRoom(for: size, in: index)
     let kept = fits ? reply : nil
-    weigh(kept, 1)
+    account(kept, 1)
     sessions[index].replies.insert((number.sequence, kept), at: place(of: number.sequence, index))
   }
 
   /// Evicts the replies of other sessions, least recently used first, until a reply of this session
   /// fits. Returns false, and evicts nothing, if this session alone would exceed the limit.
-  private mutating func makeRoom(for weight: Int, in index: Int) -> Bool {
+  private mutating func makeRoom(for size: Int, in index: Int) -> Bool {
     let own = sessions[index].replies.reduce(0) { $0 + Self.keptBytes($1.bytes) }
-    guard own + weight <= Self.bytesMax else { return false }
+    guard own + size <= Self.bytesMax else { return false }
     // Free some extra, so that not every reply has to scan all sessions.
-    let end = Self.bytesMax - max(weight, Self.roomBytes)
+    let end = Self.bytesMax - max(size, Self.roomBytes)
     // Ties are broken by session ID, so that all replicas agree.
     let others = sessions.indices.filter { $0 != index }
       .sorted { (sessions[$0].lastSlot, $0) < (sessions[$1].lastSlot, $1) }
     for other in others where keptBytes > end {
       for place in sessions[other].replies.indices {
-        weigh(sessions[other].replies[place].bytes, -1)
+        account(sessions[other].replies[place].bytes, -1)
         sessions[other].replies[place].bytes = nil
-        weigh(nil, 1)
+        account(nil, 1)
       }
     }
     return true
   }
 
   /// Accounts for a reply that is added (`step` 1) or removed (-1).
-  private mutating func weigh(_ reply: [UInt8]?, _ step: Int) {
+  private mutating func account(_ reply: [UInt8]?, _ step: Int) {
     byteCount += step * (Self.replyBytes + (reply?.count ?? 0))
     keptBytes += step * Self.keptBytes(reply)
   }
@@ -211,7 +211,7 @@ extension ClientSessions {
   }
 
   /// Decodes and adds one session.
-  mutating func decode(_ reader: inout SnapshotReader) throws(StoreError) {
+  mutating func decode(_ reader: inout ByteReader) throws(StoreError) {
     let id: UInt64 = try reader.integer()
     let floor: UInt64 = try reader.integer()
     let lastSlot: UInt64 = try reader.integer()
@@ -224,7 +224,7 @@ extension ClientSessions {
       let sequence: UInt64 = try reader.integer()
       let isKept: UInt8 = try reader.integer()
       let size: UInt32 = try reader.integer()
-      let bytes = try reader.bytes(size)
+      let bytes = try reader.span(size)
       guard sequence >= floor, sequence - floor < Self.windowMax,
         sequence > session.replies.last?.sequence ?? 0, isKept <= 1, isKept == 1 || size == 0
       else { throw reader.damage("a session that cannot be") }
@@ -232,17 +232,17 @@ extension ClientSessions {
     }
     sessions.append(session)
     byteCount += Self.sessionBytes
-    for reply in session.replies { weigh(reply.bytes, 1) }
+    for reply in session.replies { account(reply.bytes, 1) }
   }
 }
 
 extension Array {
   /// The first index whose element satisfies a predicate that all later elements satisfy too.
-  fileprivate func partition(_ isBehind: (Element) -> Bool) -> Int {
+  fileprivate func partition(_ isAtOrAfter: (Element) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {
       let middle = (low + high) / 2
-      if isBehind(self[middle]) { high = middle } else { low = middle + 1 }
+      if isAtOrAfter(self[middle]) { high = middle } else { low = middle + 1 }
     }
     return low
   }

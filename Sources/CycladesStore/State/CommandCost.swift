@@ -6,7 +6,7 @@ internal import CycladesReplication
 
 /// How to estimate the bytes that a command scans, apart from its arguments, its reply and what it
 /// removes. Removed data was paid for by the command that wrote it.
-private enum Reach {
+private enum CommandCost {
   /// Negligible: the command seeks within a value of any size, and stops when the reply is full.
   case none
   /// The values of all keys that it reads.
@@ -20,7 +20,7 @@ private enum Reach {
   /// Every pair of bytes of two values.
   case pairs
   /// As many items as COUNT asks for.
-  case step
+  case scanStep
   /// Every item of every set.
   case union
   /// The smallest set, and as many lookups in each other set.
@@ -28,7 +28,7 @@ private enum Reach {
   /// The first set and as many lookups in each other set, or all sets if that is less.
   case difference
   /// Commands with an estimate of their own.
-  case sort, range, places, idle, consumers
+  case sort, range, geoSearch, autoClaim, consumers
   /// All keys of the shard, or of one database.
   case keys
   /// A script, whose steps are only known afterwards: see ``Shard/scriptBytes``.
@@ -36,17 +36,17 @@ private enum Reach {
 
   /// Indexed by command code. A command that is not listed here costs `.none` if it has the `fast`
   /// flag, and `.values` otherwise.
-  static let all: [Reach] = {
-    var all = [Reach](repeating: .values, count: Int(Command.all.map(\.code).max() ?? 0) + 1)
+  static let all: [CommandCost] = {
+    var all = [CommandCost](repeating: .values, count: Int(Command.all.map(\.code).max() ?? 0) + 1)
     for command in Command.all where command.flags.contains(.fast) {
       all[Int(command.code)] = .none
     }
-    func set(_ reach: Reach, _ names: String...) {
+    func set(_ cost: CommandCost, _ names: String...) {
       for name in names {
         guard let command = Command.named(Array(name.utf8).rawSpan) else {
           preconditionFailure("there is no command \(name)")
         }
-        all[Int(command.code)] = reach
+        all[Int(command.code)] = cost
       }
     }
     set(
@@ -62,15 +62,15 @@ private enum Reach {
     set(.list, "linsert", "lpos", "lrem")
     set(.bits, "bitcount", "bitpos")
     set(.pairs, "lcs")
-    set(.step, "hscan", "sscan", "zscan")
+    set(.scanStep, "hscan", "sscan", "zscan")
     set(.union, "sunion", "sunionstore", "zunion", "zunionstore")
     set(.intersection, "sinter", "sintercard", "sinterstore", "zinter", "zintercard", "zinterstore")
     set(.difference, "sdiff", "sdiffstore", "zdiff", "zdiffstore")
     set(.sort, "sort", "sort_ro")
     set(.range, "zrangestore")
-    set(.places, "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro")
-    set(.places, "geosearch", "geosearchstore")
-    set(.idle, "xautoclaim")
+    set(.geoSearch, "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro")
+    set(.geoSearch, "geosearch", "geosearchstore")
+    set(.autoClaim, "xautoclaim")
     set(.consumers, "xinfo", "xpending")
     set(.keys, "flushdb", "keys", "randomkey", "scan")
     set(.script, "eval", "eval_ro", "evalkeys", "evalkeys_ro", "evalquiet")
@@ -90,41 +90,45 @@ extension Shard {
   private static let (listShare, bitsShare) = (4, 8)
 
   /// Whether a command may scan more than its arguments, its reply and what it removes.
-  static func mayReachFar(_ command: Command) -> Bool { Reach.all[Int(command.code)] != .none }
+  static func mayBeCostly(_ command: Command) -> Bool {
+    CommandCost.all[Int(command.code)] != .none
+  }
 
   /// The bytes that a command may have to scan, given the current values and the number of keys.
-  func reach(of call: borrowing Invocation) -> Int {
-    switch Reach.all[Int(call.command.code)] {
+  func cost(of call: borrowing Invocation) -> Int {
+    switch CommandCost.all[Int(call.command.code)] {
     case .none: return 0
     case .values: return sources(of: call).reduce(0) { $0 + byteCount(call[$1]) }
     case .union:
-      return sources(of: call).reduce(0) { $0 + lookedAt(call[$1]) + stored(call[$1], by: call) }
+      return sources(of: call).reduce(0) {
+        $0 + lookupCost(call[$1]) + storeCost(call[$1], by: call)
+      }
     case .string:
       let isString = table.find(call[0])?.kind == ValueKind.string.rawValue
       return isString ? byteCount(call[0]) : 0
     case .list: return byteCount(call[0]) / Self.listShare
-    case .bits: return bitsReach(call) / Self.bitsShare
+    case .bits: return bitsCost(call) / Self.bitsShare
     case .pairs:
       // LCS refuses more pairs than that.
       let pairs = min(byteCount(call[0]), valueBytesMax) * min(byteCount(call[1]), valueBytesMax)
       return min(pairs, valueBytesMax / 4) / 8
-    case .step: return stepReach(call)
+    case .scanStep: return scanStepCost(call)
     case .intersection:
       let sets = sources(of: call)
       let smallest = sets.min { itemCount(call[$0]) < itemCount(call[$1]) }
-      return smallest.map { lookedAt(call[$0]) * sets.count + stored(call[$0], by: call) } ?? 0
+      return smallest.map { lookupCost(call[$0]) * sets.count + storeCost(call[$0], by: call) } ?? 0
     case .difference:
       let sets = sources(of: call)
-      let all = sets.reduce(0) { $0 + lookedAt(call[$1]) }
+      let all = sets.reduce(0) { $0 + lookupCost(call[$1]) }
       return sets.first.map {
-        min(lookedAt(call[$0]) * sets.count, all) + stored(call[$0], by: call)
+        min(lookupCost(call[$0]) * sets.count, all) + storeCost(call[$0], by: call)
       } ?? 0
-    case .sort: return lookedAt(call[0]) + built(call[0]) + sortReach(call)
-    case .range: return rangeReach(call)
-    case .places: return placesReach(call)
-    case .idle: return claimReach(call)
-    case .consumers: return consumersReach(call)
-    case .keys: return keysReach(call)
+    case .sort: return lookupCost(call[0]) + buildCost(call[0]) + sortCost(call)
+    case .range: return rangeCost(call)
+    case .geoSearch: return geoSearchCost(call)
+    case .autoClaim: return autoClaimCost(call)
+    case .consumers: return consumersCost(call)
+    case .keys: return keyspaceCost(call)
     case .script: return call[0].byteCount
     }
   }
@@ -150,19 +154,19 @@ extension Shard {
   }
 
   /// The cost of scanning a value and looking up each of its items elsewhere.
-  private func lookedAt(_ key: RawSpan) -> Int { byteCount(key) + 64 * itemCount(key) }
+  private func lookupCost(_ key: RawSpan) -> Int { byteCount(key) + 64 * itemCount(key) }
 
   /// The cost of copying a key's items into another collection, or of sorting them, however short
   /// they are.
-  private func built(_ key: RawSpan) -> Int {
+  private func buildCost(_ key: RawSpan) -> Int {
     guard let entry = table.find(key) else { return 0 }
     let hasScores = ValueKind(stored: entry.kind) == .sortedSet
     return itemCount(key) * (hasScores ? Self.scoredItemBytes : Self.itemBytes)
   }
 
   /// As `buildCost`, but 0 for a command that does not store its result.
-  private func stored(_ key: RawSpan, by call: borrowing Invocation) -> Int {
-    call.command.isReadOnly ? 0 : built(key)
+  private func storeCost(_ key: RawSpan, by call: borrowing Invocation) -> Int {
+    call.command.isReadOnly ? 0 : buildCost(key)
   }
 
   /// The positions of the key arguments, except those that are only overwritten.
@@ -180,29 +184,29 @@ extension Shard {
   }
 
   /// The cost of one HSCAN, SSCAN or ZSCAN.
-  private func stepReach(_ call: borrowing Invocation) -> Int {
-    var (count, effort) = (Int64(10), 1)
+  private func scanStepCost(_ call: borrowing Invocation) -> Int {
+    var (count, matchFactor) = (Int64(10), 1)
     for index in stride(from: 2, to: call.count - 1, by: 2) {
       if call.arguments.equals(index, "COUNT") { count = call[index + 1].integer ?? count }
-      if call.arguments.equals(index, "MATCH") { effort = Self.effort(call[index + 1]) }
+      if call.arguments.equals(index, "MATCH") { matchFactor = Self.matchFactor(call[index + 1]) }
     }
-    return effort * byteCount(call[0], items: Int(clamping: max(count, 0)))
+    return matchFactor * byteCount(call[0], items: Int(clamping: max(count, 0)))
   }
 
   /// How much slower matching a pattern may be than reading a name: several stars cause
   /// backtracking.
-  private static func effort(_ pattern: RawSpan) -> Int {
+  private static func matchFactor(_ pattern: RawSpan) -> Int {
     let stars = (0..<pattern.byteCount).count { pattern.byte($0) == UInt8(ascii: "*") }
     return stars > 1 ? max(1, pattern.byteCount / 8) : 1
   }
 
-  private func keysReach(_ call: borrowing Invocation) -> Int {
+  private func keyspaceCost(_ call: borrowing Invocation) -> Int {
     let (all, own) = (Int(table.count), table.count(of: call.database))
     switch call.command.name {
     // RANDOMKEY visits a few keys, and skips those of other databases in between.
     case "randomkey": return own == 0 ? 0 : all / own * Self.keyBytes
     case "flushdb" where own == 0 || own == all: return 0
-    case "keys": return all * Self.keyBytes * Self.effort(call[0])
+    case "keys": return all * Self.keyBytes * Self.matchFactor(call[0])
     default: return all * Self.keyBytes
     }
   }

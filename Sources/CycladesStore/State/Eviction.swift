@@ -48,13 +48,13 @@ extension StoreShard {
   ///
   /// - Complexity: O(1) per key.
   package func eviction(of byteCount: Int, _ policy: MemoryPolicy) -> [UInt8]? {
-    guard policy != .noEviction, shard.custody.isOwner else { return nil }
+    guard policy != .noEviction, shard.ownership.isOwner else { return nil }
     var (keys, left) = ([[UInt8]](), byteCount)
     // Sampling more would return the same keys again.
     for _ in 0..<min(keyCount / 16 + 1, Self.evictedKeysMax) {
-      guard left > 0, let key = shard.table.dispensable(policy) else { break }
+      guard left > 0, let key = shard.table.evictionCandidate(policy) else { break }
       // Keys that moved to another shard are being removed anyway.
-      guard shard.custody.owns(key.rawSpan) else { continue }
+      guard shard.ownership.owns(key.rawSpan) else { continue }
       left -= Int(clamping: shard.table.usedBytes(of: key.rawSpan))
       keys.append(key)
     }

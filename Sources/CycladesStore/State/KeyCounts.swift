@@ -4,19 +4,19 @@ internal import CCycladesTable
 package struct KeyCounts: Sendable, Hashable {
   package var keys = 0
   /// The keys that have a TTL.
-  package var ending = 0
+  package var expiring = 0
 
   package init() {}
 
-  init(_ counts: cyc_key_counts) { (keys, ending) = (Int(counts.keys), Int(counts.ending)) }
+  init(_ counts: cyc_key_counts) { (keys, expiring) = (Int(counts.keys), Int(counts.expiring)) }
 
   package static func += (sum: inout KeyCounts, more: KeyCounts) {
     sum.keys += more.keys
-    sum.ending += more.ending
+    sum.expiring += more.expiring
   }
 
   static func -= (sum: inout KeyCounts, less: KeyCounts) {
     sum.keys -= less.keys
-    sum.ending -= less.ending
+    sum.expiring -= less.expiring
   }
 }

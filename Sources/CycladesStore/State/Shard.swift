@@ -13,20 +13,22 @@ struct Shard: ~Copyable {
   /// Whether this was the only shard with slots when it was created.
   let isAlone: Bool
   /// Whether this shard owns the whole keyspace.
-  var hasAllSlots: Bool { isAlone && !custody.isCut }
+  var hasAllSlots: Bool { isAlone && !ownership.wasSplit }
   /// The keys on which clients of this node are blocked, and those of them that were written to.
   var awaited: Set<[UInt8]> = []
   var ready: [[UInt8]] = []
   /// Where scripts publish.
   var outbox: Outbox?
-  var keyUse = KeyUse()
+  var keyspaceStats = KeyspaceStats()
   /// Counts random draws, so that consecutive ones differ.
   var draws = DrawCount()
   /// The hash slots that this shard owns.
-  var custody = Custody() {
+  var ownership = SlotOwnership() {
     didSet {
-      isMoving = !custody.isOwner || custody.isCut || custody.leaving != nil
-      if custody.departing != oldValue.departing { table.countDeparting(from: custody.departing) }
+      isMoving = !ownership.isOwner || ownership.wasSplit || ownership.migratingFrom != nil
+      if ownership.departing != oldValue.departing {
+        table.countDeparting(from: ownership.departing)
+      }
     }
   }
   var changes: ChangedKeys?
@@ -41,20 +43,20 @@ struct Shard: ~Copyable {
   /// different points in counting those, but while any exist, a logged command that asks for the
   /// number is rejected.
   func ownCounts(of database: Int) -> KeyCounts {
-    guard custody.isOwner else { return KeyCounts() }
+    guard ownership.isOwner else { return KeyCounts() }
     var counts = table.counts(of: database)
-    if custody.hasRemains { counts -= table.departingCounts(of: database) }
+    if ownership.hasLeftoverKeys { counts -= table.departingCounts(of: database) }
     return counts
   }
 
   /// Records a keyspace event, if events are enabled.
   @inline(__always)
-  func note(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
+  func notify(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
     if let events = table.events { events.note(kind, event, key) }
   }
 
   /// As `notify`, and also records `del` if the command removed the last item and with it the key.
-  func noteTaken(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
+  func notifyRemoval(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
     guard let events = table.events else { return }
     events.note(kind, event, key)
     if !table.contains(key) { events.note(.generic, "del", key) }
@@ -62,11 +64,11 @@ struct Shard: ~Copyable {
 
   /// Signals that clients blocked on a key may be able to proceed.
   @inline(__always)
-  mutating func noteReady(_ key: RawSpan) {
-    if !awaited.isEmpty { noteAwaited(key) }
+  mutating func signalReady(_ key: RawSpan) {
+    if !awaited.isEmpty { signalAwaited(key) }
   }
 
-  private mutating func noteAwaited(_ key: RawSpan) {
+  private mutating func signalAwaited(_ key: RawSpan) {
     let key = key.array
     if awaited.contains(key), !ready.contains(key) { ready.append(key) }
   }

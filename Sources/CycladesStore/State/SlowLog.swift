@@ -1,4 +1,5 @@
 internal import CycladesTransport
+internal import DequeModule
 
 /// Redis' slow log for one reactor: the recent commands that blocked its event loop for long.
 ///
@@ -31,10 +32,11 @@ package final class SlowLog {
 
   /// The current settings.
   package var limits = Limits() {
-    didSet { entries.removeFirst(max(entries.count - limits.count, 0)) }
+    didSet { queue.removeFirst(max(queue.count - limits.count, 0)) }
   }
   /// Oldest first.
-  package private(set) var entries: [Entry] = []
+  package var entries: [Entry] { Array(queue) }
+  private var queue: Deque<Entry> = []
   private var nextID: Int
   private let step: Int
 
@@ -46,7 +48,7 @@ package final class SlowLog {
   }
 
   /// Removes all entries.
-  package func removeAll() { entries = [] }
+  package func removeAll() { queue = [] }
 
   /// The start time of a command; `nil` if it is not to be timed.
   func begin(_ command: Command) -> Instant? {
@@ -58,8 +60,8 @@ package final class SlowLog {
   func note(_ call: borrowing Invocation, since start: Instant) {
     let microseconds = Int((Instant.current() - start) / .microseconds(1))
     guard microseconds >= limits.microseconds, limits.count > 0 else { return }
-    if entries.count == limits.count { entries.removeFirst() }
-    entries.append(
+    if queue.count == limits.count { queue.removeFirst() }
+    queue.append(
       Entry(id: nextID, time: call.time, microseconds: microseconds, words: Self.words(of: call)))
     nextID += step
   }

@@ -3,3 +3,19 @@ internal import CycladesReplication
 extension StoreShard: ExpiringMachine {
   package var hasExpiryBacklog: Bool { shard.table.hasExpiredKeys }
 }
+
+extension StoreShard: TimedMachine {
+  /// Whether a query reads a key that has expired by `time`, or may read any key.
+  package func isDue(_ query: RawSpan, by time: UInt64) -> Bool {
+    // Scripts and SORT can read keys that are not among their arguments.
+    guard let header = PackedCommand.decode(query, into: arguments),
+      let command = Command.coded(header.code), command.keys != nil,
+      !command.flags.contains(.script), command.name != "sort_ro"
+    else { return true }
+    let given = Arguments(query, arguments)
+    for position in command.keyPositions(ofPacked: given) {
+      if let deadline = shard.table.deadline(of: given[position]), deadline <= time { return true }
+    }
+    return false
+  }
+}

@@ -31,8 +31,8 @@ extension StoreShard {
       Int(command.second.length) <= shard.valueBytesMax, key.byteCount <= Self.keyBytesMax
     else { return false }
     shard.table.put(key, bytes.part(command.second), deadline: nil)
-    shard.note(.string, "set", key)
-    shard.noteReady(key)
+    shard.notify(.string, "set", key)
+    shard.signalReady(key)
     reply.appendOK()
     return true
   }
@@ -58,10 +58,10 @@ extension StoreShard: WarmingMachine {
           count += 1
         }
         guard count == Self.keysPerCall else { return }
-        unsafe shard.table.warm(UnsafeBufferPointer(rebasing: keys[..<count]))
+        unsafe shard.table.prefetch(UnsafeBufferPointer(rebasing: keys[..<count]))
         count = 0
       }
-      unsafe shard.table.warm(UnsafeBufferPointer(rebasing: keys[..<count]))
+      unsafe shard.table.prefetch(UnsafeBufferPointer(rebasing: keys[..<count]))
     }
   }
 }
@@ -70,7 +70,7 @@ extension Shard {
   private static let keysPerCall = 64
 
   /// Prefetches the table entries of one command's keys: every `step`-th argument.
-  func warm(_ arguments: Arguments, step: Int = 1) {
+  func prefetch(_ arguments: Arguments, step: Int = 1) {
     guard arguments.count > step else { return }
     unsafe arguments.bytes.withUnsafeBytes { raw in
       let base = unsafe raw.baseAddress!.assumingMemoryBound(to: UInt8.self)
@@ -83,7 +83,7 @@ extension Shard {
             at: count, to: cyc_table_key(bytes: base + Int(place.offset), length: place.length))
           count += 1
           guard count == Self.keysPerCall || index + step >= arguments.count else { continue }
-          unsafe table.warm(UnsafeBufferPointer(rebasing: keys[..<count]))
+          unsafe table.prefetch(UnsafeBufferPointer(rebasing: keys[..<count]))
           count = 0
         }
       }

@@ -31,7 +31,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// one whole element.
   package static let elementBytesMax = 32 << 20
   /// The progress of ``restore(_:)``; `nil` before the first part.
-  var restoration: Restoration?
+  var restorer: SnapshotRestorer?
   /// Records slow commands, if set.
   package var slowLog: SlowLog?
   /// The latest snapshot. The table supports one at a time.
@@ -57,12 +57,12 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       valueBytesMax > 0 && valueBytesMax <= Self.largestValueByteCount, "values have at most 1 GiB")
     var shard = Shard(
       table: Table(seed: seed), valueBytesMax: valueBytesMax, isAlone: isAlone && !isSpare)
-    shard.custody.isOwner = !isSpare
+    shard.ownership.isOwner = !isSpare
     guardedShard = Guarded(shard)
     self.memoryBytesMax = memoryBytesMax
   }
 
-  package func begin(seed: UInt64) { shard.table.draw(seed: seed) }
+  package func begin(seed: UInt64) { shard.table.reseed(to: seed) }
 
   /// The rules by which the next command is applied; see ``PackedCommand/upgrade(to:)``.
   public var clusterVersion: ClusterVersion { shard.clusterVersion }
@@ -86,8 +86,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// As ``usedBytes``, without the leftovers of migrated slots.
   package var ownBytes: Int {
-    guard shard.custody.isOwner else { return 0 }
-    return usedBytes - (shard.custody.hasRemains ? shard.table.departingBytes : 0)
+    guard shard.ownership.isOwner else { return 0 }
+    return usedBytes - (shard.ownership.hasLeftoverKeys ? shard.table.departingBytes : 0)
   }
 
   /// The memory that this replica has actually allocated, including spare capacity and old values
@@ -108,7 +108,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   public var nextDeadline: UInt64? { shard.table.nextDeadline }
 
   /// The log time of the source shard when slots migrated here.
-  public var timeElsewhere: UInt64 { shard.custody.time }
+  public var timeElsewhere: UInt64 { shard.ownership.time }
 
   /// Advances log time, and expires the keys that are due.
   ///
@@ -119,7 +119,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// - Complexity: O(log *n*) for *n* keys with a TTL.
   public func advance(to time: UInt64) {
     let count = shard.table.advance(to: time)
-    if shard.outbox != nil { shard.keyUse.ended(count) }
+    if shard.outbox != nil { shard.keyspaceStats.recordExpired(count) }
   }
 
   /// Frees a few hundred keys, without keyspace events; returns true while more remain.
@@ -146,13 +146,13 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   ) {
     // `reply` also holds the replies to earlier commands of the batch, which may be other clients'.
     let isFilled = reply.byteCount > replyBytesMax && !isStep(bytes)
-    shard.keyUse.isCounting = !mayWrite || shard.outbox != nil
+    shard.keyspaceStats.isCounting = !mayWrite || shard.outbox != nil
     if shard.isMoving, !admits(bytes, context, mayWrite: mayWrite, &reply) { return }
     if !isFilled, performPlain(bytes, mayWrite: mayWrite, isFull: isFull, &reply) { return }
     guard let header = PackedCommand.decode(bytes, into: arguments) else {
       return reply.appendError("ERR malformed command")
     }
-    if isFilled, Self.answersAtEnd(header.code) {
+    if isFilled, Self.isReplySizeUnknown(header.code) {
       return reply.appendError(
         "ERR the replies to commands sent together are too long: ask for less at a time")
     }
@@ -177,15 +177,15 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       }
       shard.clusterVersion = max(shard.clusterVersion, ClusterVersion(rawValue: number))
       reply.appendOK()
-    case PackedCommand.wideCode:
+    case PackedCommand.everyShardCode:
       guard given.count == 2, let header = PackedCommand.decode(given[1], into: wrapped) else {
         return reply.appendError("ERR malformed command")
       }
       perform(header, Arguments(given[1], wrapped), context, mayWrite: mayWrite, &reply)
     case PackedCommand.slotCode:
       appendKeys(given, &reply)
-    case PackedCommand.endsCode:
-      shard.appendEnds(given, &reply)
+    case PackedCommand.lastIDsCode:
+      shard.appendLastIDs(given, &reply)
     case PackedCommand.evictCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
       shard.evict(given, &reply)
@@ -200,9 +200,9 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   }
 
   /// Whether the size of the reply is only known after the command has taken effect.
-  private static func answersAtEnd(_ code: UInt16) -> Bool {
+  private static func isReplySizeUnknown(_ code: UInt16) -> Bool {
     switch code {
-    case PackedCommand.onceCode, PackedCommand.transactionCode, PackedCommand.wideCode,
+    case PackedCommand.onceCode, PackedCommand.transactionCode, PackedCommand.everyShardCode,
       PackedCommand.slotCode:
       true
     default: Command.coded(code)?.flags.contains(.script) == true
@@ -234,7 +234,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     }
     let call = Invocation(
       command: command, arguments: arguments,
-      time: Int64(clamping: max(context.time, shard.custody.time)),
+      time: Int64(clamping: max(context.time, shard.ownership.time)),
       slot: context.slot, version: header.version, isLogged: mayWrite,
       hasWaited: header.hasWaited,
       isShortOfMemory: command.flags.contains(.script) && (header.isShortOfMemory || isFull),
@@ -242,7 +242,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     shard.bytesMax = min(
       memoryBytesMax,
       context.stateBytesMax > 0 ? Int(clamping: context.stateBytesMax) : Shard.boundless)
-    if command.isReadOnly, shard.keyUse.isCounting { countLookups(command, arguments) }
+    if command.isReadOnly, shard.keyspaceStats.isCounting { countLookups(command, arguments) }
     let start = reply.limitNext(min(room, replyBytesMax))
     let started = slowLog?.begin(command)
     run(&shard, call, &reply)
@@ -314,7 +314,7 @@ extension StoreShard {
     else { return reply.appendError("ERR malformed transaction") }
     let first = 1 + 2 * Int(watched)
     var (isLarger, isTooMuch) = (false, false)
-    var allowance = Allowance()
+    var budget = WorkBudget()
     for index in first..<parts.count {
       guard let header = PackedCommand.decode(parts[index], into: inner),
         let command = Command.coded(header.code), command.run != nil,
@@ -322,7 +322,7 @@ extension StoreShard {
       else { return reply.appendError("ERR malformed transaction") }
       isLarger = isLarger || command.flags.contains(.denyOOM)
       let cost = cost(of: command, Arguments(parts[index], inner), in: header.database)
-      if !allowance.admits(cost) { isTooMuch = true }
+      if !budget.admits(cost) { isTooMuch = true }
     }
     if isLarger, isFull {
       return reply.appendError(
@@ -341,14 +341,14 @@ extension StoreShard {
     }
     var end = reply.byteCount + replyBytesMax
     reply.appendArray(parts.count - first)
-    allowance = Allowance()
+    budget = WorkBudget()
     for index in first..<parts.count {
       guard let header = PackedCommand.decode(parts[index], into: inner),
         let command = Command.coded(header.code)
       else { preconditionFailure("a command was decoded before") }
       let arguments = Arguments(parts[index], inner)
       // Earlier commands of the transaction may have raised its cost.
-      guard allowance.admits(cost(of: command, arguments, in: header.database)) else {
+      guard budget.admits(cost(of: command, arguments, in: header.database)) else {
         reply.appendError(
           "ERR the commands of the transaction go through more data than those of one may")
         continue
@@ -356,7 +356,7 @@ extension StoreShard {
       let room = max(end - reply.byteCount, Self.leastReplyBytesMax)
       let before = (shard.scriptBytes, refusedReplies)
       perform(header, arguments, context, mayWrite: true, room: room, &reply)
-      allowance.take(script: shard.scriptBytes - before.0)
+      budget.take(script: shard.scriptBytes - before.0)
       // The reply was built and discarded. Charge for that, so that it cannot repeat indefinitely.
       if refusedReplies != before.1 { end -= room / 4 }
     }
@@ -364,17 +364,17 @@ extension StoreShard {
 
   /// The bytes that a command may have to scan or zero-fill; see `CommandCost`.
   private func cost(of command: Command, _ arguments: Arguments, in database: Int) -> Int {
-    guard Shard.mayReachFar(command) || command.growth != nil else { return 0 }
+    guard Shard.mayBeCostly(command) || command.growth != nil else { return 0 }
     let call = Invocation(
       command: command, arguments: arguments, time: 0, slot: 0, version: .v2, isLogged: true,
       database: database)
-    return shard.reach(of: call) + shard.growth(by: call)
+    return shard.cost(of: call) + shard.growth(by: call)
   }
 }
 
 /// Limits the bytes of keys and values that the commands of one transaction may scan. A transaction
 /// blocks its shard on every replica, and again whenever the log is replayed.
-private struct Allowance {
+private struct WorkBudget {
   private var left = 1 << 30
 
   /// Charges a command's cost; returns false if the budget was already spent. So one command may

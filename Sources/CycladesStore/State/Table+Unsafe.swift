@@ -8,14 +8,14 @@ internal import CCycladesTable
 @safe struct Table: ~Copyable {
   let raw: OpaquePointer
   /// The random seed that replaced the one with which the table was created.
-  private(set) var drawnSeed: UInt64?
+  private(set) var randomSeed: UInt64?
   /// Tracks the changes of keys for WATCH.
   var watched = WatchedKeys()
   /// Collects keyspace events, if enabled. Commands report their own; the table reports expiries.
   var events: KeyEvents? {
     didSet {
-      guard let events else { return unsafe cyc_table_watch_ends(raw, nil, nil) }
-      unsafe cyc_table_watch_ends(
+      guard let events else { return unsafe cyc_table_on_expiry(raw, nil, nil) }
+      unsafe cyc_table_on_expiry(
         raw,
         { context, item in
           let events = unsafe Unmanaged<KeyEvents>.fromOpaque(context!).takeUnretainedValue()
@@ -49,9 +49,9 @@ internal import CCycladesTable
   deinit { unsafe cyc_table_destroy(raw) }
 
   /// Replaces the hash seed. The table must be empty.
-  mutating func draw(seed: UInt64) {
+  mutating func reseed(to seed: UInt64) {
     unsafe cyc_table_seed(raw, seed)
-    drawnSeed = seed
+    randomSeed = seed
   }
 
   /// Totals over all keys. They depend only on keys, values and expiry times.
@@ -100,9 +100,9 @@ internal import CCycladesTable
   }
 
   /// Prefetches what a lookup of these keys will touch.
-  func warm(_ keys: UnsafeBufferPointer<cyc_table_key>) {
+  func prefetch(_ keys: UnsafeBufferPointer<cyc_table_key>) {
     guard let first = keys.baseAddress else { return }
-    unsafe cyc_table_warm(raw, first, UInt32(keys.count))
+    unsafe cyc_table_prefetch(raw, first, UInt32(keys.count))
   }
 
   /// A digest of a key's value and expiry time; 0 if the key is missing.
@@ -191,14 +191,14 @@ internal import CCycladesTable
   /// The best key to evict among the next few; `nil` if there is none.
   ///
   /// It depends on this replica's access statistics, so replicas may disagree.
-  mutating func dispensable(_ policy: MemoryPolicy) -> [UInt8]? {
+  mutating func evictionCandidate(_ policy: MemoryPolicy) -> [UInt8]? {
     let merit =
       switch policy {
       case .noEviction, .allKeysRandom, .volatileRandom: CYC_MERIT_NONE
       case .allKeysLRU, .allKeysLFU, .volatileLRU, .volatileLFU: CYC_MERIT_USE
       case .volatileTTL: CYC_MERIT_TIME
       }
-    let item = unsafe cyc_table_least(raw, merit, policy.isVolatile)
+    let item = unsafe cyc_table_eviction_candidate(raw, merit, policy.isVolatile)
     guard unsafe item.key != nil else { return nil }
     return unsafe RawSpan(_unsafeStart: item.key, byteCount: Int(item.key_length)).array
   }

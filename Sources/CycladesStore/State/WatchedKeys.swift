@@ -21,12 +21,12 @@ struct WatchedKeys {
   /// One counter for all keys, so that a key that is watched again never repeats a number.
   private var changes: UInt64 = 0
   /// When expired watches were last dropped.
-  private var lookedAt: UInt64 = 0
+  private var sweptAt: UInt64 = 0
   /// The log time at which the table was found full of watches from that same time. Only a cache: a
   /// replica without it checks again.
   private var fullAt: UInt64?
 
-  private static let validity: UInt64 = 600_000
+  private static let lifetime: UInt64 = 600_000
   /// The size limit of all watches together.
   private static let bytesMax = 8 << 20
   private static let overhead = 64
@@ -49,12 +49,12 @@ struct WatchedKeys {
   /// Starts watching a key; returns false if the table is full of watches from this same log time.
   mutating func watch(_ key: RawSpan, at time: UInt64) -> Bool {
     let key = key.array
-    let until = time + Self.validity
+    let until = time + Self.lifetime
     if keys[key] != nil {
       keys[key]!.until = until
       return true
     }
-    if time >= lookedAt + Self.validity { forget(until: time, at: time) }
+    if time >= sweptAt + Self.lifetime { forget(until: time, at: time) }
     if byteCount + key.count + Self.overhead > Self.bytesMax, fullAt != time {
       let count = keys.count
       // Evict the older half, but no watch that is as new as this one.
@@ -83,7 +83,7 @@ struct WatchedKeys {
   }
 
   private mutating func forget(until last: UInt64, at time: UInt64) {
-    lookedAt = time
+    sweptAt = time
     keys = keys.filter { $0.value.until > last }
     byteCount = keys.keys.reduce(0) { $0 + $1.count + Self.overhead }
   }
@@ -95,7 +95,7 @@ struct WatchedKeys {
   func encode(from firstSlot: Int = 0, into part: inout Reply) {
     let keys = keys.filter { firstSlot == 0 || KeySlot($0.key.rawSpan).rawValue >= firstSlot }
     part.append(littleEndian: changes)
-    part.append(littleEndian: lookedAt)
+    part.append(littleEndian: sweptAt)
     part.append(littleEndian: UInt32(keys.count))
     for (key, watch) in keys {
       part.append(littleEndian: watch.change)
@@ -108,14 +108,14 @@ struct WatchedKeys {
   init() {}
 
   /// Reads what `encode` wrote.
-  init(_ reader: inout SnapshotReader) throws(StoreError) {
+  init(_ reader: inout ByteReader) throws(StoreError) {
     changes = try reader.integer()
-    lookedAt = try reader.integer()
+    sweptAt = try reader.integer()
     let count: UInt32 = try reader.integer()
     for _ in 0..<count {
       let watch = Watch(change: try reader.integer(), until: try reader.integer())
       let length: UInt32 = try reader.integer()
-      let key = try reader.bytes(length).array
+      let key = try reader.span(length).array
       guard watch.change <= changes, keys.updateValue(watch, forKey: key) == nil else {
         throw reader.damage("a watched key that cannot be")
       }

@@ -149,7 +149,7 @@ extension Shard {
         _ = table.write(call[0], at: field.place.bytes.lowerBound, bytes.rawSpan)
       }
     }
-    if hasChanged { note(.string, "setbit", call[0]) }
+    if hasChanged { notify(.string, "setbit", call[0]) }
   }
 
   private func readFields(

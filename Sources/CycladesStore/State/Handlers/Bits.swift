@@ -33,7 +33,7 @@ extension Shard {
     let new = bit == 1 ? old | mask : old & ~mask
     let isLonger = table.find(call[0])?.value.byteCount ?? 0 <= offset / 8
     table.write(call[0], at: offset / 8, new)
-    if new != old || isLonger { note(.string, "setbit", call[0]) }
+    if new != old || isLonger { notify(.string, "setbit", call[0]) }
     reply.appendInteger(old & mask == 0 ? 0 : 1)
   }
 
@@ -52,7 +52,7 @@ extension Shard {
   }
 
   /// The bytes that BITCOUNT or BITPOS may scan.
-  func bitsReach(_ call: borrowing Invocation) -> Int {
+  func bitsCost(_ call: borrowing Invocation) -> Int {
     let first = call.command.name == "bitpos" ? 2 : 1
     var reply = Reply()
     guard let entry = table.find(call[0]), let unit = BitUnit(call, first + 2, &reply) else {
@@ -119,10 +119,10 @@ extension Shard {
       }
     }
     if length == 0 {
-      if table.remove(call[1]) { note(.generic, "del", call[1]) }
+      if table.remove(call[1]) { notify(.generic, "del", call[1]) }
     } else {
       table.put(call[1], result.rawSpan, deadline: nil)
-      note(.string, "set", call[1])
+      notify(.string, "set", call[1])
     }
     reply.appendInteger(Int64(length))
   }
@@ -161,8 +161,8 @@ extension RawSpan {
     let bytes = bits.lowerBound / 8..<(bits.upperBound + 7) / 8
     // Count whole bytes, then subtract the bits before and after the range.
     let before = byte(bytes.lowerBound) & ~(0xff >> UInt8(bits.lowerBound % 8))
-    let behind = byte(bytes.upperBound - 1) & (0xff >> UInt8((bits.upperBound - 1) % 8 + 1))
-    return extracting(bytes).oneCount - before.nonzeroBitCount - behind.nonzeroBitCount
+    let after = byte(bytes.upperBound - 1) & (0xff >> UInt8((bits.upperBound - 1) % 8 + 1))
+    return extracting(bytes).oneCount - before.nonzeroBitCount - after.nonzeroBitCount
   }
 
   /// The first bit in a range that is 1, or 0.

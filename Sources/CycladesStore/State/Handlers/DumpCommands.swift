@@ -22,7 +22,7 @@ extension Shard {
     guard let ttl = call[1].integer else { return reply.appendNotInteger() }
     guard ttl >= 0 else { return reply.appendError("ERR Invalid TTL value, must be >= 0") }
     let payload = call[2].array
-    guard RedisDump.isSound(payload) else {
+    guard RedisDump.isValid(payload) else {
       return reply.appendError("ERR DUMP payload version or checksum are wrong")
     }
     let key = call[0].array
@@ -42,7 +42,7 @@ extension Shard {
     let (sum, isLate) = ttl.addingReportingOverflow(options.isAbsolute ? 0 : call.time)
     let deadline = ttl == 0 ? nil : isLate ? Int64.max : sum
     if let deadline, deadline <= call.time {
-      if table.remove(call[0]) { note(.generic, "del", call[0]) }
+      if table.remove(call[0]) { notify(.generic, "del", call[0]) }
       return reply.appendOK()
     }
     // Build the key in a scratch table, so that the old value survives if the new one is rejected.
@@ -53,8 +53,8 @@ extension Shard {
     if let refusal { return reply.append(contentsOf: refusal) }
     _ = table.copy(call[0], from: made)
     if let deadline { table.setDeadline(call[0], UInt64(deadline)) }
-    note(.generic, "restore", call[0])
-    noteReady(call[0])
+    notify(.generic, "restore", call[0])
+    signalReady(call[0])
     reply.appendOK()
   }
 
@@ -147,7 +147,7 @@ extension FunctionLibraries {
 
   /// The source code of each library in a reply to FUNCTION DUMP.
   package static func codes(in dump: [UInt8]) throws(StoreError) -> [[UInt8]] {
-    guard RedisDump.isSound(dump) else {
+    guard RedisDump.isValid(dump) else {
       throw StoreError(.badLibrary, "DUMP payload version or checksum are wrong")
     }
     var (codes, reader) = ([[UInt8]](), DumpReader(Array(dump.dropLast(10))))

@@ -36,13 +36,13 @@ extension Invocation {
 /// The EXPIRE and TTL families, and PERSIST.
 extension Shard {
   /// Sets a key's expiry time, or deletes the key at once if log time has reached it.
-  mutating func end(_ key: RawSpan, at deadline: Int64, _ call: borrowing Invocation) {
+  mutating func setExpiry(_ key: RawSpan, at deadline: Int64, _ call: borrowing Invocation) {
     if deadline <= call.time {
       _ = table.remove(key)
-      note(.generic, "del", key)
+      notify(.generic, "del", key)
     } else {
       table.setDeadline(key, UInt64(deadline))
-      note(.generic, "expire", key)
+      notify(.generic, "expire", key)
     }
   }
 
@@ -51,7 +51,7 @@ extension Shard {
   mutating func removeDeadline(_ key: RawSpan) -> Bool {
     guard table.deadline(of: key) != nil else { return false }
     table.setDeadline(key, nil)
-    note(.generic, "persist", key)
+    notify(.generic, "persist", key)
     return true
   }
 
@@ -66,7 +66,7 @@ extension Shard {
     let key = call[0]
     guard table.contains(key), condition.allows(deadline, replacing: table.deadline(of: key))
     else { return reply.appendInteger(0) }
-    end(key, at: deadline, call)
+    setExpiry(key, at: deadline, call)
     reply.appendInteger(1)
   }
 
@@ -84,22 +84,6 @@ extension Shard {
 
   mutating func persist(_ call: borrowing Invocation, _ reply: inout Reply) {
     reply.appendInteger(removeDeadline(call[0]) ? 1 : 0)
-  }
-}
-
-extension StoreShard: TimedMachine {
-  /// Whether a query reads a key that has expired by `time`, or may read any key.
-  package func isDue(_ query: RawSpan, by time: UInt64) -> Bool {
-    // Scripts and SORT can read keys that are not among their arguments.
-    guard let header = PackedCommand.decode(query, into: arguments),
-      let command = Command.coded(header.code), command.keys != nil,
-      !command.flags.contains(.script), command.name != "sort_ro"
-    else { return true }
-    let given = Arguments(query, arguments)
-    for position in command.keyPositions(ofPacked: given) {
-      if let deadline = shard.table.deadline(of: given[position]), deadline <= time { return true }
-    }
-    return false
   }
 }
 

@@ -10,9 +10,10 @@ internal import CycladesReplication
 /// The key's value is a string in Redis' format:
 ///
 /// ```
-/// "HYLL" | u8 form | 3 zeros | u64 count known earlier, with its highest bit set when it is not known
-/// form 0   6 bits per register, the lowest first
-/// form 1   runs: 00nnnnnn | 01nnnnnn nnnnnnnn  n + 1 registers of zero;  1vvvvvnn  n + 1 registers of v + 1
+/// "HYLL" | u8 form | 3 zeros | u64 cached count, whose highest bit marks it as stale
+/// form 0   dense: 6 bits per register, the lowest first
+/// form 1   sparse: 00nnnnnn or 01nnnnnn nnnnnnnn  n + 1 registers of zero
+///                  1vvvvvnn                       n + 1 registers of v + 1
 /// ```
 struct HyperLogLog {
   static let registerCount = 1 << 14
@@ -242,7 +243,7 @@ extension Shard {
 
   private mutating func put(_ key: RawSpan, _ sketch: HyperLogLog, isDense: Bool) {
     table.put(key, sketch.encoded(dense: isDense).rawSpan, deadline: table.deadline(of: key))
-    note(.string, "pfadd", key)
+    notify(.string, "pfadd", key)
   }
 
   mutating func addToSketch(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -281,7 +282,7 @@ extension Shard {
     // Invalidate the cached cardinality, which a value from Redis may have.
     if hasChanged {
       table.write(call[0], at: 15, 0x80)
-      note(.string, "pfadd", call[0])
+      notify(.string, "pfadd", call[0])
     }
     return hasChanged
   }

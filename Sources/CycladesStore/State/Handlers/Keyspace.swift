@@ -36,13 +36,13 @@ extension Shard {
   private mutating func remove(
     _ keys: Arguments, noting kind: KeyEvents.Kinds, _ event: StaticString, _ reply: inout Reply
   ) {
-    warm(keys)
+    prefetch(keys)
     var removed: Int64 = 0
     for index in 0..<keys.count where table.remove(keys[index]) {
       removed += 1
-      note(kind, event, keys[index])
+      notify(kind, event, keys[index])
       // Wake clients that are blocked in XREADGROUP, so they learn that the stream is gone.
-      noteReady(keys[index])
+      signalReady(keys[index])
     }
     reply.appendInteger(removed)
   }
@@ -52,12 +52,12 @@ extension Shard {
     guard admits(call[0], .string, &reply) else { return }
     let isEqual = table.find(call[0])?.value.isEqual(to: call[1]) == true
     guard isEqual, table.remove(call[0]) else { return reply.appendInteger(0) }
-    note(.generic, "del", call[0])
+    notify(.generic, "del", call[0])
     reply.appendInteger(1)
   }
 
   mutating func count(_ call: borrowing Invocation, _ reply: inout Reply) {
-    warm(call.arguments)
+    prefetch(call.arguments)
     var found: Int64 = 0
     for index in 0..<call.count where table.contains(call[index]) { found += 1 }
     reply.appendInteger(found)
@@ -92,9 +92,9 @@ extension Shard {
   private mutating func move(_ call: borrowing Invocation) {
     guard !call[0].isEqual(to: call[1]), table.copy(call[0], to: call[1]) else { return }
     _ = table.remove(call[0])
-    note(.generic, "rename_from", call[0])
-    note(.generic, "rename_to", call[1])
-    noteReady(call[1])
+    notify(.generic, "rename_from", call[0])
+    notify(.generic, "rename_to", call[1])
+    signalReady(call[1])
   }
 
   mutating func copy(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -122,8 +122,8 @@ extension Shard {
     guard replaces || !table.contains(call[1]) else { return reply.appendInteger(0) }
     guard admits(size: Int(table.usedBytes(of: call[0])), at: call[1], &reply) else { return }
     guard table.copy(call[0], to: call[1]) else { return reply.appendInteger(0) }
-    note(.generic, "copy_to", call[1])
-    noteReady(call[1])
+    notify(.generic, "copy_to", call[1])
+    signalReady(call[1])
     reply.appendInteger(1)
   }
 
@@ -149,9 +149,9 @@ extension Shard {
     if let first = changes?.firstSlot, KeySlot(call[0]).rawValue >= first {
       changes?.note(target.rawSpan)
     }
-    note(.generic, "move_from", call[0])
-    note(.generic, "move_to", target.rawSpan)
-    noteReady(target.rawSpan)
+    notify(.generic, "move_from", call[0])
+    notify(.generic, "move_to", target.rawSpan)
+    signalReady(target.rawSpan)
     reply.appendInteger(1)
   }
 
@@ -182,7 +182,7 @@ extension Shard {
     } else {
       removeAll(of: call.database)
     }
-    note(.changes, "flush", RawSpan())
+    notify(.changes, "flush", RawSpan())
     ready = Array(awaited)
     reply.appendOK()
   }

@@ -6,7 +6,7 @@ internal import CycladesReplication
 /// suffices, and a word of them is computed at once: the algorithm of Crochemore and others, *A
 /// fast and practical bit-vector algorithm for the longest common subsequence problem*, 2001. Redis
 /// stores the lengths themselves, in 32 times the memory.
-private struct CommonBytes {
+private struct LongestCommonSubsequence {
   /// A contiguous match.
   struct Run {
     let first: Int
@@ -100,7 +100,7 @@ extension UInt64 {
 }
 
 /// The options of LCS.
-private struct CommonBytesOptions {
+private struct LCSOptions {
   var onlyCounts = false
   var showsRuns = false
   var withRunCounts = false
@@ -136,13 +136,13 @@ private struct CommonBytesOptions {
 
 extension Shard {
   /// LCS.
-  mutating func findCommonBytes(_ call: borrowing Invocation, _ reply: inout Reply) {
+  mutating func longestCommonSubsequence(_ call: borrowing Invocation, _ reply: inout Reply) {
     let (first, second) = (table.find(call[0]), table.find(call[1]))
     for kind in [first?.kind, second?.kind] where kind != nil && kind != ValueKind.string.rawValue {
       return reply.appendError("ERR The specified keys must contain string values")
     }
-    guard let options = CommonBytesOptions(call, &reply) else { return }
-    var runs: [CommonBytes.Run] = []
+    guard let options = LCSOptions(call, &reply) else { return }
+    var runs: [LongestCommonSubsequence.Run] = []
     var bytes: [UInt8] = []
     if let first = first?.value, let second = second?.value {
       // The memory that Redis would need. The longest values that pass take about 20 ms here.
@@ -150,7 +150,7 @@ extension Shard {
         return reply.appendError(
           "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
       }
-      runs = CommonBytes(first, second).runs(first, second)
+      runs = LongestCommonSubsequence(first, second).runs(first, second)
       for run in runs.reversed() {
         bytes += first.extracting(run.first..<run.first + run.count).array
       }

@@ -5,8 +5,8 @@ private struct NameFilter {
   private let pattern: GlobPattern
   /// The bytes that backtracking may still re-examine. Each name adds to it in proportion to its
   /// length. Only names that almost match at every position exhaust it.
-  private var patience = 1 << 24
-  private static let patiencePerByte = 16
+  private var backtrackBudget = 1 << 24
+  private static let backtrackBytesPerByte = 16
 
   /// Reads a pattern; `nil` after replying with an error if it is too long.
   init?(_ pattern: RawSpan, _ reply: inout Reply) {
@@ -19,14 +19,14 @@ private struct NameFilter {
 
   /// Whether a name matches; always false once the budget is exhausted.
   mutating func admits(_ name: RawSpan) -> Bool {
-    if patience < 0 { return false }
-    patience += Self.patiencePerByte * name.byteCount
-    return pattern.matches(name.array, patience: &patience)
+    if backtrackBudget < 0 { return false }
+    backtrackBudget += Self.backtrackBytesPerByte * name.byteCount
+    return pattern.matches(name.array, backtrackBudget: &backtrackBudget)
   }
 
   /// Whether the budget sufficed for all names; replies with an error if not.
-  func hasEnded(_ reply: inout Reply) -> Bool {
-    if patience >= 0 { return true }
+  func isWithinBudget(_ reply: inout Reply) -> Bool {
+    if backtrackBudget >= 0 { return true }
     reply.appendError("ERR it would take too long to match the pattern")
     return false
   }
@@ -74,7 +74,7 @@ private struct ScanOptions {
   mutating func admits(_ name: RawSpan) -> Bool { filter?.admits(name) ?? true }
 
   /// Whether the budget sufficed for all names; replies with an error if not.
-  func hasEnded(_ reply: inout Reply) -> Bool { filter?.hasEnded(&reply) ?? true }
+  func isWithinBudget(_ reply: inout Reply) -> Bool { filter?.isWithinBudget(&reply) ?? true }
 }
 
 extension Reply {
@@ -101,11 +101,11 @@ extension Shard {
       return reply.appendError("ERR invalid cursor")
     }
     // The sender may not know that another shard owns the rest.
-    if custody.isCut {
-      end = ScanCursor(slots: custody.end..<KeySlot.count, position: 0).rawValue
+    if ownership.wasSplit {
+      end = ScanCursor(slots: ownership.end..<KeySlot.count, position: 0).rawValue
       // The rest may also come back, so the cursor records that it was skipped.
-      if cursor.slot < custody.end {
-        cursor = ScanCursor(slots: cursor.slot..<custody.end, position: cursor.position)
+      if cursor.slot < ownership.end {
+        cursor = ScanCursor(slots: cursor.slot..<ownership.end, position: cursor.position)
       }
     }
     guard var options = ScanOptions(call, 1..<call.count - 1, allowsType: true, &reply) else {
@@ -123,7 +123,7 @@ extension Shard {
           return
         }
         sought -= 1
-        guard custody.owns(key),
+        guard ownership.owns(key),
           options.type == nil || options.type == "\(ValueKind(stored: kind).name)",
           options.admits(KeyName.own(key))
         else { return }
@@ -132,7 +132,7 @@ extension Shard {
       }
       if position == 0 { break }
     }
-    guard options.hasEnded(&reply) else { return }
+    guard options.isWithinBudget(&reply) else { return }
     reply.appendArray(2)
     reply.appendBulk(String(cursor.advanced(to: position, orEnd: end)))
     reply.appendArray(count)
@@ -144,13 +144,13 @@ extension Shard {
     var elements = reply.fragment
     var count = 0
     _ = table.scan(from: 0, count: .max) { key, _ in
-      guard custody.owns(key), KeyName.database(of: key) == call.database,
+      guard ownership.owns(key), KeyName.database(of: key) == call.database,
         filter.admits(KeyName.own(key))
       else { return }
       elements.appendKey(key)
       count += 1
     }
-    guard filter.hasEnded(&reply) else { return }
+    guard filter.isWithinBudget(&reply) else { return }
     reply.appendArray(count)
     reply.append(elements)
   }
@@ -167,7 +167,7 @@ extension Shard {
       var position = start
       repeat {
         position = table.scan(from: position, count: 1) { key, _ in
-          if candidates.count < candidateCount, custody.owns(key),
+          if candidates.count < candidateCount, ownership.owns(key),
             KeyName.database(of: key) == call.database
           {
             candidates.append(KeyName.own(key).array)
@@ -203,7 +203,7 @@ extension Shard {
       if isSmall, let whole = Int64(exactly: value.double), whole.magnitude <= 1 << 62 {
         reply.appendBulk(String(whole))
       } else {
-        reply.appendDoubleText(value.double)
+        reply.appendBulkDouble(value.double)
       }
       return 2
     }
@@ -237,90 +237,10 @@ extension Shard {
       if options.admits(member) { count += append(member, value, &elements) }
       return true
     }
-    guard options.hasEnded(&reply) else { return }
+    guard options.isWithinBudget(&reply) else { return }
     reply.appendArray(2)
     reply.appendBulk(String(end < items.count ? items.position(of: end) : 0))
     reply.appendArray(count)
     reply.append(elements)
-  }
-}
-
-// MARK: - OBJECT and MEMORY
-
-extension Shard {
-  mutating func memory(_ call: borrowing Invocation, _ reply: inout Reply) {
-    if call.arguments.equals(0, "HELP"), call.count == 1 {
-      return reply.appendHelp([
-        "MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "USAGE <key> [SAMPLES <count>]", "    Return what a key counts for in used memory.",
-        "HELP", "    Print this help.",
-      ])
-    }
-    guard call.arguments.equals(0, "USAGE") || call.arguments.equals(0, "HELP") else {
-      return reply.appendUnknownSubcommand(call.command, call[0])
-    }
-    guard call.count > 1, call.arguments.equals(0, "USAGE") else {
-      return reply.appendWrongArity(call.command, call.arguments.string(0))
-    }
-    // The size is exact, so SAMPLES is validated and ignored.
-    for index in stride(from: 2, to: call.count, by: 2) {
-      guard call.arguments.equals(index, "SAMPLES"), index + 1 < call.count else {
-        return reply.appendSyntaxError()
-      }
-      guard let count = call[index + 1].integer else { return reply.appendNotInteger() }
-      guard count >= 0 else { return reply.appendSyntaxError() }
-    }
-    guard table.contains(call[1]) else { return reply.appendNull(call.version) }
-    reply.appendInteger(Int64(table.usedBytes(of: call[1])))
-  }
-
-  mutating func object(_ call: borrowing Invocation, _ reply: inout Reply) {
-    if call.arguments.equals(0, "HELP"), call.count == 1 {
-      return reply.appendHelp([
-        "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "ENCODING <key>", "    Return how the value of a key is stored, in Redis' terms.",
-        "REFCOUNT <key>", "    Return 1 for a key that exists.",
-        "HELP", "    Print this help.",
-      ])
-    }
-    let isKnown = ["ENCODING", "REFCOUNT", "IDLETIME", "FREQ", "HELP"].contains(
-      call.arguments.string(0).uppercased())
-    guard isKnown else { return reply.appendUnknownSubcommand(call.command, call[0]) }
-    guard call.count == 2, !call.arguments.equals(0, "HELP") else {
-      return reply.appendWrongArity(call.command, call.arguments.string(0))
-    }
-    guard let entry = table.find(call[1]) else { return reply.appendNull(call.version) }
-    if call.arguments.equals(0, "ENCODING") {
-      reply.appendBulk(Self.encoding(entry))
-    } else if call.arguments.equals(0, "FREQ") {
-      reply.appendError(
-        "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
-          + "that when switching between policies at runtime LRU and LFU data will take some time "
-          + "to adjust.")
-    } else {
-      reply.appendInteger(call.arguments.equals(0, "REFCOUNT") ? 1 : 0)
-    }
-  }
-
-  /// The encoding that Redis would have chosen for a value.
-  private static func encoding(_ entry: borrowing Table.Entry) -> String {
-    let isLarge = entry.kind & ValueKind.largeBit != 0
-    switch ValueKind(stored: entry.kind) {
-    case .hash: return isLarge ? "hashtable" : "listpack"
-    case .list: return "quicklist"
-    case .set: return isLarge ? "hashtable" : "intset"
-    case .sortedSet: return isLarge ? "skiplist" : "listpack"
-    case .stream: return "stream"
-    default:
-      if entry.value.byteCount <= 20, entry.value.integer != nil { return "int" }
-      return entry.value.byteCount <= 44 ? "embstr" : "raw"
-    }
-  }
-}
-
-extension Reply {
-  mutating func appendHelp(_ lines: [StaticString]) {
-    appendArray(lines.count)
-    for line in lines { appendSimple(line) }
   }
 }

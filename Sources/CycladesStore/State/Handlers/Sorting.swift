@@ -62,11 +62,11 @@ private struct SortOptions {
 extension Shard {
   /// The cost limit of one SORT, in bytes. Each lookup costs `searchBytes` plus the length of its
   /// pattern.
-  private static let reachMax = 2 << 30
+  private static let sortCostMax = 2 << 30
   private static let searchBytes = 64
 
   /// The cost of SORT's lookups: BY for all elements, and GET for those that LIMIT leaves.
-  func sortReach(_ call: borrowing Invocation) -> Int {
+  func sortCost(_ call: borrowing Invocation) -> Int {
     guard let entry = table.find(call[0]), entry.kind != ValueKind.string.rawValue else { return 0 }
     let arguments = call.arguments
     let count = Collection(entry).count
@@ -96,7 +96,7 @@ extension Shard {
       let options = SortOptions(
         call, onlyReads: onlyReads, mayUseOtherKeys: hasAllSlots, &reply)
     else { return }
-    guard sortReach(call) <= Self.reachMax else {
+    guard sortCost(call) <= Self.sortCostMax else {
       return reply.appendError(
         "ERR the sort would look for too many values: use LIMIT, or fewer patterns")
     }
@@ -139,13 +139,13 @@ extension Shard {
     }
     let wasThere = table.remove(call[target])
     if stored.isEmpty {
-      if wasThere { note(.generic, "del", call[target]) }
+      if wasThere { notify(.generic, "del", call[target]) }
     } else {
       _ = table.edit(call[target], .list, creates: true) { edit in
         for element in stored { edit.insert(element.rawSpan, at: edit.count) }
       }
-      note(.list, "sortstore", call[target])
-      noteReady(call[target])
+      notify(.list, "sortstore", call[target])
+      signalReady(call[target])
     }
     reply.appendInteger(Int64(stored.count))
   }

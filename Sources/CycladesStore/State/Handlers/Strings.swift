@@ -8,11 +8,11 @@ extension Shard {
     of key: RawSpan, _ version: RESPVersion, _ reply: inout Reply
   ) -> Bool {
     guard let isString = appendString(of: key, &reply) else {
-      keyUse.looked(found: false)
+      keyspaceStats.recordLookup(found: false)
       reply.appendNull(version)
       return true
     }
-    keyUse.looked(found: true)
+    keyspaceStats.recordLookup(found: true)
     if !isString { reply.appendWrongType() }
     return isString && !reply.isOverfull
   }
@@ -37,18 +37,18 @@ extension Shard {
   }
 
   mutating func getMany(_ call: borrowing Invocation, _ reply: inout Reply) {
-    warm(call.arguments)
+    prefetch(call.arguments)
     reply.appendArray(call.count)
     for index in 0..<call.count {
       let isString = appendString(of: call[index], &reply)
-      keyUse.looked(found: isString != nil)
+      keyspaceStats.recordLookup(found: isString != nil)
       if isString != true { reply.appendNull(call.version) }
     }
   }
 
   mutating func getAndDelete(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard appendValue(of: call[0], call.version, &reply) else { return }
-    if table.remove(call[0]) { note(.generic, "del", call[0]) }
+    if table.remove(call[0]) { notify(.generic, "del", call[0]) }
   }
 
   mutating func getAndSet(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -57,13 +57,13 @@ extension Shard {
       return
     }
     table.put(call[0], call[1], deadline: nil)
-    note(.string, "set", call[0])
+    notify(.string, "set", call[0])
   }
 
   mutating func getAndExpire(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let options = SetOptions(call, from: 1, family: .get, &reply) else { return }
     guard table.contains(call[0]) else {
-      keyUse.looked(found: false)
+      keyspaceStats.recordLookup(found: false)
       return reply.appendNull(call.version)
     }
     guard admits(call[0], .string, &reply) else { return }
@@ -74,7 +74,7 @@ extension Shard {
     }
     guard appendValue(of: call[0], call.version, &reply) else { return }
     if let deadline {
-      end(call[0], at: deadline, call)
+      setExpiry(call[0], at: deadline, call)
     } else if options.persists {
       removeDeadline(call[0])
     }
@@ -106,7 +106,7 @@ extension Shard {
     let kept = options.keepsExpiry ? table.deadline(of: key) : nil
     put(key, value, deadline: deadline, or: kept, call)
     // The string may have replaced a value that a client is blocked on.
-    noteReady(key)
+    signalReady(key)
     if !options.returnsOld { reply.appendOK() }
   }
 
@@ -120,15 +120,15 @@ extension Shard {
     } else {
       table.put(key, value, deadline: deadline.map { UInt64($0) } ?? kept)
     }
-    note(.string, "set", key)
-    if deadline != nil { note(.generic, "expire", key) }
+    notify(.string, "set", key)
+    if deadline != nil { notify(.generic, "expire", key) }
   }
 
   mutating func setIfMissing(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(length: call[1].byteCount, &reply) else { return }
     if table.contains(call[0]) { return reply.appendInteger(0) }
     table.put(call[0], call[1], deadline: nil)
-    note(.string, "set", call[0])
+    notify(.string, "set", call[0])
     reply.appendInteger(1)
   }
 
@@ -147,10 +147,10 @@ extension Shard {
     for index in stride(from: 1, to: call.count, by: 2) {
       guard admits(length: call[index].byteCount, &reply) else { return }
     }
-    warm(call.arguments, step: 2)
+    prefetch(call.arguments, step: 2)
     for index in stride(from: 0, to: call.count, by: 2) {
       table.put(call[index], call[index + 1], deadline: nil)
-      note(.string, "set", call[index])
+      notify(.string, "set", call[index])
     }
     reply.appendOK()
   }
@@ -162,7 +162,7 @@ extension Shard {
     }
     for index in stride(from: 0, to: call.count, by: 2) {
       table.put(call[index], call[index + 1], deadline: nil)
-      note(.string, "set", call[index])
+      notify(.string, "set", call[index])
     }
     reply.appendInteger(1)
   }

@@ -5,10 +5,11 @@ internal import CycladesReplication
 ///
 /// ```
 ///  gone     | 0 | u32 key bytes | key |                      the source has no such key
-///  piece    | 1 | u8 kind | u64 deadline | u64 offset | u32 key bytes | u32 piece bytes | key | piece |
-///  sessions | 2 | u64 last session |                         those that follow are all there are
+///  piece    | 1 | u8 kind | u64 deadline | u64 offset | u32 key bytes | u32 piece bytes |
+///           |   | key | piece |
+///  sessions | 2 | u64 last session |                         the target drops its sessions first
 ///  client   | 3 | as in a snapshot |
-///  watched  | 4 | as in a snapshot |                         behind all keys
+///  watched  | 4 | as in a snapshot |                         after all keys
 /// ```
 ///
 /// Little-endian. A piece holds a key and some of its value: bytes of a string, or whole items of a
@@ -21,7 +22,7 @@ enum KeyTransfer {
   static func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
   ) throws(StoreError) {
-    var reader = SnapshotReader(part)
+    var reader = ByteReader(part)
     while !reader.isAtEnd {
       guard let record = Record(rawValue: try reader.integer()) else {
         throw reader.damage("a record of no kind")
@@ -29,7 +30,7 @@ enum KeyTransfer {
       switch record {
       case .gone:
         let size: UInt32 = try reader.integer()
-        _ = shard.table.remove(try reader.bytes(size))
+        _ = shard.table.remove(try reader.span(size))
       case .piece: try takePiece(&reader, &shard)
       case .sessions:
         sessions = ClientSessions()
@@ -41,15 +42,15 @@ enum KeyTransfer {
   }
 
   private static func takePiece(
-    _ reader: inout SnapshotReader, _ shard: inout Shard
+    _ reader: inout ByteReader, _ shard: inout Shard
   ) throws(StoreError) {
     let stored: UInt8 = try reader.integer()
-    let ends: UInt64 = try reader.integer()
+    let expiry: UInt64 = try reader.integer()
     let offset: UInt64 = try reader.integer()
     let keyBytes: UInt32 = try reader.integer()
     let pieceBytes: UInt32 = try reader.integer()
-    let key = try reader.bytes(keyBytes)
-    let piece = try reader.bytes(pieceBytes)
+    let key = try reader.span(keyBytes)
+    let piece = try reader.span(pieceBytes)
     let kind = ValueKind(stored: stored)
     guard kind.isKnown, kind != .string || stored == 0 && offset <= UInt64(shard.valueBytesMax)
     else { throw reader.damage("a key with impossible values") }
@@ -62,7 +63,7 @@ enum KeyTransfer {
         throw reader.damage("a piece that does not fit")
       }
     }
-    let deadline = ends == SnapshotFormat.noDeadline ? nil : Optional(ends)
+    let deadline = expiry == SnapshotFormat.noDeadline ? nil : Optional(expiry)
     if kind == .string {
       guard shard.table.find(key)?.value.byteCount ?? 0 == Int(offset),
         Int(offset) + piece.byteCount <= shard.valueBytesMax
@@ -157,8 +158,8 @@ package struct DepartingKeys {
   private var departing: (sessions: ClientSessions, readCount: Int)?
 
   /// The keys per scan, and the most scans per part: most keys may not be migrating.
-  private static let keysPerLook = 256
-  private static let looksMax = 16
+  private static let keysPerScan = 256
+  private static let scansMax = 16
 
   /// - Parameter isWhole: whether to begin with all keys rather than only the changed ones.
   package init(firstSlot: Int, isWhole: Bool) {
@@ -175,11 +176,11 @@ package struct DepartingKeys {
   /// The next part, of about `byteCountTarget` bytes; empty if there is nothing to send right now.
   package mutating func next(of store: StoreShard, byteCountTarget: Int) -> [UInt8] {
     var part = Reply()
-    var looks = 0
+    var scans = 0
     while part.byteCount < byteCountTarget {
       guard let key = queue.first else {
-        guard looks < Self.looksMax, refill(from: store) else { break }
-        looks += 1
+        guard scans < Self.scansMax, refill(from: store) else { break }
+        scans += 1
         continue
       }
       // A key that changed while it was being read is sent again from the start.
@@ -231,7 +232,7 @@ package struct DepartingKeys {
       return true
     }
     var found: [[UInt8]] = []
-    let next = store.shard.table.scan(from: start, count: Self.keysPerLook) { key, _ in
+    let next = store.shard.table.scan(from: start, count: Self.keysPerScan) { key, _ in
       if KeySlot(key).rawValue >= firstSlot { found.append(key.array) }
     }
     position = next == 0 ? nil : next
@@ -243,23 +244,25 @@ package struct DepartingKeys {
 /// What the leader of a shard needs to know to move slots.
 extension StoreShard {
   /// Whether this shard has stopped serving the slots from this one on.
-  package func isFrozen(from slot: Int) -> Bool { shard.custody.end <= slot }
+  package func isFrozen(from slot: Int) -> Bool { shard.ownership.end <= slot }
 
   /// The end of the shard's slots while keys of migrated slots are left in the table; otherwise
   /// `nil`.
-  package var endBeforeRemains: Int? { shard.custody.hasRemains ? shard.custody.end : nil }
+  package var endWithLeftoverKeys: Int? {
+    shard.ownership.hasLeftoverKeys ? shard.ownership.end : nil
+  }
 
   /// The end of the shard's slots if it has given some away; otherwise `nil`.
-  package var endOfSlots: Int? { shard.custody.isCut ? shard.custody.end : nil }
+  package var endOfSlots: Int? { shard.ownership.wasSplit ? shard.ownership.end : nil }
 
   /// Whether the shard owns any slots. A spare shard does not.
-  package var hasSlots: Bool { shard.custody.isOwner }
+  package var hasSlots: Bool { shard.ownership.isOwner }
 
   /// The round of the split that brought its slots, if one did.
-  package var arrivalRound: UInt32 { shard.custody.arrivalRound }
+  package var arrivalRound: UInt32 { shard.ownership.arrivalRound }
 
   /// The random hash seed from this shard's log, or inherited from the shard it was split from.
-  var drawnSeed: UInt64? { shard.table.drawnSeed }
+  var randomSeed: UInt64? { shard.table.randomSeed }
 
   /// The time of the log, in milliseconds since 1970.
   package var logTime: UInt64 { shard.table.sums.time }
@@ -277,12 +280,12 @@ extension StoreShard {
   package func countDeparting() -> Bool { shard.table.countDeparting(256) }
 
   /// Scans from a cursor for leftover keys of migrated slots; returns some, and the next cursor.
-  package func remains(from position: UInt64, count: Int) -> (keys: [[UInt8]], next: UInt64) {
+  package func leftoverKeys(from position: UInt64, count: Int) -> (keys: [[UInt8]], next: UInt64) {
     var (keys, byteCount, next) = ([[UInt8]](), 0, position)
     // A few at a time, because all of them must fit into one log entry.
     for _ in 0..<max(1, count / 16) where byteCount < 1 << 20 {
       next = shard.table.scan(from: next, count: 16) { key, _ in
-        guard !shard.custody.owns(key) else { return }
+        guard !shard.ownership.owns(key) else { return }
         keys.append(key.array)
         byteCount += key.byteCount
       }

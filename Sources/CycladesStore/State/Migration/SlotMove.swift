@@ -80,12 +80,12 @@ package struct SlotMove {
       return .source(packed(.leave(firstSlot: firstSlot, isWhole: isWhole)))
     case .receive:
       if isFrozen, !isWhole {
-        guard store.knowsChanges(since: attempt) else { return beginAnew() }
+        guard store.knowsChanges(since: attempt) else { return restart() }
         keys = DepartingKeys(firstSlot: firstSlot, isWhole: false)
       }
-      return .target(packed(.receive(attempt: attempt, seed: store.drawnSeed)))
+      return .target(packed(.receive(attempt: attempt, seed: store.randomSeed)))
     case .copy:
-      guard store.notesChanges(for: attempt) else { return beginAnew() }
+      guard store.notesChanges(for: attempt) else { return restart() }
       if !mayFreeze, keys.isNearEnd(of: store, count: .max) { return .wait }
       if keys.isNearEnd(of: store, count: lastKeysMax) {
         step = .freeze
@@ -118,7 +118,7 @@ package struct SlotMove {
   /// no reply must be resubmitted unchanged.
   package mutating func answered(_ numbers: [Int64]?) {
     guard let first = numbers?.first else {
-      _ = beginAnew()
+      _ = restart()
       return
     }
     switch step {
@@ -139,7 +139,7 @@ package struct SlotMove {
     }
   }
 
-  private mutating func beginAnew() -> Action {
+  private mutating func restart() -> Action {
     self = SlotMove(from: firstSlot, round: round)
     isWhole = true
     return .wait

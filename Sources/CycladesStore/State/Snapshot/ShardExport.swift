@@ -20,7 +20,7 @@ extension StoreShard: LendingMachine {
   public func restore(part: [UInt8]) throws(StoreError) { try restore(part.rawSpan) }
 
   /// Whether ``restore(_:)`` has received a complete snapshot.
-  public var isRestored: Bool { restoration?.hasEnded == true }
+  public var isRestored: Bool { restorer?.hasEnded == true }
 
   /// Visits, key by key, the commands that recreate each key in another store.
   ///
@@ -33,7 +33,7 @@ extension StoreShard: LendingMachine {
   ) rethrows {
     var failure: (any Error)?
     _ = shard.table.scan(from: 0, count: .max) { key, stored in
-      guard failure == nil, shard.custody.owns(key) else { return }
+      guard failure == nil, shard.ownership.owns(key) else { return }
       do {
         try visit(shard.commands(key, ValueKind(stored: stored), argumentsMax))
       } catch { failure = error }
@@ -53,9 +53,9 @@ extension Shard {
     }
     let command: String
     switch kind {
-    case .string: return KeyCommands.string(key, entry.value, endingAt: entry.deadline)
+    case .string: return KeyCommands.string(key, entry.value, expiringAt: entry.deadline)
     case .stream:
-      return Collection(entry).streamCommands(key) + KeyCommands.end(key, at: entry.deadline)
+      return Collection(entry).streamCommands(key) + KeyCommands.expiry(key, at: entry.deadline)
     case .hash: command = "HSET"
     case .list: command = "RPUSH"
     case .set: command = "SADD"
@@ -69,7 +69,7 @@ extension Shard {
       default: commands.add(member.array)
       }
     }
-    return commands.ending(at: entry.deadline)
+    return commands.finished(expiringAt: entry.deadline)
   }
 }
 
@@ -89,5 +89,5 @@ public final class ShardCopy {
   }
 
   /// Whether the copy was read completely.
-  public var isWhole: Bool { snapshot.isOver && !snapshot.hasYielded }
+  public var isWhole: Bool { snapshot.isOver && !snapshot.wasAborted }
 }

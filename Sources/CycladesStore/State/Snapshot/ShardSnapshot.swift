@@ -10,9 +10,9 @@ public import CycladesReplication
 ///  end    | 3 |
 ///  client | 4 | u64 session | u64 floor | u64 last slot | u32 count | count x
 ///         |   | u64 sequence | u8 kept | u32 reply bytes | reply |
-///  slots  | 5 | u8 owner | u8 remains | u32 end | u32 leaving | u64 attempt | u64 stream | u64 taken |
-///         |   | u64 time |
-///  watched| 6 | u64 changes | u64 looked at | u32 count | count x
+///  slots  | 5 | u8 owner | u8 remains | u32 end | u32 leaving | u64 attempt | u64 stream |
+///         |   | u64 taken | u64 time |
+///  watched| 6 | u64 changes | u64 swept at | u32 count | count x
 ///         |   | u64 change | u64 until | u32 key bytes | key |
 ///  seed   | 7 | u64 seed |
 ///  rounds | 8 | u32 of arrival | u32 of departure |
@@ -51,7 +51,7 @@ extension StoreShard {
   /// At most one snapshot is alive at a time. Releasing it ends it.
   public func snapshot() -> any SnapshotSource {
     // Abort a running export.
-    current?.yield()
+    current?.abort()
     let snapshot = ShardSnapshot(self)
     current = snapshot
     return snapshot
@@ -63,11 +63,11 @@ extension StoreShard {
   /// - Throws: ``StoreError/Code/damagedSnapshot`` if the bytes are corrupt. The shard is then
   ///   unusable.
   public func restore(_ part: RawSpan) throws(StoreError) {
-    if restoration == nil {
+    if restorer == nil {
       guard keyCount == 0 else { throw StoreError(.damagedSnapshot, "the shard is not empty") }
-      restoration = Restoration()
+      restorer = SnapshotRestorer()
     }
-    try restoration!.take(part, into: &shard, &sessions)
+    try restorer!.take(part, into: &shard, &sessions)
   }
 }
 
@@ -76,7 +76,7 @@ final class ShardSnapshot: SnapshotSource {
   private let owner: StoreShard
   let head: Table.Sums
   private let sessions: ClientSessions
-  private let custody: Custody
+  private let ownership: SlotOwnership
   private let watched: WatchedKeys
   private let seed: UInt64?
   private let clusterVersion: ClusterVersion
@@ -84,7 +84,7 @@ final class ShardSnapshot: SnapshotSource {
   private var hasBegun = false
   private var hasEnded = false
   /// Whether it was aborted before everything was read.
-  private(set) var hasYielded = false
+  private(set) var wasAborted = false
   /// Whether it is an export, and not for the replication layer.
   var isLent = false
 
@@ -94,20 +94,20 @@ final class ShardSnapshot: SnapshotSource {
   init(_ owner: StoreShard) {
     self.owner = owner
     sessions = owner.sessions
-    custody = owner.shard.custody
+    ownership = owner.shard.ownership
     watched = owner.shard.table.watched
-    seed = owner.shard.table.drawnSeed
+    seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
   }
 
-  deinit { yield() }
+  deinit { abort() }
 
   /// Aborts the snapshot, unless it was read to the end.
-  func yield() {
+  func abort() {
     guard !hasEnded else { return }
     hasEnded = true
-    hasYielded = true
+    wasAborted = true
     owner.shard.table.endSnapshot()
   }
 
@@ -129,7 +129,7 @@ final class ShardSnapshot: SnapshotSource {
         part.append(SnapshotFormat.Record.rules.rawValue)
         part.append(littleEndian: clusterVersion.rawValue)
       }
-      if custody != Custody() { custody.encode(into: &part) }
+      if ownership != SlotOwnership() { ownership.encode(into: &part) }
       if watched.hasCounted {
         part.append(SnapshotFormat.Record.watched.rawValue)
         watched.encode(into: &part)
@@ -166,165 +166,5 @@ final class ShardSnapshot: SnapshotSource {
       }
     }
     return true
-  }
-}
-
-/// Rebuilds a shard's state from the parts of a snapshot, validating every byte.
-struct Restoration {
-  private var head: (time: UInt64, count: UInt64, digest: UInt64)?
-  /// The partly restored value: its key, and how much of its total has arrived.
-  private var open: (key: [UInt8], kind: ValueKind, taken: Int, total: Int)?
-  private(set) var hasEnded = false
-  /// Installed in the table only at the end, so that restoring a key does not count as a change.
-  private var watched = WatchedKeys()
-
-  mutating func take(
-    _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
-  ) throws(StoreError) {
-    var reader = SnapshotReader(part)
-    while !reader.isAtEnd {
-      guard !hasEnded, let record = SnapshotFormat.Record(rawValue: try reader.integer()) else {
-        throw reader.damage("a record of no kind")
-      }
-      guard (record == .head) == (head == nil) else { throw reader.damage("a head out of place") }
-      switch record {
-      case .head:
-        let version: UInt8 = try reader.integer()
-        guard (1...SnapshotFormat.version).contains(version) else {
-          throw reader.damage("a version that is not known")
-        }
-        shard.custody = Custody()
-        head = (try reader.integer(), try reader.integer(), try reader.integer())
-        if version > 1 { sessions.lastID = try reader.integer() }
-      case .key:
-        try takeKey(&reader, &shard)
-      case .more:
-        try takeMore(&reader, &shard)
-      case .client:
-        guard open == nil else { throw reader.damage("a value cut short") }
-        try sessions.decode(&reader)
-      case .slots:
-        shard.custody = try Custody(&reader)
-      case .rounds:
-        shard.custody.arrivalRound = try reader.integer()
-        shard.custody.departureRound = try reader.integer()
-      case .rules:
-        shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
-      case .watched:
-        watched = try WatchedKeys(&reader)
-      case .seed:
-        guard shard.table.count == 0 else { throw reader.damage("a seed behind keys") }
-        shard.table.draw(seed: try reader.integer())
-      case .end:
-        guard open == nil, let head, shard.table.count == head.count,
-          shard.table.digest == head.digest
-        else { throw reader.damage("other keys than the head announced") }
-        // Set the time last: the snapshot may hold expired keys that were waiting to be removed.
-        shard.table.takeOver(at: head.time)
-        shard.table.watched = watched
-        hasEnded = true
-      }
-    }
-  }
-
-  private mutating func takeKey(
-    _ reader: inout SnapshotReader, _ shard: inout Shard
-  ) throws(StoreError) {
-    guard open == nil else { throw reader.damage("a value cut short") }
-    let stored: UInt8 = try reader.integer()
-    let ends: UInt64 = try reader.integer()
-    let keyBytes: UInt32 = try reader.integer()
-    let total: UInt64 = try reader.integer()
-    let pieceBytes: UInt32 = try reader.integer()
-    let key = try reader.bytes(keyBytes)
-    let piece = try reader.bytes(pieceBytes)
-    let kind = ValueKind(stored: stored)
-    let deadline = ends == SnapshotFormat.noDeadline ? nil : Optional(ends)
-    guard kind.isKnown, kind == .string ? stored == 0 && total <= shard.valueBytesMax : total > 0
-    else { throw reader.damage("a key with impossible values") }
-    let before = shard.table.count
-    let taken: Int
-    if kind == .string {
-      shard.table.put(key, piece, deadline: deadline)
-      taken = piece.byteCount
-    } else {
-      guard !shard.table.contains(key) else { throw reader.damage("a key that comes twice") }
-      taken = try take(piece, key, kind, isLarge: stored != kind.rawValue, &reader, &shard)
-      if deadline != nil { shard.table.setDeadline(key, deadline) }
-    }
-    guard shard.table.count == before + 1 else { throw reader.damage("a key that comes twice") }
-    guard taken <= total, taken > 0 || total == 0 else { throw reader.damage("an odd piece") }
-    if taken < total {
-      let copy = (0..<key.byteCount).map { key.byte($0) }
-      open = (copy, kind, taken, Int(clamping: total))
-    }
-  }
-
-  private mutating func takeMore(
-    _ reader: inout SnapshotReader, _ shard: inout Shard
-  ) throws(StoreError) {
-    let pieceBytes: UInt32 = try reader.integer()
-    let piece = try reader.bytes(pieceBytes)
-    guard let (key, kind, before, total) = open, !piece.isEmpty else {
-      throw reader.damage("a piece of no value")
-    }
-    var taken = before
-    if kind == .string {
-      guard piece.byteCount <= total - before else { throw reader.damage("a piece too long") }
-      _ = shard.table.write(key.rawSpan, at: before, piece)
-      taken += piece.byteCount
-    } else {
-      taken += try take(piece, key.rawSpan, kind, isLarge: false, &reader, &shard)
-    }
-    guard taken <= total else { throw reader.damage("a piece too long") }
-    open = taken == total ? nil : (key, kind, taken, total)
-  }
-
-  /// Appends items to a collection.
-  private func take(
-    _ piece: RawSpan, _ key: RawSpan, _ kind: ValueKind, isLarge: Bool,
-    _ reader: inout SnapshotReader, _ shard: inout Shard
-  ) throws(StoreError) -> Int {
-    let count = shard.table.edit(key, kind, creates: true) { edit in
-      if isLarge { edit.markLarge() }
-      return edit.append(run: piece, isScored: kind == .sortedSet)
-    }
-    guard let count = count ?? nil else { throw reader.damage("items that are none") }
-    return count
-  }
-}
-
-/// Reads the fields of records, and refuses to read past the end.
-struct SnapshotReader: ~Escapable {
-  private let bytes: RawSpan
-  private var position = 0
-
-  @_lifetime(copy bytes)
-  init(_ bytes: RawSpan) { self.bytes = bytes }
-
-  var isAtEnd: Bool { position == bytes.byteCount }
-
-  func damage(_ what: String) -> StoreError {
-    StoreError(.damagedSnapshot, "a snapshot's part holds \(what), before byte \(position)")
-  }
-
-  @_lifetime(self: copy self)
-  mutating func integer<T: FixedWidthInteger>() throws(StoreError) -> T {
-    guard bytes.byteCount - position >= T.bitWidth / 8 else { throw damage("half a record") }
-    var value: T = 0
-    for index in 0..<T.bitWidth / 8 {
-      value |= T(truncatingIfNeeded: bytes.byte(position + index)) << (8 * index)
-    }
-    position += T.bitWidth / 8
-    return value
-  }
-
-  @_lifetime(self: copy self)
-  @_lifetime(copy self)
-  mutating func bytes(_ count: UInt32) throws(StoreError) -> RawSpan {
-    guard bytes.byteCount - position >= Int(count) else { throw damage("half a record") }
-    let start = position
-    position += Int(count)
-    return bytes.extracting(start..<position)
   }
 }

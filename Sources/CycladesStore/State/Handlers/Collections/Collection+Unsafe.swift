@@ -248,7 +248,7 @@ extension Collection {
         if !found.is_there {
           unsafe cyc_tree_insert(trees, found.rank, &key, value, valueLength)
         } else {
-          unsafe cyc_tree_replace(trees, found.rank, value, valueLength, cyc_table_waste(table))
+          unsafe cyc_tree_replace(trees, found.rank, value, valueLength, cyc_table_garbage(table))
         }
         return !found.is_there
       }
@@ -289,14 +289,14 @@ extension Collection {
     unsafe member.withTreeBytes { bytes, length in
       var key = unsafe treeKey(bytes, length, isHashed: isHashed)
       let found = unsafe cyc_tree_find(trees, &key)
-      if found.is_there { unsafe cyc_tree_remove(trees, found.rank, cyc_table_waste(table)) }
+      if found.is_there { unsafe cyc_tree_remove(trees, found.rank, cyc_table_garbage(table)) }
       return found.is_there
     }
   }
 
   /// Removes the item at a rank of a list, hash, set or stream.
   func remove(at rank: Int) {
-    unsafe cyc_tree_remove(trees, UInt64(rank), cyc_table_waste(table))
+    unsafe cyc_tree_remove(trees, UInt64(rank), cyc_table_garbage(table))
   }
 
   /// Adds an element to a list, before the one at `rank`.
@@ -315,7 +315,7 @@ extension Collection {
       var key = unsafe cyc_tree_key()
       unsafe key.tail = bytes
       unsafe key.tail_length = length
-      unsafe cyc_tree_exchange(trees, UInt64(rank), &key, nil, 0, cyc_table_waste(table))
+      unsafe cyc_tree_exchange(trees, UInt64(rank), &key, nil, 0, cyc_table_garbage(table))
     }
   }
 
@@ -332,7 +332,7 @@ extension Collection {
         let value = unsafe raw.baseAddress!.assumingMemoryBound(to: UInt8.self)
         if found.is_there {
           unsafe removeOrdered(scoreAt(found.rank), bytes, length)
-          unsafe cyc_tree_replace(trees, found.rank, value, 8, cyc_table_waste(table))
+          unsafe cyc_tree_replace(trees, found.rank, value, 8, cyc_table_garbage(table))
         } else {
           unsafe cyc_tree_insert(trees, found.rank, &key, value, 8)
         }
@@ -362,7 +362,7 @@ extension Collection {
       let found = unsafe cyc_tree_find(trees, &key)
       guard found.is_there else { return false }
       unsafe removeOrdered(scoreAt(found.rank), bytes, length)
-      unsafe cyc_tree_remove(trees, found.rank, cyc_table_waste(table))
+      unsafe cyc_tree_remove(trees, found.rank, cyc_table_garbage(table))
       return true
     }
   }
@@ -372,8 +372,8 @@ extension Collection {
     let item = unsafe cyc_tree_at(trees + 1, UInt64(rank))
     var key = unsafe cyc_tree_member_key(item.key + 8, item.key_length - 8)
     let found = unsafe cyc_tree_find(trees, &key)
-    unsafe cyc_tree_remove(trees, found.rank, cyc_table_waste(table))
-    unsafe cyc_tree_remove(trees + 1, UInt64(rank), cyc_table_waste(table))
+    unsafe cyc_tree_remove(trees, found.rank, cyc_table_garbage(table))
+    unsafe cyc_tree_remove(trees + 1, UInt64(rank), cyc_table_garbage(table))
   }
 
   private func scoreAt(_ rank: UInt64) -> Double {
@@ -387,7 +387,7 @@ extension Collection {
     var key = unsafe cyc_tree_score_key(score, bytes, length)
     let found = unsafe cyc_tree_find(trees + 1, &key)
     precondition(found.is_there, "the two trees of a sorted set hold the same members")
-    unsafe cyc_tree_remove(trees + 1, found.rank, cyc_table_waste(table))
+    unsafe cyc_tree_remove(trees + 1, found.rank, cyc_table_garbage(table))
   }
 
   /// Appends the packed items of a snapshot's piece.

@@ -35,7 +35,7 @@ extension CollectionEdit {
       return
     }
     let kept = [0..<ranks.lowerBound, ranks.upperBound..<count]
-    unsafe cyc_tree_drop(trees, cyc_table_waste(table))
+    unsafe cyc_tree_drop(trees, cyc_table_garbage(table))
     unsafe take(kept, of: trees + 1) { item in
       let member = unsafe RawSpan(
         _unsafeStart: item.key + 8, byteCount: Int(item.key_length) - 8)
@@ -60,16 +60,16 @@ extension CollectionEdit {
     _ ranges: some Sequence<Range<Int>>, of tree: UnsafeMutablePointer<cyc_tree>,
     _ visit: (cyc_tree_item) -> Void
   ) {
-    let waste = unsafe cyc_table_waste(table)
+    let garbage = unsafe cyc_table_garbage(table)
     var old = unsafe cyc_tree_share(tree)
-    unsafe cyc_tree_drop(tree, waste)
+    unsafe cyc_tree_drop(tree, garbage)
     unsafe withUnsafeMutablePointer(to: &old) { old in
       for range in ranges {
         var iterator = unsafe cyc_tree_iterate(old, UInt64(range.lowerBound))
         var item = unsafe cyc_tree_item()
         for _ in range where unsafe cyc_tree_next(&iterator, &item) { unsafe visit(item) }
       }
-      unsafe cyc_tree_drop(old, waste)
+      unsafe cyc_tree_drop(old, garbage)
     }
   }
 }

@@ -16,7 +16,7 @@ extension Shard {
     where !admits(elementLength: call[index].byteCount + call[index + 1].byteCount, &reply) {
       return nil
     }
-    defer { note(.hash, "hset", call[0]) }
+    defer { notify(.hash, "hset", call[0]) }
     return table.edit(call[0], .hash, creates: true) { edit in
       var added: Int64 = 0
       var isLarge = false
@@ -77,7 +77,7 @@ extension Shard {
       for index in 1..<call.count where edit.remove(call[index]) { removed += 1 }
       return removed
     }
-    if removed ?? 0 > 0 { noteTaken(.hash, "hdel", call[0]) }
+    if removed ?? 0 > 0 { notifyRemoval(.hash, "hdel", call[0]) }
     reply.appendInteger(removed ?? 0)
   }
 
@@ -150,7 +150,7 @@ extension Shard {
       return reply.appendError("ERR increment or decrement would overflow")
     }
     withDecimal(sum) { putField(call, $0) }
-    note(.hash, "hincrby", call[0])
+    notify(.hash, "hincrby", call[0])
     reply.appendInteger(sum)
   }
 
@@ -172,7 +172,7 @@ extension Shard {
     switch sum {
     case .success(let digits):
       putField(call, digits.rawSpan)
-      note(.hash, "hincrbyfloat", call[0])
+      notify(.hash, "hincrbyfloat", call[0])
       reply.appendBulk(digits)
     case .failure(.notFloat):
       reply.appendError("ERR hash value is not a float")

@@ -27,8 +27,8 @@ extension Shard {
       return Int64(edit.count)
     }
     if length != nil {
-      notePush(end, call[0])
-      noteReady(call[0])
+      notifyPush(end, call[0])
+      signalReady(call[0])
     }
     reply.appendInteger(length ?? 0)
   }
@@ -45,15 +45,15 @@ extension Shard {
     }
     if reply.isOverfull { return }
     removeEnd(key, count, end)
-    notePop(end, key)
+    notifyPop(end, key)
   }
 
-  private func notePush(_ end: ListEnd, _ key: RawSpan) {
-    note(.list, end == .left ? "lpush" : "rpush", key)
+  private func notifyPush(_ end: ListEnd, _ key: RawSpan) {
+    notify(.list, end == .left ? "lpush" : "rpush", key)
   }
 
-  private func notePop(_ end: ListEnd, _ key: RawSpan) {
-    noteTaken(.list, end == .left ? "lpop" : "rpop", key)
+  private func notifyPop(_ end: ListEnd, _ key: RawSpan) {
+    notifyRemoval(.list, end == .left ? "lpop" : "rpop", key)
   }
 
   private mutating func removeEnd(_ key: RawSpan, _ count: Int, _ end: ListEnd) {
@@ -140,7 +140,7 @@ extension Shard {
       } else {
         _ = table.edit(call[0], .list, creates: false) { $0.keep(kept) }
       }
-      noteTaken(.list, "ltrim", call[0])
+      notifyRemoval(.list, "ltrim", call[0])
     }
     reply.appendOK()
   }
@@ -154,7 +154,7 @@ extension Shard {
       return reply.appendError("ERR index out of range")
     }
     _ = table.edit(call[0], .list, creates: false) { $0.replace(at: rank, with: call[2]) }
-    note(.list, "lset", call[0])
+    notify(.list, "lset", call[0])
     reply.appendOK()
   }
 
@@ -190,7 +190,7 @@ extension Shard {
       _ = table.edit(call[0], .list, creates: false) { edit in
         if count < 0 { edit.remove(at: ranks.reversed()) } else { edit.remove(at: ranks) }
       }
-      noteTaken(.list, "lrem", call[0])
+      notifyRemoval(.list, "lrem", call[0])
     }
     reply.appendInteger(Int64(ranks.count))
   }
@@ -207,7 +207,7 @@ extension Shard {
       edit.insert(call[3], at: isAfter ? rank + 1 : rank)
       return Int64(edit.count)
     }
-    note(.list, "linsert", call[0])
+    notify(.list, "linsert", call[0])
     reply.appendInteger(length ?? 0)
   }
 
@@ -301,7 +301,7 @@ extension Shard {
   private mutating func move(
     _ call: borrowing Invocation, _ from: ListEnd, _ to: ListEnd, _ reply: inout Reply
   ) {
-    guard let isThere = offers(call[0], .list, to: call, &reply) else { return }
+    guard let isThere = hasValue(call[0], .list, to: call, &reply) else { return }
     guard isThere, let element = element(at: from, of: call[0]) else {
       return reply.appendNull(call.version)
     }
@@ -319,9 +319,9 @@ extension Shard {
         edit.insert(element.rawSpan, at: to == .left ? 0 : edit.count)
       }
     }
-    notePush(to, call[1])
-    notePop(from, call[0])
-    noteReady(call[1])
+    notifyPush(to, call[1])
+    notifyPop(from, call[0])
+    signalReady(call[1])
   }
 
   /// BLPOP and BRPOP: pops from the first list that exists. If none does, the server blocks the
@@ -329,7 +329,7 @@ extension Shard {
   mutating func popFirst(_ call: borrowing Invocation, _ end: ListEnd, _ reply: inout Reply) {
     guard call.hasTimeout(at: call.count - 1, &reply) else { return }
     for index in 0..<call.count - 1 {
-      guard let isThere = offers(call[index], .list, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .list, to: call, &reply) else { return }
       guard isThere else { continue }
       reply.appendArray(2)
       reply.appendKey(call[index])
@@ -356,7 +356,7 @@ extension Shard {
       first == 0 || call.hasTimeout(at: 0, &reply)
     else { return }
     for index in options.keys {
-      guard let isThere = offers(call[index], .list, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .list, to: call, &reply) else { return }
       guard isThere else { continue }
       let length = self.count(of: call[index])
       reply.appendArray(2)

@@ -37,7 +37,7 @@ extension Shard {
       }
       return added
     }
-    if added ?? 0 > 0 { note(.set, "sadd", call[0]) }
+    if added ?? 0 > 0 { notify(.set, "sadd", call[0]) }
     reply.appendInteger(added ?? 0)
   }
 
@@ -48,7 +48,7 @@ extension Shard {
       for index in 1..<call.count where edit.remove(call[index]) { removed += 1 }
       return removed
     }
-    if removed ?? 0 > 0 { noteTaken(.set, "srem", call[0]) }
+    if removed ?? 0 > 0 { notifyRemoval(.set, "srem", call[0]) }
     reply.appendInteger(removed ?? 0)
   }
 
@@ -94,12 +94,12 @@ extension Shard {
     guard table.edit(call[0], .set, creates: false, { $0.remove(call[2]) }) == true else {
       return reply.appendInteger(0)
     }
-    noteTaken(.set, "srem", call[0])
+    notifyRemoval(.set, "srem", call[0])
     let isNew = table.edit(call[1], .set, creates: true) { edit in
       defer { if !Self.isCompact(edit, call[2]) { edit.markLarge() } }
       return edit.add(call[2])
     }
-    if isNew == true { note(.set, "sadd", call[1]) }
+    if isNew == true { notify(.set, "sadd", call[1]) }
     reply.appendInteger(1)
   }
 
@@ -127,7 +127,7 @@ extension Shard {
     appendMembers(of: call[0], ranks, &reply)
     if reply.isOverfull { return }
     _ = table.edit(call[0], .set, creates: false) { $0.remove(at: ranks.reversed()) }
-    noteTaken(.set, "spop", call[0])
+    notifyRemoval(.set, "spop", call[0])
   }
 
   private func appendMembers(of key: RawSpan, _ ranks: [Int], _ reply: inout Reply) {
@@ -200,7 +200,7 @@ extension Shard {
     guard admits(size: result.byteCount, at: call[0], &reply) else { return }
     let wasThere = table.remove(call[0])
     if result.count == 0 {
-      if wasThere { note(.generic, "del", call[0]) }
+      if wasThere { notify(.generic, "del", call[0]) }
     } else {
       _ = table.edit(call[0], .set, creates: true) { edit in
         for index in 0..<result.count {
@@ -208,7 +208,7 @@ extension Shard {
           if !Self.isCompact(edit, result[index]) { edit.markLarge() }
         }
       }
-      note(.set, operation.storeEvent, call[0])
+      notify(.set, operation.storeEvent, call[0])
     }
     reply.appendInteger(Int64(result.count))
   }

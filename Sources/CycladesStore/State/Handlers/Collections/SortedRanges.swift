@@ -2,14 +2,14 @@ internal import CycladesReplication
 
 /// How a range of a sorted set is specified.
 enum RangeForm {
-  case rank, score, bytes
+  case rank, score, lex
 
   /// The keyspace event for removing such a range.
   fileprivate var removalEvent: StaticString {
     switch self {
     case .rank: "zremrangebyrank"
     case .score: "zremrangebyscore"
-    case .bytes: "zremrangebylex"
+    case .lex: "zremrangebylex"
     }
   }
 }
@@ -18,7 +18,7 @@ enum RangeForm {
 private enum RangeBounds {
   case ranks(Int64, Int64)
   case scores(ScoreBound, ScoreBound)
-  case bytes(ByteBound, ByteBound)
+  case lex(LexBound, LexBound)
 
   /// Reads the bounds from two arguments; `nil` after replying with an error.
   init?(
@@ -37,12 +37,12 @@ private enum RangeBounds {
         return nil
       }
       self = .scores(first, last)
-    case .bytes:
-      guard let first = ByteBound(call[low]), let last = ByteBound(call[high]) else {
+    case .lex:
+      guard let first = LexBound(call[low]), let last = LexBound(call[high]) else {
         reply.appendError("ERR min or max not valid string range item")
         return nil
       }
-      self = .bytes(first, last)
+      self = .lex(first, last)
     }
   }
 
@@ -56,7 +56,7 @@ private enum RangeBounds {
     case .scores(let low, let high):
       let first = low.rank(in: members, isUpper: false)
       return first..<max(first, high.rank(in: members, isUpper: true))
-    case .bytes(let low, let high):
+    case .lex(let low, let high):
       let first = low.rank(in: members, isUpper: false)
       return first..<max(first, high.rank(in: members, isUpper: true))
     }
@@ -84,7 +84,7 @@ private struct ScoreBound {
 }
 
 /// An end of a lexicographic range.
-private struct ByteBound {
+private struct LexBound {
   private enum Place { case first, last, at([UInt8], isExcluded: Bool) }
   private let place: Place
 
@@ -147,7 +147,7 @@ private struct RangeRequest {
       } else if self.isReversed == nil, call.arguments.equals(index, "REV") {
         self.isReversed = true
       } else if self.form == nil, call.arguments.equals(index, "BYLEX") {
-        self.form = .bytes
+        self.form = .lex
       } else if self.form == nil, call.arguments.equals(index, "BYSCORE") {
         self.form = .score
       } else {
@@ -162,7 +162,7 @@ private struct RangeRequest {
         "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
       return nil
     }
-    if withScores, form == .bytes {
+    if withScores, form == .lex {
       reply.appendError(
         "ERR syntax error, WITHSCORES not supported in combination with BYLEX")
       return nil
@@ -233,7 +233,7 @@ extension Shard {
   }
 
   /// The cost of ZRANGESTORE, in bytes.
-  func rangeReach(_ call: borrowing Invocation) -> Int {
+  func rangeCost(_ call: borrowing Invocation) -> Int {
     var reply = Reply()
     guard let entry = table.find(call[1]), ValueKind(stored: entry.kind) == .sortedSet,
       let request = RangeRequest(call, at: 2, nil, isReversed: nil, stores: true, &reply)
@@ -263,7 +263,7 @@ extension Shard {
     }
     if !ranks.isEmpty {
       _ = table.edit(call[0], .sortedSet, creates: false) { $0.removeOrdered(at: ranks) }
-      noteTaken(.sortedSet, form.removalEvent, call[0])
+      notifyRemoval(.sortedSet, form.removalEvent, call[0])
     }
     reply.appendInteger(Int64(ranks.count))
   }
@@ -278,7 +278,7 @@ extension Shard {
     reply.appendInteger(Int64(result.count))
     let wasThere = table.remove(key)
     guard result.count > 0 else {
-      if wasThere { note(.generic, "del", key) }
+      if wasThere { notify(.generic, "del", key) }
       return
     }
     _ = table.edit(key, .sortedSet, creates: true) { edit in
@@ -288,8 +288,8 @@ extension Shard {
       }
       if edit.count > CompactLimits.members { edit.markLarge() }
     }
-    note(.sortedSet, event, key)
-    noteReady(key)
+    notify(.sortedSet, event, key)
+    signalReady(key)
   }
 }
 

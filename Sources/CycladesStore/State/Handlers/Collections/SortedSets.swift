@@ -3,7 +3,7 @@ internal import CycladesReplication
 /// The options of ZADD, and of GEOADD, which has fewer.
 private struct AddOptions {
   /// Whether members come with longitude and latitude in place of a score.
-  let hasPlaces: Bool
+  let hasCoordinates: Bool
   var ifMissing = false
   var ifPresent = false
   var ifGreater = false
@@ -13,11 +13,11 @@ private struct AddOptions {
   /// The first argument after the options.
   var first = 1
   /// The number of arguments per member, of which the member itself is the last.
-  var width: Int { hasPlaces ? 3 : 2 }
+  var width: Int { hasCoordinates ? 3 : 2 }
 
-  init(_ call: borrowing Invocation, increments: Bool, hasPlaces: Bool) {
+  init(_ call: borrowing Invocation, increments: Bool, hasCoordinates: Bool) {
     self.increments = increments
-    self.hasPlaces = hasPlaces
+    self.hasCoordinates = hasCoordinates
     while first < call.count {
       if call.arguments.equals(first, "NX") {
         ifMissing = true
@@ -25,7 +25,7 @@ private struct AddOptions {
         ifPresent = true
       } else if call.arguments.equals(first, "CH") {
         countsChanged = true
-      } else if hasPlaces {
+      } else if hasCoordinates {
         break
       } else if call.arguments.equals(first, "GT") {
         ifGreater = true
@@ -43,7 +43,7 @@ private struct AddOptions {
   /// The error if the options conflict with each other or with the number of arguments.
   func refusal(argumentCount: Int) -> StaticString? {
     let rest = argumentCount - first
-    if rest % width != 0 || rest <= 0 || hasPlaces && ifMissing && ifPresent {
+    if rest % width != 0 || rest <= 0 || hasCoordinates && ifMissing && ifPresent {
       return "ERR syntax error"
     }
     if ifMissing && ifPresent { return "ERR XX and NX options at the same time are not compatible" }
@@ -60,18 +60,18 @@ private struct AddOptions {
 /// Sorted sets: single members.
 extension Shard {
   mutating func sortedAdd(
-    _ call: borrowing Invocation, increments: Bool = false, hasPlaces: Bool = false,
+    _ call: borrowing Invocation, increments: Bool = false, hasCoordinates: Bool = false,
     _ reply: inout Reply
   ) {
-    let options = AddOptions(call, increments: increments, hasPlaces: hasPlaces)
+    let options = AddOptions(call, increments: increments, hasCoordinates: hasCoordinates)
     if let refusal = options.refusal(argumentCount: call.count) {
       return reply.appendError(refusal)
     }
     var scores: [Double] = []
     for index in stride(from: options.first, to: call.count, by: options.width) {
-      if hasPlaces {
-        guard let place = call.place(at: index, &reply) else { return }
-        scores.append(place.score)
+      if hasCoordinates {
+        guard let point = call.point(at: index, &reply) else { return }
+        scores.append(point.score)
         continue
       }
       guard let score = call[index].parsedDouble(.strict) else {
@@ -111,8 +111,8 @@ extension Shard {
       }
       if edit.count > CompactLimits.members { edit.markLarge() }
     }
-    if added + changed > 0 { note(.sortedSet, options.increments ? "zincr" : "zadd", call[0]) }
-    if added > 0 { noteReady(call[0]) }
+    if added + changed > 0 { notify(.sortedSet, options.increments ? "zincr" : "zadd", call[0]) }
+    if added > 0 { signalReady(call[0]) }
     if !options.increments {
       reply.appendInteger(options.countsChanged ? added + changed : added)
     } else if let result {
@@ -139,7 +139,7 @@ extension Shard {
       for index in 1..<call.count where edit.removeScored(call[index]) { removed += 1 }
       return removed
     }
-    if removed ?? 0 > 0 { noteTaken(.sortedSet, "zrem", call[0]) }
+    if removed ?? 0 > 0 { notifyRemoval(.sortedSet, "zrem", call[0]) }
     reply.appendInteger(removed ?? 0)
   }
 
@@ -243,7 +243,7 @@ extension Shard {
     }
     if reply.isOverfull { return }
     _ = table.edit(key, .sortedSet, creates: false) { $0.removeOrdered(at: ranks) }
-    noteTaken(.sortedSet, isMax ? "zpopmax" : "zpopmin", key)
+    notifyRemoval(.sortedSet, isMax ? "zpopmax" : "zpopmin", key)
   }
 
   /// BZPOPMIN and BZPOPMAX: pops from the first sorted set that exists. If none does, the server
@@ -251,7 +251,7 @@ extension Shard {
   mutating func sortedPopFirst(_ call: borrowing Invocation, isMax: Bool, _ reply: inout Reply) {
     guard call.hasTimeout(at: call.count - 1, &reply) else { return }
     for index in 0..<call.count - 1 {
-      guard let isThere = offers(call[index], .sortedSet, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .sortedSet, to: call, &reply) else { return }
       guard isThere else { continue }
       reply.appendArray(3)
       reply.appendKey(call[index])
@@ -281,7 +281,7 @@ extension Shard {
       first == 0 || call.hasTimeout(at: 0, &reply)
     else { return }
     for index in options.keys {
-      guard let isThere = offers(call[index], .sortedSet, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .sortedSet, to: call, &reply) else { return }
       guard isThere else { continue }
       let taken = min(count, self.count(of: call[index]))
       reply.appendArray(2)

@@ -12,7 +12,7 @@ enum SearchForm {
 private struct SearchRequest {
   /// How the center was given, and where it is. `middle` is `nil` for a member of a missing key.
   private var center: SearchForm?
-  private var middle: Place?
+  private var middle: GeoPoint?
   private var shape: SearchArea.Shape?
   /// The unit of distances in the reply, in metres.
   private(set) var unit = 1.0
@@ -121,7 +121,7 @@ private struct SearchRequest {
     _ call: borrowing Invocation, _ index: Int, _ reply: inout Reply
   ) -> Bool {
     center = .position
-    middle = call.place(at: index, &reply)
+    middle = call.point(at: index, &reply)
     return middle != nil
   }
 
@@ -131,7 +131,7 @@ private struct SearchRequest {
   ) -> Bool {
     center = .member
     guard let entry = shard.table.find(call[key]) else { return true }
-    middle = Collection(entry).score(of: call[index]).map { Place(score: $0) }
+    middle = Collection(entry).score(of: call[index]).map { GeoPoint(score: $0) }
     if middle == nil { reply.appendError("ERR could not decode requested zset member") }
     return middle != nil
   }
@@ -222,7 +222,7 @@ extension SearchRequest {
       let scores = cell.scores
       var rank = members.rank(of: scores.lowerBound)
       members.forEachOrdered(rank..<members.rank(of: scores.upperBound)) { _, score in
-        if let distance = area.distance(to: Place(score: score)) {
+        if let distance = area.distance(to: GeoPoint(score: score)) {
           matches.append(Match(rank: rank, distance: distance))
         }
         rank += 1
@@ -251,10 +251,10 @@ extension SearchRequest {
 /// Geospatial searches.
 extension Shard {
   /// The cost of examining one point, in bytes scanned.
-  private static let placeBytes = 128
+  private static let pointBytes = 128
 
   /// The cost of a search, in bytes.
-  func placesReach(_ call: borrowing Invocation) -> Int {
+  func geoSearchCost(_ call: borrowing Invocation) -> Int {
     let name = call.command.name
     let form: SearchForm =
       name.hasPrefix("geosearch") ? .words : name.hasPrefix("georadiusby") ? .member : .position
@@ -263,11 +263,11 @@ extension Shard {
     guard let entry = table.find(call[key]), ValueKind(stored: entry.kind) == .sortedSet,
       let request = SearchRequest(call, form, key: key, in: self, &reply)
     else { return 0 }
-    return Self.placeBytes * request.candidateCount(in: Collection(entry))
+    return Self.pointBytes * request.candidateCount(in: Collection(entry))
   }
 
   /// GEOSEARCH, GEORADIUS and their variants that store the result.
-  mutating func searchPlaces(
+  mutating func geoSearch(
     _ call: borrowing Invocation, _ form: SearchForm, _ reply: inout Reply
   ) {
     let key = form == .words && !call.command.isReadOnly ? 1 : 0
@@ -306,6 +306,6 @@ extension Reply {
     let score = members.orderedScore(match.rank)
     if request.withDistance { appendDistance(match.distance / request.unit) }
     if request.withScore { appendInteger(Int64(score)) }
-    if request.withPosition { append(Place(score: score), version) }
+    if request.withPosition { append(GeoPoint(score: score), version) }
   }
 }

@@ -7,22 +7,22 @@ struct SearchArea {
     var isBox: Bool { if case .box = self { true } else { false } }
   }
 
-  let middle: Place
+  let middle: GeoPoint
   let shape: Shape
 
   /// The distance of a point from the center, in metres; `nil` if it is outside the area.
-  func distance(to place: Place) -> Double? {
+  func distance(to point: GeoPoint) -> Double? {
     switch shape {
     case .circle(let radius):
-      let distance = middle.distance(to: place)
+      let distance = middle.distance(to: point)
       return distance <= radius ? distance : nil
     case .box(let width, let height):
       // Measure along the meridian, and along the point's parallel.
-      guard place.distance(toLatitudeOf: middle) <= height / 2,
-        let across = Place(longitude: middle.longitude, latitude: place.latitude),
-        place.distance(to: across) <= width / 2
+      guard point.distance(toLatitudeOf: middle) <= height / 2,
+        let across = GeoPoint(longitude: middle.longitude, latitude: point.latitude),
+        point.distance(to: across) <= width / 2
       else { return nil }
-      return middle.distance(to: place)
+      return middle.distance(to: point)
     }
   }
 
@@ -30,9 +30,9 @@ struct SearchArea {
   ///
   /// Their order determines the order of unsorted results, and which members ANY picks. So both the
   /// order and the cells are Redis', although near the poles they may miss a corner of the area.
-  var cells: [MapCell] {
+  var cells: [GeohashCell] {
     var depth = self.depth
-    var cell = MapCell(middle, depth: depth)
+    var cell = GeohashCell(middle, depth: depth)
     guard depth > 1 else { return neighbours(of: cell) { _, _ in true } }
     let bounds = self.bounds
     let isCovered =
@@ -42,7 +42,7 @@ struct SearchArea {
       && cell.moved(east: -1, north: 0).area.west <= bounds.west
     if !isCovered {
       depth -= 1
-      cell = MapCell(middle, depth: depth)
+      cell = GeohashCell(middle, depth: depth)
     }
     let area = cell.area
     return neighbours(of: cell) { east, north in
@@ -53,8 +53,8 @@ struct SearchArea {
   }
 
   private func neighbours(
-    of cell: MapCell, where isNeeded: (_ east: Int, _ north: Int) -> Bool
-  ) -> [MapCell] {
+    of cell: GeohashCell, where isNeeded: (_ east: Int, _ north: Int) -> Bool
+  ) -> [GeohashCell] {
     let steps = [(0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)]
     return steps.reduce(into: [cell]) { cells, step in
       let cell = cell.moved(east: step.0, north: step.1)
@@ -71,14 +71,14 @@ struct SearchArea {
       size = (width / 2 * (width / 2) + height / 2 * (height / 2)).squareRoot()
     }
     // Half of the equator as the map has it.
-    while size < 20_037_726.37, depth < MapCell.depthMax + 2 {
+    while size < 20_037_726.37, depth < GeohashCell.depthMax + 2 {
       size *= 2
       depth += 1
     }
     // Cells are narrower towards the poles.
     let latitude = abs(middle.latitude)
     depth -= latitude > 80 ? 2 : latitude > 66 ? 1 : 0
-    return min(max(depth, 1), MapCell.depthMax)
+    return min(max(depth, 1), GeohashCell.depthMax)
   }
 
   /// The bounding box, in degrees that may lie outside the map. Valid only for a depth above 1.
@@ -88,10 +88,10 @@ struct SearchArea {
     case .circle(let radius): (width, height) = (radius, radius)
     case .box(let whole, let high): (width, height) = (whole / 2, high / 2)
     }
-    let up = Place.degrees(metres: height)
+    let up = GeoPoint.degrees(metres: height)
     // Measured where it is widest in degrees, on the side of the pole.
     let edge = middle.latitude < 0 ? middle.latitude - up : middle.latitude + up
-    let across = Place.degrees(metres: width) / Trigonometry.cosine(radians(edge))
+    let across = GeoPoint.degrees(metres: width) / Trigonometry.cosine(radians(edge))
     return (
       middle.longitude - across, middle.longitude + across, middle.latitude - up,
       middle.latitude + up

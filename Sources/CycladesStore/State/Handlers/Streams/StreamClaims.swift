@@ -8,7 +8,7 @@ extension Shard {
     var time: Int64
     var count: Int64?
     var isForced = false
-    var isBrief = false
+    var isJustID = false
 
     init?(_ call: borrowing Invocation, from first: Int, _ reply: inout Reply) {
       time = call.time
@@ -23,7 +23,7 @@ extension Shard {
         if call.arguments.equals(index, "FORCE") {
           isForced = true
         } else if call.arguments.equals(index, "JUSTID") {
-          isBrief = true
+          isJustID = true
         } else if hasValue, call.arguments.equals(index, "IDLE") {
           guard let idle = value("IDLE", &reply) else { return nil }
           time = call.time.subtractingReportingOverflow(idle).partialValue
@@ -55,7 +55,7 @@ extension Shard {
   mutating func claim(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .stream, &reply) else { return }
     let (group, consumer) = (call[1].array, call[2].array)
-    guard var state = look(at: call[0], { $0.group(group) }) else {
+    guard var state = withStream(at: call[0], { $0.group(group) }) else {
       return reply.appendNoKeyOrGroup(call[0], call[1])
     }
     guard let idle = call[3].integer else {
@@ -76,7 +76,7 @@ extension Shard {
     reply.appendCounted(call) { reply in
       var count = 0
       for id in ids where count < most {
-        let old = look(at: call[0]) { $0.delivery(group, id) }
+        let old = withStream(at: call[0]) { $0.delivery(group, id) }
         guard contains(StreamKey.entry(id).rawSpan, in: call[0]) else {
           forget(id, group, old, call[0])
           continue
@@ -85,10 +85,10 @@ extension Shard {
         guard old != nil || options.isForced else { continue }
         guard
           reply.appendPart(
-            after: count, { appendEntry(id, of: call[0], isBrief: options.isBrief, &$0) })
+            after: count, { appendEntry(id, of: call[0], isJustID: options.isJustID, &$0) })
         else { break }
         count += 1
-        let times = options.count ?? (old?.count ?? 1) &+ (options.isBrief ? 0 : 1)
+        let times = options.count ?? (old?.count ?? 1) &+ (options.isJustID ? 0 : 1)
         take(
           id, group, StreamDelivery(to: consumer, time: options.time, count: times), old, call)
       }
@@ -101,7 +101,7 @@ extension Shard {
     _ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery?, _ key: RawSpan
   ) {
     guard let delivery else { return }
-    _ = table.edit(key, .stream, creates: false) { $0.settle(id, group, delivery) }
+    _ = table.edit(key, .stream, creates: false) { $0.removePending(id, group, delivery) }
   }
 
   private mutating func take(
@@ -109,9 +109,9 @@ extension Shard {
     _ call: borrowing Invocation
   ) {
     let time = call.time
-    noteConsumer(delivery.consumer, group, call[0])
+    notifyNewConsumer(delivery.consumer, group, call[0])
     _ = table.edit(call[0], .stream, creates: false) { edit in
-      edit.see(delivery.consumer, group, at: time)
+      edit.touchConsumer(delivery.consumer, group, at: time)
       edit.deliver(id, group, delivery, insteadOf: old)
     }
   }
@@ -121,7 +121,7 @@ extension Shard {
       return reply.appendError("ERR Invalid min-idle-time argument for XAUTOCLAIM")
     }
     guard let start = StreamID(call, 4, isStart: true, &reply) else { return }
-    var (limit, isBrief) = (100, false)
+    var (limit, isJustID) = (100, false)
     var index = 5
     while index < call.count {
       if index + 1 < call.count, call.arguments.equals(index, "COUNT") {
@@ -133,7 +133,7 @@ extension Shard {
         else { return }
         limit = Int(count)
       } else if call.arguments.equals(index, "JUSTID") {
-        isBrief = true
+        isJustID = true
       } else {
         return reply.appendSyntaxError()
       }
@@ -141,7 +141,7 @@ extension Shard {
     }
     guard admits(call[0], .stream, &reply) else { return }
     let (group, consumer) = (call[1].array, call[2].array)
-    guard look(at: call[0], { $0.group(group) }) != nil else {
+    guard withStream(at: call[0], { $0.group(group) }) != nil else {
       return reply.appendNoKeyOrGroup(call[0], call[1])
     }
     guard admits(nameLength: group.count + consumer.count, &reply) else { return }
@@ -157,7 +157,7 @@ extension Shard {
         break
       }
       next = id.next
-      guard let old = look(at: call[0], { $0.delivery(group, id) }) else { continue }
+      guard let old = withStream(at: call[0], { $0.delivery(group, id) }) else { continue }
       guard contains(StreamKey.entry(id).rawSpan, in: call[0]) else {
         forget(id, group, old, call[0])
         gone.append(id)
@@ -166,13 +166,13 @@ extension Shard {
       if idle > 0, call.time - old.time < idle { continue }
       guard
         entries.appendPart(
-          after: claimed, { appendEntry(id, of: call[0], isBrief: isBrief, &$0) })
+          after: claimed, { appendEntry(id, of: call[0], isJustID: isJustID, &$0) })
       else {
         next = id
         break
       }
       claimed += 1
-      let times = old.count &+ (isBrief ? 0 : 1)
+      let times = old.count &+ (isJustID ? 0 : 1)
       take(id, group, StreamDelivery(to: consumer, time: call.time, count: times), old, call)
     }
     reply.appendArray(3)
@@ -187,7 +187,7 @@ extension Shard {
   private static let pendingBytes = 128
 
   /// The cost of XAUTOCLAIM: ten entries for each that it may claim, but at most all pending ones.
-  func claimReach(_ call: borrowing Invocation) -> Int {
+  func autoClaimCost(_ call: borrowing Invocation) -> Int {
     guard let entry = table.find(call[0]), ValueKind(stored: entry.kind) == .stream else {
       return 0
     }
@@ -201,7 +201,7 @@ extension Shard {
 
   /// The cost of XINFO and XPENDING: the groups and consumers, all pending entries with IDLE, or
   /// the whole stream with FULL.
-  func consumersReach(_ call: borrowing Invocation) -> Int {
+  func consumersCost(_ call: borrowing Invocation) -> Int {
     let isInfo = call.command.name == "xinfo"
     let key = isInfo ? 1 : 0
     guard key < call.count, let entry = table.find(call[key]),
@@ -222,7 +222,7 @@ extension Shard {
   /// The first pending entry of a group at or after `start`.
   private func firstPending(_ group: [UInt8], from start: StreamID?, _ key: RawSpan) -> StreamID? {
     guard let start else { return nil }
-    return look(at: key) { stream in
+    return withStream(at: key) { stream in
       stream.ranks(of: StreamKey.pending(group), from: start).first.map { stream.id(at: $0) }
     }
   }

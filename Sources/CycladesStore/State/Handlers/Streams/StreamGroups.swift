@@ -24,8 +24,10 @@ extension Shard {
       let (group, consumer) = (call[2].array, call[3].array)
       let isThere = contains(StreamKey.consumer(group, consumer).rawSpan, in: call[1])
       if !isThere {
-        noteConsumer(consumer, group, call[1])
-        _ = table.edit(call[1], .stream, creates: false) { $0.see(consumer, group, at: call.time) }
+        notifyNewConsumer(consumer, group, call[1])
+        _ = table.edit(call[1], .stream, creates: false) {
+          $0.touchConsumer(consumer, group, at: call.time)
+        }
       }
       reply.appendInteger(isThere ? 0 : 1)
     } else if call.arguments.equals(0, "DELCONSUMER") {
@@ -68,14 +70,14 @@ extension Shard {
 
   /// The options after the ID in CREATE and SETID.
   private struct GroupOptions {
-    var isMaking = false
+    var createsStream = false
     var read: Int64?
 
     init?(_ call: borrowing Invocation, isNew: Bool, _ reply: inout Reply) {
       var index = 4
       while index < call.count {
         if isNew, call.arguments.equals(index, "MKSTREAM") {
-          isMaking = true
+          createsStream = true
         } else if call.arguments.equals(index, "ENTRIESREAD"), index + 1 < call.count {
           index += 1
           guard let value = call[index].integer else {
@@ -101,16 +103,16 @@ extension Shard {
   private mutating func createGroup(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let options = GroupOptions(call, isNew: true, &reply),
       admits(call[1], .stream, &reply),
-      options.isMaking || admitsGroup(call, mustExist: false, &reply),
+      options.createsStream || admitsGroup(call, mustExist: false, &reply),
       admits(nameLength: call[2].byteCount, &reply)
     else { return }
     let group = call[2].array
-    var last = look(at: call[1]) { $0.stream.last } ?? .zero
+    var last = withStream(at: call[1]) { $0.stream.last } ?? .zero
     if !call.arguments.equals(3, "$") {
       guard let id = StreamID(call, 3, &reply) else { return }
       last = id
     }
-    guard look(at: call[1], { $0.group(group) }) == nil else {
+    guard withStream(at: call[1], { $0.group(group) }) == nil else {
       return reply.appendError("BUSYGROUP Consumer Group name already exists")
     }
     let isNew = !table.contains(call[1])
@@ -118,7 +120,7 @@ extension Shard {
       if isNew { edit.put(StreamKey.whole, StreamState().bytes) }
       edit.put(StreamKey.group(group), StreamGroup(last: last, read: options.read).bytes)
     }
-    note(.stream, "xgroup-create", call[1])
+    notify(.stream, "xgroup-create", call[1])
     reply.appendOK()
   }
 
@@ -126,7 +128,7 @@ extension Shard {
     guard let options = GroupOptions(call, isNew: false, &reply),
       admitsGroup(call, mustExist: true, &reply)
     else { return }
-    var last = look(at: call[1]) { $0.stream.last } ?? .zero
+    var last = withStream(at: call[1]) { $0.stream.last } ?? .zero
     if !call.arguments.equals(3, "$") {
       guard let id = StreamID(call, 3, isStart: true, &reply) else { return }
       last = id
@@ -135,13 +137,13 @@ extension Shard {
       $0.put(
         StreamKey.group(call[2].array), StreamGroup(last: last, read: options.read).bytes)
     }
-    note(.stream, "xgroup-setid", call[1])
+    notify(.stream, "xgroup-setid", call[1])
     reply.appendOK()
   }
 
   private mutating func removeGroup(_ key: RawSpan, _ group: [UInt8]) -> Bool {
     // Remove the last section first, so that the other ranks stay valid.
-    let sections = look(at: key) { stream -> [Range<Int>]? in
+    let sections = withStream(at: key) { stream -> [Range<Int>]? in
       guard stream.group(group) != nil else { return nil }
       return StreamKey.sections(of: group).map { stream.ranks(of: $0) }
     }
@@ -150,9 +152,9 @@ extension Shard {
       for ranks in sections { for _ in ranks { edit.remove(at: ranks.lowerBound) } }
       _ = edit.remove(StreamKey.group(group).rawSpan)
     }
-    note(.stream, "xgroup-destroy", key)
+    notify(.stream, "xgroup-destroy", key)
     // Wake clients that are blocked on the group, so they learn that it is gone.
-    noteReady(key)
+    signalReady(key)
     return true
   }
 
@@ -161,14 +163,14 @@ extension Shard {
     _ consumer: [UInt8], of group: [UInt8], _ key: RawSpan
   ) -> Int64 {
     let ids =
-      look(at: key) { stream in
+      withStream(at: key) { stream in
         stream.ranks(of: StreamKey.owned(group, consumer)).map { stream.id(at: $0) }
       } ?? []
     let wasThere = table.edit(key, .stream, creates: false) { edit in
-      for id in ids { edit.settle(id, group, StreamDelivery(to: consumer, time: 0)) }
+      for id in ids { edit.removePending(id, group, StreamDelivery(to: consumer, time: 0)) }
       return edit.remove(StreamKey.consumer(group, consumer).rawSpan)
     }
-    if wasThere == true { note(.stream, "xgroup-delconsumer", key) }
+    if wasThere == true { notify(.stream, "xgroup-delconsumer", key) }
     return Int64(ids.count)
   }
 }
@@ -202,12 +204,12 @@ extension Shard {
   mutating func acknowledge(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .stream, &reply) else { return }
     let group = call[1].array
-    guard look(at: call[0], { $0.group(group) }) != nil else { return reply.appendInteger(0) }
+    guard withStream(at: call[0], { $0.group(group) }) != nil else { return reply.appendInteger(0) }
     guard let ids = call.streamIDs(from: 2, &reply) else { return }
     var settled: Int64 = 0
     for id in ids {
-      guard let delivery = look(at: call[0], { $0.delivery(group, id) }) else { continue }
-      _ = table.edit(call[0], .stream, creates: false) { $0.settle(id, group, delivery) }
+      guard let delivery = withStream(at: call[0], { $0.delivery(group, id) }) else { continue }
+      _ = table.edit(call[0], .stream, creates: false) { $0.removePending(id, group, delivery) }
       settled += 1
     }
     reply.appendInteger(settled)

@@ -25,7 +25,7 @@ struct StreamID: Comparable {
     return milliseconds > 0 ? StreamID(milliseconds: milliseconds - 1, sequence: .max) : nil
   }
 
-  var text: String { "\(milliseconds)-\(sequence)" }
+  var string: String { "\(milliseconds)-\(sequence)" }
 }
 
 extension StreamID {
@@ -122,7 +122,7 @@ extension [UInt8] {
 }
 
 extension Reply {
-  mutating func append(_ id: StreamID) { appendBulk(id.text) }
+  mutating func append(_ id: StreamID) { appendBulk(id.string) }
 
   mutating func appendInvalidStreamID() {
     appendError("ERR Invalid stream ID specified as stream command argument")

@@ -193,10 +193,10 @@ extension Collection {
 
 extension Shard {
   /// Records the keyspace event for a consumer that is about to be created, unless it exists.
-  func noteConsumer(_ consumer: [UInt8], _ group: [UInt8], _ key: RawSpan) {
+  func notifyNewConsumer(_ consumer: [UInt8], _ group: [UInt8], _ key: RawSpan) {
     guard table.events != nil, !contains(StreamKey.consumer(group, consumer).rawSpan, in: key)
     else { return }
-    note(.stream, "xgroup-createconsumer", key)
+    notify(.stream, "xgroup-createconsumer", key)
   }
 
   /// Whether a group's and a consumer's names may be this long together; replies with an error if
@@ -219,14 +219,14 @@ extension Shard {
   /// missing.
   ///
   /// The table cannot change during the call, so a command reads first and edits afterwards.
-  func look<R>(at key: RawSpan, _ body: (borrowing Collection) -> R?) -> R? {
+  func withStream<R>(at key: RawSpan, _ body: (borrowing Collection) -> R?) -> R? {
     guard let entry = table.find(key) else { return nil }
     return body(Collection(entry))
   }
 
   /// Appends an existing entry, or only its ID.
-  func appendEntry(_ id: StreamID, of key: RawSpan, isBrief: Bool, _ reply: inout Reply) {
-    if isBrief { return reply.append(id) }
+  func appendEntry(_ id: StreamID, of key: RawSpan, isJustID: Bool, _ reply: inout Reply) {
+    if isJustID { return reply.append(id) }
     guard let entry = table.find(key) else { return }
     let stream = Collection(entry)
     reply.appendEntry(id, stream.value(stream.find(StreamKey.entry(id).rawSpan).rank))
@@ -248,13 +248,13 @@ extension CollectionEdit {
   }
 
   /// Removes an entry from the pending lists.
-  func settle(_ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery) {
+  func removePending(_ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery) {
     _ = remove(StreamKey.pending(group, id).rawSpan)
     _ = remove(StreamKey.owned(group, delivery.consumer, id).rawSpan)
   }
 
   /// Updates a consumer's seen time, and creates the consumer if needed.
-  func see(_ consumer: [UInt8], _ group: [UInt8], at time: Int64) {
+  func touchConsumer(_ consumer: [UInt8], _ group: [UInt8], at time: Int64) {
     var seen: [UInt8] = []
     seen.append(bigEndian: UInt64(bitPattern: time))
     put(StreamKey.consumer(group, consumer), seen)

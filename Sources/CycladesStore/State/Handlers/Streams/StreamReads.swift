@@ -89,7 +89,7 @@ extension Shard {
     var starts: [StreamID?] = []
     for index in reading.keys {
       let name = index + reading.keys.count
-      guard let isThere = offers(call[index], .stream, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .stream, to: call, &reply) else { return }
       if call.arguments.equals(name, "$") {
         starts.append(isThere ? last(of: call[index]).next : nil)
       } else if call.arguments.equals(name, ">") {
@@ -116,11 +116,11 @@ extension Shard {
     }
   }
 
-  private func last(of key: RawSpan) -> StreamID { look(at: key) { $0.stream.last } ?? .zero }
+  private func last(of key: RawSpan) -> StreamID { withStream(at: key) { $0.stream.last } ?? .zero }
 
   /// Replies with the last ID of each stream, which is what `$` stands for; zero for a missing
   /// stream.
-  func appendEnds(_ keys: borrowing Arguments, _ reply: inout Reply) {
+  func appendLastIDs(_ keys: borrowing Arguments, _ reply: inout Reply) {
     reply.appendArray(keys.count)
     for index in 0..<keys.count {
       var id = StreamID.zero
@@ -139,11 +139,11 @@ extension Shard {
     var starts: [StreamID?] = []
     for index in reading.keys {
       let name = index + reading.keys.count
-      guard let isThere = offers(call[index], .stream, to: call, &reply) else { return }
+      guard let isThere = hasValue(call[index], .stream, to: call, &reply) else { return }
       if !isThere, call.hasWaited {
         return reply.appendError("UNBLOCKED the stream key no longer exists")
       }
-      guard look(at: call[index], { $0.group(group) }) != nil else {
+      guard withStream(at: call[index], { $0.group(group) }) != nil else {
         return reply.appendNoKeyOrGroup(
           call[index], group.rawSpan, " in XREADGROUP with GROUP option")
       }
@@ -182,16 +182,16 @@ extension Shard {
   ) {
     let owned = StreamKey.owned(group, reading.consumer)
     let ids =
-      look(at: key) { stream in
+      withStream(at: key) { stream in
         stream.ranks(of: owned, from: start).prefix(reading.limit).map { stream.id(at: $0) }
       } ?? []
     var repeated: [(StreamID, StreamDelivery)] = []
     reply.appendArray(ids.count)
     for id in ids where !reply.isOverfull {
       if contains(StreamKey.entry(id).rawSpan, in: key),
-        let old = look(at: key, { $0.delivery(group, id) })
+        let old = withStream(at: key, { $0.delivery(group, id) })
       {
-        appendEntry(id, of: key, isBrief: false, &reply)
+        appendEntry(id, of: key, isJustID: false, &reply)
         repeated.append(
           (id, StreamDelivery(to: old.consumer, time: call.time, count: old.count &+ 1)))
       } else {
@@ -203,9 +203,9 @@ extension Shard {
     }
     if reply.isOverfull { return }
     let time = call.time
-    noteConsumer(reading.consumer, group, key)
+    notifyNewConsumer(reading.consumer, group, key)
     _ = table.edit(key, .stream, creates: false) { edit in
-      edit.see(reading.consumer, group, at: time)
+      edit.touchConsumer(reading.consumer, group, at: time)
       for (id, delivery) in repeated { edit.put(StreamKey.pending(group, id), delivery.bytes) }
     }
   }
@@ -218,7 +218,7 @@ extension Shard {
   ) -> Bool {
     var deliveries: [(id: StreamID, old: StreamDelivery?)] = []
     let most = reading.acknowledges ? .max : deliveriesMax(to: reading.consumer, of: group)
-    let state = look(at: key) { stream -> StreamGroup? in
+    let state = withStream(at: key) { stream -> StreamGroup? in
       guard var state = stream.group(group), let start = state.last.next else { return nil }
       let ranks = stream.entries(from: start).prefix(min(reading.limit, most))
       guard !ranks.isEmpty else { return nil }
@@ -241,10 +241,10 @@ extension Shard {
     }
     guard let state else { return false }
     let time = call.time
-    noteConsumer(reading.consumer, group, key)
+    notifyNewConsumer(reading.consumer, group, key)
     _ = table.edit(key, .stream, creates: false) { edit in
       edit.put(StreamKey.group(group), state.bytes)
-      edit.see(reading.consumer, group, at: time)
+      edit.touchConsumer(reading.consumer, group, at: time)
       for (id, old) in deliveries {
         edit.deliver(id, group, StreamDelivery(to: reading.consumer, time: time), insteadOf: old)
       }

@@ -12,7 +12,7 @@ private struct StreamTrim {
   var rule: Rule?
   /// The most entries to remove at once; `nil` for no limit.
   var limit: Int64?
-  var isMaking = true
+  var createsStream = true
   /// The first argument after the options.
   var end = 1
 
@@ -53,7 +53,7 @@ private struct StreamTrim {
         given = call.count(at: end, or: "ERR The LIMIT argument must be >= 0.", &reply)
         guard given != nil else { return nil }
       } else if isAdding, call.arguments.equals(end, "NOMKSTREAM") {
-        isMaking = false
+        createsStream = false
       } else if isAdding {
         break
       } else {
@@ -67,7 +67,7 @@ private struct StreamTrim {
   }
 
   /// Whether the options are compatible; replies with an error if not.
-  func isSound(isAdding: Bool, _ reply: inout Reply) -> Bool {
+  func isValid(isAdding: Bool, _ reply: inout Reply) -> Bool {
     guard rule != nil || isAdding && given ?? 0 == 0 else {
       reply.appendError(
         isAdding
@@ -103,7 +103,7 @@ extension Shard {
   mutating func addEntry(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let trim = StreamTrim(call, isAdding: true, &reply) else { return }
     let first = trim.end + 1
-    guard let wanted = WantedID(call, trim.end, &reply), trim.isSound(isAdding: true, &reply) else {
+    guard let wanted = WantedID(call, trim.end, &reply), trim.isValid(isAdding: true, &reply) else {
       return
     }
     guard call.count - first >= 2, (call.count - first) % 2 == 0 else {
@@ -116,14 +116,14 @@ extension Shard {
     var state = StreamState()
     if let entry = table.find(call[0]) {
       state = Collection(entry).stream
-    } else if !trim.isMaking {
+    } else if !trim.createsStream {
       return reply.appendNull(call.version)
     }
     guard state.last < .max else {
       return reply.appendError(
         "ERR The stream has exhausted the last possible ID, unable to add more items")
     }
-    guard let id = wanted.id(behind: state.last, at: call.time), id > state.last else {
+    guard let id = wanted.id(after: state.last, at: call.time), id > state.last else {
       return reply.appendError(
         "ERR The ID specified in XADD is equal or smaller than the target stream top item")
     }
@@ -137,9 +137,9 @@ extension Shard {
       edit.put(StreamKey.entry(id), fields)
     }
     reply.append(id)
-    note(.stream, "xadd", call[0])
+    notify(.stream, "xadd", call[0])
     _ = shorten(call[0], trim)
-    noteReady(call[0])
+    signalReady(call[0])
   }
 
   /// The ID argument of XADD.
@@ -168,7 +168,7 @@ extension Shard {
       }
     }
 
-    func id(behind last: StreamID, at time: Int64) -> StreamID? {
+    func id(after last: StreamID, at time: Int64) -> StreamID? {
       switch self {
       case .any:
         let now = UInt64(max(time, 0))
@@ -184,7 +184,7 @@ extension Shard {
   /// Trims the start of a stream; returns the number of entries removed.
   private mutating func shorten(_ key: RawSpan, _ trim: StreamTrim) -> Int64 {
     guard let rule = trim.rule else { return 0 }
-    let found = look(at: key) { stream -> (first: Int, count: Int64)? in
+    let found = withStream(at: key) { stream -> (first: Int, count: Int64)? in
       let entries = stream.entries()
       var count: Int64 =
         switch rule {
@@ -202,13 +202,13 @@ extension Shard {
     _ = table.edit(key, .stream, creates: false) { edit in
       for _ in 0..<count { edit.remove(at: first) }
     }
-    note(.stream, "xtrim", key)
+    notify(.stream, "xtrim", key)
     return count
   }
 
   mutating func trimStream(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let trim = StreamTrim(call, isAdding: false, &reply),
-      trim.isSound(isAdding: false, &reply)
+      trim.isValid(isAdding: false, &reply)
     else { return }
     guard admits(call[0], .stream, &reply) else { return }
     reply.appendInteger(shorten(call[0], trim))
@@ -216,7 +216,7 @@ extension Shard {
 
   mutating func deleteEntries(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .stream, &reply) else { return }
-    guard var state = look(at: call[0], { $0.stream }) else { return reply.appendInteger(0) }
+    guard var state = withStream(at: call[0], { $0.stream }) else { return reply.appendInteger(0) }
     guard let ids = call.streamIDs(from: 1, &reply) else { return }
     let removed = table.edit(call[0], .stream, creates: false) { edit in
       var removed: Int64 = 0
@@ -227,7 +227,7 @@ extension Shard {
       if removed > 0 { edit.put(StreamKey.whole, state.bytes) }
       return removed
     }
-    if removed ?? 0 > 0 { note(.stream, "xdel", call[0]) }
+    if removed ?? 0 > 0 { notify(.stream, "xdel", call[0]) }
     reply.appendInteger(removed ?? 0)
   }
 
@@ -284,10 +284,10 @@ extension Shard {
       }
     }
     guard admits(call[0], .stream, &reply) else { return }
-    guard var state = look(at: call[0], { $0.stream }) else {
+    guard var state = withStream(at: call[0], { $0.stream }) else {
       return reply.appendError("ERR no such key")
     }
-    let top = look(at: call[0]) { stream -> (id: StreamID, length: Int)? in
+    let top = withStream(at: call[0]) { stream -> (id: StreamID, length: Int)? in
       let entries = stream.entries()
       return entries.last.map { (stream.id(at: $0), entries.count) }
     }
@@ -305,7 +305,7 @@ extension Shard {
     if let added { state.added = added }
     if deleted != .zero { state.deleted = deleted }
     _ = table.edit(call[0], .stream, creates: false) { $0.put(StreamKey.whole, state.bytes) }
-    note(.stream, "xsetid", call[0])
+    notify(.stream, "xsetid", call[0])
     reply.appendOK()
   }
 }

@@ -3,7 +3,7 @@
 /// A sorted set stores a point as a score: the interleaved bits of its column and row on a map of
 /// 2^26 by 2^26 cells (a geohash). Points with close scores are therefore close to each other. As
 /// in Redis, a stored point reads back as the center of its cell.
-struct Place {
+struct GeoPoint {
   /// How far north and south the map goes.
   static let latitudeMax = 85.05112878
   private static let earthRadius = 6_372_797.560856
@@ -25,16 +25,16 @@ struct Place {
     let bits =
       UInt64(exactly: whole) ?? Int64(exactly: whole).map { UInt64(bitPattern: $0) }
       ?? (score > 0 ? 0 : 1 << 63)
-    let area = MapCell(bits: bits).area
+    let area = GeohashCell(bits: bits).area
     longitude = min(max((area.west + area.east) / 2, -180), 180)
     latitude = min(max((area.south + area.north) / 2, -Self.latitudeMax), Self.latitudeMax)
   }
 
   /// The score of a member at this point.
-  var score: Double { Double(MapCell(self, depth: MapCell.depthMax).bits) }
+  var score: Double { Double(GeohashCell(self, depth: GeohashCell.depthMax).bits) }
 
   /// The great-circle distance to another point, in metres.
-  func distance(to other: Place) -> Double {
+  func distance(to other: GeoPoint) -> Double {
     let (a, b) = (radians(latitude), radians(other.latitude))
     let u = Trigonometry.sine((b - a) / 2)
     let v = Trigonometry.sine((radians(other.longitude) - radians(longitude)) / 2)
@@ -43,7 +43,7 @@ struct Place {
   }
 
   /// The north-south distance to another point, in metres.
-  func distance(toLatitudeOf other: Place) -> Double {
+  func distance(toLatitudeOf other: GeoPoint) -> Double {
     Self.earthRadius * abs(radians(other.latitude) - radians(latitude))
   }
 
@@ -55,7 +55,7 @@ struct Place {
   /// The standard geohash, whose map reaches the poles. Each digit has five bits; the last is
   /// always 0, because 52 bits do not fill it.
   var geohash: [UInt8] {
-    let bits = MapCell(self, depth: MapCell.depthMax, latitudeMax: 90).bits
+    let bits = GeohashCell(self, depth: GeohashCell.depthMax, latitudeMax: 90).bits
     var text: [UInt8] = []
     for shift in stride(from: 47, through: 2, by: -5) {
       text.append(Self.digits[Int(bits >> UInt64(shift)) & 31])
@@ -67,7 +67,7 @@ struct Place {
 func radians(_ degrees: Double) -> Double { degrees * (.pi / 180) }
 
 /// A cell of the map, whose sides were halved `depth` times.
-struct MapCell: Equatable {
+struct GeohashCell: Equatable {
   /// How often sides are halved for a score.
   static let depthMax = 26
 
@@ -78,11 +78,11 @@ struct MapCell: Equatable {
   private var row: UInt32
 
   /// The cell that contains a point.
-  init(_ place: Place, depth: Int, latitudeMax: Double = Place.latitudeMax) {
+  init(_ point: GeoPoint, depth: Int, latitudeMax: Double = GeoPoint.latitudeMax) {
     let count = Double(1 << depth)
     self.depth = depth
-    column = UInt32((place.longitude + 180) / 360 * count)
-    row = UInt32((place.latitude + latitudeMax) / (2 * latitudeMax) * count)
+    column = UInt32((point.longitude + 180) / 360 * count)
+    row = UInt32((point.latitude + latitudeMax) / (2 * latitudeMax) * count)
   }
 
   /// The cell of a score.
@@ -102,7 +102,7 @@ struct MapCell: Equatable {
   }
 
   /// The cell so many columns east and rows north, wrapping around at the edges.
-  func moved(east: Int, north: Int) -> MapCell {
+  func moved(east: Int, north: Int) -> GeohashCell {
     func moved(_ number: UInt32, _ count: Int) -> UInt32 {
       count == 0 ? number : UInt32(truncatingIfNeeded: Int(number) + count) & (1 << depth - 1)
     }
@@ -114,12 +114,12 @@ struct MapCell: Equatable {
 
   /// The cell's bounds, in degrees.
   var area: (west: Double, east: Double, south: Double, north: Double) {
-    func place(_ number: UInt32, _ most: Double) -> Double {
+    func degrees(_ number: UInt32, _ most: Double) -> Double {
       -most + Double(number) / Double(1 << depth) * (2 * most)
     }
     return (
-      place(column, 180), place(column &+ 1, 180),
-      place(row, Place.latitudeMax), place(row &+ 1, Place.latitudeMax)
+      degrees(column, 180), degrees(column &+ 1, 180),
+      degrees(row, GeoPoint.latitudeMax), degrees(row &+ 1, GeoPoint.latitudeMax)
     )
   }
 

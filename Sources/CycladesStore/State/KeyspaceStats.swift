@@ -2,7 +2,7 @@
 ///
 /// Not replicated. Every replica applies the log, but only the leader counts it. Within scripts
 /// only string reads, such as GET and MGET, are counted.
-package struct KeyUse: Sendable {
+package struct KeyspaceStats: Sendable {
   package private(set) var hits: UInt64 = 0
   package private(set) var misses: UInt64 = 0
   package private(set) var expired: UInt64 = 0
@@ -11,25 +11,25 @@ package struct KeyUse: Sendable {
 
   package init() {}
 
-  package static func += (sum: inout KeyUse, more: KeyUse) {
+  package static func += (sum: inout KeyspaceStats, more: KeyspaceStats) {
     sum.hits += more.hits
     sum.misses += more.misses
     sum.expired += more.expired
   }
 
   /// Counts a hit or a miss.
-  mutating func looked(found isFound: Bool) {
+  mutating func recordLookup(found isFound: Bool) {
     guard isCounting else { return }
     if isFound { hits += 1 } else { misses += 1 }
   }
 
-  mutating func ended(_ count: UInt64) { expired += count }
+  mutating func recordExpired(_ count: UInt64) { expired += count }
 }
 
 extension StoreShard {
-  package var keyUse: KeyUse {
-    get { shard.keyUse }
-    set { shard.keyUse = newValue }
+  package var keyspaceStats: KeyspaceStats {
+    get { shard.keyspaceStats }
+    set { shard.keyspaceStats = newValue }
   }
 
   /// Counts hits and misses for the keys that a command is about to read. GET and MGET count their
@@ -39,7 +39,7 @@ extension StoreShard {
     if command.code == Self.getManyCode { return }
     for position in command.keyPositions(ofPacked: arguments) {
       let isFound = shard.table.usedBytes(of: arguments[position]) > 0
-      shard.keyUse.looked(found: isFound)
+      shard.keyspaceStats.recordLookup(found: isFound)
     }
   }
 }

@@ -28,12 +28,12 @@ extension Shard {
     guard let old = table.find(key)?.value.byteCount else {
       guard admits(length: part.byteCount, &reply) else { return }
       table.put(key, part, deadline: nil)
-      note(.string, "append", key)
+      notify(.string, "append", key)
       return reply.appendInteger(Int64(part.byteCount))
     }
     guard admits(length: old + part.byteCount, &reply) else { return }
     let length = part.isEmpty ? old : table.write(key, at: old, part)
-    note(.string, "append", key)
+    notify(.string, "append", key)
     reply.appendInteger(Int64(length))
   }
 
@@ -47,7 +47,7 @@ extension Shard {
     guard admits(length: overflows ? .max : end, &reply), admits(size: end, at: key, &reply)
     else { return }
     reply.appendInteger(Int64(table.write(key, at: Int(offset), part)))
-    note(.string, "setrange", key)
+    notify(.string, "setrange", key)
   }
 
   mutating func increment(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -83,7 +83,7 @@ extension Shard {
       return reply.appendError("ERR increment or decrement would overflow")
     }
     withDecimal(sum) { table.put(key, $0, deadline: deadline) }
-    note(.string, "incrby", key)
+    notify(.string, "incrby", key)
     reply.appendInteger(sum)
   }
 
@@ -103,7 +103,7 @@ extension Shard {
     switch sum {
     case .success(let digits):
       table.put(key, digits.rawSpan, deadline: deadline)
-      note(.string, "incrbyfloat", key)
+      notify(.string, "incrbyfloat", key)
       reply.appendBulk(digits)
     case .failure(.notFloat):
       reply.appendError("ERR value is not a valid float")

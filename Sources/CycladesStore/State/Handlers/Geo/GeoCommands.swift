@@ -3,9 +3,9 @@ internal import CycladesReplication
 /// GEOPOS, GEOHASH and GEODIST. GEOADD is a form of ZADD.
 extension Shard {
   mutating func positions(_ call: borrowing Invocation, _ reply: inout Reply) {
-    forEachPlace(call, &reply) { place, reply in
-      if let place {
-        reply.append(place, call.version)
+    forEachPoint(call, &reply) { point, reply in
+      if let point {
+        reply.append(point, call.version)
       } else {
         reply.appendNullArray(call.version)
       }
@@ -13,15 +13,15 @@ extension Shard {
   }
 
   mutating func geohashes(_ call: borrowing Invocation, _ reply: inout Reply) {
-    forEachPlace(call, &reply) { place, reply in
-      if let place { reply.appendBulk(place.geohash) } else { reply.appendNull(call.version) }
+    forEachPoint(call, &reply) { point, reply in
+      if let point { reply.appendBulk(point.geohash) } else { reply.appendNull(call.version) }
     }
   }
 
   /// Replies with an array that has one element per member argument.
-  private func forEachPlace(
+  private func forEachPoint(
     _ call: borrowing Invocation, _ reply: inout Reply,
-    _ append: (Place?, inout Reply) -> Void
+    _ append: (GeoPoint?, inout Reply) -> Void
   ) {
     func missing(_ reply: inout Reply) {
       reply.appendArray(call.count - 1)
@@ -30,7 +30,7 @@ extension Shard {
     read(call[0], .sortedSet, &reply, missing: missing) { members, reply in
       reply.appendArray(call.count - 1)
       for index in 1..<call.count {
-        append(members.score(of: call[index]).map { Place(score: $0) }, &reply)
+        append(members.score(of: call[index]).map { GeoPoint(score: $0) }, &reply)
       }
     }
   }
@@ -46,21 +46,21 @@ extension Shard {
       guard let a = members.score(of: call[1]), let b = members.score(of: call[2]) else {
         return reply.appendNull(call.version)
       }
-      reply.appendDistance(Place(score: a).distance(to: Place(score: b)) / unit)
+      reply.appendDistance(GeoPoint(score: a).distance(to: GeoPoint(score: b)) / unit)
     }
   }
 }
 
 extension Invocation {
   /// Parses a longitude and a latitude; replies with an error if they are invalid.
-  func place(at index: Int, _ reply: inout Reply) -> Place? {
+  func point(at index: Int, _ reply: inout Reply) -> GeoPoint? {
     guard let longitude = self[index].parsedDouble(.strict),
       let latitude = self[index + 1].parsedDouble(.strict)
     else {
       reply.appendError("ERR value is not a valid float")
       return nil
     }
-    if let place = Place(longitude: longitude, latitude: latitude) { return place }
+    if let point = GeoPoint(longitude: longitude, latitude: latitude) { return point }
     var text = Array("ERR invalid longitude,latitude pair ".utf8)
     withDecimal(longitude, places: 6) { text += $0.array }
     text.append(UInt8(ascii: ","))
@@ -87,9 +87,9 @@ extension Reply {
   }
 
   /// Appends longitude and latitude with all their digits.
-  mutating func append(_ place: Place, _ version: RESPVersion) {
+  mutating func append(_ point: GeoPoint, _ version: RESPVersion) {
     appendArray(2)
-    for degrees in [place.longitude, place.latitude] {
+    for degrees in [point.longitude, point.latitude] {
       withDecimal(degrees, places: 17, isTrimmed: true) { digits in
         guard version == .v3 else { return appendBulk(digits) }
         append(UInt8(ascii: ","))

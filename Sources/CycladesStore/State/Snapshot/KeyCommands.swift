@@ -37,18 +37,18 @@ package struct KeyCommands {
 
   /// All commands for a non-empty collection that expires at `deadline`, in milliseconds since
   /// 1970.
-  package func ending(at deadline: UInt64?) -> [[[UInt8]]] {
-    full + [open] + Self.end(head[1], at: deadline)
+  package func finished(expiringAt deadline: UInt64?) -> [[[UInt8]]] {
+    full + [open] + Self.expiry(head[1], at: deadline)
   }
 
   /// The command that sets a key's expiry time; none without one.
-  package static func end(_ key: [UInt8], at deadline: UInt64?) -> [[[UInt8]]] {
+  package static func expiry(_ key: [UInt8], at deadline: UInt64?) -> [[[UInt8]]] {
     deadline.map { [[Array("PEXPIREAT".utf8), key, Array(String($0).utf8)]] } ?? []
   }
 
   /// The commands that recreate a string.
   package static func string(
-    _ key: [UInt8], _ value: RawSpan, endingAt deadline: UInt64?
+    _ key: [UInt8], _ value: RawSpan, expiringAt deadline: UInt64?
   ) -> [[[UInt8]]] {
     guard value.byteCount > 8 * bytesMax else {
       let set = [Array("SET".utf8), key, value.array]
@@ -61,7 +61,7 @@ package struct KeyCommands {
         value.extracting(start..<min(start + bytesMax, value.byteCount)).array,
       ]
     }
-    return pieces + end(key, at: deadline)
+    return pieces + expiry(key, at: deadline)
   }
 }
 
@@ -89,8 +89,8 @@ package struct StreamCommands {
     var last = StreamID.zero
     for id in removed.sorted() where id > last {
       last = id
-      added.append((id, command("XADD", [], id.text, "-", "-")))
-      removals.append(command("XDEL", [], id.text))
+      added.append((id, command("XADD", [], id.string, "-", "-")))
+      removals.append(command("XDEL", [], id.string))
     }
     added.sort { $0.id < $1.id }
     return added.map(\.command) + groups + removals + [state]

@@ -1,0 +1,121 @@
+internal import CycladesReplication
+
+// Checks commands against slot ownership during and after a migration.
+extension StoreShard {
+  /// Where the keys of a command are, relative to this shard's slots.
+  private struct KeyLocation {
+    var isHere = false
+    /// A slot of the command that this shard does not own.
+    var elsewhere: KeySlot?
+    /// The command covers the whole shard, and its sender does not know that some slots have moved.
+    var isStale = false
+    /// It removes all keys.
+    var removesAll = false
+  }
+
+  /// Whether this shard may execute a command; if not, appends the reply.
+  ///
+  /// It also records the changes to migrating slots. It is called only on shards that are or were
+  /// part of a migration, so the others pay nothing.
+  func admits(
+    _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
+  ) -> Bool {
+    guard let header = PackedCommand.decode(bytes, into: arguments) else { return true }
+    if header.code == PackedCommand.moveCode || header.code == PackedCommand.upgradeCode {
+      return true
+    }
+    var location = KeyLocation()
+    locate(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &location)
+    if let slot = location.elsewhere, !location.isHere {
+      ReturnedCommand.append(
+        bytes, slot: slot, of: context.group, round: shard.ownership.departureRound, to: &reply)
+      return false
+    }
+    if location.elsewhere != nil || location.isStale || !shard.ownership.isOwner {
+      reply.appendError("TRYAGAIN the shard was just split; not executed")
+      return false
+    }
+    if location.removesAll, shard.ownership.migratingFrom != nil {
+      // A flush invalidates all that was sent, and recording every key would cost as much as
+      // resending them. Start a new attempt.
+      shard.ownership.attempt += 1
+      shard.ownership.migratingFrom = nil
+      shard.changes = nil
+    }
+    return true
+  }
+
+  private func locate(
+    at header: PackedCommand.Header, _ given: Arguments, mayWrite: Bool,
+    _ location: inout KeyLocation
+  ) {
+    switch header.code {
+    case PackedCommand.onceCode:
+      guard given.count == 4, let inside = PackedCommand.decode(given[3], into: wrapped) else {
+        return
+      }
+      locate(at: inside, Arguments(given[3], wrapped), mayWrite: mayWrite, &location)
+    case PackedCommand.transactionCode:
+      let watched = given.count > 0 ? Int(clamping: given.integer(0) ?? 0) : 0
+      guard given.count > 0, watched >= 0, watched <= (given.count - 1) / 2 else { return }
+      for index in 0..<watched { locate(given[1 + 2 * index], mayWrite: mayWrite, &location) }
+      for index in (1 + 2 * watched)..<given.count {
+        guard let inside = PackedCommand.decode(given[index], into: inner) else { return }
+        locate(at: inside, Arguments(given[index], inner), mayWrite: mayWrite, &location)
+      }
+    case PackedCommand.watchCode, PackedCommand.lastIDsCode:
+      for index in 0..<given.count { locate(given[index], mayWrite: false, &location) }
+    case PackedCommand.evictCode:
+      for index in 0..<given.count { locate(given[index], mayWrite: mayWrite, &location) }
+    case PackedCommand.slotCode: locate(slot: 0, of: given, &location)
+    case PackedCommand.sessionCode:
+      // A shard's slots are contiguous, so both ends suffice. Every shard that later gets some of
+      // them must know the session.
+      for index in 0..<2 { locate(slot: index, of: given, &location) }
+    case PackedCommand.everyShardCode:
+      guard given.count == 2, let inside = PackedCommand.decode(given[1], into: wrapped) else {
+        return
+      }
+      locate(at: inside, Arguments(given[1], wrapped), mayWrite: mayWrite, &location)
+      // The sender states where it believes the shard's slots end, and asks another shard for the
+      // rest.
+      location.isStale = given.integer(0) != Int64(shard.ownership.end)
+    default:
+      guard let command = Command.coded(header.code) else { return }
+      if case .everyShard = command.scope {
+        location.isHere = true
+        location.isStale = shard.ownership.wasSplit
+        location.removesAll = mayWrite && !command.isReadOnly
+      }
+      if command.scope == .scan, given.count > 0, let cursor = ScanCursor(given[0]) {
+        locate(KeySlot(clamping: cursor.slot), &location)
+        // Within a transaction, SCAN must return all remaining keys at once.
+        if given[given.count - 1].byteCount == 0 { location.isStale = shard.ownership.wasSplit }
+      }
+      for position in command.keyPositions(ofPacked: given) {
+        locate(given[position], mayWrite: mayWrite, &location)
+      }
+    }
+  }
+
+  private func locate(_ key: RawSpan, mayWrite: Bool, _ location: inout KeyLocation) {
+    let slot = KeySlot(key)
+    locate(slot, &location)
+    if mayWrite, let first = shard.changes?.firstSlot, slot.rawValue >= first {
+      shard.changes?.note(key)
+    }
+  }
+
+  private func locate(slot index: Int, of given: Arguments, _ location: inout KeyLocation) {
+    let slot = given.count > index ? given.integer(index) : nil
+    locate(KeySlot(clamping: Int(clamping: slot ?? 0)), &location)
+  }
+
+  private func locate(_ slot: KeySlot, _ location: inout KeyLocation) {
+    if shard.ownership.isOwner, slot.rawValue < shard.ownership.end {
+      location.isHere = true
+    } else {
+      location.elsewhere = slot
+    }
+  }
+}
