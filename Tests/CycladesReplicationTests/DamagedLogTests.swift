@@ -315,12 +315,12 @@ struct DamagedLogTests {
     let before = (0..<10_000).map { UInt8(truncatingIfNeeded: $0 / 7) }
     try Files.write(before, to: file, path, at: 0)
     for range in [100..<200, 4000..<4200, 0..<4096, 8191..<10_000] {
-      try Files.mend(
+      try Files.repair(
         file, path, with: [UInt8](repeating: 255, count: range.count), at: range.lowerBound)
       var expected = before
       expected.replaceSubrange(range, with: repeatElement(255, count: range.count))
       #expect(try Files.read(file, path, at: 0, count: 20_000) == expected)
-      try Files.mend(file, path, with: Array(before[range]), at: range.lowerBound)
+      try Files.repair(file, path, with: Array(before[range]), at: range.lowerBound)
     }
     #expect(try Files.read(file, path, at: 0, count: 20_000) == before)
   }
@@ -343,7 +343,7 @@ struct DamagedLogTests {
     try fixture.write([[(0, 1, 9), (0, 2, 9)]])
     let writer = try LogWriter(
       fixture.open(), segmentBytes: 64 << 20, [[(1, 1, 9)], [(0, 601, 9), (0, 602, 9)]])
-    writer.log.append(dropOf: 0, behind: 1000)
+    writer.log.append(dropOf: 0, through: 1000)
     writer.log.flush()
     writer.droppedThen = { log in
       log.installed(group: 0, through: 600)

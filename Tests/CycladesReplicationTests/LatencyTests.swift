@@ -60,22 +60,22 @@ struct LatencyTests {
     try trio.stop()
   }
 
-  @Test("a crowd in step whose vanguard is a request of its own has each command done once")
+  @Test("a wave of clients whose first batch is its own request has each command done once")
   func crowd() throws {
     let trio = try steadyTrio(hop: .microseconds(10), write: .microseconds(500))
-    var (submitted, vanguards) = (0, 0)
+    var (submitted, firstBatches) = (0, 0)
     for _ in 0..<10_000 {
       while submitted < trio.times.count + 24 {
         // Entries are large enough for followers to write before they apply.
         trio.submit(padding: 200)
         submitted += 1
         try trio.run(for: .microseconds(1))
-        if trio.hosts[0].anticipation.hasVanguard { vanguards += 1 }
+        if trio.hosts[0].batching.isFirstBatchFull { firstBatches += 1 }
       }
       try trio.run(for: .microseconds(10))
     }
     try trio.run(for: .milliseconds(200))
-    #expect(vanguards > 20)
+    #expect(firstBatches > 20)
     #expect(trio.times.count == submitted)
     for host in 0..<3 { #expect(trio.count(0, at: host) == UInt64(submitted)) }
     try trio.stop()

@@ -12,7 +12,7 @@ struct LeaseTests {
     var configuration = configuration
     configuration.lease = lease
     configuration.timing.electionTimeout = 1_500_000_000
-    configuration.limits.patienceNanoseconds = 2_000_000_000
+    configuration.limits.timeoutNanoseconds = 2_000_000_000
     return try await Replica.start(configuration, logger: quietLogger()) { Counter() }
   }
 

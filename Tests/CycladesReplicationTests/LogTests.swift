@@ -180,7 +180,7 @@ struct LogTests {
       open(), segmentBytes: 24 << 10, [[(0, 1, 10), (1, 1, 10), (0, 2, 10)]])
     var rounds = 0
     writer.afterwards = { log in
-      if rounds == 0 { log.append(dropOf: 0, behind: 2) }
+      if rounds == 0 { log.append(dropOf: 0, through: 2) }
       log.flush()
       rounds += 1
       return rounds < 20
@@ -242,7 +242,7 @@ struct LogTests {
         try fixture.write([[(0, slot, 10)]])
         let segment = try Files.open(fixture.segment, O_RDWR)
         try Files.sync(segment, fixture.segment)
-        Files.forgetPages(segment)
+        Files.evictPages(segment)
         Files.close(segment)
         #expect(try fixture.recover().groups[0].index.last == slot)
       }

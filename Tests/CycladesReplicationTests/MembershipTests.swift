@@ -33,7 +33,7 @@ struct MembershipTests {
     try trio.run(for: .seconds(1))
     trio.hosts[2].stop()
     try trio.run(for: .seconds(1))
-    try trio.forget(2, behind: 3, promising: Ballot(round: 1000, node: 3))
+    try trio.forget(2, after: 3, promising: Ballot(round: 1000, node: 3))
     try trio.restart(2)
     try trio.run(for: .seconds(10))
     #expect(trio.count(0, at: 2) == 5)
@@ -106,7 +106,7 @@ struct MembershipTests {
     try trio.run(for: .seconds(2))
     trio.hosts[2].stop()
     try trio.run(for: .seconds(1))
-    try trio.forget(2, behind: isMuted ? 100 : 1, promising: .zero)
+    try trio.forget(2, after: isMuted ? 100 : 1, promising: .zero)
     try trio.restart(2)
     // Not for so long that it is made a member anew.
     try trio.run(for: .seconds(1))
@@ -277,7 +277,7 @@ struct MembershipTests {
     // With the first stopped, the second and the forgetful third are no majority.
     await replicas[0].stop()
     var impatient = configurations[1]
-    impatient.limits.patienceNanoseconds = 1_000_000_000
+    impatient.limits.timeoutNanoseconds = 1_000_000_000
     await replicas[1].stop()
     replicas[1] = try await start(impatient)
     let lonely = await #expect(throws: ReplicationError.self) {
@@ -312,7 +312,7 @@ struct MembershipTests {
     empty.directory += "-empty"
     let other = try await start(empty)
     var impatient = configurations[0]
-    impatient.limits.patienceNanoseconds = 500_000_000
+    impatient.limits.timeoutNanoseconds = 500_000_000
     replicas[0] = try await start(impatient)
     try await Task.sleep(for: .seconds(1))
     var moved = configurations[1]

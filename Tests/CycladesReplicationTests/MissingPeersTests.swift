@@ -7,15 +7,15 @@ import Testing
 @Suite("Missing peers")
 struct MissingPeersTests {
   @Test("a peer that is away for more than two seconds is named once, and when it is back")
-  func news() {
+  func dueForLog() {
     let second: UInt64 = 1_000_000_000
     var missing = MissingPeers()
     missing.add(2, now: second)
-    var news = [missing.news(now: 2 * second)]
+    var news = [missing.dueForLog(now: 2 * second)]
     let wasTold = missing.remove(2)
     #expect(!wasTold)
     for peer in [3, 2] as [NodeID] { missing.add(peer, now: 3 * second) }
-    for time in [5, 9] as [UInt64] { news.append(missing.news(now: time * second)) }
+    for time in [5, 9] as [UInt64] { news.append(missing.dueForLog(now: time * second)) }
     #expect(news == [[], [2, 3], []])
     let isTold = (missing.remove(2), missing.remove(2))
     #expect(isTold == (true, false))
@@ -27,7 +27,7 @@ struct MissingPeersTests {
     let trio = try Trio(World.Options(seed: 1, hosts: 3), groups: [[1, 2, 3], [3]])
     try trio.crash(0, isSilent: false)
     let host = trio.hosts[0]
-    for _ in 0..<10_000 where host.links[3]?.isReady != true {
+    for _ in 0..<10_000 where host.peerDirectory.link(to: 3)?.isReady != true {
       try trio.run(for: .microseconds(10))
     }
     trio.hanging = [2]

@@ -56,15 +56,15 @@ struct PeerRefusalTests {
 
   @Test("why somebody is refused is logged once an hour, whoever else is, and not without end")
   func reasons() {
-    var said = SaidLately()
+    var said = LogRateLimiter()
     var count = 0
     for second in 0..<7000 {
       let now = Instant(nanoseconds: UInt64(second) * 1_000_000_000)
-      for reason in ["one", "other"] where said.isNews(reason, now: now) { count += 1 }
+      for reason in ["one", "other"] where said.shouldLog(reason, now: now) { count += 1 }
     }
     #expect(count == 4)
     let now = Instant(nanoseconds: 20_000_000_000_000)
-    #expect((0..<1000).count { said.isNews("\($0)", now: now) } == 256)
+    #expect((0..<1000).count { said.shouldLog("\($0)", now: now) } == 256)
   }
 }
 

@@ -146,7 +146,7 @@ import Testing
     for index in 0...1 { try trio.restart(index) }
     for _ in 0..<500 {
       try trio.run(for: .milliseconds(10))
-      #expect(trio.hosts[1].links[1]?.isReady == false)
+      #expect(trio.hosts[1].peerDirectory.link(to: 1)?.isReady == false)
     }
     #expect(trio.hosts[1].leader(of: 0) == nil)
     #expect(notes.lines.contains { $0.contains("node 1 goes on without this one") })

@@ -27,7 +27,7 @@ struct ReplicaTests {
     var replicas: [Replica] = []
     for (position, configuration) in cluster.configurations.enumerated() {
       var configuration = configuration
-      configuration.limits.patienceNanoseconds = 3_000_000_000
+      configuration.limits.timeoutNanoseconds = 3_000_000_000
       replicas.append(
         try await Replica.start(configuration, logger: quietLogger()) {
           SignedCounter(node: UInt64(position) << 32)
@@ -127,7 +127,7 @@ struct ReplicaTests {
   func quorumLost() async throws {
     let cluster = try CounterCluster()
     var configuration = cluster.configurations[0]
-    configuration.limits.patienceNanoseconds = 700_000_000
+    configuration.limits.timeoutNanoseconds = 700_000_000
     let first = try await Replica.start(configuration, logger: quietLogger()) { Counter() }
     let lonely = await #expect(throws: ReplicationError.self) { try await first.propose(bytes(1)) }
     #expect(lonely?.code == .notDone)
@@ -316,7 +316,7 @@ struct ReplicaTests {
     await replicas[0].stop()
     TemporaryFolder.remove(configurations[0].directory)
     configurations[0].isJoining = true
-    configurations[0].limits.patienceNanoseconds = 300_000_000
+    configurations[0].limits.timeoutNanoseconds = 300_000_000
     // The others are out of reach for now.
     for replica in replicas[1...] { await replica.stop() }
     let lost = try await Replica.start(configurations[0], logger: quietLogger()) { Counter() }

@@ -34,7 +34,7 @@ struct RequestTests {
       }
       #expect(builder.copiedBytes == copied)
       #expect(builder.count == 2)
-      let frame = unsafe builder.finish { _ in }
+      let frame = builder.finish()
       #expect(SizedItems.count(frame.span.extracting(92..<frame.byteCount)) == 2)
     }
   }

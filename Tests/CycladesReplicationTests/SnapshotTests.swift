@@ -211,7 +211,7 @@ final class SnapshotTests {
     limits.segmentBytes = 16 << 10
     let trio = try Trio(World.Options(seed: 1, hosts: 3), limits: limits)
     let log = trio.hosts[0].storage!
-    trio.hosts[0].snapshots.diskRoom = { (free: 100 << 10, total: 1 << 30) }
+    trio.hosts[0].snapshots.measureDisk = { (free: 100 << 10, total: 1 << 30) }
     for follower in 1...2 { trio.hosts[follower].stop() }
     for _ in 0..<20 {
       trio.submit(padding: 1 << 20)
@@ -234,7 +234,7 @@ final class SnapshotTests {
     let (log, snapshots) = (trio.hosts[0].storage!, trio.hosts[0].snapshots!)
     // Beside a snapshot, there is room for the next one, for what is kept, and for 16 segments.
     let room = Pad.byteCount + (128 << 10) + (256 << 10)
-    snapshots.diskRoom = { [unowned log] in (free: room - log.byteCount, total: 1 << 30) }
+    snapshots.measureDisk = { [unowned log] in (free: room - log.byteCount, total: 1 << 30) }
     var most = 0
     for _ in 0..<200 {
       trio.submit(padding: 2 << 10)
@@ -253,10 +253,10 @@ final class SnapshotTests {
     let trio = try Trio(World.Options(seed: 1, hosts: 3), groups: [[1]], reactors: 8) { _ in Pad() }
     let (host, others) = (trio.hosts[0], OtherReactors())
     try trio.run(for: .seconds(1))
-    #expect(host.snapshots.room.snapshotBytes == Pad.byteCount)
+    #expect(host.snapshots.space.snapshotBytes == Pad.byteCount)
     host.siblings = others
     try trio.run(for: .seconds(2))
-    #expect(host.snapshots.room.snapshotBytes == Pad.byteCount + OtherReactors.snapshotBytes)
+    #expect(host.snapshots.space.snapshotBytes == Pad.byteCount + OtherReactors.snapshotBytes)
     try trio.stop()
   }
 
@@ -393,11 +393,11 @@ final class SnapshotTests {
   func assembly() throws {
     let id = SnapshotID(group: 0, slot: 5, number: 1)
     let head = SnapshotHead(logTime: 1, sessions: SessionTable()).encode()
-    func take(_ id: SnapshotID, _ kind: WireHeader.Kind, _ place: Int) throws -> Bool {
+    func take(_ id: SnapshotID, _ kind: WireHeader.Kind, _ index: Int) throws -> Bool {
       var assembly = SnapshotAssembly(SnapshotID(group: 0, slot: 5, number: 1), Journal())
-      let first = id.header(.snapshotHead, place: 0, cluster: 1, node: 1)
-      if place > 0, try assembly.take(first, head.rawSpan) == nil { return false }
-      let header = id.header(kind, place: place, cluster: 1, node: 1)
+      let first = id.header(.snapshotHead, index: 0, cluster: 1, node: 1)
+      if index > 0, try assembly.take(first, head.rawSpan) == nil { return false }
+      let header = id.header(kind, index: index, cluster: 1, node: 1)
       return try assembly.take(header, head.rawSpan) != nil
     }
     #expect(try take(id, .snapshotHead, 0))
@@ -419,14 +419,14 @@ final class SnapshotTests {
       var assembly = SnapshotAssembly(id, Whole())
       var frames = SnapshotFrames(WholeSnapshot(Array(bytes[..<size])))
       var frame = SnapshotFrames.Frame(kind: .snapshotHead, body: SnapshotHead().encode())
-      for place in 0... {
-        var header = id.header(frame.kind, place: place, cluster: 1, node: 1)
+      for index in 0... {
+        var header = id.header(frame.kind, index: index, cluster: 1, node: 1)
         header.flags = frame.flags
         #expect(frame.body.count <= most)
         let progress = try #require(try assembly.take(header, frame.body.rawSpan))
         if case .complete(let state) = progress {
           #expect((state.machine as? Whole)?.parts == [Array(bytes[..<size])])
-          #expect(place == max(1, (size + most - 1) / most) + 1)
+          #expect(index == max(1, (size + most - 1) / most) + 1)
           break
         }
         frame = frames.next()

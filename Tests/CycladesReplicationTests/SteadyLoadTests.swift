@@ -96,7 +96,7 @@ private final class Tally: StateMachine, ExpiringMachine {
       #expect(
         try load(trio, at: writer, for: .milliseconds(250)) { tally(trio, victim) !== wrong })
       #expect(try load(trio, at: writer, for: .seconds(2)) { isSound(trio, victim) })
-      #expect(trio.hosts.map(\.audits.begunAnew) == (0..<3).map { $0 == victim ? 1 : 0 })
+      #expect(trio.hosts.map(\.counters.audits.begunAnew) == (0..<3).map { $0 == victim ? 1 : 0 })
     }
   }
 
@@ -107,9 +107,9 @@ private final class Tally: StateMachine, ExpiringMachine {
     try withTrio(faulty: victim) { trio in
       let host = trio.hosts[victim]
       #expect(try load(trio, at: 2, for: .seconds(3)) { host.logStatus.snapshotsInstalled > 0 })
-      let drops = host.audits.begunAnew
+      let drops = host.counters.audits.begunAnew
       try load(trio, at: 2, for: .milliseconds(500))
-      #expect(isSound(trio, victim) && host.audits.begunAnew == drops)
+      #expect(isSound(trio, victim) && host.counters.audits.begunAnew == drops)
     }
   }
 
@@ -127,7 +127,8 @@ private final class Tally: StateMachine, ExpiringMachine {
       try load(trio, at: 1, for: .seconds(3))
       #expect(trio.hosts[1].leader(of: 0) == 3)
       #expect(integer(trio.reply) < Self.error && isSound(trio, 2))
-      #expect(trio.hosts[2].audits.undecided > 0 && trio.hosts[1].audits.begunAnew == 0)
+      #expect(
+        trio.hosts[2].counters.audits.undecided > 0 && trio.hosts[1].counters.audits.begunAnew == 0)
       // The log was kept, so the old leader computes the state itself and breaks the tie.
       try trio.restart(0)
       #expect(try load(trio, at: 2, for: .seconds(5)) { (0..<3).allSatisfy { isSound(trio, $0) } })
@@ -140,7 +141,7 @@ private final class Tally: StateMachine, ExpiringMachine {
     try withTrio { trio in
       try load(trio, for: .milliseconds(100))
       tally(trio, 1)?.value += Self.error
-      for _ in 0..<2000 where trio.hosts[1].audits.begunAnew == 0 {
+      for _ in 0..<2000 where trio.hosts[1].counters.audits.begunAnew == 0 {
         trio.submit()
         try trio.run(for: .microseconds(200))
       }
@@ -234,7 +235,7 @@ private final class Tally: StateMachine, ExpiringMachine {
       let file = try #require(FileHandle(forUpdatingAtPath: host.storage.segments[2].path))
       try file.write(contentsOf: [UInt8](repeating: 0x5A, count: 100))
       try file.close()
-      #expect(try load(trio, for: .seconds(5)) { !host.recovery.isClean })
+      #expect(try load(trio, for: .seconds(5)) { !host.counters.recovery.isClean })
     }
   }
 }

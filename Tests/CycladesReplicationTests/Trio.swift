@@ -86,7 +86,7 @@ final class Trio: ReplicaHostDelegate {
 
   /// Gives a host that was stopped a folder in which nothing is left of a group but what it promised, and that
   /// it has forgotten what it accepted up to a slot.
-  func forget(_ index: Int, behind slot: Slot, promising ballot: Ballot) throws {
+  func forget(_ index: Int, after slot: Slot, promising ballot: Ballot) throws {
     try FileManager.default.removeItem(atPath: configurations[index].directory)
     let data = try DataFolder(configurations[index])
     data.superblock.content.groups[0] = GroupMark(promised: ballot, forgotten: slot)

@@ -8,7 +8,7 @@ struct UnknownOutcomeTests {
   /// Node 2 hears nothing from the others while it has a command for them, until its caller is told so.
   private func makeTrio(seed: UInt64) throws -> Trio {
     var limits = HostLimits()
-    limits.patienceNanoseconds = 2_000_000_000
+    limits.timeoutNanoseconds = 2_000_000_000
     let trio = try Trio(World.Options(seed: seed, hosts: 3), limits: limits)
     trio.hanging = [0, 2]
     trio.submit(at: 1)

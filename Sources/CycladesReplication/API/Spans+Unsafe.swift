@@ -1,4 +1,4 @@
-/// Safe ways in and out of raw spans, which the standard library does not have yet.
+/// Safe conversions to and from raw spans, which the standard library does not have yet.
 extension [UInt8] {
   /// Copies the bytes of a span.
   ///

@@ -1,73 +1,84 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// Tells what time it is: by this node's own clock as long as those of most nodes agree, and else by theirs.
+/// The cluster's wall clock: this node's own while the majority agrees with it, else the median.
 ///
-/// A leader's time ends keys on all nodes. One machine whose clock is ahead, say after a start with its hardware clock
-/// in local time, must not end what was to last for hours. So a node tells its clock with every sign of life, and first
-/// of all on a connection: whoever is elected has heard those of its voters by then.
+/// The leader's time expires keys on all nodes. One machine whose clock is ahead, say after booting
+/// with a hardware clock in local time, must not expire keys hours early. So every heartbeat
+/// carries the sender's clock, and a connection starts with a heartbeat: an elected leader has
+/// already heard the clocks of its voters.
 struct ClusterClock {
-  /// What a clock said, and when. It is taken to go on as this host's steady clock does.
+  /// A reading of a node's wall clock, assumed to advance with this host's monotonic clock.
   private struct Reading {
-    /// By how much it was ahead of the steady clock, in milliseconds.
-    var lead: Int64
+    /// The offset from the monotonic clock, in milliseconds.
+    var offset: Int64
     var heardAt: Instant
   }
 
   private let own: NodeID
   private var readings: [NodeID: Reading] = [:]
-  /// The middle one of all leads. Of an even number it is the lower one of two: what lasts too long does less harm
-  /// than what ends too early. If that was the wrong one, lifetimes that began by it are cut short when more are heard.
-  private var middle: Int64?
+  /// The median offset. Of an even number it is the lower one, because expiring late does less harm
+  /// than expiring early. If that was the wrong choice, TTLs set meanwhile are cut short once more
+  /// clocks are heard.
+  private var median: Int64?
   /// Since when this node's own clock has been wrong.
   private var wrongSince: Instant?
+  private var warnings = LogRateLimiter()
 
-  /// Clocks that differ by no more than that agree, in milliseconds: what they say takes a while on its way.
+  /// Clocks within this many milliseconds agree; readings take time in transit.
   private static let tolerance: Int64 = 1000
-  /// Nobody's steady clock is so good that a reading could be older.
+  /// Older readings are dropped, because monotonic clocks drift too.
   private static let validity = Duration.seconds(3600)
-  /// A word that comes late makes a clock look wrong for a moment.
-  private static let patience = Duration.seconds(10)
-  /// Later times, in milliseconds since 1970, are no times: some 9,000 years.
+  /// An error is reported only after this long: a late heartbeat makes a clock look wrong briefly.
+  private static let reportDelay = Duration.seconds(10)
+  /// Later readings, in milliseconds since 1970, are ignored: about 9,000 years.
   private static let limit: UInt64 = 1 << 48
 
   init(of node: NodeID) { own = node }
 
-  /// The time, in milliseconds since 1970, when this node's own clock says `wall`.
+  /// The cluster's time, in milliseconds since 1970, given this node's own `wall` clock.
   func time(_ wall: UInt64, at now: Instant) -> UInt64 {
-    guard let middle else { return wall }
-    let most = UInt64(clamping: middle + Self.milliseconds(now))
-    return max(most, wall) - min(most, wall) <= Self.tolerance ? wall : most
+    guard let median else { return wall }
+    let majority = UInt64(clamping: median + Self.milliseconds(now))
+    return max(majority, wall) - min(majority, wall) <= Self.tolerance ? wall : majority
   }
 
-  /// Hears what a node's clock says, in milliseconds since 1970; this node's own has to be heard again and again.
+  /// Records a node's wall clock, in milliseconds since 1970. Call it regularly for this node too.
   mutating func hear(_ wall: UInt64, from node: NodeID, at now: Instant) {
     guard wall > 0, wall < Self.limit else { return }
-    let lead = Int64(wall) - Self.milliseconds(now)
-    let known = readings.updateValue(Reading(lead: lead, heardAt: now), forKey: node)?.lead
-    if node == own || known.map({ abs($0 - lead) > Self.tolerance }) ?? true { settle(now) }
+    let offset = Int64(wall) - Self.milliseconds(now)
+    let known = readings.updateValue(Reading(offset: offset, heardAt: now), forKey: node)?.offset
+    if node == own || known.map({ abs($0 - offset) > Self.tolerance }) ?? true { updateMedian(now) }
   }
 
-  /// By how many seconds clocks are ahead of the time, of those nodes where they are wrong; or behind, below zero.
+  /// The skew, in seconds, of each node whose clock is wrong; negative if it is slow.
   var errors: [NodeID: Int] {
-    guard let middle else { return [:] }
-    return readings.mapValues { $0.lead - middle }.filter { abs($0.value) > Self.tolerance }
+    guard let median else { return [:] }
+    return readings.mapValues { $0.offset - median }.filter { abs($0.value) > Self.tolerance }
       .mapValues { Int($0 / 1000) }
   }
 
-  /// By how many seconds this node's own clock is ahead, when it has been wrong for long enough to say so.
+  /// The skew of this node's clock, in seconds, once it has lasted long enough to report.
   func lastingError(at now: Instant) -> Int? {
-    wrongSince.flatMap { now - $0 >= Self.patience ? errors[own] : nil }
+    wrongSince.flatMap { now - $0 >= Self.reportDelay ? errors[own] : nil }
   }
 
-  private mutating func settle(_ now: Instant) {
+  /// Like `lastingError`, but at most once an hour for each direction of the skew.
+  mutating func errorToReport(at now: Instant) -> Int? {
+    guard let seconds = lastingError(at: now),
+      warnings.shouldLog(seconds > 0 ? "ahead" : "behind", now: now)
+    else { return nil }
+    return seconds
+  }
+
+  private mutating func updateMedian(_ now: Instant) {
     for (node, reading) in readings where now - reading.heardAt > Self.validity {
       readings[node] = nil
     }
-    let leads = readings.values.map(\.lead).sorted()
-    let middle = leads[(leads.count - 1) / 2]
-    self.middle = middle
-    let isWrong = readings[own].map { abs($0.lead - middle) > Self.tolerance } ?? false
+    let offsets = readings.values.map(\.offset).sorted()
+    let median = offsets[(offsets.count - 1) / 2]
+    self.median = median
+    let isWrong = readings[own].map { abs($0.offset - median) > Self.tolerance } ?? false
     wrongSince = isWrong ? wrongSince ?? now : nil
   }
 

@@ -2,48 +2,48 @@ public import CycladesPaxos
 import CycladesTransport
 import Logging
 
-// Joining groups and leaving them, and changing who their members are.
+// Membership changes, leadership transfer, and joining and leaving groups.
 
 extension ReplicaHost {
-  /// Proposes other members of a group that this node leads; they take effect when the membership
-  /// of the group's status names them.
+  /// Proposes a membership change for a group that this node leads. The change is in force when
+  /// ``GroupStatus/membership`` shows it.
   ///
-  /// New members start as `.learner`: the leader makes them voters when they have caught up. They
-  /// begin to hold the group when they first hear from its leader, so they must be known as peers.
+  /// New members start as `.learner`, and the leader promotes them to voters when they have caught
+  /// up. They create their replica on the leader's first message, so they must be known as peers.
   ///
-  /// Take out no more than one voter at a time, and none in the change that makes an observer a voter: who
-  /// is out lets go of what it has, and the others must have it.
-  /// - Throws: `notDone`, with the reason; nothing has changed then.
+  /// Remove at most one voter at a time, and none in a change that makes an observer a voter: a
+  /// removed member deletes its data, so the others must have it.
+  /// - Throws: `notDone` with the reason; nothing has changed in that case.
   public func propose(members: [Member], of group: UInt32) throws(ReplicationError) {
     try lead(group) { (replica) throws(PaxosError) in try replica.propose(members: members) }
   }
 
-  /// Starts to hand a group that this node leads over to another member, which takes over when it
-  /// has everything; if it cannot, this node goes on.
-  /// - Throws: `notDone`, with the reason; nothing has changed then.
+  /// Starts a leadership transfer to another member, which takes over once it has caught up. If it
+  /// cannot, this node stays the leader.
+  /// - Throws: `notDone` with the reason; nothing has changed in that case.
   public func transferLeadership(of group: UInt32, to node: NodeID) throws(ReplicationError) {
     try lead(group) { (replica) throws(PaxosError) in try replica.transferLeadership(to: node) }
   }
 
-  /// Hands over every group that this node leads, then calls `done`: before the node stops, so that
-  /// nobody has to wait for an election. What nobody can take over within an election timeout stays.
+  /// Transfers the leadership of every group that this node leads, then calls `done`. Used before a
+  /// shutdown, to avoid elections. Gives up on a group after one election timeout.
   package func handOver(_ done: @escaping () -> Void) {
     handOver(
       Array(replicas.indices), until: now + configuration.effectiveTiming.electionTimeout, done)
   }
 
-  /// Groups that come back from another node, which stops as well, are not handed over again.
+  /// A group that comes back from another stopping node is not transferred again.
   private func handOver(
     _ groups: [Int], until deadline: UInt64, _ done: @escaping () -> Void
   ) {
     var left: [Int] = []
     for group in groups {
       guard let replica = member(group), replica.leads,
-        let heir = replica.core.heirs.first(where: { links[$0]?.isReady == true })
+        let successor = replica.core.heirs.first(where: { peerDirectory.isConnected($0) })
       else { continue }
       left.append(group)
-      // Refused while it is under way, or while something else must come first.
-      try? transferLeadership(of: UInt32(group), to: heir)
+      // Fails while a transfer is in progress, or while something else must finish first.
+      try? transferLeadership(of: UInt32(group), to: successor)
     }
     if left.isEmpty || isStopping || now >= deadline { return done() }
     reactor.schedule(after: Self.handOverInterval) { [self] in
@@ -51,13 +51,13 @@ extension ReplicaHost {
     }
   }
 
-  /// How often to look what became of the groups that are being handed over.
+  /// How often to check the progress of the transfers.
   private static let handOverInterval = Duration.milliseconds(2)
 
-  /// Names the voter that should lead a group whatever the order of preference says, as long as this
-  /// node leads it; `nil` for none.
+  /// Sets the preferred leader of a group, overriding the order of its members for as long as this
+  /// node leads it; `nil` removes the override.
   ///
-  /// The group is handed over as to a preferred voter: when that one has kept up for a while.
+  /// As with any preferred voter, leadership moves once that node has kept up for a while.
   public func favour(_ node: NodeID?, for group: UInt32) {
     member(Int(group))?.favour(node)
   }
@@ -88,12 +88,12 @@ extension ReplicaHost {
     delegate?.leadershipChanged(UInt32(group))
   }
 
-  /// Begins to hold a group, because a leader takes this node for a member; or one who would lead, and has all that
-  /// was lost here.
+  /// Creates a replica because a leader treats this node as a member, or because a candidate that
+  /// has everything this node dropped sends it a pre-vote.
   func join(_ group: Int, _ header: WireHeader) -> Group? {
     let forgotten = storage.forgotten[group]
     let isNeeded =
-      header.kind == .canvass && header.flags != Frames.isForOthers && forgotten > 0
+      header.kind == .canvass && header.flags != Frames.forNonMember && forgotten > 0
       && header.commit >= forgotten
     guard header.kind == .heartbeat || header.kind == .accept || isNeeded, replicas[group] == nil,
       !storage.isDropping(group)
@@ -101,9 +101,9 @@ extension ReplicaHost {
     if forgotten == 0, header.commit > 0,
       configuration.groups[group].members.contains(node)
     {
-      // One of the first members, whose folder was lost. Who the members are it knows when it has what the
-      // leader has now: until then it must not vote, and takes part from the leader's next word on.
-      storage.append(dropOf: group, behind: header.commit)
+      // A founding member whose folder was lost. It must not vote until it has everything that the
+      // leader has now, and it joins on the leader's next message.
+      storage.append(dropOf: group, through: header.commit)
       return nil
     }
     var found = RecoveredGroup(index: SlotIndex())
@@ -120,21 +120,21 @@ extension ReplicaHost {
     return replicas[group]
   }
 
-  /// Lets go of a group that this node is no member of any more: its replica, when all that it wrote
-  /// is durable, then its snapshot.
+  /// Drops a group that this node is no longer a member of: first the replica, once its writes are
+  /// durable, then its snapshot.
   func leave(_ group: Int) {
     guard let replica = replicas[group] else { return }
     replica.isLeaving = true
     logger.info("leaving a group", metadata: ["group": "\(group)"])
-    storage.append(dropOf: group, behind: replica.core.applied)
-    couriers[group].turnedAway()
+    storage.append(dropOf: group, through: replica.core.applied)
+    forwarders[group].retryLater()
   }
 
-  /// Hears that the state of a group's replica here is not what others have.
-  func stateDiffers(_ group: Int, behind slot: Slot, isOutvoted: Bool) {
+  /// Handles an audit that found diverged state in a group.
+  func stateDiffers(_ group: Int, after slot: Slot, isOutvoted: Bool) {
     let metadata: Logger.Metadata = ["group": "\(group)", "slot": "\(slot)"]
     if isOutvoted {
-      audits.begunAnew += 1
+      counters.audits.begunAnew += 1
       logger.critical(
         "the state of a replica is not what a quorum has, it is begun anew", metadata: metadata)
       do {
@@ -145,7 +145,7 @@ extension ReplicaHost {
           metadata: ["group": "\(group)", "error": "\(error)"])
       }
     } else {
-      audits.undecided += 1
+      counters.audits.undecided += 1
       logger.critical(
         "the states of a group's replicas differ, and no quorum has the same", metadata: metadata)
     }
@@ -166,52 +166,53 @@ extension ReplicaHost {
     return false
   }
 
-  /// Drops a replica, log and snapshot and all but its promises; the next word of the group's leader
-  /// makes another one, which gets its state from a peer and has no vote until it has caught up.
-  func beginAnew(_ group: Int) {
+  /// Drops a replica with its log and snapshot, keeping only its promises. The leader's next
+  /// message creates a new replica, which gets its state from a peer and does not vote until it has
+  /// caught up.
+  func rebuild(_ group: Int) {
     guard let replica = replicas[group] else { return }
     replica.isLeaving = true
-    storage.append(dropOf: group, behind: replica.core.last)
-    couriers[group].turnedAway()
+    storage.append(dropOf: group, through: replica.core.last)
+    forwarders[group].retryLater()
   }
 
-  /// Whether a member has another folder than this node first saw it with, and the group knows of neither.
+  /// Whether a member's folder has changed since this node first saw it, while the group has not
+  /// decided on any folder for it.
   private func hasLostUndecidedFolder(_ member: Member) -> Bool {
     guard member.incarnation == 0, member.kind.votes, let first = folder.identity.peers[member.id]
     else { return false }
-    return ![0, first].contains(disks.incarnation(member.id))
+    return ![0, first].contains(peerDirectory.incarnation(of: member.id))
   }
 
-  /// Makes peers whose data folder was lost members anew, as learners, in the groups led here.
-  func replaceDisks() {
-    guard now >= disksCheckedAt + 500_000_000 else { return }
-    disksCheckedAt = now
+  /// Re-adds peers that lost their data folder as learners, in the groups that this node leads.
+  func replaceLostFolders() {
+    guard folderReplacements.startCheck(now: now) else { return }
     for group in replicas.indices {
       guard let replica = member(group), replica.leads else { continue }
       var members = replica.core.schedule.newest.members
       if let index = members.firstIndex(where: hasLostUndecidedFolder) {
-        // The group decides on the lost folder first, and replaces it as any other. A member without one matches every
-        // folder: the new one would have its vote until the change is in force.
+        // The group first decides on the lost folder, then replaces it as usual. A member without a
+        // decided folder matches any, so the new one could vote until the change is in force.
         members[index].incarnation = folder.identity.peers[members[index].id] ?? 0
         try? propose(members: members, of: UInt32(group))
         continue
       }
       for index in members.indices {
-        guard let incarnation = disks.replacement(of: members[index], now: now),
-          links[members[index].id]?.isReady == true
+        guard let incarnation = peerDirectory.replacementFolder(of: members[index], now: now),
+          peerDirectory.isConnected(members[index].id)
         else { continue }
         members[index].incarnation = incarnation
         if members[index].kind == .voter { members[index].kind = .learner }
         do {
           try propose(members: members, of: UInt32(group))
-          // Said once for all groups.
-          if renewed.updateValue(incarnation, forKey: members[index].id) != incarnation {
+          // Logged once for all groups.
+          if folderReplacements.noteProposed(members[index].id, incarnation: incarnation) {
             logger.notice(
               "a peer lost its data folder, it is made a member anew",
               metadata: ["peer": "\(members[index].id)"])
           }
         } catch {
-          // Another change is under way, or too few are there: it will be tried again.
+          // Another change is in progress, or too few members are up. The next check retries.
           logger.debug("member not replaced", metadata: ["error": "\(error)"])
         }
         break

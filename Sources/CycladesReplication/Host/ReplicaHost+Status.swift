@@ -17,32 +17,26 @@ extension ReplicaHost {
 
   private func forgetful(_ membership: Membership) -> [NodeID] {
     membership.members.filter { member in
-      let seen = member.id == node ? incarnation : disks.incarnation(member.id)
+      let seen = member.id == node ? incarnation : peerDirectory.incarnation(of: member.id)
       return member.kind.votes && member.incarnation != 0 && seen != 0 && seen != member.incarnation
     }.map(\.id)
   }
 
-  var connected: [NodeID] { links.keys.sorted().filter { links[$0]!.isReady } }
+  var connected: [NodeID] { peerDirectory.ids.filter(peerDirectory.isConnected) }
 
   /// All peers as this node sees them, in order of their ids.
-  public var peers: [PeerStatus] {
-    links.keys.sorted().map { peer in
-      PeerStatus(
-        node: peer, address: links[peer]!.address,
-        isConnected: links[peer]!.isReady && !silent.contains(peer),
-        announcement: announcements[peer])
-    }
-  }
+  public var peers: [PeerStatus] { peerDirectory.statuses }
 
-  /// The log as it stands.
+  /// The current state of the log and the snapshots.
   public var logStatus: LogStatus {
     LogStatus(
       byteCount: storage.byteCount, segmentCount: storage.segments.count,
       writes: storage.counters.writes, records: storage.counters.records,
       writtenBytes: storage.counters.bytes, snapshotBytes: snapshots.byteCount,
       snapshotsWritten: snapshots.counters.written,
-      snapshotsInstalled: snapshots.counters.installed, commandBytesCopied: copiedBytes,
-      joinedBytes: storage.counters.joinedBytes, peersRefused: peersRefused, recovery: recovery,
-      audits: audits, isDiskFull: snapshots.room.isFull)
+      snapshotsInstalled: snapshots.counters.installed, commandBytesCopied: counters.copiedBytes,
+      joinedBytes: storage.counters.joinedBytes, peersRefused: counters.peersRefused,
+      recovery: counters.recovery,
+      audits: counters.audits, isDiskFull: snapshots.space.isFull)
   }
 }

@@ -1,13 +1,14 @@
 import CycladesPaxos
 package import CycladesTransport
 
-// What an app or a client wants goes to the courier of its group. The outcome comes to the delegate with the
-// context, never from inside these calls.
+// Commands and queries go to the `RequestForwarder` of their group. The delegate gets the outcome
+// with the context later, never from inside these calls.
 
 extension ReplicaHost {
-  /// Submits a command; the outcome comes to the delegate with `context`.
+  /// Submits a command; the delegate gets the outcome with `context`.
   ///
-  /// A large command that an endpoint of this reactor is just being shown as input is not copied.
+  /// A large command is not copied if it lies in the input that an endpoint of this reactor is
+  /// currently handling.
   public func write(_ group: UInt32, _ context: RequestContext, _ command: RawSpan) {
     if let body = keep(command, for: group) {
       return write(group, context, KeptCommand(body: body))
@@ -22,25 +23,27 @@ extension ReplicaHost {
     _ group: UInt32, _ context: RequestContext, byteCount: Int,
     _ encode: (UnsafeMutableRawPointer) -> Void
   ) {
-    anticipation.came()
-    submit(group, context) { courier in
-      defer { if anticipation.hasVanguard { courier.sealVanguard() } }
-      return unsafe courier.write(context, byteCount, encode)
+    batching.noteCommand()
+    submit(group, context) { forwarder in
+      defer { if batching.isFirstBatchFull { forwarder.sealFirstBatch() } }
+      return forwarder.write(context, byteCount) { builder throws(TransportError) in
+        unsafe try builder.append(byteCount, encode)
+      }
     }
   }
 
-  /// Keeps a large part of a command where it was received; `nil` when it has to be copied.
+  /// Retains a large part of a command in its receive buffer; `nil` if it has to be copied.
   package func keep(_ bytes: RawSpan, for group: UInt32) -> Bytes? {
     bytes.byteCount >= KeptCommand.byteCountMin ? reactor.keep(bytes) : nil
   }
 
-  /// Submits a command around a part that was kept.
+  /// Submits a command whose body was retained with `keep`.
   package func write(_ group: UInt32, _ context: RequestContext, _ command: KeptCommand) {
-    anticipation.came()
-    submit(group, context) { courier in courier.write(context, command) }
+    batching.noteCommand()
+    submit(group, context) { forwarder in forwarder.write(context, command) }
   }
 
-  /// Submits a query; the answer comes to the delegate with `context`.
+  /// Submits a linearizable query; the delegate gets the reply with `context`.
   public func read(_ group: UInt32, _ context: RequestContext, _ query: RawSpan) {
     unsafe query.withUnsafeBytes { bytes in
       unsafe read(group, context, byteCount: bytes.count) { unsafe copy(bytes, to: $0) }
@@ -52,38 +55,42 @@ extension ReplicaHost {
     _ group: UInt32, _ context: RequestContext, byteCount: Int,
     _ encode: (UnsafeMutableRawPointer) -> Void
   ) {
-    submit(group, context) { courier in
-      unsafe courier.read(context, byteCount, encode)
+    submit(group, context) { forwarder in
+      forwarder.read(context, byteCount) { builder throws(TransportError) in
+        unsafe try builder.append(byteCount, encode)
+      }
     }
   }
 
-  /// As ``read(_:_:_:)``, but answered by this node's own copy of the state, as soon as that has all that
-  /// was decided when the leader was asked.
+  /// Submits a follower read. Like ``read(_:_:_:)``, but the local replica answers, once it has
+  /// applied everything up to the leader's read index.
   public func readHere(_ group: UInt32, _ context: RequestContext, _ query: RawSpan) {
     unsafe query.withUnsafeBytes { bytes in
-      submit(group, context) { courier in
-        unsafe courier.readHere(context, bytes.count) { unsafe copy(bytes, to: $0) }
+      submit(group, context) { forwarder in
+        forwarder.readHere(context, bytes.count) { builder throws(TransportError) in
+          unsafe try builder.append(bytes.count) { unsafe copy(bytes, to: $0) }
+        }
       }
     }
   }
 
   private func submit(
-    _ group: UInt32, _ context: RequestContext, _ body: (Courier) -> Refusal?
+    _ group: UInt32, _ context: RequestContext, _ body: (RequestForwarder) -> Refusal?
   ) {
     let refusal: Refusal? =
       if isStopping {
         .stopping
-      } else if group >= UInt32(couriers.count) {
+      } else if group >= UInt32(forwarders.count) {
         .noSuchGroup
       } else {
-        body(couriers[Int(group)])
+        body(forwarders[Int(group)])
       }
     if refusal == nil { busy.insert(Int(group)) }
     hasNewWork = true
     if let refusal { refused.append((context, refusal)) }
   }
 
-  func deliverRefusals() {
+  func completeRefused() {
     let refusals = refused
     refused = []
     for (context, refusal) in refusals {
@@ -92,7 +99,7 @@ extension ReplicaHost {
   }
 }
 
-/// Copies all there is, which may be nothing.
+/// Copies a buffer, which may be empty.
 private func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawPointer) {
   if let source = bytes.baseAddress {
     unsafe target.copyMemory(from: source, byteCount: bytes.count)

@@ -4,9 +4,10 @@ import Logging
 
 // Keeps builds that are too old, and other architectures, out of a cluster.
 //
-// The layer above decides when a cluster version is required. The host records it in the data folder, refuses peers
-// that do not support it, and tells the others, which then require it too. A log may use the version once every node
-// requires it: from then on no older build can open a folder or connect.
+// The application decides when a cluster version is required. The host records it in the data
+// folder, refuses peers that do not support it, and tells the others, which then require it too. A
+// log may use the version once every node requires it: from then on no older build can open a
+// folder or connect.
 
 extension ReplicaHost {
   /// This node's side of the handshake. A required version is announced only when it is durable.
@@ -17,22 +18,21 @@ extension ReplicaHost {
       architecture: configuration.architecture)
   }
 
-  /// What a node said in its last handshake; `nil` before the first.
+  /// The versions in a node's last handshake; `nil` before the first.
   package func compatibility(of peer: NodeID) -> Compatibility? {
-    peer == node ? compatibility : disks.compatibility(peer)
+    peer == node ? compatibility : peerDirectory.compatibility(of: peer)
   }
 
-  /// Requires a cluster version of this folder's future users and of all peers. There is no way back.
+  /// Requires a cluster version of all peers and of any build that opens this folder. Irreversible.
   package func require(version: UInt32) {
     guard !isStopping, version > folder.identity.requiredVersion else { return }
     precondition(version <= configuration.supportedVersion, "a node requires what it supports")
     storage.remember(requiredVersion: version) { [self] in
-      for peer in links.keys.sorted() where !isStopping { repeatHello(to: peer) }
+      for peer in peerDirectory.ids where !isStopping { resendHello(to: peer) }
     }
-    for peer in links.keys.sorted()
-    where (disks.compatibility(peer)?.supportedVersion ?? version) < version {
-      listener.drop(peer)
-      links[peer]?.renew()
+    for peer in peerDirectory.ids
+    where (peerDirectory.compatibility(of: peer)?.supportedVersion ?? version) < version {
+      peerDirectory.reconnect(peer)
     }
   }
 
@@ -60,8 +60,8 @@ extension ReplicaHost {
     }
   }
 
-  /// Answers a peer of the first release with a header in a wire version that it does not know. That is the only
-  /// refusal for which it logs the right cause.
+  /// Answers a peer of the first release with a header in a wire version that it does not know.
+  /// That is the only refusal for which it logs the right cause.
   func sendUnknownVersion(_ connection: ConnectionID) {
     let (versionOffset, checkedBytes) = (5, 112)
     var header = header(.hello, group: 0, bodyByteCount: 0)

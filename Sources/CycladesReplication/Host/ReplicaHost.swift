@@ -2,34 +2,35 @@ import CycladesPaxos
 public import CycladesTransport
 public import Logging
 
-/// Hosts a node's replicas of many groups on one reactor: one log, one connection per peer.
+/// Hosts a node's replicas of many groups on one reactor, with one log and one connection per peer.
 ///
-/// Commands may be submitted on any node for any group. Those of one turn and group leave as one
-/// request for the group's leader, wherever it is, and are applied exactly once however often a
-/// leader is lost on the way. Writes of one node to one group are applied in the order in which they
-/// were submitted. A read is linearizable; it is not ordered after writes that are unanswered yet.
+/// Any node accepts commands for any group. The commands that a group gets in one event loop
+/// iteration are forwarded to its leader as one request. Replicas deduplicate requests, so a
+/// command is applied exactly once however often the leader changes. A node's writes to one group
+/// are applied in the order of submission. Reads are linearizable, but not ordered after writes
+/// that have not completed yet.
 ///
-/// All of it belongs to the reactor's thread: create, start, use and stop it there.
+/// The host is confined to the reactor's thread: create, start, use and stop it there.
 public final class ReplicaHost {
-  /// What the host was made with.
+  /// The configuration that the host was created with.
   public let configuration: HostConfiguration
-  /// The reactor that the host lives on.
+  /// The reactor (event loop) that the host runs on.
   public let reactor: Reactor
-  /// Told the outcomes; held until `stop`.
+  /// Receives the outcomes of commands and queries. Retained until `stop`.
   public var delegate: (any ReplicaHostDelegate)? {
     didSet { batchDelegate = delegate as? any BatchDelegate }
   }
-  /// The delegate, when it takes whole requests.
+  /// The delegate, if it accepts the replies to a whole request at once.
   private var batchDelegate: (any BatchDelegate)?
-  /// Told to peers at every handshake from now on, for the layer above; at most 1 KiB.
+  /// Application data sent to peers in every later handshake; at most 1 KiB.
   public var announcement: [UInt8] {
     didSet { precondition(announcement.count <= 1024, "an announcement has at most 1024 bytes") }
   }
-  /// Why the host stopped by itself, if it did.
+  /// The error that made the host stop by itself, if any.
   public private(set) var failure: ReplicationError?
-  /// The life of this node.
-  package private(set) var life = Life(folder: 0, age: 0, number: 0)
-  /// The way to the other hosts of this node, when there are any; held until `stop`.
+  /// Identifies this run of the node.
+  package private(set) var bootID = BootID(incarnation: 0, generation: 0, number: 0)
+  /// The node's other hosts, if it has several reactors. Retained until `stop`.
   package var siblings: (any SiblingHosts)?
 
   let logger: Logger
@@ -39,69 +40,44 @@ public final class ReplicaHost {
   var snapshots: Snapshots!
   private let newMachine: (UInt32) -> any StateMachine
   var replicas: [Group?] = []
-  private(set) var couriers: [Courier] = []
-  var links: [NodeID: PeerLink] = [:]
-  var announcements: [NodeID: [UInt8]] = [:]
-  /// Where they may be found.
-  var places: [NodeID: PeerPlaces] = [:]
-  var disks = PeerDisks()
-  /// What peers said of their cluster's origin; `Origin.none` where they know of none yet.
-  var origins: [NodeID: UInt64] = [:]
-  /// Peers that may follow and ask, but not lead: see `ReplicaHost+Origin.swift`.
-  var strangers: Set<NodeID> = []
-  var disksCheckedAt: UInt64 = 0
-  /// The last folders with which peers were made members anew.
-  var renewed: [NodeID: UInt64] = [:]
-  /// Lives that began while the one before seemed to go on: since when, and when that was last heard of.
-  var rivals: [NodeID: (life: UInt32, since: UInt64, heardAt: UInt64)] = [:]
-  /// Which peers are there, for all groups that are quiet.
-  var presence: Presence
-  /// Those who have fallen silent since they were heard of last.
-  var silent: Set<NodeID> = []
-  var missing = MissingPeers()
+  private(set) var forwarders: [RequestForwarder] = []
+  private(set) var peerDirectory: PeerDirectory!
   var clock: ClusterClock
-  /// What was said of this node's clock.
-  var clockWarnings = SaidLately()
-  var pulseAt: UInt64 = 0
-  private var sweepAt: UInt64 = 0
-  private var isTidying = false
-  var anticipation = Anticipation()
-  /// A turn will come by then, whatever else happens.
-  private var gathersUntil: UInt64 = 0
-  private(set) var listener: PeerListener!
-  /// Whom to ask, where no replica here knows: in groups this node is no member of, and in those whose
-  /// leader has named another one since.
-  var guesses: [NodeID?]
+  var batching = AdaptiveBatching()
+  /// By group: the node to send requests to when this node has no replica, or when the leader that
+  /// the replica knows has redirected to another one.
+  var leaderHints: [NodeID?]
+  /// Refused submissions, which are completed at the end of the loop iteration.
   var refused: [(RequestContext, Refusal)] = []
-  /// What was found damaged at the start and by the scrubber, and what was done about it.
-  var recovery = RecoveryCounts()
-  private var scrubber = Scrubber()
+  /// Whether something was submitted since the current round of `turnEnding` began.
   var hasNewWork = false
-  /// Groups that clients may wait for, and those whose replicas need ticks.
+  var folderReplacements = FolderReplacements()
+  private var scrubber = Scrubber()
+  /// When machines are next checked for expired state and garbage, and whether some is being freed.
+  private var sweep = (dueAt: UInt64(0), isReclaiming: false)
+  /// The groups that clients may be waiting for.
   private let guardedBusy: Guarded<WorkList>
   var busy: WorkList {
     _read { yield guardedBusy.value }
     _modify { yield &guardedBusy.value }
   }
+  /// The groups whose replicas need ticks.
   private var awake: WorkList
   let retired: RetiredMachines
-  private(set) var copiedBytes: UInt64 = 0
-  private(set) var decisions: UInt64 = 0
+  var counters = HostCounters()
   var isStopping = false
-  var audits = AuditCounts()
-  var peersRefused: UInt64 = 0
 
   private static let tickInterval = Duration.milliseconds(10)
-  /// So many bytes are read in a second.
+  /// About as many bytes as recovery reads in a second.
   private static let quickBytes = 160 << 20
-  /// How often quiet groups are asked whether something in them has ended, in nanoseconds.
+  /// How often quiet groups are checked for expired state, in nanoseconds.
   private static let sweepInterval: UInt64 = 500_000_000
 
-  /// Opens the data folder and recovers what its log holds.
+  /// Opens the data folder and recovers the state in it.
   ///
-  /// `makeMachine` makes the initial state of a group: once for each that this node is a member of,
-  /// and again whenever a snapshot of a peer is received. The machines are brought up to date with
-  /// the newest snapshots and all decided entries of the log before this returns.
+  /// `makeMachine` creates the initial state of a group. It is called once for each group that this
+  /// node is a member of, and again for each snapshot received from a peer. Before this returns,
+  /// the machines are restored from the newest snapshots and all decided log entries are applied.
   public init(
     _ configuration: HostConfiguration, reactor: Reactor, logger: Logger,
     makeMachine: @escaping (UInt32) -> any StateMachine
@@ -115,15 +91,14 @@ public final class ReplicaHost {
     self.logger = logger
     retired = RetiredMachines(on: reactor)
     announcement = configuration.announcement
-    presence = Presence(configuration.effectiveTiming)
     clock = ClusterClock(of: configuration.node)
     awake = WorkList(groupCount: configuration.groups.count)
     guardedBusy = Guarded(awake)
-    cluster = ReplicaHost.hash(of: configuration.cluster)
-    guesses = Array(repeating: nil, count: configuration.groups.count)
+    cluster = configuration.clusterHash
+    leaderHints = Array(repeating: nil, count: configuration.groups.count)
     newMachine = makeMachine
     folder = try DataFolder(configuration) { max(1, reactor.random()) }
-    if folder.identity.isCopy { throw Life.refusal(of: configuration.node) }
+    if folder.identity.isCopy { throw BootID.refusal(of: configuration.node) }
     let byteCount = try folder.byteCount()
     if byteCount > Self.quickBytes {
       logger.notice(
@@ -135,22 +110,23 @@ public final class ReplicaHost {
     for group in configuration.groups {
       loaded.append(try files.load(group.id) { makeMachine(group.id) })
     }
-    recovery[.superblockCopy] += UInt64(folder.superblock.repairedCopies)
-    recovery[.snapshotRepaired] += files.repairedCount
-    recovery[.snapshotDamaged] += files.damagedCount
+    counters.recovery[.superblockCopy] += UInt64(folder.superblock.repairedCopies)
+    counters.recovery[.snapshotRepaired] += files.repairedCount
+    counters.recovery[.snapshotDamaged] += files.damagedCount
     let recovered = try LogRecovery.run(
       folder, cluster: cluster, snapshots: loaded.map { $0?.stored.slot ?? 0 })
     storage = try Log(
       recovered, folder: folder, reactor: reactor, segmentBytes: configuration.limits.segmentBytes,
       owner: self)
-    listener = PeerListener(host: self)
-    couriers = configuration.groups.indices.map {
-      Courier(group: $0, node: configuration.node, limits: configuration.limits, host: self)
+    peerDirectory = PeerDirectory(timing: configuration.effectiveTiming, host: self)
+    forwarders = configuration.groups.indices.map {
+      RequestForwarder(
+        group: $0, node: configuration.node, limits: configuration.limits, host: self)
     }
     for (index, group) in configuration.groups.enumerated() {
       let found = recovered.groups[index]
       if found.isStateLost {
-        // Nobody else had it when the cluster was founded, and what is damaged may say who has it now.
+        // It was the only founder, and the lost state may have named the current members.
         guard group.members != [configuration.node] else {
           throw ReplicationError(
             .damagedLog,
@@ -158,16 +134,16 @@ public final class ReplicaHost {
               + "nodes have joined this one since, they have its state: start it with an empty folder as "
               + "one that joins; if none has, restore the folder from a backup")
         }
-        storage.append(dropOf: index, behind: found.forgotten)
+        storage.append(dropOf: index, through: found.forgotten)
       }
       if found.isDropped { loaded[index] = nil }
       let isFirstMember =
         group.members.contains(configuration.node) && !found.isDropped
         && configuration.share.has(group.id)
       let isUnknown = loaded[index] == nil && found.index.isEmpty && found.promised == .zero
-      // Written down, as the next start may be one like the first.
+      // Logged, because the next start may not have `isJoining` set.
       if isFirstMember && isUnknown && configuration.isJoining {
-        storage.append(dropOf: index, behind: 0)
+        storage.append(dropOf: index, through: 0)
       }
       let isMember = isFirstMember && !(isUnknown && configuration.isJoining)
       guard isMember || loaded[index] != nil || !found.index.isEmpty else {
@@ -179,7 +155,7 @@ public final class ReplicaHost {
     }
     snapshots = Snapshots(loaded.map { $0?.stored }, host: self)
     snapshots.replace(segmentsThrough: recovered.unalignedThrough)
-    try files.tidy(keeping: loaded.map { $0?.stored.slot })
+    try files.removeAll(keeping: loaded.map { $0?.stored.slot })
     if recovered.records > 0 || snapshots.byteCount > 0 {
       logger.info(
         "log recovered",
@@ -189,18 +165,18 @@ public final class ReplicaHost {
         ])
     }
     noteRecovery(recovered.counts)
-    if let begun = configuration.life {
-      life = begun
+    if let shared = configuration.bootID {
+      bootID = shared
     } else {
-      life = try folder.beginLife(UInt32(truncatingIfNeeded: reactor.random()) | 1)
+      bootID = try folder.recordBoot(UInt32(truncatingIfNeeded: reactor.random()) | 1)
     }
   }
 
-  /// Reads on in the log; a segment that can no longer be mended goes as soon as snapshots allow.
+  /// Runs a step of the scrubber. A segment beyond repair is dropped once snapshots cover it.
   private func scrub() {
     do {
       guard let found = try scrubber.tick(now, storage, cluster: cluster) else { return }
-      recovery.add(found.counts)
+      counters.recovery.add(found.counts)
       if found.counts.isClean && found.damaged.isEmpty { return }
       logger.warning(
         "damage in the log",
@@ -212,9 +188,9 @@ public final class ReplicaHost {
   }
 
   private func noteRecovery(_ counts: RecoveryCounts) {
-    recovery.add(counts)
-    if recovery.isClean { return }
-    logger.warning("damage in the data folder", metadata: ["found": "\(recovery)"])
+    counters.recovery.add(counts)
+    if counters.recovery.isClean { return }
+    logger.warning("damage in the data folder", metadata: ["found": "\(counters.recovery)"])
     let stuck = replicas.indices.filter { group in
       let members = replicas[group]?.core.schedule.newest.members.filter(\.kind.votes) ?? []
       return members.map(\.id) == [node] && !storage.index[group].holes.isEmpty
@@ -241,11 +217,10 @@ public final class ReplicaHost {
       windowBytes: PeerFrames.windowBytes(configuration.limits), host: self)
   }
 
-  /// Listens for peers, dials them, and takes part.
+  /// Listens for peers, connects to them, and starts the replicas.
   public func start() throws(ReplicationError) {
     do {
-      try listener.listen(
-        on: configuration.peerListen, PeerFrames.mode, configuration.share.sharing)
+      try peerDirectory.listen(on: configuration.peerListen, configuration.share.sharing)
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
     }
@@ -255,24 +230,23 @@ public final class ReplicaHost {
     tick()
   }
 
-  /// Takes no further part: callers are told, peers and timers let go. What is being written to the
-  /// log is finished by the reactor.
+  /// Stops the host: completes pending commands, closes connections and ends its timers. The
+  /// reactor finishes a log write that is in flight.
   public func stop() { stop(flush: true) }
 
   private func stop(flush: Bool) {
     if isStopping { return }
     isStopping = true
-    listener.stop()
-    for link in links.values { link.stop(flush: flush) }
-    for courier in couriers { courier.stop() }
-    deliverRefusals()
+    peerDirectory.stop(flush: flush)
+    for forwarder in forwarders { forwarder.stop() }
+    completeRefused()
     snapshots.stop()
     storage.stop()
     delegate = nil
     siblings = nil
   }
 
-  /// Stops as a process does that is killed: in a simulation, whose disks are what they were then.
+  /// Stops like a killed process, writing nothing more. For the simulator.
   package func abandon() {
     storage.abandon()
     stop(flush: false)
@@ -289,100 +263,93 @@ public final class ReplicaHost {
 
   private func tick() {
     if isStopping { return }
-    keepPresence()
+    exchangeHeartbeats()
     for index in awake.groups {
-      // A message may have made it quiet since the last tick; another one would wake it.
+      // A message may have made the group quiet since the last tick; a tick would wake it.
       guard let replica = member(index), !replica.core.isQuiet else { continue }
-      replica.tick(now: now, present: presence.present)
+      replica.tick(now: now, present: peerDirectory.present)
       if replica.hasLeft(now: now) { leave(index) }
-      if replica.mustBeginAnew(now: now) { beginAnew(index) }
+      if replica.needsRebuild(now: now) { rebuild(index) }
     }
-    if now >= sweepAt {
-      sweepAt = now + Self.sweepInterval
-      for index in replicas.indices { member(index)?.sweep() }
-      if !isTidying { tidy(from: 0) }
+    if now >= sweep.dueAt {
+      sweep.dueAt = now + Self.sweepInterval
+      for index in replicas.indices { member(index)?.expireIfDue() }
+      if !sweep.isReclaiming { reclaimMemory(from: 0) }
     }
     awake.keep { replicas[$0]?.core.isQuiet == false }
-    replaceDisks()
+    replaceLostFolders()
     storage.tick(now)
     scrub()
-    for group in busy.groups { couriers[group].expire() }
-    busy.keep { !couriers[$0].isIdle || replicas[$0]?.hasWork == true }
+    for group in busy.groups { forwarders[group].timeOutRequests() }
+    busy.keep { !forwarders[$0].isIdle || replicas[$0]?.hasWork == true }
     snapshots.tick(now)
     reactor.schedule(after: Self.tickInterval) { self.tick() }
   }
 
-  /// Frees what commands have removed from the groups' machines, a part a turn: where no more commands come, nobody
-  /// else does.
-  private func tidy(from group: Int) {
+  /// Frees the memory of removed data, a part per loop iteration. Commands do this as they run, so
+  /// it matters for idle groups.
+  private func reclaimMemory(from group: Int) {
     for index in group..<replicas.count {
       guard !isStopping, let machine = replicas[index]?.machine as? any SweepingMachine,
         machine.sweep()
       else { continue }
-      isTidying = true
-      reactor.schedule(after: .zero) { [weak self] in self?.tidy(from: index) }
+      sweep.isReclaiming = true
+      reactor.schedule(after: .zero) { [weak self] in self?.reclaimMemory(from: index) }
       return
     }
-    isTidying = false
+    sweep.isReclaiming = false
   }
 
-  /// A 64-bit name for a cluster (FNV-1a); the seed of every checksum.
-  static func hash(of name: String) -> UInt64 {
-    name.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
-  }
+  // MARK: Inspection
 
-  // MARK: Looking in
+  /// The address that the peer listener is bound to; `nil` before `start`.
+  public var peerAddress: SocketAddress? { peerDirectory.listenAddress }
 
-  /// Where the listener for peers is bound; `nil` before `start`.
-  public var peerAddress: SocketAddress? { listener.address }
-
-  /// This node's copy of a group's state, to be looked at; it may lag behind the leader's. `nil` when
-  /// the node is no member.
+  /// This node's copy of a group's state, for reading; it may lag behind the leader's. `nil` when
+  /// the node is not a member.
   ///
-  /// Ask again each time: when a snapshot is installed another machine takes its place.
+  /// Do not keep the result: installing a snapshot replaces the machine.
   public func machine(of group: UInt32) -> (any StateMachine)? {
     group < UInt32(replicas.count) ? replicas[Int(group)]?.machine : nil
   }
 
-  func courier(_ group: Int) -> Courier { couriers[group] }
-
-  /// The replica of a group that this node has not left.
+  /// The local replica of a group, unless it is being dropped.
   func member(_ group: Int) -> Group? {
     guard let replica = replicas[group], !replica.isLeaving else { return nil }
     return replica
   }
 }
 
-// MARK: - The turn
+// MARK: - Event loop
 
 extension ReplicaHost: TurnObserver {
-  /// Sends what was submitted, proposes what came in, and starts the log's write.
+  /// Ends an event loop iteration: forwards submitted commands, proposes received requests, and
+  /// starts the log's group commit.
   public func turnEnding() {
     if isStopping { return }
-    // Answers given here may make callers submit more; a few rounds spare that a turn's delay.
+    // Completions may make callers submit more. A few rounds save those an iteration of delay.
     for _ in 0..<4 {
       hasNewWork = false
-      deliverRefusals()
-      let isGathering = storage.isWriting || awaitsClients()
-      for place in 0..<busy.groups.count {
-        couriers[busy.groups[place]].dispatch(isGathering: isGathering)
+      completeRefused()
+      let isBatching = storage.isWriting || shouldDelayBatch()
+      for position in 0..<busy.groups.count {
+        forwarders[busy.groups[position]].dispatch(isBatching: isBatching)
       }
-      for place in 0..<busy.groups.count {
-        replicas[busy.groups[place]]?.turnEnding(isGathering: isGathering)
+      for position in 0..<busy.groups.count {
+        replicas[busy.groups[position]]?.iterationEnding(isBatching: isBatching)
       }
-      if !isGathering { anticipation.leave(at: now) }
+      if !isBatching { batching.noteDispatch(at: now) }
       if !hasNewWork { break }
     }
     storage.flush()
-    if anticipation.isAlert(at: now) { reactor.poll(nanoseconds: Anticipation.alertness) }
+    if batching.shouldPoll(at: now) { reactor.poll(nanoseconds: AdaptiveBatching.pollTime) }
   }
 
-  /// Whether what is there had better wait until others are back, and leave with them.
-  private func awaitsClients() -> Bool {
-    guard let due = anticipation.waits(at: now, idleSince: storage.idleSince) else { return false }
-    if gathersUntil < due {
-      gathersUntil = due
-      // Only for the turn that it makes.
+  /// Whether to hold the batch back until more clients have sent their next command.
+  private func shouldDelayBatch() -> Bool {
+    guard let due = batching.deadline(at: now, idleSince: storage.idleSince) else { return false }
+    if batching.needsTimer(for: due) {
+      // The timer only wakes the event loop.
       reactor.schedule(after: .nanoseconds(due - now)) {}
     }
     return true
@@ -416,7 +383,7 @@ extension ReplicaHost: LogOwner {
   func fail(_ error: ReplicationError, _ message: Logger.Message) {
     failure = error
     logger.critical(message, metadata: ["error": "\(error)"])
-    // Else all would wait until they miss the leader.
+    // Otherwise the followers would have to wait for the election timeout.
     for replica in replicas { replica?.abdicate() }
     let delegate = delegate
     stop()
@@ -431,12 +398,12 @@ extension ReplicaHost: GroupHost {
   var now: UInt64 { reactor.now.nanoseconds }
   var log: Log { storage }
 
-  func send(_ frame: Bytes, to peer: NodeID) { links[peer]?.send(frame) }
+  func send(_ frame: Bytes, to peer: NodeID) { peerDirectory.link(to: peer)?.send(frame) }
 
-  func sendSoon(_ frame: Bytes, to peer: NodeID) { links[peer]?.sendSoon(frame) }
+  func sendSoon(_ frame: Bytes, to peer: NodeID) { peerDirectory.link(to: peer)?.sendSoon(frame) }
 
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID) {
-    links[peer]?.send(&header, body)
+    peerDirectory.link(to: peer)?.send(&header, body)
   }
 
   func offerSnapshot(_ group: Int, to peer: NodeID) { snapshots.offer(group, to: peer) }
@@ -447,28 +414,28 @@ extension ReplicaHost: GroupHost {
 
   func isReceivingSnapshot(_ group: Int) -> Bool { snapshots.isReceiving(group, now: now) }
 
-  func copied(_ byteCount: Int) { copiedBytes += UInt64(byteCount) }
+  func copied(_ byteCount: Int) { counters.copiedBytes += UInt64(byteCount) }
 
-  var hasAllToLog: Bool { reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting }
+  var isLastAppend: Bool { reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting }
 
-  func noteDecision() { decisions += 1 }
+  func noteDecision() { counters.decisions += 1 }
 
   func woke(_ group: Int) { awake.insert(group) }
 
   func leaderChanged(_ group: Int) {
     if replicas[group]?.core.leader != nil {
-      guesses[group] = nil
-      couriers[group].leaderFound()
+      leaderHints[group] = nil
+      forwarders[group].leaderFound()
     }
     delegate?.leadershipChanged(UInt32(group))
   }
 }
 
-extension ReplicaHost: CourierHost {
-  func randomName() -> UInt64 { max(1, reactor.random()) }
+extension ReplicaHost: ForwarderHost {
+  func randomID() -> UInt64 { max(1, reactor.random()) }
 
   func lead(_ request: WriteRequest, group: Int) -> Bool {
-    member(group)?.lead(request.body, frame: request.hasLeft ? nil : request.frame) ?? false
+    member(group)?.lead(request.body, frame: request.wasSent ? nil : request.frame) ?? false
   }
 
   func lead(_ query: ReadRequest, group: Int) -> Bool {
@@ -485,7 +452,7 @@ extension ReplicaHost: CourierHost {
       bodyByteCount: bodyByteCount)
   }
 
-  func addTurn() { reactor.schedule(after: .zero) {} }
+  func scheduleIteration() { reactor.schedule(after: .zero) {} }
 
   func sendNow() { reactor.submit() }
 
@@ -493,12 +460,12 @@ extension ReplicaHost: CourierHost {
     delegate?.completed(context, outcome, reply)
   }
 
-  func settle(_ context: RequestContext, _ reply: RawSpan) {
-    batchDelegate?.settled(context, reply)
+  func completeLate(_ context: RequestContext, _ reply: RawSpan) {
+    batchDelegate?.completeLate(context, reply)
   }
 
   func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
-    if let batchDelegate { return batchDelegate.completed(contexts, replies) }
+    if let batchDelegate { return batchDelegate.complete(contexts, replies) }
     guard let delegate else { return }
     var next = 0
     _ = SizedItems.forEach(replies) { reply in

@@ -1,5 +1,5 @@
-/// Groups that need attention, each once, in the order in which they came: what is done again and again
-/// is done for these, and does not grow with the groups that have nothing to do.
+/// An insertion-ordered set of the groups that have work, so that the cost of each loop iteration
+/// and tick does not grow with the number of idle groups.
 struct WorkList {
   private(set) var groups: [Int] = []
   private var isListed: [Bool]
@@ -15,7 +15,7 @@ struct WorkList {
   /// Keeps the groups that still need attention.
   mutating func keep(where needsAttention: (Int) -> Bool) {
     var kept = 0
-    // By place: to walk the array itself would copy it as soon as it is written to.
+    // By index, because iterating over the array would copy it at the first write.
     for place in groups.indices {
       let group = groups[place]
       if needsAttention(group) {

@@ -1,37 +1,38 @@
 import CycladesPaxos
 import Glibc
 
-/// What makes a data folder this node's: who it belongs to, and which folders its peers use.
+/// The owner of a data folder, and what it knows about the folders of its peers.
 ///
-/// The superblock holds `name value` lines. `log` seeds every record of the log. `incarnation`
-/// names this very folder: a peer remembers it at first contact and refuses the node when it comes
-/// back with another, because a wiped folder has forgotten what it promised.
+/// The superblock stores it as `name value` lines. `log` seeds the checksum of every log record.
+/// `incarnation` identifies this particular folder: peers store it at first contact, and do not
+/// count the node's votes if it comes back with another, because a wiped folder has forgotten its
+/// promises.
 struct Identity: Equatable {
   var cluster: String
   var node: NodeID
   var log: UInt64
   var incarnation: UInt64
   var placement: UInt64
-  /// See `HostConfiguration`; 0 in folders of versions that did not know it.
+  /// See `HostConfiguration`; 0 in folders of builds before the first release.
   var initialState: UInt64
   var peers: [NodeID: UInt64] = [:]
-  /// The number of the node's last life, see `Life`; 0 before the first.
-  var life: UInt32 = 0
-  var lives: [NodeID: KnownLife] = [:]
-  /// A peer has known the folder when it was older than at the node's last start.
+  /// The number of the node's last `BootID`; 0 before the first start.
+  var bootNumber: UInt32 = 0
+  var bootRecords: [NodeID: BootRecord] = [:]
+  /// A peer has seen the folder at a later generation than the node's last start.
   var isCopy = false
-  /// What tells the cluster from others of its name, see `ReplicaHost.keep(origin:)`; `nil` until it is known.
+  /// The cluster's ID, see `ReplicaHost.keep(origin:)`; `nil` until it is known.
   var origin: UInt64?
-  /// Nodes that this one went on without when a quorum was lost, and must never hear again.
-  var givenUp: Set<NodeID> = []
+  /// Nodes that were declared lost in the recovery from a quorum loss, and are refused forever.
+  var declaredLost: Set<NodeID> = []
   /// The cluster version that a build must support to open the folder.
   var requiredVersion: UInt32 = 1
-  /// Where the log was applied, if that matters to its state machines.
+  /// The architecture that applied the log, if that matters to its state machines.
   var architecture: Architecture?
 
   private static let head = "cyclades-data 1"
-  /// The required version is stored behind the cluster's name, between these. The first release knows of no
-  /// versions, but refuses a folder with another name and prints that name.
+  /// The required version is stored after the cluster's name, between these strings. The first
+  /// release knows no versions, but refuses a folder with another name and prints that name.
   private static let versionNote = (
     start: " (needs a Cyclades that supports cluster version ", end: ")"
   )
@@ -47,18 +48,18 @@ struct Identity: Equatable {
     if initialState > 0 { lines.append("initial-state \(initialState)") }
     if let architecture { lines.append("architecture \(architecture.rawValue)") }
     if let origin { lines.append("origin \(origin)") }
-    if life > 0 { lines.append("life \(life)") }
+    if bootNumber > 0 { lines.append("life \(bootNumber)") }
     for peer in peers.keys.sorted() { lines.append("peer \(peer.rawValue) \(peers[peer]!)") }
-    for peer in lives.keys.sorted() {
-      lines.append("life-of \(peer.rawValue) \(lives[peer]!.text)")
+    for peer in bootRecords.keys.sorted() {
+      lines.append("life-of \(peer.rawValue) \(bootRecords[peer]!.text)")
     }
     if isCopy { lines.append("refused copy") }
-    for node in givenUp.sorted() { lines.append("given-up \(node.rawValue)") }
+    for node in declaredLost.sorted() { lines.append("given-up \(node.rawValue)") }
     lines.append("end")
     return lines.joined(separator: "\n") + "\n"
   }
 
-  /// Reads the text back; `nil` unless it is whole.
+  /// Parses `text`; `nil` if it is malformed or truncated.
   init?(text: String) {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false)[...]
     guard lines.popFirst() == Identity.head[...], lines.popLast() == "", lines.popLast() == "end"
@@ -75,12 +76,13 @@ struct Identity: Equatable {
         peers[NodeID(rawValue: id)] = value
       } else if words[0] == "life-of" {
         let parts = words[1].split(separator: " ")
-        guard let id = parts.first.flatMap({ UInt32($0) }), let life = KnownLife(parts.dropFirst())
+        guard let id = parts.first.flatMap({ UInt32($0) }),
+          let record = BootRecord(parts.dropFirst())
         else { return nil }
-        lives[NodeID(rawValue: id)] = life
+        bootRecords[NodeID(rawValue: id)] = record
       } else if words[0] == "given-up" {
         guard let id = UInt32(words[1]) else { return nil }
-        givenUp.insert(NodeID(rawValue: id))
+        declaredLost.insert(NodeID(rawValue: id))
       } else {
         strings[words[0]] = words[1]
       }
@@ -98,7 +100,7 @@ struct Identity: Equatable {
     self.placement = placement
     initialState = strings["initial-state"].flatMap { UInt64($0) } ?? 0
     origin = strings["origin"].flatMap { UInt64($0) }
-    life = strings["life"].flatMap { UInt32($0) } ?? 0
+    bootNumber = strings["life"].flatMap { UInt32($0) } ?? 0
     isCopy = strings["refused"] != nil
   }
 
@@ -110,7 +112,7 @@ struct Identity: Equatable {
     return (String(rest.dropLast(digits.count + versionNote.start.count)), version)
   }
 
-  /// Names a new folder.
+  /// Creates the identity of a new folder.
   init(_ configuration: HostConfiguration, log: UInt64, incarnation: UInt64) {
     cluster = configuration.cluster
     node = configuration.node
@@ -126,20 +128,20 @@ struct Identity: Equatable {
 final class DataFolder {
   let path: String
   let superblock: Superblock
-  /// Of the folder itself, to make the names in it durable.
+  /// The folder's own descriptor, used to fsync its entries.
   private(set) var descriptor: Int32
   private var lock: Int32
 
   var identity: Identity { superblock.content.identity }
 
-  /// Opens the folder of `configuration`, or makes it when it is missing or empty.
+  /// Opens the folder of `configuration`, or initializes it if it is missing or empty.
   ///
-  /// Throws `foreignFolder` when it belongs to something else and `folderBusy` when another process
-  /// has it; nothing in it is changed then.
+  /// Throws `foreignFolder` if it belongs to something else and `folderBusy` if another process has
+  /// locked it; nothing in it is changed then.
   ///
-  /// - Parameter name: makes a number other than 0 that nobody else has.
+  /// - Parameter uniqueID: Returns a unique number other than 0.
   init(
-    _ configuration: HostConfiguration, name: () -> UInt64 = { .random(in: 1...UInt64.max) }
+    _ configuration: HostConfiguration, uniqueID: () -> UInt64 = { .random(in: 1...UInt64.max) }
   ) throws(ReplicationError) {
     path = configuration.directory
     try Files.makeFolder(path)
@@ -170,7 +172,7 @@ final class DataFolder {
         }
       } else {
         superblock = try Superblock.create(
-          Identity(configuration, log: name(), incarnation: name()),
+          Identity(configuration, log: uniqueID(), incarnation: uniqueID()),
           groups: configuration.groups.count, in: path)
       }
     } catch {
@@ -188,14 +190,15 @@ final class DataFolder {
       .reduce(0) { $0 + Files.size(of: "\(path)/\($1)") }
   }
 
-  /// Begins a life of the node, durably: the folder is older now than all copies that were made of it before.
-  func beginLife(_ number: UInt32) throws(ReplicationError) -> Life {
-    superblock.content.identity.life = number
+  /// Records a new boot durably, which raises the folder's generation above that of all its copies.
+  func recordBoot(_ number: UInt32) throws(ReplicationError) -> BootID {
+    superblock.content.identity.bootNumber = number
     try superblock.storeNow()
-    return Life(folder: identity.incarnation, age: superblock.durable.sequence, number: number)
+    return BootID(
+      incarnation: identity.incarnation, generation: superblock.durable.sequence, number: number)
   }
 
-  /// Lets another process have the folder.
+  /// Closes the folder and releases its lock.
   func close() {
     if lock < 0 { return }
     superblock.close()

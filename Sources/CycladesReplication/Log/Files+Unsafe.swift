@@ -1,8 +1,8 @@
 import CycladesTransport
 import Glibc
 
-/// The few file-system calls the replication layer makes outside the reactor: at start-up, and when
-/// a segment is opened. Everything on the commit path goes through the reactor instead.
+/// The blocking file system calls of the replication layer, used at start-up and when a segment is
+/// opened. Everything on the commit path goes through the reactor instead.
 package enum Files {
   /// One line for an `errno`, with the call and the path it failed on.
   static func failure(_ what: String, _ path: String, _ code: Int32 = errno) -> ReplicationError {
@@ -16,9 +16,9 @@ package enum Files {
     return descriptor
   }
 
-  /// Opens a file for writes that go past the page cache: of whole sectors, from aligned memory.
+  /// Opens a file for direct I/O, which writes whole sectors from aligned memory.
   ///
-  /// `nil` where the file system has none.
+  /// `nil` if the file system does not support it.
   static func openDirect(_ path: String) -> Int32? {
     let descriptor = unsafe Glibc.open(path, O_WRONLY | __O_DIRECT | O_CLOEXEC)
     return descriptor < 0 ? nil : descriptor
@@ -38,9 +38,8 @@ package enum Files {
     return unsafe stat(path, &status) == 0 ? Int(status.st_size) : 0
   }
 
-  /// The bytes that may still be written to the disk of a folder, and those of the whole disk; `nil` where the
-  /// system does not tell.
-  static func room(in folder: String) -> (free: Int, total: Int)? {
+  /// The free and total bytes of a folder's file system; `nil` if they are unavailable.
+  static func space(in folder: String) -> (free: Int, total: Int)? {
     var disk = statvfs()
     guard unsafe statvfs(folder, &disk) == 0 else { return nil }
     let block = Int(disk.f_frsize)
@@ -59,14 +58,16 @@ package enum Files {
     }
     if code == 0 { return try syncParent(of: path) }
     guard code == EEXIST else { throw failure("make folder", path, code) }
-    // An empty folder may be just as new. Its parent need not be ours to sync, as above a mount point.
+    // An empty folder may be just as new. Its parent need not be ours to sync, as above a mount
+    // point.
     if (try? names(in: path))?.isEmpty == true { try? syncParent(of: path) }
   }
 
-  /// Makes the name of a new folder durable: syncing the folder itself does not promise that.
+  /// Makes a new folder's name durable. An fsync of the folder itself does not guarantee that.
   package static func syncParent(of path: String) throws(ReplicationError) {
     let parent = path + "/.."
-    // A parent without read permission cannot be opened; syncing the folder is the closest there is.
+    // A parent without read permission cannot be opened; syncing the folder is the closest there
+    // is.
     try syncFolder(unsafe access(parent, R_OK) == 0 ? parent : path)
   }
 
@@ -86,21 +87,21 @@ package enum Files {
     return names.sorted()
   }
 
-  static func isThere(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
+  static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 
   static func remove(_ path: String) throws(ReplicationError) {
     if unsafe unlink(path) != 0 { throw failure("remove", path) }
   }
 
-  /// Removes a file that may be large, without waiting until the file system has freed what it held.
+  /// Removes a possibly large file without waiting for the file system to free its blocks.
   static func removeSoon(_ path: String) throws(ReplicationError) {
     let descriptor = try open(path, O_RDONLY)
     defer { release(descriptor) }
     try remove(path)
   }
 
-  /// Closes a file whose name may be gone. Then what it held is freed, which takes the file system 0.2 s for 366 MB:
-  /// of a large one on a thread of its own.
+  /// Closes a file that may be unlinked. That frees its blocks, which took 0.2 s for 366 MB, so a
+  /// large one is closed on another thread.
   static func release(_ descriptor: Int32) {
     var status = stat()
     let isLarge =
@@ -124,8 +125,8 @@ package enum Files {
     if fsync(descriptor) != 0 { throw failure("sync folder", path) }
   }
 
-  /// Takes the folder's lock file for the life of the descriptor; throws `folderBusy` when somebody
-  /// has it.
+  /// Locks the folder's lock file until the descriptor is closed; throws `folderBusy` if it is
+  /// held.
   static func lock(_ path: String) throws(ReplicationError) -> Int32 {
     let descriptor = try open(path, O_RDWR | O_CREAT)
     if flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
@@ -160,16 +161,16 @@ package enum Files {
 
   /// Restores bytes of a file; durable after a `sync`.
   ///
-  /// Writes whole pages, because the kernel cannot change part of an unreadable one, and only those that
-  /// differ, because a power cut during the repair must not cost the intact ones as well.
-  static func mend(
+  /// Writes whole pages, because the kernel cannot change part of an unreadable one, and only those
+  /// that differ, because a power cut during the repair must not cost the intact ones as well.
+  static func repair(
     _ descriptor: Int32, _ path: String, with bytes: [UInt8], at offset: Int
   ) throws(ReplicationError) {
     let end = offset + bytes.count
     for start in stride(from: offset - offset % pageBytes, to: end, by: pageBytes) {
       let stored = try read(descriptor, path, at: start, count: pageBytes)
       let (from, to) = (max(start, offset), min(start + pageBytes, end))
-      // A full disk may have cut the file off in the middle of what is put back.
+      // A full disk may have truncated the file within the restored range.
       var page = stored + [UInt8](repeating: 0, count: max(0, to - start - stored.count))
       page.replaceSubrange(from - start..<to - start, with: bytes[from - offset..<to - offset])
       let order = unsafe memcmp(page, stored, stored.count)
@@ -183,21 +184,20 @@ package enum Files {
     if ftruncate(descriptor, off_t(size)) != 0 { throw failure("truncate", path) }
   }
 
-  /// Asks the kernel to read a file, or a part of it, from the disk the next time; a wish, which cannot fail.
-  static func forgetPages(_ descriptor: Int32, in range: Range<Int> = 0..<0) {
+  /// Advises the kernel to evict a file, or a range of it, from the page cache.
+  static func evictPages(_ descriptor: Int32, in range: Range<Int> = 0..<0) {
     _ = posix_fadvise(descriptor, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
   }
 
-  /// Tells the kernel to read what is asked for and no more: by itself it may read megabytes ahead, and
-  /// what is to become durable meanwhile waits behind them. A wish, too.
-  static func readNothingAhead(_ descriptor: Int32) {
+  /// Advises the kernel not to read ahead: megabytes of readahead would delay concurrent fsyncs.
+  static func disableReadahead(_ descriptor: Int32) {
     _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM)
   }
 
-  /// Asks the kernel to have a part of a file in memory soon, without waiting for it; a wish, too.
-  static func fetchPages(_ descriptor: Int32, in range: Range<Int>) {
-    // It reads only the beginning of what is asked for at once: 4 MiB on one machine, and where the disk
-    // takes small requests as little as it reads ahead, 128 KiB by default.
+  /// Advises the kernel to prefetch a range of a file, without waiting for it.
+  static func prefetchPages(_ descriptor: Int32, in range: Range<Int>) {
+    // One call prefetches only the start of its range: 4 MiB on one machine, and on a disk with
+    // small requests only the readahead size, 128 KiB by default.
     let piece = 128 << 10
     for start in stride(from: range.lowerBound, to: range.upperBound, by: piece) {
       let count = min(piece, range.upperBound - start)
@@ -213,8 +213,7 @@ package enum Files {
   /// Fills `target` from `offset`; returns the bytes read, short at the end of the file or on an
   /// error, which is left in `failed`.
   ///
-  /// What the disk cannot give any more is damage like any other, which checksums tell: zeros take its
-  /// place.
+  /// An unreadable page is filled with zeros, which checksums detect like any other damage.
   static func readFully(
     _ descriptor: Int32, _ target: UnsafeMutableRawBufferPointer, at offset: Int,
     failed: inout Int32
@@ -237,7 +236,7 @@ package enum Files {
     return done
   }
 
-  /// What the kernel reads at the least, in bytes.
+  /// The unit in which the kernel reads, in bytes.
   private static let pageBytes = Int(getpagesize())
 
   /// Replaces a file's content durably: a reader after a power cut sees the old or the new content.
@@ -249,8 +248,8 @@ package enum Files {
     }
   }
 
-  /// Replaces a file with a copy of its first `offset` bytes followed by `tail`, like `replace`: for when
-  /// a change in place would rewrite a physical sector of the bytes that stay.
+  /// Replaces a file with a copy of its first `offset` bytes followed by `tail`, like `replace`:
+  /// for when a change in place would rewrite a physical sector of the bytes that stay.
   static func replaceTail(
     of path: String, in folder: String, from offset: Int, with tail: [UInt8]
   ) throws(ReplicationError) {

@@ -1,20 +1,19 @@
 import CycladesTransport
 import Glibc
 
-/// Writes durably at the head of the log: small writes past the page cache, large ones through it.
+/// Writes durably at the head of the log: small writes with direct I/O, large ones buffered.
 ///
-/// A small write through the cache costs the kernel a copy, a worker thread and the bookkeeping of dirty
-/// pages. Past the cache the disk is asked at once: a write and its sync took a quarter less time, and a
-/// quarter less of the processor. For that the slices have to be joined in memory that is aligned, so
-/// large ones go through the cache as they are.
+/// A small buffered write costs the kernel a copy, a worker thread and dirty-page accounting. With
+/// direct I/O a write and its fsync took a quarter less time and a quarter less CPU. Direct I/O
+/// needs the slices copied into aligned memory, so large writes go through the page cache uncopied.
 final class HeadWriter: FileCompletion {
   private let segment: LogSegment
   private let reactor: Reactor
-  /// The segment, opened a second time for direct writes; `nil` where these cannot be had.
+  /// A second descriptor of the segment, for direct I/O; `nil` where that is unsupported.
   private var direct: Int32?
-  /// The direct write under way.
+  /// The direct write in flight.
   private var underWay: (bytes: Bytes, offset: Int64, completion: any FileCompletion)?
-  /// From the head up to here the cache has nothing of the segment.
+  /// The page cache holds nothing of the segment from the head up to this offset.
   private var uncachedThrough = 0
 
   private static let joinedBytesMax = 64 << 10
@@ -23,15 +22,15 @@ final class HeadWriter: FileCompletion {
   init(_ segment: LogSegment, reactor: Reactor) {
     self.segment = segment
     self.reactor = reactor
-    // A simulated disk tears writes at any byte, which a direct one could not be.
+    // A simulated disk tears writes at any byte, which cannot happen to a direct write.
     direct = reactor.isSimulated ? nil : Files.openDirect(segment.path)
   }
 
   deinit { closeDirect() }
 
-  /// Writes the slices one behind the other, `byteCount` bytes in whole sectors; one write at a time.
+  /// Writes the slices consecutively, `byteCount` bytes in whole sectors; one write at a time.
   ///
-  /// Returns how many bytes had to be copied for it.
+  /// Returns the number of bytes that had to be copied.
   func write(
     _ slices: [Bytes], byteCount: Int, at offset: Int, completion: any FileCompletion, token: UInt64
   ) throws(TransportError) -> Int {
@@ -43,10 +42,10 @@ final class HeadWriter: FileCompletion {
     }
     let bytes = try Bytes(joining: slices, owedBy: reactor.pool)
     if offset + byteCount > uncachedThrough {
-      // Zeros, or what the file was before. Where a direct write meets them, the kernel has a thread remove them
-      // first, which takes half as long as the write.
+      // The cache may hold zeros or the file's old content. A direct write would have a kernel
+      // thread evict them first, which takes half as long as the write.
       uncachedThrough = offset + HeadWriter.uncachedBytes
-      Files.forgetPages(segment.descriptor, in: offset..<uncachedThrough)
+      Files.evictPages(segment.descriptor, in: offset..<uncachedThrough)
     }
     precondition(underWay == nil && bytes.byteCount == byteCount)
     underWay = (bytes, Int64(offset), completion)
@@ -58,8 +57,8 @@ final class HeadWriter: FileCompletion {
   func completed(_ token: UInt64, result: Int) {
     let (bytes, offset, completion) = underWay.take()!
     guard result == -Int(EINVAL) else { return completion.completed(token, result: result) }
-    // The disk has larger sectors than the log, or the file system says no only now. Nothing was written,
-    // so this goes the other way, and everything after it.
+    // The disk's sectors are larger than the log's, or the file system refuses direct I/O only now.
+    // Nothing was written, so this and all later writes are buffered.
     closeDirect()
     reactor.write(
       [bytes], to: segment.descriptor, at: offset, durable: true, completion: completion,

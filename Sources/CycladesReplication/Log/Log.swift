@@ -3,14 +3,14 @@ import CycladesPaxos
 import CycladesTransport
 import Glibc
 
-/// Where an entry's frame stands in the log.
+/// The position of an entry's frame in the log.
 struct LogLocation {
   var segment: UInt32
   var offset: UInt32
   var byteCount: UInt32
 }
 
-/// What the log reports to: the host.
+/// Receives the log's events; implemented by the host.
 protocol LogOwner: AnyObject {
   /// Everything appended for `group` up to `token` is durable.
   func logged(group: Int, token: UInt64)
@@ -18,32 +18,31 @@ protocol LogOwner: AnyObject {
   func decided(group: Int) -> Slot
   /// The log no longer holds any entry of `group` up to this slot.
   func compacted(group: Int, through: Slot)
-  /// The log holds nothing of `group` any more but its promise.
+  /// The log no longer holds anything of `group` except its promise.
   func dropped(group: Int)
-  /// The log cannot go on: nothing more will be reported durable.
+  /// The log has failed; nothing more will be reported durable.
   func logFailed(_ error: ReplicationError)
 }
 
-/// One write-ahead log for all groups of a reactor: group commit into preallocated segments.
+/// The write-ahead log that all groups of a reactor share: group commit into preallocated segments.
 ///
-/// Appends gather until the turn ends. `flush` then issues them as one durable write, and while that
-/// write is under way the next one gathers: an idle log writes at once, a busy one in ever larger
-/// batches, and there is never more than one write in flight. Frames are written as they are, by
-/// reference; each is preceded by a prefix that binds it to its place (`cyc_log_record.h`), and behind
-/// all of a write stands a parity that makes up for any sector of it that rots (`cyc_log_write.h`).
+/// Appends are collected until the event loop iteration ends. `flush` then issues them as one write
+/// with fsync semantics, and the next batch collects while it is in flight. So an idle log writes
+/// at once, a busy one writes ever larger batches, and at most one write is in flight. Frames are
+/// written by reference. Each follows a prefix that binds it to its position (`cyc_log_record.h`),
+/// and each write ends with parity that restores any one of its sectors (`cyc_log_write.h`).
 ///
-/// Promises are durable when the superblock holds them, too; see there for what it is good for.
+/// A promise counts as durable only when the `Superblock` holds it too.
 ///
-/// Overwriting is half the price of appending: no metadata has to reach the disk with the data. So a
-/// segment is written over one that is no longer needed, and where there is none yet, over zeros that are
-/// written ahead of the head.
+/// Overwriting costs half as much as appending, because no metadata has to be synced. So a segment
+/// reuses the file of an obsolete one, or else overwrites zeros that are written ahead of the head.
 final class Log: FileCompletion {
-  /// Figures of the log since the start.
+  /// Counters since the start.
   struct Counters {
     var writes: UInt64 = 0
     var records: UInt64 = 0
     var bytes: UInt64 = 0
-    /// Copied to be written past the page cache.
+    /// Bytes copied for direct I/O.
     var joinedBytes: UInt64 = 0
   }
 
@@ -56,8 +55,8 @@ final class Log: FileCompletion {
   }
 
   private static let zeroChunk = 1 << 20
-  /// Nobody waits for a write that takes longer than this, in nanoseconds.
-  private static let gatherMax: UInt64 = 2_000_000
+  /// Batching stops waiting for a write that takes longer than this, in nanoseconds.
+  private static let batchWaitMax: UInt64 = 2_000_000
 
   let folder: DataFolder
   private(set) var counters = Counters()
@@ -66,9 +65,9 @@ final class Log: FileCompletion {
   private(set) var index: [SlotIndex]
   /// By group: the highest ballot of any record appended so far.
   private(set) var promised: [Ballot]
-  /// By group: what was accepted up to this slot was dropped when the node left the group.
+  /// By group: the slot up to which accepted entries were dropped when the node left the group.
   private(set) var forgotten: [Slot]
-  /// By group: whether the last that is durable of it is that the node has left.
+  /// By group: whether the last durable record says that the node has left.
   private var isGone: [Bool]
 
   private unowned let owner: any LogOwner
@@ -81,9 +80,9 @@ final class Log: FileCompletion {
   private var head: Int
   private var preparedThrough: Int
   private var generation: UInt64
-  /// For the last segment.
+  /// Writes to the last segment.
   private var writer: HeadWriter?
-  private var gathered: [LogRecord] = []
+  private var pending: [LogRecord] = []
   private var inFlight: [LogRecord] = []
   private var inFlightBytes = 0
   private var writing = false
@@ -97,13 +96,13 @@ final class Log: FileCompletion {
   /// Promises repeated at the start of the last segment that are not durable yet.
   private var repeatedPending = 0
   private var dropping = false
-  /// A promise, or that a group was left, is among what was gathered.
-  private var gatheredPromise = false
-  /// How old the folders of peers have become.
-  private var ages: [NodeID: UInt64] = [:]
-  /// The superblock has to be written before the write under way counts as done.
+  /// The pending records include a promise or a drop.
+  private var hasPendingPromise = false
+  /// The highest folder generation heard from each peer.
+  private var peerGenerations: [NodeID: UInt64] = [:]
+  /// The write in flight counts as done only after the superblock is written.
   private var superblockPending = false
-  /// How the write under way ended, while the superblock is pending.
+  /// The result of the write in flight, held while the superblock is pending.
   private var writeEnded: Int?
   /// Everything before it is durable.
   private var durablePosition: LogPosition
@@ -111,7 +110,7 @@ final class Log: FileCompletion {
 
   private static let markInterval: UInt64 = 1_000_000_000
 
-  /// Goes on behind what `recovered` found.
+  /// Opens the log for appending after what recovery found.
   init(
     _ recovered: RecoveredLog, folder: DataFolder, reactor: Reactor, segmentBytes: Int,
     owner: any LogOwner
@@ -124,7 +123,7 @@ final class Log: FileCompletion {
     spares = try SpareSegments(
       in: folder.path, oldest: recovered.segments.first?.number ?? 1,
       fileBytesMax: 2 * max(segmentBytes, Log.zeroChunk))
-    for segment in segments { Files.readNothingAhead(segment.descriptor) }
+    for segment in segments { Files.disableReadahead(segment.descriptor) }
     index = recovered.groups.map(\.index)
     promised = recovered.groups.map(\.promised)
     forgotten = recovered.groups.map(\.forgotten)
@@ -146,70 +145,70 @@ final class Log: FileCompletion {
     if let last = segments.last {
       writer = HeadWriter(last, reactor: reactor)
       preparedThrough = max(head, last.preparedThrough)
-      // The crash may have come before those at the start of the last segment were durable.
+      // The crash may have come before the segment's leading promises were durable.
       repeatPromises()
     }
     try storeHoles()
   }
 
   deinit {
-    // Of a host that never began, or could not go on.
+    // Still open if the host never started, or failed.
     for segment in segments { Files.close(segment.descriptor) }
   }
 
   /// Bytes in all segments up to the head.
   var byteCount: Int { segments.dropLast().reduce(head) { $0 + $1.byteCount } }
 
-  /// Whether a write is under way that should end soon: what is proposed meanwhile gains nothing over
-  /// what is proposed when it has ended, and gathers into fewer entries and messages.
-  var isWriting: Bool { writing && reactor.now.nanoseconds &- writingSince < Log.gatherMax }
+  /// Whether a write is in flight and should end soon. Proposing now gains nothing over proposing
+  /// when it has ended, which gives fewer entries and messages.
+  var isWriting: Bool { writing && reactor.now.nanoseconds &- writingSince < Log.batchWaitMax }
 
   /// Appends a promise; it is reported under `token` when durable.
   func append(promise ballot: Ballot, group: Int, token: UInt64) {
     promised[group] = max(promised[group], ballot)
-    gatheredPromise = true
-    gathered.append(LogRecord(group: group, content: .promise(ballot), token: token))
+    hasPendingPromise = true
+    pending.append(LogRecord(group: group, content: .promise(ballot), token: token))
   }
 
-  /// Appends an entry by its frame; it is reported under `token` when durable. 0 is for one that is logged
-  /// again.
+  /// Appends an entry's frame; it is reported under `token` when durable. Token 0 marks an entry
+  /// that is logged again.
   func append(entry frame: Bytes, slot: Slot, ballot: Ballot, group: Int, token: UInt64) {
     promised[group] = max(promised[group], ballot)
-    gathered.append(LogRecord(group: group, content: .entry(frame, slot), token: token))
+    pending.append(LogRecord(group: group, content: .entry(frame, slot), token: token))
   }
 
-  /// Appends that this node has no part in a group any more; what it accepted, perhaps up to `slot`, does not
-  /// count.
-  func append(dropOf group: Int, behind slot: Slot) {
-    gatheredPromise = true
+  /// Appends a record that this node has dropped a group, which voids what it accepted up to
+  /// `slot`.
+  func append(dropOf group: Int, through slot: Slot) {
+    hasPendingPromise = true
     forgotten[group] = max(forgotten[group], slot)
-    gathered.append(LogRecord(group: group, content: .drop(slot)))
+    pending.append(LogRecord(group: group, content: .drop(slot)))
   }
 
-  /// Whether it is not durable yet that this node has left the group.
+  /// Whether a drop of the group is not durable yet.
   func isDropping(_ group: Int) -> Bool {
-    (gathered + inFlight).contains { record in
+    (pending + inFlight).contains { record in
       if record.group == group, case .drop = record.content { true } else { false }
     }
   }
 
   /// Whether entries were logged again that are not durable yet.
-  var isRepeating: Bool {
-    (gathered + inFlight).contains { $0.token == 0 && $0.frame != nil }
+  var isRelogging: Bool {
+    (pending + inFlight).contains { $0.token == 0 && $0.frame != nil }
   }
 
-  /// Starts writing what was gathered, unless a write is under way.
+  /// Starts a group commit of the pending records, unless a write is in flight.
   func flush() {
-    if writing || failed || isStopping || gathered.isEmpty { return }
+    if writing || failed || isStopping || pending.isEmpty { return }
     guard let segment = segments.last, head < segmentBytes, segment.number > unalignedThrough
     else { return openSegment() }
-    let (count, length) = LogEncoding.measure(gathered)
+    let (count, length) = LogEncoding.measure(pending)
     let byteCount = length + cyc_log_parity_size(length)
-    // Zeros on their way to the disk must not land on records: wait for them.
+    // Wait for zeros in flight, which must not land on records.
     if zeroing && head + byteCount > preparedThrough { return }
     generation += 1
-    inFlight.append(contentsOf: gathered[..<count])
-    gathered.removeFirst(count)
+    inFlight.append(contentsOf: pending[..<count])
+    pending.removeFirst(count)
     inFlightBytes = byteCount
     do {
       var place = cyc_log_prefix()
@@ -230,8 +229,8 @@ final class Log: FileCompletion {
     head += byteCount
     preparedThrough = max(preparedThrough, head)
     zeroAhead(segment)
-    if gatheredPromise {
-      gatheredPromise = false
+    if hasPendingPromise {
+      hasPendingPromise = false
       superblockPending = true
       storeSuperblock { [unowned self] in
         superblockPending = false
@@ -283,11 +282,11 @@ final class Log: FileCompletion {
     inFlight.removeAll(keepingCapacity: true)
     for record in records {
       note(record)
-      // Its owner may have found that it cannot go on.
+      // The owner may have stopped the log.
       if isClosed { return }
     }
     for (position, record) in records.enumerated() where record.token > 0 {
-      // Tokens are cumulative: of a run of records of one group, the last speaks for all.
+      // Tokens are cumulative, so only the last of a group's consecutive records is reported.
       let next = position + 1
       if next < records.count && records[next].group == record.group && records[next].token > 0 {
         continue
@@ -316,19 +315,19 @@ final class Log: FileCompletion {
   private var path: String { segments.last?.path ?? folder.path }
 
   private func fail(_ error: ReplicationError) {
-    // A failed sync is never retried: the kernel may have dropped the pages it could not write.
+    // A failed fsync is never retried: the kernel may have dropped the pages it could not write.
     if failed { return }
     failed = true
     owner.logFailed(error)
   }
 
-  /// Writes nothing more, and lets go of the folder when what is under way has ended.
+  /// Stops writing, and releases the folder once the operations in flight have ended.
   func stop() {
     isStopping = true
     closeWhenIdle()
   }
 
-  /// Writes nothing at all any more, not even the mark: the machine under it is gone.
+  /// Stops without even writing the superblock, as in a crash.
   func abandon() {
     failed = true
     stop()
@@ -337,7 +336,7 @@ final class Log: FileCompletion {
   private func closeWhenIdle() {
     if isClosed || writing || zeroing || dropping || folder.superblock.isBusy { return }
     isClosed = true
-    // Without the mark the next start only knows less of what was durable.
+    // If this fails, the next start merely knows less about what was durable.
     if !failed { try? storeMark() }
     writer = nil
     for segment in segments { Files.close(segment.descriptor) }
@@ -349,7 +348,7 @@ final class Log: FileCompletion {
 // MARK: - The superblock
 
 extension Log {
-  /// Lets the superblock name the place up to which all is durable, once a second when it has moved.
+  /// Records the durable position in the superblock, at most once a second.
   func tick(_ now: UInt64) {
     guard now - markedAt >= Log.markInterval, !folder.superblock.isBusy, !failed, !isStopping,
       folder.superblock.content.position != durablePosition || !folder.superblock.isEven
@@ -365,24 +364,28 @@ extension Log {
     storeSuperblock(done)
   }
 
-  /// Remembers a peer's last life.
-  func remember(_ life: KnownLife, of peer: NodeID) {
+  /// Stores a peer's boot record.
+  func remember(_ record: BootRecord, of peer: NodeID) {
     if isStopping || failed { return }
-    if folder.identity.lives[peer]?.last.folder != life.last.folder { ages[peer] = nil }
-    folder.superblock.content.identity.lives[peer] = life
+    if folder.identity.bootRecords[peer]?.last.incarnation != record.last.incarnation {
+      peerGenerations[peer] = nil
+    }
+    folder.superblock.content.identity.bootRecords[peer] = record
     storeSuperblock {}
   }
 
-  /// What is known of a peer's lives.
-  func life(of peer: NodeID) -> KnownLife? {
-    var life = folder.identity.lives[peer]
-    if let age = ages[peer], let last = life?.last.age { life?.last.age = max(last, age) }
-    return life
+  /// A peer's boot record, with the highest generation heard since.
+  func bootRecord(of peer: NodeID) -> BootRecord? {
+    var record = folder.identity.bootRecords[peer]
+    if let folderGeneration = peerGenerations[peer], let last = record?.last.generation {
+      record?.last.generation = max(last, folderGeneration)
+    }
+    return record
   }
 
-  /// Hears how old a peer's folder is by now.
-  func note(age: UInt64, of peer: NodeID) {
-    if age > ages[peer] ?? 0 { ages[peer] = age }
+  /// Records the folder generation from a peer's heartbeat.
+  func note(folderGeneration: UInt64, of peer: NodeID) {
+    if folderGeneration > peerGenerations[peer] ?? 0 { peerGenerations[peer] = folderGeneration }
   }
 
   /// Remembers that this folder is a copy, and calls back when that is durable.
@@ -392,7 +395,7 @@ extension Log {
     storeSuperblock(done)
   }
 
-  /// Remembers what tells the cluster from others of its name.
+  /// Stores the cluster's origin.
   func remember(origin: UInt64) {
     if isStopping || failed { return }
     folder.superblock.content.identity.origin = origin
@@ -406,7 +409,7 @@ extension Log {
     storeSuperblock(done)
   }
 
-  /// Writes what is known now, and calls back when it is durable.
+  /// Writes the superblock, and calls back when it is durable.
   private func storeSuperblock(_ done: @escaping () -> Void) {
     mark()
     folder.superblock.store(reactor) { [self] error in
@@ -417,7 +420,7 @@ extension Log {
   }
 
   private func storeMark() throws(ReplicationError) {
-    keepAges()
+    storePeerGenerations()
     if folder.superblock.content.position == durablePosition, folder.superblock.isEven,
       folder.identity == folder.superblock.durable.identity
     {
@@ -427,7 +430,8 @@ extension Log {
     try folder.superblock.storeNow()
   }
 
-  /// Records the holes that recovery found, before compaction can drop the damage that explains them.
+  /// Records the holes that recovery found, before compaction can drop the damage that explains
+  /// them.
   private func storeHoles() throws(ReplicationError) {
     let before = folder.superblock.content.groups
     for group in index.indices where index[group].firstHole != nil {
@@ -437,13 +441,16 @@ extension Log {
     if folder.superblock.content.groups != before { try folder.superblock.storeNow() }
   }
 
-  private func keepAges() {
-    for peer in ages.keys { folder.superblock.content.identity.lives[peer] = life(of: peer) }
+  private func storePeerGenerations() {
+    for peer in peerGenerations.keys {
+      folder.superblock.content.identity.bootRecords[peer] = bootRecord(of: peer)
+    }
   }
 
   private func mark() {
-    // By themselves they are no reason to write: it makes this folder older, and peers would go on like that for ever.
-    if folder.superblock.content.position != durablePosition { keepAges() }
+    // Peers' generations alone must not cause a write. It would raise this folder's generation, and
+    // the nodes would trigger each other forever.
+    if folder.superblock.content.position != durablePosition { storePeerGenerations() }
     folder.superblock.content.position = durablePosition
     for group in index.indices {
       let before = folder.superblock.content.groups[group].commit
@@ -457,7 +464,7 @@ extension Log {
 // MARK: - Segments
 
 extension Log {
-  /// Begins the next segment; writing goes on when its name is durable.
+  /// Starts the next segment. Writing resumes when its directory entry is durable.
   private func openSegment() {
     if zeroing { return }
     let number = (segments.last?.number ?? 0) + 1
@@ -465,7 +472,7 @@ extension Log {
     do {
       let segment = try LogSegment.create(
         number, in: folder.path, groupCount: index.count, &spares)
-      Files.readNothingAhead(segment.descriptor)
+      Files.disableReadahead(segment.descriptor)
       segments.append(segment)
       writer = HeadWriter(segment, reactor: reactor)
       preparedThrough = segment.preparedThrough
@@ -478,8 +485,8 @@ extension Log {
     reactor.sync(folder.descriptor, completion: self, token: Token.folderSynced)
   }
 
-  /// Puts every group's promise, and what it dropped, at the start of the segment, so that no older
-  /// segment is needed for them, however long the group is idle.
+  /// Repeats every group's promise and drop at the start of the segment, so that no older segment
+  /// is needed for them, however long the group is idle.
   private func repeatPromises() {
     var records: [LogRecord] = []
     for group in index.indices {
@@ -491,15 +498,15 @@ extension Log {
         records.append(LogRecord(group: group, content: drop))
       }
     }
-    gathered.insert(contentsOf: records, at: 0)
+    pending.insert(contentsOf: records, at: 0)
     repeatedPending = records.count
   }
 
   private func zeroAhead(_ segment: LogSegment) {
     if zeroing || failed || isStopping || preparedThrough >= segmentBytes { return }
     if preparedThrough - head >= Log.zeroChunk / 2 { return }
-    // The rest of the page that records are written to is zero already, and left alone: through the cache
-    // it would be written as a whole, and might bring back what a direct write has just replaced.
+    // The rest of the current page is zero already and is skipped. The page cache would write it
+    // back whole, which could undo a direct write.
     preparedThrough = LogEncoding.align(preparedThrough, Int(getpagesize()))
     zeroing = true
     reactor.write(
@@ -520,23 +527,23 @@ extension Log {
 // MARK: - Compaction
 
 extension Log {
-  /// A group that alone keeps the oldest segment from being dropped, given the slot up to which each
-  /// group's snapshot stands for its entries; `nil` when no group does.
+  /// A group that keeps the oldest segment from being dropped, given the slot that each group's
+  /// snapshot covers; `nil` if there is none.
   func pinning(_ covered: (Int) -> Slot) -> Int? {
     guard segments.count > 1 else { return nil }
     let oldest = segments[0]
     return index.indices.first { group in
       let slot = covered(group)
-      // The segment may hold what was logged again since.
+      // The segment's entries may have been logged again since.
       return oldest.lastSlots[group] > slot
         && index[group].last(inSegmentsThrough: oldest.number) > slot
     }
   }
 
-  /// Drops the oldest segment when a durable snapshot stands for every entry in it.
+  /// Drops the oldest segment if durable snapshots cover all of its entries.
   ///
-  /// One at a time: the next waits until the name of this one has gone for good, so that what a
-  /// crash leaves has no hole. Call again later for more.
+  /// The next one can be dropped only when this removal is durable, so that a crash leaves no gap.
+  /// Call again later for more.
   func dropOldest(_ covered: (Int) -> Slot) {
     if dropping || failed || isStopping || repeatedPending > 0 { return }
     guard segments.count > 1, pinning(covered) == nil else { return }
@@ -557,7 +564,7 @@ extension Log {
     }
   }
 
-  /// Gives back the room of segments that wait to be written over.
+  /// Deletes the spare segments, to free disk space.
   func dropSpares() {
     do {
       try spares.removeAll()
@@ -566,7 +573,7 @@ extension Log {
     }
   }
 
-  /// Forgets a group's entries up to a slot: a snapshot that came from a peer stands for them.
+  /// Forgets a group's entries up to `slot`, because a peer's snapshot covers them.
   func installed(group: Int, through slot: Slot) {
     isGone[group] = false
     index[group].drop(through: slot)

@@ -4,7 +4,7 @@ import CycladesTransport
 import Glibc
 
 extension LogEncoding {
-  /// Encodes a prefix behind what a buffer holds.
+  /// Appends an encoded prefix to a buffer.
   static func append(_ prefix: cyc_log_prefix, to buffer: inout Buffer) {
     unsafe buffer.appendUnsafe(atMost: Int(CYC_LOG_PREFIX_SIZE)) { target in
       unsafe withUnsafePointer(to: prefix) { unsafe cyc_log_prefix_encode(target, $0) }
@@ -12,7 +12,7 @@ extension LogEncoding {
     }
   }
 
-  /// The prefix that ends the write of another one.
+  /// The end marker of the write that `prefix` belongs to.
   static func end(of prefix: cyc_log_prefix, at offset: UInt32) -> cyc_log_prefix {
     var end = prefix
     end.size = UInt32(CYC_LOG_PREFIX_SIZE)

@@ -2,21 +2,21 @@ import CCycladesWire
 import CycladesPaxos
 import CycladesTransport
 
-/// What the log takes for one group, and where it stands once it is on its way.
+/// A record of one group, and its position once it is being written.
 struct LogRecord {
   enum Content {
     case promise(Ballot)
     case entry(Bytes, Slot)
     case drop(Slot)
-    /// At the start of a segment, so that no older one is needed for it.
+    /// Repeated at the start of a segment, so that no older segment is needed for it.
     case repeatedPromise(Ballot)
-    /// What was forgotten, and whether the node has no part in the group still.
+    /// The forgotten slot, and whether the node is still out of the group.
     case repeatedDrop(Slot, isGone: Bool)
   }
 
   var group: Int
   var content: Content
-  /// 0 when nobody waits for it.
+  /// 0 if the record is not reported when durable.
   var token: UInt64 = 0
   var location = LogLocation(segment: 0, offset: 0, byteCount: 0)
 
@@ -24,7 +24,7 @@ struct LogRecord {
     if case .entry(let frame, _) = content { frame } else { nil }
   }
 
-  /// Says in a prefix what the record is; of an entry its frame says the rest.
+  /// Fills in the prefix fields for this record. An entry's frame carries the rest.
   fileprivate func describe(in prefix: inout cyc_log_prefix) {
     prefix.node = 0
     prefix.round = 0
@@ -44,8 +44,8 @@ struct LogRecord {
   }
 }
 
-/// The bytes of one durable write: records, each behind a prefix, the end, padding, and a parity over all
-/// of it (`cyc_log_write.h`).
+/// Encodes one durable write: the records, each after a prefix, then an end marker, padding, and
+/// parity over all of it (`cyc_log_write.h`).
 enum LogEncoding {
   /// The physical sector of a disk. Writes start and end at multiples of it.
   static let blockBytes = Int(CYC_LOG_BLOCK_SIZE)
@@ -71,13 +71,14 @@ enum LogEncoding {
     (value + alignment - 1) & ~(alignment - 1)
   }
 
-  /// The slices of a write of these records, which learn where they stand: prefixes, padding and parity
-  /// from two small buffers, frames as they are.
+  /// Encodes a write and sets each record's location. Prefixes, padding and parity come from two
+  /// small buffers; frames are referenced, not copied.
   ///
-  /// Here and on the way to the disk memory is owed: a node that could not write its log would have to stop,
-  /// and what one write takes is little.
+  /// The log may exceed the memory budget, here and while writing: a node that cannot write its log
+  /// has to stop, and one write needs little.
   ///
-  /// - Parameter place: log, segment, start, length and generation of the write, which all prefixes share.
+  /// - Parameter place: The fields that all prefixes share: log, segment, start, length and
+  ///   generation of the write.
   static func encode(
     _ records: inout [LogRecord], _ place: cyc_log_prefix, pool: BufferPool
   ) throws(TransportError) -> [Bytes] {

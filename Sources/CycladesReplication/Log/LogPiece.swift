@@ -1,9 +1,9 @@
 import CycladesPaxos
 
-/// Entries of one group, in a piece of a segment.
+/// A byte range of a segment that holds entries of one group.
 struct LogPiece {
   var descriptor: Int32
-  /// In the segment.
+  /// The start of the range in the segment.
   var offset: Int
   /// Where each frame lies in the piece, by slot.
   var frames: [Range<Int>]
@@ -12,13 +12,13 @@ struct LogPiece {
 }
 
 extension Log {
-  /// Sent to a peer at a time; more only for one large entry.
+  /// The most bytes sent to a peer at a time, unless a single entry is larger.
   private static let sentBytesMax = 256 << 10
-  /// Read for that at most: a log of small writes is mostly padding and parity.
+  /// The most bytes read for that: a log of small writes is mostly padding and parity.
   private static let readBytesMax = 1 << 20
 
-  /// The durable entries of a group from a slot on that lie in one piece of a segment: as many as
-  /// follow each other there, and at least the first, when it is there.
+  /// The longest run of a group's durable entries, starting at `from`, that one read can fetch;
+  /// `nil` if the log lacks the first.
   func piece(group: Int, from: Slot, through: Slot) -> LogPiece? {
     guard from <= through, let first = index[group][from] else { return nil }
     guard let segment = segments.first(where: { $0.number == UInt64(first.segment) }) else {

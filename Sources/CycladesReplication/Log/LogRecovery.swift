@@ -2,78 +2,78 @@ import CCycladesWire
 import CycladesPaxos
 import Glibc
 
-/// What one group's records say.
+/// The state of one group according to its log records.
 struct RecoveredGroup {
   /// The highest ballot of any promise or entry.
   var promised = Ballot.zero
   /// The largest commit that any entry carries.
   var commit: Slot = 0
-  /// The newest record of each slot behind the group's snapshot; a hole where it is damaged.
+  /// The newest record of each slot after the group's snapshot; a hole where it is damaged.
   var index: SlotIndex
-  /// The node left the group and did not come back: its snapshot, too, is of the past.
+  /// The node left the group and has not rejoined, so its snapshot is obsolete too.
   var isDropped = false
-  /// What was accepted up to this slot was dropped at some time.
+  /// Entries accepted up to this slot were dropped at some time.
   var forgotten: Slot = 0
-  /// Neither the log nor a snapshot has slots that were there.
+  /// Some slots that existed are in neither the log nor a snapshot.
   var isStateLost = false
-  /// Slots behind the last record that damaged records may have been of.
+  /// The highest slot that a damaged record may have held.
   var reach: Slot = 0
-  /// How many slots the damaged records may have been of.
+  /// How many slots the damaged records may have held.
   var lostCount: Slot = 0
-  /// Up to here slots were missing where their records were due, and no damage says why.
+  /// Slots up to this one had no record where one was expected, and no damage explains that.
   var missingThrough: Slot = 0
 }
 
-/// What a log holds after a restart, and where it goes on.
+/// The content of a log after a restart, and the position at which it continues.
 struct RecoveredLog {
   var segments: [LogSegment] = []
   /// Where the next write starts in the last segment.
   var head = 0
   /// The number of the last good write.
   var generation: UInt64 = 0
-  /// The last segment in which writes share physical sectors, as earlier versions wrote them; 0 for none.
-  /// Parity does not cover the loss of such a sector, and appending would rewrite one. So the log
-  /// continues in a new segment, and snapshots replace these.
+  /// The last segment whose writes share physical sectors, as the first release wrote them; 0 for
+  /// none. Parity does not cover the loss of such a sector, and appending would rewrite one. So the
+  /// log continues in a new segment, and snapshots replace these.
   var unalignedThrough: UInt64 = 0
   var records: UInt64 = 0
   var groups: [RecoveredGroup]
   var counts = RecoveryCounts()
 }
 
-/// Reads a log back, write by write, and decides where it ends and what in it is unknown.
+/// Reads a log back write by write, and decides where it ends and which slots are unknown.
 ///
-/// The cases are those of `RecoveryCase`. What makes their treatment right:
+/// `RecoveryCase` lists the cases. Their handling is correct for these reasons:
 ///
-/// - Write g + 1 starts only after write g is durable, and the superblock names a place before which
-///   all is. So a write beyond repair was never acknowledged if neither a later write nor that place
-///   is behind it, and is cut off; any other has rotted, and what it said is *unknown*.
-/// - Of a decided slot any record behind the word that it is decided has the same value. So damage
-///   makes unknown only what may have been undecided where it stands: the slots behind the largest
-///   commit read so far, until a later record of the same slot comes. What the damaged bytes may have
-///   had room for behind the last slot is unknown, too, unless the superblock knows the last slot.
-/// - What is undecided is logged again, by a new leader or so that older segments can go. So the first
-///   record behind a snapshot may be of a later slot than the next, if those before it follow.
-/// - A hole cannot be logged again, so it outlives the damaged segment in the superblock: slots that are
-///   missing from `GroupMark.firstHole` on are still unknown, and no sign of a lost snapshot.
-/// - Promises are in the superblock before anybody hears of them: no damage here costs one.
-/// - Running it again finds the same: repairs write back what stood there, and cutting the tail is
-///   the last thing done.
+/// - Write g + 1 starts only after write g is durable, and the superblock names a position before
+///   which everything is durable. So an unrepairable write with neither a later write nor that
+///   position after it was never acknowledged, and is truncated. Any other one is corrupt, and its
+///   content is *unknown*.
+/// - Once a slot is known to be decided, every later record of it has the same value. So damage
+///   affects only slots that may have been undecided at that point: those above the highest commit
+///   read so far, until a later record of the slot appears. Slots beyond the last one that could
+///   have fit into the damaged bytes are unknown too, unless the superblock knows the last slot.
+/// - Undecided entries are logged again, by a new leader or so that old segments can go. So the
+///   first record after a snapshot may skip slots, if their records follow later.
+/// - A hole cannot be logged again, so it outlives the damaged segment in the superblock: slots
+///   missing from `GroupMark.firstHole` on are still unknown, and do not indicate a lost snapshot.
+/// - A promise is in the superblock before it is sent, so no damage here loses one.
+/// - Recovery is idempotent: repairs restore the original bytes, and the tail is truncated last.
 struct LogRecovery {
   let folder: DataFolder
   let cluster: UInt64
   private var result: RecoveredLog
   /// The number of the last write, whole or not; `nil` before the first.
   private var generation: UInt64?
-  /// Bytes behind the last write in which nothing was found.
+  /// Bytes after the last write in which no record was found.
   private var skipped = 0
   private var hasRepaired = false
   private let mark: LogPosition
   /// The slot of each group's snapshot, 0 for none.
   private let snapshots: [Slot]
 
-  /// The least that a record of an entry takes, in bytes.
+  /// The size of the smallest entry record, in bytes.
   private static let entryBytesMin = Int(CYC_LOG_PREFIX_SIZE) + WireHeader.byteCount
-  /// More slots than can be undecided at a time, whoever led meanwhile.
+  /// More slots than can be undecided at a time, across any leader changes.
   private static let undecidedMax = Slot(4 * GroupConfiguration.window)
 
   /// Reads the log in `folder`, given the slot of each group's snapshot, 0 for none.
@@ -111,9 +111,9 @@ struct LogRecovery {
     }
     var files: [MappedFile] = []
     for segment in result.segments {
-      // A process that was killed, or whose disk failed, may have left in memory what is not on the disk.
+      // After a kill or a disk failure, the page cache may hold data that is not on the disk.
       try Files.sync(segment.descriptor, segment.path)
-      Files.forgetPages(segment.descriptor)
+      Files.evictPages(segment.descriptor)
       files.append(try MappedFile(segment, folder.identity.log, cluster, readsAhead: true))
     }
     let used = files.lastIndex { $0.number == mark.segment || $0.hasWrite(from: 0) } ?? 0
@@ -148,7 +148,7 @@ struct LogRecovery {
     if mark.segment == file.number, offset < Int(mark.offset),
       files[(position + 1)...].allSatisfy({ !$0.hasWrite(from: 0) })
     {
-      // Writes that were durable have gone without a trace.
+      // Durable writes have vanished without a trace.
       lose(bytes: skipped + Int(mark.offset) - offset, from: file.number, offset)
       skipped = 0
       return Int(mark.offset)
@@ -157,7 +157,7 @@ struct LogRecovery {
     return offset
   }
 
-  /// Whether nothing says that a write was durable: no later one, and not the superblock.
+  /// Whether neither a later write nor the superblock shows that a write was durable.
   private func isLast(_ write: LogWrite, _ files: [MappedFile], _ position: Int) -> Bool {
     let end = write.start + write.byteCount
     let file = files[position]
@@ -168,7 +168,7 @@ struct LogRecovery {
       && files[(position + 1)...].allSatisfy { !$0.hasWrite(from: 0) }
   }
 
-  /// Enters the records of a write; false when it is where the log ends.
+  /// Indexes the records of a write; false if the log ends there.
   private mutating func take(
     _ write: LogWrite, _ files: [MappedFile], _ position: Int
   ) throws(ReplicationError) -> Bool {
@@ -189,7 +189,7 @@ struct LogRecovery {
         try salvage(write, file, position)
         return true
       }
-      try Files.mend(result.segments[position].descriptor, file.path, with: copy, at: write.start)
+      try Files.repair(result.segments[position].descriptor, file.path, with: copy, at: write.start)
       hasRepaired = true
       image = copy
     }
@@ -210,7 +210,7 @@ struct LogRecovery {
     return true
   }
 
-  /// Takes note of the next write's number; of those that are missing before it everything is lost.
+  /// Records the next write's number. Any writes missing before it are lost entirely.
   private mutating func noteGeneration(_ number: UInt64, _ segment: UInt32, _ offset: Int) {
     let isNext = generation.map { number == $0 + 1 } ?? (skipped == 0)
     if !isNext { lose(bytes: skipped, from: segment, offset) }
@@ -218,7 +218,7 @@ struct LogRecovery {
     generation = number
   }
 
-  /// Takes what is intact of a write that is beyond repair.
+  /// Indexes the intact records of a write that is beyond repair.
   private mutating func salvage(
     _ write: LogWrite, _ file: MappedFile, _ position: Int
   ) throws(ReplicationError) {
@@ -255,7 +255,7 @@ struct LogRecovery {
 
   // MARK: Records
 
-  /// Enters a record that is no entry.
+  /// Applies a promise or drop record.
   private mutating func take(_ record: cyc_log_prefix, _ path: String) throws(ReplicationError) {
     let group = try group(record, path)
     result.records += 1
@@ -267,7 +267,7 @@ struct LogRecovery {
       result.groups[group].forgotten = max(result.groups[group].forgotten, record.round)
     default:
       result.groups[group].forgotten = max(result.groups[group].forgotten, record.round)
-      // Otherwise a snapshot stands for all that was, and came after the node was a member again.
+      // Otherwise the snapshot dates from after the node rejoined, and covers everything.
       if record.round >= result.groups[group].index.base {
         result.groups[group] = RecoveredGroup(
           promised: result.groups[group].promised, index: SlotIndex(), isDropped: true,
@@ -276,7 +276,7 @@ struct LogRecovery {
     }
   }
 
-  /// Enters the record of an entry.
+  /// Indexes the record of an entry.
   private mutating func take(
     _ header: WireHeader, _ record: cyc_log_prefix, _ position: Int
   ) throws(ReplicationError) {
@@ -296,7 +296,7 @@ struct LogRecovery {
     result.records += 1
   }
 
-  /// Takes note of an entry of which no more than the header is intact.
+  /// Records an entry of which only the header is intact.
   private mutating func lose(
     _ header: WireHeader, _ record: cyc_log_prefix, _ path: String
   ) throws(ReplicationError) {
@@ -310,7 +310,7 @@ struct LogRecovery {
 
   private mutating func note(_ header: WireHeader, _ group: Int) {
     if result.groups[group].isDropped {
-      // A member again. Before it was, all that it had was removed: the snapshot is one that it got since.
+      // The node rejoined. All earlier data was removed first, so the snapshot is a newer one.
       result.groups[group].isDropped = false
       result.groups[group].index = SlotIndex(base: snapshots[group])
       result.groups[group].commit = snapshots[group]
@@ -319,7 +319,7 @@ struct LogRecovery {
     if header.slot > last + 1 {
       let missing = header.slot - 1 - last
       if missing > gapMax(group) {
-        // Nothing that was read has the slots before it, or ever will: a snapshot had.
+        // No record can supply the earlier slots: they were in a snapshot that is gone.
         result.groups[group].isStateLost = true
         result.groups[group].index = SlotIndex(base: header.slot - 1)
       } else {
@@ -356,9 +356,9 @@ struct LogRecovery {
 
   // MARK: Damage
 
-  /// Bytes of the log, up to a place, of which nothing can be read: records of any group.
+  /// Handles unreadable bytes before a position, which may have held records of any group.
   private mutating func lose(bytes: Int, from segment: UInt32, _ offset: Int) {
-    // In fewer there was no entry, and all else that a record can say the superblock says as well.
+    // Fewer bytes cannot have held an entry, and the superblock duplicates all other records.
     guard bytes >= LogRecovery.entryBytesMin else { return }
     result.counts[.bytesLost] += UInt64(bytes)
     for group in result.groups.indices {
@@ -366,10 +366,10 @@ struct LogRecovery {
     }
   }
 
-  /// Up to so many records of a group are lost: what may have been undecided is unknown.
+  /// Handles the loss of up to `slots` records of a group: possibly undecided slots become unknown.
   private mutating func lose(_ group: Int, slots: Slot, from segment: UInt32, _ offset: Int) {
     let index = result.groups[group].index
-    // What was missing has come: this damage is another matter.
+    // The missing slots have appeared since, so this damage is unrelated.
     if !hasUnexplainedHole(group) { result.groups[group].missingThrough = 0 }
     result.groups[group].index.lose(from: result.groups[group].commit + 1)
     let isMarked =
@@ -384,7 +384,7 @@ struct LogRecovery {
       var found = result.groups[group]
       found.promised = max(found.promised, mark.promised)
       found.forgotten = max(found.forgotten, mark.forgotten)
-      // Versions once repeated only what was forgotten, and not that the node had left.
+      // Builds before the first release repeated only the forgotten slot, not the drop itself.
       let hasNothing = found.index.isEmpty && found.index.base == 0 && found.reach == 0
       if found.forgotten > 0, hasNothing, mark.last == 0 { found.isDropped = true }
       // The last slots may be holes whose damaged segment has been dropped.
@@ -422,14 +422,15 @@ struct LogRecovery {
     for segment in result.segments { try Files.sync(segment.descriptor, segment.path) }
   }
 
-  /// Puts zeros over a write that never finished, so that none of it can ever follow a new record.
+  /// Zeroes a torn write, so that no part of it can ever follow a new record.
   ///
-  /// What the file held when it was another segment is left: it can follow none.
+  /// Data from the file's earlier use as another segment stays, because it cannot pass as a record.
   private mutating func wipeTail(_ file: MappedFile) throws(ReplicationError) {
     guard result.counts[.tornWrite] > 0 || file.find(from: result.head) != nil else { return }
     let segment = result.segments[result.segments.count - 1]
     guard result.head.isMultiple(of: LogEncoding.blockBytes) else {
-      // The torn write shares a physical sector with acknowledged ones, which must not be rewritten.
+      // The torn write shares a physical sector with acknowledged ones, which must not be
+      // rewritten.
       try Files.replaceTail(of: segment.path, in: folder.path, from: result.head, with: [])
       let descriptor = try Files.open(segment.path, O_RDWR)
       Files.close(segment.descriptor)
@@ -440,7 +441,7 @@ struct LogRecovery {
     let zeros = [UInt8](repeating: 0, count: 1 << 20)
     for offset in stride(from: result.head, to: file.byteCount, by: zeros.count) {
       let count = min(zeros.count, file.byteCount - offset)
-      try Files.mend(
+      try Files.repair(
         segment.descriptor, segment.path,
         with: count == zeros.count ? zeros : Array(zeros[..<count]),
         at: offset)

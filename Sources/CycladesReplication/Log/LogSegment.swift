@@ -9,8 +9,8 @@ struct LogSegment {
   var descriptor: Int32
   /// Bytes used, once the segment is full.
   var byteCount = 0
-  /// The file has been written up to here, with zeros or as another segment: to write there once more
-  /// changes no metadata.
+  /// The file is allocated up to here, with zeros or an old segment, so overwriting it changes no
+  /// metadata.
   var preparedThrough = 0
   /// By group: the last slot of any record in the segment, 0 for none.
   private(set) var lastSlots: [Slot]
@@ -26,21 +26,21 @@ struct LogSegment {
   static func name(_ number: UInt64) -> String { name(head, number) }
   static func spareName(_ number: UInt64) -> String { name(spareHead, number) }
 
-  /// The number in a file's name; `nil` when it is no segment's.
-  static func number(_ name: String) -> UInt64? { number(name, behind: head) }
-  static func spareNumber(_ name: String) -> UInt64? { number(name, behind: spareHead) }
+  /// The segment number in a file name; `nil` if the file is not a segment.
+  static func number(_ name: String) -> UInt64? { number(name, after: head) }
+  static func spareNumber(_ name: String) -> UInt64? { number(name, after: spareHead) }
 
   private static func name(_ head: String, _ number: UInt64) -> String {
     let digits = String(number)
     return head + String(repeating: "0", count: max(0, 10 - digits.count)) + digits + tail
   }
 
-  private static func number(_ name: String, behind head: String) -> UInt64? {
+  private static func number(_ name: String, after head: String) -> UInt64? {
     guard name.hasPrefix(head), name.hasSuffix(tail) else { return nil }
     return UInt64(name.dropFirst(head.count).dropLast(tail.count))
   }
 
-  /// Makes a segment of a spare, or of a new file when there is none.
+  /// Creates a segment from a spare, or as a new file if there is none.
   static func create(
     _ number: UInt64, in folder: String, groupCount: Int, _ spares: inout SpareSegments
   ) throws(ReplicationError) -> LogSegment {

@@ -3,39 +3,39 @@ import CycladesPaxos
 import CycladesTransport
 import Glibc
 
-/// Where one write of the log stands.
+/// The position of one write in a segment.
 struct LogWrite {
   var start: Int
-  /// Without its parity.
+  /// The length without parity.
   var length: Int
 
-  /// With its parity.
+  /// The length with parity.
   var byteCount: Int { length + cyc_log_parity_size(length) }
 
-  /// Whether it has its physical sectors to itself. Earlier versions aligned writes to 512 bytes.
+  /// Whether it has its physical sectors to itself. The first release aligned writes to 512 bytes.
   var isAligned: Bool {
     start.isMultiple(of: LogEncoding.blockBytes) && length.isMultiple(of: LogEncoding.blockBytes)
   }
 }
 
-/// A segment mapped for reading, and what can be found in it.
+/// A memory-mapped segment, with the operations that find, verify and repair its writes.
 @safe final class MappedFile {
-  /// What `check` says of a write.
+  /// The result of `check`.
   enum Finding { case whole, damaged }
-  /// What `repair` could give back.
+  /// The part that `repair` restored.
   enum Repair { case parity, records, none }
 
   let path: String
   let number: UInt32
   let byteCount: Int
   private let start: UnsafeRawPointer
-  /// Up to here every page can be touched.
+  /// Every page up to this offset is safe to access.
   private var readable = 0
   private let log: UInt64
   private let cluster: UInt64
 
-  /// Maps a segment. Unless the kernel `readsAhead`, a page comes from the disk when it is touched or
-  /// was fetched: ahead may be megabytes, which those wait for who write at the same time.
+  /// Maps a segment. Without `readsAhead`, a page is read only when it is accessed or prefetched,
+  /// because megabytes of readahead would delay concurrent log writes.
   init(
     _ segment: LogSegment, _ log: UInt64, _ cluster: UInt64, readsAhead: Bool
   ) throws(ReplicationError) {
@@ -62,11 +62,11 @@ struct LogWrite {
 
   /// How many bytes `write(from:)` looks at, unless they are damaged.
   static let stretch = 512 << 10
-  /// Since Linux 5.14; before it, a page that cannot be read ends the process.
+  /// `MADV_POPULATE_READ`, since Linux 5.14. On older kernels an unreadable page kills the process.
   private static let populateForReading: Int32 = 22
 
-  /// Has the pages up to `end` read before anybody touches them: to touch one that the disk cannot give
-  /// ends the process. Zeros take its place, damage like any other.
+  /// Faults in the pages up to `end`, because accessing an unreadable page would kill the process.
+  /// Such a page is replaced by zeros and handled like any other damage.
   private func makeReadable(through end: Int) {
     let pageBytes = Int(getpagesize())
     let end = min(end, byteCount)
@@ -91,7 +91,7 @@ struct LogWrite {
   /// The first intact prefix from an offset on.
   func find(from offset: Int) -> cyc_log_prefix? {
     for offset in stride(from: offset, to: byteCount, by: Self.stretch) {
-      // One that begins in this stretch may end in the next.
+      // A prefix that begins in this stretch may end in the next.
       let count = min(Self.stretch + Int(CYC_LOG_PREFIX_SIZE), byteCount - offset)
       makeReadable(through: offset + count)
       var place = place(offset)
@@ -101,7 +101,7 @@ struct LogWrite {
     return nil
   }
 
-  /// The next write from the end of another on; `nil` when there is no trace of one.
+  /// The next write at or after `offset`, the end of another; `nil` if there is no trace of one.
   func write(from offset: Int) -> LogWrite? {
     guard offset < byteCount else { return nil }
     makeReadable(through: offset + Self.stretch)
@@ -113,7 +113,7 @@ struct LogWrite {
     return LogWrite(start: Int(prefix.start), length: Int(prefix.length))
   }
 
-  /// Whether there is a trace of a write from the end of another on, if only its parity.
+  /// Whether there is a trace of a write at or after `offset`, even if only its parity.
   func hasWrite(from offset: Int) -> Bool {
     find(from: offset) != nil || write(from: offset) != nil
   }
@@ -127,7 +127,7 @@ struct LogWrite {
     return state == CYC_LOG_WHOLE.rawValue ? .whole : .damaged
   }
 
-  /// A write's bytes, zeros where the file ends too soon.
+  /// A copy of a write's bytes, padded with zeros if the file is truncated.
   func copy(_ write: LogWrite) -> [UInt8] {
     let there = min(write.byteCount, byteCount - write.start)
     makeReadable(through: write.start + there)
@@ -135,7 +135,7 @@ struct LogWrite {
       + [UInt8](repeating: 0, count: write.byteCount - there)
   }
 
-  /// Gives back what the parity of a copy can.
+  /// Repairs a copy of a write from its parity, as far as possible.
   func repair(_ copy: inout [UInt8], _ write: LogWrite) -> Repair {
     var place = place(write.start)
     let state = unsafe copy.withUnsafeMutableBytes {
@@ -182,7 +182,7 @@ struct LogWrite {
     return (offset + found, prefix)
   }
 
-  /// The header of the frame behind a prefix; `nil` when it is damaged.
+  /// The header of the frame after a prefix; `nil` if it is damaged.
   func header(_ write: LogWrite, at offset: Int, _ image: [UInt8]?) -> WireHeader? {
     unsafe withBytes(write, image) { bytes in
       let from = offset + Int(CYC_LOG_PREFIX_SIZE)
@@ -193,7 +193,7 @@ struct LogWrite {
     }
   }
 
-  /// Whether the frame behind a prefix is intact.
+  /// Whether the frame after a prefix is intact.
   func isIntact(_ write: LogWrite, at offset: Int) -> Bool {
     guard let record = record(write, at: offset, nil) else { return false }
     let size = Int(record.size) - Int(CYC_LOG_PREFIX_SIZE)

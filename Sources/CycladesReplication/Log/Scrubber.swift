@@ -2,42 +2,42 @@ import CycladesPaxos
 import CycladesTransport
 import Logging
 
-/// Reads the closed segments of the log again and again, slowly, and mends what has rotted.
+/// Slowly re-reads the closed segments of the log and repairs bit rot.
 ///
-/// Damage that is found while the parity, or a snapshot of this very replica, can still make up for it
-/// never has to be fetched from anybody. What the parity cannot give back is reported to the host, which
-/// writes snapshots until the segment can go.
+/// Damage that is found while parity or a local snapshot can still replace it never has to be
+/// fetched from a peer. Damage beyond the parity is reported to the host, which writes snapshots
+/// until the segment can be dropped.
 ///
-/// It has a budget of its own, 256 KiB every quarter of a second and one round in six hours. The kernel is
-/// asked to forget the pages first, so that the disk is read and not the cache, and to fetch what a step
-/// looks at during the steps before, since all that the node does waits for a step: a write of many
-/// megabytes is looked at when the last of them was asked for.
+/// It reads 256 KiB every quarter of a second, and makes one pass in six hours. It evicts a segment
+/// from the page cache first, so that the disk is read. A step blocks the event loop, so it
+/// examines only pages that earlier steps have prefetched; a write of many megabytes is examined
+/// once all of it has been requested.
 struct Scrubber {
   private var file: MappedFile?
   private var offset = 0
-  /// Up to here the file is in memory, or soon.
+  /// The file has been prefetched up to this offset.
   private var fetched = 0
-  /// The segment that is read, or will be.
+  /// The current or next segment.
   private var number: UInt64 = 0
   private var nextStepAt: UInt64 = 0
   private var roundBeganAt: UInt64?
-  /// Whole rounds since the start.
+  /// Complete passes since the start.
   private(set) var rounds: UInt64 = 0
 
   private static let stepInterval: UInt64 = 250_000_000
   private static let stepBytes = 256 << 10
-  /// What a step asks for at most: more than it looks at, so that it gets ahead.
+  /// The most that a step prefetches: more than it examines, so that prefetching gets ahead.
   private static let fetchedBytes = 2 * stepBytes
   private static let roundInterval: UInt64 = 6 * 3_600_000_000_000
 
-  /// What one step found.
+  /// The result of one step.
   struct Findings {
     var counts = RecoveryCounts()
     /// Segments with damage beyond repair.
     var damaged: [UInt64] = []
   }
 
-  /// Reads on when it is time to; `nil` when it is not.
+  /// Runs a step if one is due; `nil` otherwise.
   mutating func tick(_ now: UInt64, _ log: Log, cluster: UInt64) throws(ReplicationError)
     -> Findings?
   {
@@ -53,7 +53,7 @@ struct Scrubber {
   /// Reads one stretch, or the rest of a segment.
   mutating func step(_ log: Log, cluster: UInt64) throws(ReplicationError) -> Findings {
     var findings = Findings()
-    // The segment that is written to is read when it is closed; one that was dropped is left.
+    // Skip the segment that is being written, and any that were dropped.
     guard let segment = log.segments.dropLast().first(where: { $0.number >= max(number, 1) }) else {
       number = 0
       file = nil
@@ -64,7 +64,7 @@ struct Scrubber {
       number = segment.number
       offset = 0
       fetched = 0
-      Files.forgetPages(segment.descriptor)
+      Files.evictPages(segment.descriptor)
       file = try MappedFile(segment, log.folder.identity.log, cluster, readsAhead: false)
     }
     guard let file else { return findings }
@@ -86,7 +86,7 @@ struct Scrubber {
     }
     wanted = min(wanted, fetched + Scrubber.fetchedBytes, file.byteCount)
     if wanted > fetched {
-      Files.fetchPages(segment.descriptor, in: fetched..<wanted)
+      Files.prefetchPages(segment.descriptor, in: fetched..<wanted)
       fetched = wanted
     }
     return findings
@@ -113,10 +113,10 @@ struct Scrubber {
     case .records: findings.counts[.recordsRepaired] += 1
     }
     do {
-      try Files.mend(segment.descriptor, file.path, with: copy, at: write.start)
+      try Files.repair(segment.descriptor, file.path, with: copy, at: write.start)
       try Files.sync(segment.descriptor, file.path)
     } catch {
-      // The disk does not take it back either. All else in the segment has long been durable.
+      // The disk refuses the repair. Everything else in the segment has long been durable.
       findings.damaged.append(segment.number)
     }
   }

@@ -1,34 +1,35 @@
 import CycladesPaxos
 import Glibc
 
-/// The data folder of a node with several hosts: a folder for each, in one whose name tells how many.
+/// The data folder of a node with several hosts: one subfolder each, under a name with their count.
 ///
 /// ```
 /// node-1/reactors-4/0   1   2   3
 /// ```
 ///
-/// All have the same incarnation: to its peers the node is one, and forgets all of its promises or none.
-/// So the folders are made together, or not at all, and one that is missing later is not made anew.
+/// All have the same incarnation, because peers see one node, which must keep or forget all its
+/// promises together. So the subfolders are created atomically, and a missing one is never
+/// recreated.
 package enum SharedFolder {
   private static let prefix = "reactors-"
 
-  /// Where a host keeps its state, in the folder of its node.
+  /// The path of a host's own folder within the node's.
   package static func path(_ share: HostShare, in folder: String) -> String {
     share.count == 1 ? folder : "\(folder)/\(prefix)\(share.count)/\(share.index)"
   }
 
-  /// Makes the folders of all hosts where there are none yet.
+  /// Creates the folders of all hosts unless they exist.
   ///
-  /// `configuration` is that of any of them, but names the node's folder. Throws as `check` does.
+  /// `configuration` is that of any host, but names the node's folder. Throws like `check`.
   package static func prepare(_ configuration: HostConfiguration) throws(ReplicationError) {
     try Files.makeFolder(configuration.directory)
     let isMade = try check(configuration)
     if !isMade, configuration.share.count > 1 { try make(configuration) }
   }
 
-  /// Whether there are data folders of hosts, as many as configured.
+  /// Whether the hosts' folders exist.
   ///
-  /// Throws `foreignFolder` when they were made for another number, or are not whole.
+  /// Throws `foreignFolder` if they were created for another number of hosts, or are incomplete.
   package static func check(_ configuration: HostConfiguration) throws(ReplicationError) -> Bool {
     let (folder, count) = (configuration.directory, configuration.share.count)
     guard let earlier = hostCount(try Files.names(in: folder)) else { return false }
@@ -41,7 +42,7 @@ package enum SharedFolder {
     }
     for index in 0..<count {
       let own = path(HostShare(index: index, count: count), in: folder)
-      guard Files.isThere(own + "/" + Superblock.name) else {
+      guard Files.exists(own + "/" + Superblock.name) else {
         throw ReplicationError(
           .foreignFolder,
           "\(own) is missing or not whole: start the node with an empty folder, and it gets everything "
@@ -51,7 +52,7 @@ package enum SharedFolder {
     return true
   }
 
-  /// For how many hosts a folder with these names was made; `nil` when for none.
+  /// The number of hosts that a folder with these entries was created for; `nil` if it is new.
   private static func hostCount(_ names: [String]) -> Int? {
     if names.contains(Superblock.name) { return 1 }
     return names.lazy.filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }

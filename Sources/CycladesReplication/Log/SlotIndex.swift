@@ -1,20 +1,20 @@
 import CycladesPaxos
 
-/// Where the newest durable record of each slot of a group stands: a stretch of slots, with a hole
-/// wherever a record was damaged and is not replaced yet.
+/// Maps a group's slots to their newest durable records. The slots are contiguous, with a hole
+/// wherever a record is damaged and not replaced yet.
 ///
 /// ```
 ///   slots   1 ............ base | base + 1 ............ last |
 ///           in a snapshot       | in the log                 | nothing yet
 /// ```
 struct SlotIndex {
-  /// Everything up to this slot has left the log, or was never in it: a snapshot stands for it.
+  /// A snapshot covers all slots up to this one; they are not in the log.
   private(set) var base: Slot
   private var locations: [LogLocation] = []
   /// The first slot whose record was damaged.
   private(set) var firstHole: Slot?
 
-  /// Behind every segment, so that a hole keeps none from being dropped.
+  /// Located after every segment, so that a hole does not keep one from being dropped.
   private static let hole = LogLocation(segment: .max, offset: 0, byteCount: 0)
 
   init(base: Slot = 0) { self.base = base }
@@ -39,8 +39,8 @@ struct SlotIndex {
     locations.indices.filter { locations[$0].byteCount == 0 }.map { base + 1 + Slot($0) }
   }
 
-  /// Enters a record of a slot: behind the last, in place of another, or not at all when a snapshot
-  /// stands for the slot. False when slots before it are missing.
+  /// Appends or replaces the record of a slot, unless a snapshot covers it. False if earlier slots
+  /// are missing.
   mutating func enter(_ location: LogLocation, slot: Slot) -> Bool {
     if slot <= base { return true }
     if slot > last + 1 { return false }
@@ -53,7 +53,7 @@ struct SlotIndex {
     return true
   }
 
-  /// Makes holes of the slots from one on, through the last.
+  /// Turns the slots from `slot` through the last into holes.
   mutating func lose(from slot: Slot) {
     guard slot <= last else { return }
     for position in Int(max(slot, base + 1) - base - 1)..<locations.count {
@@ -61,7 +61,7 @@ struct SlotIndex {
     }
   }
 
-  /// Makes a hole of one slot, which may be behind the last.
+  /// Turns one slot into a hole; it may lie beyond the last.
   mutating func lose(_ slot: Slot) {
     guard slot > base else { return }
     extend(through: slot)
@@ -78,13 +78,13 @@ struct SlotIndex {
     firstHole = position.map { base + 1 + Slot($0) }
   }
 
-  /// Makes holes behind the last slot, up to this one.
+  /// Appends holes through `slot`.
   mutating func extend(through slot: Slot) {
     if last < slot, firstHole == nil { firstHole = last + 1 }
     while last < slot { locations.append(SlotIndex.hole) }
   }
 
-  /// Forgets the records of all slots up to this one, for which a snapshot stands.
+  /// Forgets the records through `slot`, which a snapshot covers.
   ///
   /// - Complexity: O(*n*) in the number of records that stay.
   mutating func drop(through slot: Slot) {
@@ -98,7 +98,7 @@ struct SlotIndex {
     if let firstHole, firstHole <= slot { findFirstHole(after: slot) }
   }
 
-  /// The last slot whose record stands in this segment or an earlier one; `base` when none does.
+  /// The last slot whose record is in this segment or an earlier one; `base` if there is none.
   func last(inSegmentsThrough number: UInt64) -> Slot {
     let position = locations.lastIndex { UInt64($0.segment) <= number }
     return base + Slot((position ?? -1) + 1)

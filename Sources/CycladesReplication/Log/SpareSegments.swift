@@ -1,24 +1,24 @@
-/// Segments that snapshots stand for, kept to be written over.
+/// Obsolete segment files, kept for reuse.
 ///
-/// A new file costs every byte twice, for zeros come first, and an old one costs the file system and the
-/// disk their time when it is removed. With spares three nodes on one disk carried out a sixth more
-/// pipelined commands, and the slowest of these took half the time.
+/// A new file is written twice, first with zeros, and deleting an old one costs file system and
+/// disk time. With spares, three nodes on one disk ran a sixth more pipelined commands, and the
+/// slowest of these took half the time.
 ///
-/// A spare is named after the segment it was, and becomes one with a higher number only: each record is
-/// bound to the number of its segment, so none of the old ones can pass for one of the new.
+/// A spare is named after the segment it was, and is reused only under a higher number. Each record
+/// is bound to its segment's number, so an old record cannot pass for a new one.
 struct SpareSegments {
   private let folder: String
   private let fileBytesMax: Int
   private var numbers: [UInt64]
 
-  /// As many as are superfluous at a time when the log is as long as it should be.
+  /// As many as become obsolete at a time when the log has its target size.
   private static let countMax = 4
 
-  /// Finds the spares of a log whose oldest segment is `oldest`; files above `fileBytesMax` will not be
-  /// kept.
+  /// Finds the spares of a log whose oldest segment is `oldest`. Files above `fileBytesMax` will
+  /// not be kept.
   ///
-  /// The log drops its oldest segment first, so a spare that is no older is none of this log, but of one
-  /// before it was begun anew; or a crash left a segment with both names. Such names are removed.
+  /// The log drops its oldest segment first. So a spare that is not older belongs to an earlier log
+  /// in this folder, or a crash left one file with both names. Such spares are removed.
   init(in folder: String, oldest: UInt64, fileBytesMax: Int) throws(ReplicationError) {
     self.folder = folder
     self.fileBytesMax = fileBytesMax
@@ -27,7 +27,7 @@ struct SpareSegments {
     numbers.removeAll { $0 >= oldest }
   }
 
-  /// Takes a segment out of the log: its file becomes a spare, or goes when there are enough.
+  /// Turns a segment's file into a spare, or deletes it if there are enough.
   mutating func keep(_ segment: LogSegment) throws(ReplicationError) {
     if numbers.count < Self.countMax,
       try Files.size(segment.descriptor, segment.path) <= fileBytesMax
@@ -39,7 +39,7 @@ struct SpareSegments {
     }
   }
 
-  /// Has a spare become the file at `path`, of the next segment; false when there is none.
+  /// Renames a spare to `path`, for the next segment; false if there is none.
   mutating func become(_ path: String) throws(ReplicationError) -> Bool {
     guard let number = numbers.popLast() else { return false }
     try Files.rename(self.path(number), to: path)

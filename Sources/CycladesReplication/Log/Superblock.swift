@@ -2,25 +2,25 @@ import CycladesPaxos
 import CycladesTransport
 import Glibc
 
-/// What must be known of a group besides its entries, as of a place in the log.
+/// A group's metadata as of a position in the log.
 struct GroupMark: Equatable {
-  /// The highest ballot promised: written before anything is said in it.
+  /// The highest promised ballot, written before any message is sent in it.
   var promised = Ballot.zero
-  /// What was accepted up to this slot was dropped at some time.
+  /// Entries accepted up to this slot were dropped at some time.
   var forgotten: Slot = 0
   /// The last slot with a durable record.
   var last: Slot = 0
   /// Everything up to this slot is decided.
   var commit: Slot = 0
-  /// The first slot, at most `last`, whose record is damaged and not replaced yet. Compaction may drop the
-  /// damaged segment; then only this tells the missing records from those of a lost snapshot.
+  /// The first slot, at most `last`, whose record is damaged and not replaced yet. Compaction may
+  /// drop the damaged segment; then only this distinguishes the hole from a lost snapshot.
   var firstHole: Slot?
 
   /// How many slots there are from the first hole through `last`; stored in place of `firstHole`.
   var damagedSpan: Slot { firstHole.map { last + 1 - $0 } ?? 0 }
 }
 
-/// A place in the log.
+/// A position in the log.
 struct LogPosition: Equatable {
   var segment: UInt32 = 0
   var offset: UInt32 = 0
@@ -28,10 +28,10 @@ struct LogPosition: Equatable {
   var generation: UInt64 = 0
 }
 
-/// The few facts that no damage may take: whose folder it is, what its groups promised, and how far the
-/// log was durable at the time.
+/// The facts that must survive any damage: the folder's identity, its groups' promises, and the
+/// durable position of the log.
 ///
-/// The file holds four copies, one behind the other:
+/// The file holds four consecutive copies:
 ///
 /// ```
 ///   u64 magic  u128 checksum of the rest  u32 which copy  u32 bytes of the rest
@@ -40,14 +40,14 @@ struct LogPosition: Equatable {
 ///   group: u64 round  u32 node  u32 damaged span  u64 forgotten  u64 last  u64 commit
 /// ```
 ///
-/// Two copies are written and synced at a time, in turn. So at any instant two are complete, and of
-/// these the newer sequence counts; and what is stored is durable after one sync. A copy knows which it
-/// is, outside of the checksum that all four share, and names its predecessor: a copy that strayed to
-/// another's place, and a folder whose past forked, are found.
+/// The two pairs of copies are written alternately, each with one fsync. So one pair is always
+/// complete, and the highest sequence wins. A copy stores its own index, outside the checksum that
+/// all four share, and the checksum of its predecessor. That detects a misdirected write and a
+/// folder whose history has forked.
 ///
-/// It is written before a promise is spoken of, so a damaged log never costs a promise; and once a
-/// second when the log has moved, or when the older two copies lag behind. With the place in it,
-/// everything before was certainly durable, and what is missing there has rotted and was not torn.
+/// The superblock is written before a promise is sent, so a damaged log never loses one. It is also
+/// written once a second while the log advances or the older pair lags. Everything before its
+/// position was durable, so data missing there is corruption and not a torn write.
 final class Superblock: FileCompletion {
   struct Content: Equatable {
     var sequence: UInt64 = 0
@@ -57,7 +57,7 @@ final class Superblock: FileCompletion {
     var groups: [GroupMark]
   }
 
-  /// A write of two copies, which go to the disk side by side, and the sync behind them.
+  /// A write of two copies in parallel, followed by an fsync.
   private struct Writing {
     var content: Content
     var byteCount: Int
@@ -67,7 +67,7 @@ final class Superblock: FileCompletion {
 
   static let name = "superblock"
   static let copies = 4
-  /// Behind the tokens of the copies.
+  /// Follows the tokens of the copies.
   private static let syncToken = UInt64(copies)
   private static let magic: UInt64 = 0x6b6c_6275_7370_7963
   private static let headBytes = 32
@@ -75,20 +75,20 @@ final class Superblock: FileCompletion {
   private static let identityBytesMax = 64 << 10
 
   let path: String
-  /// What the next copies will say.
+  /// The content of the next write.
   var content: Content
-  /// Copies that were damaged, or older than the one written with them, when the file was opened.
+  /// Copies that were damaged, or older than their twin, when the file was opened.
   private(set) var repairedCopies = 0
   private(set) var descriptor: Int32 = -1
   private let stride: Int
-  /// What two copies certainly say.
+  /// The content that is durable in at least one pair.
   private(set) var durable: Content
-  /// The pair of copies that says so; the other one is written next.
+  /// The pair that holds `durable`; the other one is written next.
   private var newerPair = 1
-  /// Whether the other pair says the same.
+  /// Whether both pairs have the same content.
   private(set) var isEven = true
-  /// How often it was written, as far as it will still know when the newer pair is lost.
-  var age: UInt64 { isEven ? durable.sequence : durable.sequence - 1 }
+  /// The folder's generation: the highest sequence that survives the loss of the newer pair.
+  var folderGeneration: UInt64 { isEven ? durable.sequence : durable.sequence - 1 }
   private var reactor: Reactor!
   private var writing: Writing?
   private var waiting: [(ReplicationError?) -> Void] = []
@@ -105,7 +105,7 @@ final class Superblock: FileCompletion {
     LogEncoding.align(headBytes + 40 + 40 * groups + identityBytesMax, pageBytes)
   }
 
-  /// Makes the file in a folder that has none, durably.
+  /// Creates the file durably in a folder that has none.
   static func create(
     _ identity: Identity, groups: Int, in folder: String
   ) throws(ReplicationError) -> Superblock {
@@ -129,10 +129,10 @@ final class Superblock: FileCompletion {
     let path = folder + "/" + name
     let descriptor = try Files.open(path, O_RDWR)
     do throws(ReplicationError) {
-      // A process that was killed, or whose disk failed, may have left the newest copies in memory only. They
-      // must be on the disk before the other pair, which certainly is, is written over.
+      // After a kill or a disk failure, the newest copies may be only in the page cache. They must
+      // be on the disk before the other pair is overwritten.
       try Files.sync(descriptor, path)
-      Files.forgetPages(descriptor)
+      Files.evictPages(descriptor)
       let size = stride(groups)
       var found: [(content: Content, checksum: UInt64)?] = []
       for copy in 0..<copies {
@@ -213,12 +213,12 @@ final class Superblock: FileCompletion {
     image.append(littleEndian: UInt32(0))
     image.append(littleEndian: UInt32(rest.byteCount))
     image.append(contentsOf: rest.bytes)
-    // Whole pages: of one that the disk cannot give any more, the kernel cannot change a part.
+    // Pad to whole pages, because the kernel cannot partly overwrite an unreadable page.
     let padding = LogEncoding.align(image.byteCount, Superblock.pageBytes) - image.byteCount
     return image.bytes + [UInt8](repeating: 0, count: padding)
   }
 
-  /// A copy's content and checksum; `nil` unless it is whole and in its place.
+  /// Decodes a copy and its checksum; `nil` if it is damaged or in the wrong position.
   private static func read(
     _ bytes: [UInt8], _ copy: Int
   ) -> (content: Content, checksum: UInt64)? {
@@ -260,7 +260,7 @@ final class Superblock: FileCompletion {
 
   // MARK: Writing
 
-  /// The image of what there is to write: the content if it is new, else the same once more.
+  /// The bytes to write next, with a new sequence number if the content has changed.
   private func next() -> [UInt8] {
     if content != durable {
       let before = image(durable)
@@ -270,8 +270,7 @@ final class Superblock: FileCompletion {
     return image(content)
   }
 
-  /// Writes the content into all copies and waits for it: when the file is opened and closed, for it holds
-  /// up the thread.
+  /// Writes all copies synchronously. It blocks the thread, so it is for opening and closing only.
   func storeNow() throws(ReplicationError) {
     precondition(!isBusy, "two writes of one superblock")
     for _ in 0..<2 {
@@ -292,10 +291,10 @@ final class Superblock: FileCompletion {
     newerPair = 1 - newerPair
   }
 
-  /// Whether a write of `store` is under way.
+  /// Whether a write by `store` is in flight.
   var isBusy: Bool { writing != nil }
 
-  /// Writes the content through the reactor, and says when it is durable, or that it never will be.
+  /// Writes the content through the reactor, and calls `done` when it is durable or has failed.
   func store(_ reactor: Reactor, _ done: @escaping (ReplicationError?) -> Void) {
     self.reactor = reactor
     waiting.append(done)
@@ -334,7 +333,7 @@ final class Superblock: FileCompletion {
     if writing!.stepsLeft > 1 { return }
     if let error = writing!.error { return finish(error) }
     if writing!.stepsLeft == 1 {
-      // A durable write would only speak for its own bytes.
+      // A write with the durable flag would cover only its own bytes.
       reactor.sync(descriptor, completion: self, token: Superblock.syncToken)
     } else {
       wrote(writing!.content)
@@ -347,7 +346,7 @@ final class Superblock: FileCompletion {
     var done = called
     called = []
     if error != nil {
-      // A failed disk is not tried again: those who wait for the next time hear of this one.
+      // A failed disk is not retried, so callers waiting for the next write get this error.
       done += waiting
       waiting = []
     }

@@ -1,107 +1,38 @@
-import CycladesPaxos
 import CycladesTransport
 
-/// Making and taking apart the frames that hosts exchange beside the protocol's own.
+/// The flags of the frames that hosts exchange.
 enum Frames {
-  /// The flag of a query whose origin asks again for what is not answered at once. Versions before this one lack it.
-  static let takesParts: UInt16 = 1
-  /// The flag of a canvass that goes to a node which its sender does not take for a member.
-  static let isForOthers: UInt16 = 1
+  /// Flag of a query whose origin resends what a partial reply leaves out. Builds before the first
+  /// release do not set it.
+  static let acceptsPartialReply: UInt16 = 1
+  /// Flag of a pre-vote (`canvass`) that must not make its receiver rejoin the group.
+  static let forNonMember: UInt16 = 1
 
-  /// What the flags of a `reply` say.
+  /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {
-    case replies = 1
-    case early = 2
-    case answers = 3
-    case turnedAway = 4
-  }
-
-  /// The entries that a frame of the protocol carries: itself, or those in its body. `nil` when they
-  /// are not what the header says.
-  static func entries(_ frame: Bytes, _ header: WireHeader, cluster: UInt64) -> [Entry]? {
-    switch header.kind {
-    case .accept: return EntryPayload(frame, header).map { [header.entry($0)] }
-    case .promise, .learn: break
-    default: return []
-    }
-    var entries: [Entry] = []
-    var offset = WireHeader.byteCount
-    while offset < frame.byteCount {
-      let rest = frame.slice(offset..<frame.byteCount)
-      guard let inner = try? WireHeader(verifying: rest.span, cluster: cluster),
-        inner.kind == .accept, inner.group == header.group
-      else { return nil }
-      let bytes = rest.slice(0..<inner.frameByteCount)
-      guard let payload = EntryPayload(bytes, inner) else { return nil }
-      entries.append(inner.entry(payload))
-      offset += inner.frameByteCount
-    }
-    return entries.count == Int(header.count) ? entries : nil
+    case writeReplies = 1
+    case outOfOrder = 2
+    case readReplies = 3
+    case notLeader = 4
   }
 }
 
-extension ReplicaHost {
-  func answer(_ answer: Answer, to origin: NodeID, group: Int) {
-    if origin == node {
-      deliver(answer, group)
-      return
-    }
-    switch answer {
-    case .replies(let session, let sequence, let replies):
-      let bytes = fitting(replies)
-      var header = replyHeader(.replies, group, bytes.count)
-      header.extra = session
-      header.token = sequence
-      send(&header, bytes.rawSpan, to: origin)
-    case .early(let session, let expected):
-      var header = replyHeader(.early, group, 0)
-      header.extra = session
-      header.token = expected
-      send(&header, RawSpan(), to: origin)
-    case .answers(let id, let answers):
-      let bytes = fitting(answers)
-      var header = replyHeader(.answers, group, bytes.count)
-      header.token = id
-      send(&header, bytes.rawSpan, to: origin)
-    case .turnedAway(let leader):
-      var header = replyHeader(.turnedAway, group, 0)
-      header.ballot = Ballot(round: 0, node: leader ?? NodeID(rawValue: 0))
-      send(&header, RawSpan(), to: origin)
-    }
+/// Limits on the connections between peers and on their frames.
+enum PeerFrames {
+  /// A connection is closed if no hello arrives in this time. The peer may be paused or its machine
+  /// gone, and a side that sends nothing would never notice.
+  static let helloTimeout = Duration.seconds(2)
+
+  /// The largest frame, in bytes. Independent of this node's limits, because a peer may have larger
+  /// ones and would resend a refused frame forever.
+  static let byteCountMax = 1 << 30
+
+  /// The bytes of undecided entries at which a leader stops proposing. Together with one more entry
+  /// they must fit into a promise frame.
+  static func windowBytes(_ limits: HostLimits) -> Int {
+    let fitting = byteCountMax - limits.commandBytesMax - 2 * limits.requestBytesTarget
+    return min(max(64 << 20, 2 * limits.commandBytesMax), fitting - (2 << 20))
   }
 
-  /// Nothing in place of what no frame can carry: then its callers are told "unknown", and do not ask again.
-  private func fitting(_ replies: [UInt8]) -> [UInt8] {
-    WireHeader.byteCount + replies.count <= PeerFrames.byteCountMax ? replies : []
-  }
-
-  private func replyHeader(_ kind: Frames.ReplyKind, _ group: Int, _ size: Int) -> WireHeader {
-    var header = header(.reply, group: group, bodyByteCount: size)
-    header.flags = kind.rawValue
-    return header
-  }
-
-  func receivedReply(_ header: WireHeader, _ frame: Bytes, _ group: Int) {
-    let body = frame.slice(WireHeader.byteCount..<frame.byteCount)
-    switch Frames.ReplyKind(rawValue: header.flags) {
-    case .replies:
-      courier(group).answered(
-        session: header.extra, sequence: header.token, replies: body.span)
-    case .early: courier(group).tooEarly(session: header.extra, expected: header.token)
-    case .answers: courier(group).answered(read: header.token, replies: body.span)
-    case .turnedAway: turnedAway(group, by: header.sender, header.ballot.node)
-    case nil: break
-    }
-  }
-
-  private func deliver(_ answer: Answer, _ group: Int) {
-    switch answer {
-    case .replies(let session, let sequence, let bytes):
-      courier(group).answered(session: session, sequence: sequence, replies: bytes.rawSpan)
-    case .early(let session, let expected):
-      courier(group).tooEarly(session: session, expected: expected)
-    case .answers(let id, let bytes): courier(group).answered(read: id, replies: bytes.rawSpan)
-    case .turnedAway: courier(group).turnedAway()
-    }
-  }
+  static let mode = Mode.frames(maximumSize: byteCountMax)
 }

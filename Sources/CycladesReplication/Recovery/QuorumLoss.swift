@@ -3,35 +3,35 @@ import CycladesTransport
 import Glibc
 public import Logging
 
-/// The last resort: goes on with one node's data when so many are lost for good that no quorum is left.
+/// Disaster recovery: continues with one node's data after a quorum is permanently lost.
 ///
-/// Works on the folder of a node that does not run. Each group that has lost its quorum is given a
-/// history of its own from here on: whatever this node has accepted counts as decided, the state behind
-/// it becomes a snapshot, and this node is the only member, until others are added.
+/// It works on the folder of a stopped node. Each group that has lost its quorum gets a new
+/// history: everything this node has accepted counts as decided, the resulting state becomes a
+/// snapshot, and this node is the only member until others are added.
 ///
-/// **This may lose acknowledged writes**: a quorum may have decided what this node never saw. And it is
-/// only right when the others are gone: were they to go on, there would be two histories. So the folder
-/// remembers who was given up, and refuses to talk to them; they can come back under other numbers,
-/// with empty folders.
+/// **This may lose acknowledged writes**, because a quorum may have decided entries that this node
+/// never saw. It is safe only if the other nodes are gone for good; otherwise there would be two
+/// histories (split brain). So the folder records the lost nodes and refuses them. They can come
+/// back with empty folders, under new node IDs.
 ///
-/// A node that is alone, and cannot read all that it has accepted, waits for others in vain, too: without lost nodes
-/// it is given a history that ends there.
+/// A sole member that cannot read all of its log is stuck too. Recovering with no lost nodes
+/// truncates its history at the damage.
 public struct QuorumLoss {
-  /// What is known of a group here.
+  /// The state of one group in this folder.
   public struct GroupReport: Sendable, Hashable {
-    /// What is to become of the group, or became.
+    /// What recovery will do, or did, with the group.
     public enum Fate: Sendable, Hashable {
-      /// This node has nothing of it, or left it.
+      /// This node has no replica of the group.
       case absent
-      /// A quorum of its members is not lost, as far as this node knows: it is left as it is.
+      /// A quorum survives, as far as this node knows, so the group is left unchanged.
       case hasQuorum
-      /// It goes on with what this node has.
+      /// The group continues with this node's data.
       case goesOn
       /// This node is its only member already.
       case isAlone
-      /// This node can give no state: what it had is damaged.
+      /// This node's state of the group is corrupt and cannot be used.
       case isLost
-      /// Members beside this node are not lost either, but too few to decide.
+      /// Other members survive too, but too few for a quorum.
       case hasOtherSurvivors([NodeID])
     }
 
@@ -43,9 +43,9 @@ public struct QuorumLoss {
     public var last: Slot
     /// The last slot known to be decided.
     public var commit: Slot
-    /// Slots that cannot be read any more: their writes, and those behind the first of them, are lost.
+    /// The number of unreadable slots. All writes from the first of them on are lost.
     public var unreadable: Int
-    /// What becomes of it.
+    /// What recovery does with the group.
     public var fate: Fate
   }
 
@@ -58,17 +58,19 @@ public struct QuorumLoss {
   private var promised: [Ballot]
   private var forgotten: [Slot]
   private var segments: [String]
-  /// Of all groups of the cluster.
+  /// One for each group of the cluster.
   private var reports: [GroupReport] = []
-  /// All groups of the cluster; of a node with several reactors, those of one.
+  /// The groups of the cluster; on a node with several reactors, those of this folder's reactor.
   public var groups: [GroupReport] { reports.filter { configuration.share.has($0.id) } }
 
-  /// Reads the folder of a node that does not run; mends what a start would mend, and changes nothing
+  /// Reads the folder of a stopped node. Repairs what a start would repair, and changes nothing
   /// else.
   ///
   /// - Parameters:
+  ///   - configuration: The configuration that the node runs with.
   ///   - lost: The nodes that will not come back.
-  ///   - makeMachine: Makes the initial state of a group, as for a host.
+  ///   - logger: Receives reports of damage.
+  ///   - makeMachine: Creates the initial state of a group, as for a host.
   public init(
     _ configuration: HostConfiguration, lost: Set<NodeID>, logger: Logger,
     makeMachine: (UInt32) -> any StateMachine
@@ -83,7 +85,7 @@ public struct QuorumLoss {
     }
     self.configuration = configuration
     self.lost = lost
-    cluster = ReplicaHost.hash(of: configuration.cluster)
+    cluster = configuration.clusterHash
     folder = try DataFolder(configuration)
     var files = try SnapshotRecovery(folder, cluster: cluster, logger: logger)
     var loaded: [LoadedSnapshot?] = []
@@ -99,7 +101,7 @@ public struct QuorumLoss {
     for (index, group) in configuration.groups.enumerated() {
       var found = log.groups[index]
       let commit = min(found.commit, found.index.last)
-      // What was accepted is taken for decided, as far as it can be read.
+      // Treat every accepted entry as decided, as far as the log is readable.
       found.commit = found.index.last
       let start =
         loaded[index]?.state
@@ -109,8 +111,8 @@ public struct QuorumLoss {
         ? nil
         : try RecoveredState(
           start, found, group, segments: log.segments, cluster: cluster, pool: pool)
-      // What is not known to be decided still takes a quorum of those who were members before.
-      let memberships = state?.memberships(behind: commit) ?? [group.schedule.current]
+      // Entries not known to be decided still need a quorum of the earlier memberships.
+      let memberships = state?.memberships(after: commit) ?? [group.schedule.current]
       let isEmpty = loaded[index] == nil && found.index.isEmpty
       let unreadable = found.index.holes.count
       let fate: GroupReport.Fate =
@@ -129,18 +131,17 @@ public struct QuorumLoss {
     }
   }
 
-  /// What a node's folder has of a group, when all that was accepted there counts as decided, as far as it can be
-  /// read.
+  /// A group's state in this folder, with all accepted and readable entries applied.
   public struct Copy {
     /// The state.
     public let machine: any StateMachine
-    /// In which the last of it was accepted; zero when all is in a snapshot, and so was decided.
+    /// The ballot of the last entry; zero if the snapshot covers everything, which is then decided.
     public let ballot: Ballot
-    /// The last slot of it.
+    /// The last applied slot.
     public let applied: Slot
   }
 
-  /// What is here of a group; `nil` when that is nothing, or belongs to another reactor's folder.
+  /// This folder's state of a group; `nil` if it has none or the group belongs to another reactor.
   public func copy(of group: UInt32) -> Copy? {
     guard let index = reports.firstIndex(where: { $0.id == group }), let state = states[index],
       configuration.share.has(group), state.paxos.applied > 0
@@ -154,7 +155,7 @@ public struct QuorumLoss {
     let node = configuration.node
     let voters = Set(memberships.flatMap(\.members).filter(\.kind.votes).map(\.id))
     if !memberships.flatMap(\.members).contains(where: { $0.id == node }) { return .absent }
-    // What it cannot read nobody else has either.
+    // No other node has the entries that a sole voter cannot read.
     if voters == [node] { return unreadable > 0 ? .goesOn : .isAlone }
     let haveQuorum = memberships.allSatisfy { membership in
       membership.members.count { $0.kind.votes && !lost.contains($0.id) } >= membership.quorum
@@ -167,7 +168,7 @@ public struct QuorumLoss {
 
   /// Gives the groups that lost their quorum a new history, with this node as the only member.
   ///
-  /// Cut off at any instant, it can be done again.
+  /// It is safe to run again after an interruption at any point.
   public mutating func recover() throws(ReplicationError) {
     var all = [self]
     defer { self = all[0] }
@@ -192,22 +193,22 @@ public struct QuorumLoss {
     if isCopy, let group = reports.first(where: { $0.fate == .hasQuorum }) {
       throw ReplicationError(
         .notDone,
-        "group \(group.id) has a quorum, and \(Life.refusal(of: folders[0].configuration.node))")
+        "group \(group.id) has a quorum, and \(BootID.refusal(of: folders[0].configuration.node))")
     }
-    // First of all nobody who was given up may be listened to.
-    for folder in folders { try folder.giveUp() }
-    for index in folders.indices { try folders[index].goOn() }
+    // Fence the lost nodes before anything else changes.
+    for folder in folders { try folder.fenceLostNodes() }
+    for index in folders.indices { try folders[index].startNewHistory() }
   }
 
-  private func giveUp() throws(ReplicationError) {
-    folder.superblock.content.identity.givenUp.formUnion(lost)
-    // Nobody is left who knew the folder when it was older.
+  private func fenceLostNodes() throws(ReplicationError) {
+    folder.superblock.content.identity.declaredLost.formUnion(lost)
+    // No node is left that knew the folder at a later generation.
     folder.superblock.content.identity.isCopy = false
     for node in lost { folder.superblock.content.identity.peers[node] = nil }
     try folder.superblock.storeNow()
   }
 
-  private mutating func goOn() throws(ReplicationError) {
+  private mutating func startNewHistory() throws(ReplicationError) {
     for index in reports.indices where states[index] != nil && reports[index].fate != .absent {
       if reports[index].fate == .goesOn {
         let next = reports[index].membership.number + 1
@@ -215,7 +216,7 @@ public struct QuorumLoss {
           number: next,
           members: [Member(id: configuration.node, incarnation: folder.identity.incarnation)])
         states[index]!.paxos.schedule = MembershipSchedule(current: reports[index].membership)
-        // Nobody is left to give back what this node once forgot: the new history begins behind it.
+        // No node can restore the slots that this one once dropped, so the history skips them.
         reports[index].last = max(reports[index].last, states[index]!.paxos.forgotten)
       } else if reports[index].fate == .hasQuorum {
         continue
@@ -223,7 +224,7 @@ public struct QuorumLoss {
       try writeSnapshot(index)
       reports[index].commit = reports[index].last
     }
-    try forgetLog()
+    try removeLog()
   }
 
   private func writeSnapshot(_ index: Int) throws(ReplicationError) {
@@ -236,13 +237,13 @@ public struct QuorumLoss {
       path + SnapshotFormat.unfinished, O_RDWR | O_CREAT | O_TRUNC)
     defer { Files.close(descriptor) }
     var offset = 0
-    var place = 0
+    var frameIndex = 0
     var parity = FileParity()
     func append(
       _ content: SnapshotFrames.Frame, time: UInt64 = 0
     ) throws(ReplicationError) {
       var header = id.header(
-        content.kind, place: place, cluster: cluster, node: configuration.node,
+        content.kind, index: frameIndex, cluster: cluster, node: configuration.node,
         bodyByteCount: content.body.count)
       header.flags = content.flags
       header.time = time
@@ -259,7 +260,7 @@ public struct QuorumLoss {
       try Files.write([UInt8](copying: frame.span), to: descriptor, path, at: offset)
       parity.add(frame.span)
       offset += frame.byteCount
-      place += 1
+      frameIndex += 1
     }
     let head = SnapshotHead(
       logTime: state.logTime, schedule: state.paxos.schedule, sessions: state.sessions,
@@ -278,15 +279,15 @@ public struct QuorumLoss {
     try Files.syncFolder(folder.path)
   }
 
-  /// Removes the log, which the snapshots stand for, if they do for all groups. Groups that have a
-  /// quorum need theirs, and slots that were lost in the log are then told of by the others.
-  private func forgetLog() throws(ReplicationError) {
+  /// Removes the log if the new snapshots cover all groups. A group that still has a quorum needs
+  /// the log, and fetches its lost slots from the other members.
+  private func removeLog() throws(ReplicationError) {
     guard !reports.contains(where: { $0.fate == .hasQuorum }) else { return }
     for index in reports.indices {
       let mark = folder.superblock.content.groups[index]
       folder.superblock.content.groups[index].promised = max(mark.promised, promised[index])
       let isKept = reports[index].fate == .goesOn || reports[index].fate == .isAlone
-      // Nothing else tells the next start that there was a state, and that it must not begin with none.
+      // Only this tells the next start that there was a state, so it must not begin empty.
       if !isKept {
         folder.superblock.content.groups[index].forgotten = max(mark.forgotten, forgotten[index])
       }

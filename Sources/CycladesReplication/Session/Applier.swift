@@ -1,6 +1,7 @@
 import CycladesPaxos
 
-/// Applies the body of a decided entry: the one path for live entries and for those read from a log.
+/// Applies the body of a decided entry: the one path for live entries and for those read from a
+/// log.
 enum Applier {
   /// Moves log time forward, and with it the machine; returns the context of the entry's commands.
   static func advance(
@@ -18,14 +19,14 @@ enum Applier {
     return context
   }
 
-  /// Applies each request of an entry at most once, and tells `report` what became of it: `.replay`
-  /// with its replies when it was applied, now or before. The replies go into the chain.
+  /// Applies each request of an entry at most once, and passes its verdict to `report`: `.replay`
+  /// with the replies if it was applied, now or earlier. The replies are hashed into `chain`.
   static func apply(
     _ payload: EntryPayload, _ context: ApplyContext, _ machine: inout any StateMachine,
     _ warming: (any WarmingMachine)?, _ sessions: inout SessionTable, _ chain: inout UInt64,
     _ reply: inout Reply, report: (RequestHeader, SessionTable.Verdict) -> Void
   ) {
-    // A membership is for the core alone.
+    // Only the Paxos core handles a membership entry.
     if payload.membership != nil { return }
     apply(payload.body, context, &machine, warming, &sessions, &chain, &reply, report: report)
   }
@@ -37,7 +38,7 @@ enum Applier {
     _ reply: inout Reply, report: (RequestHeader, SessionTable.Verdict) -> Void
   ) {
     var offset = 0
-    // A body that is cut short ends here on every replica alike: its bytes are decided.
+    // A truncated body ends here identically on every replica, because its bytes are decided.
     while let request = RequestHeader(body.extracting(offset..<body.byteCount)) {
       var verdict = sessions.admit(request, slot: context.slot)
       if verdict == .apply {
@@ -57,10 +58,10 @@ enum Applier {
     }
   }
 
-  /// The digest of a state: of all that was ever replied, and of what the machine says of itself.
+  /// The digest that audits compare: of all replies so far and the machine's `stateDigest`.
   ///
-  /// Replies cost a hash of bytes that are in the cache, and every machine has them; but a value that
-  /// goes bad in memory shows in none of them until a command of the log reads it.
+  /// Hashing replies is cheap and works for every machine. But a value that is corrupted in memory
+  /// shows in no reply until a logged command reads it.
   static func digest(_ machine: any StateMachine, _ chain: UInt64) -> UInt64 {
     (chain ^ (machine.stateDigest ?? 0)) &* 0x9E37_79B9_7F4A_7C15
   }

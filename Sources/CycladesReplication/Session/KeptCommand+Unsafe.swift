@@ -1,20 +1,20 @@
 import CycladesPaxos
 package import CycladesTransport
 
-/// A large command that stays where it was received.
+/// A large command that stays in its receive buffer (zero-copy).
 ///
-/// Its request is built around it when it leaves, by when whoever was shown the input has returned and
-/// the connection has consumed it:
+/// Its request is built around it when it is sent. By then the endpoint has returned and the
+/// connection has consumed the input:
 ///
 /// ```
 /// block   [ consumed | headers, head | body | tail | consumed ]
 /// ```
 ///
-/// So a large value goes from the socket into the log and on to the peers without a copy. Should somebody
-/// else still look at the block, as when more has come on the connection, the command is copied once.
+/// So a large value goes from the socket to the log and the peers without a copy. If the block is
+/// still shared, for instance because more input has arrived, the command is copied once.
 package struct KeptCommand {
-  /// From this size on a command is kept: below, to copy it into the request of a whole turn costs less
-  /// than an entry of its own.
+  /// The smallest command that is kept. Copying a smaller one into the batch costs less than a log
+  /// entry of its own.
   package static let byteCountMin = 32 << 10
 
   private let head: [UInt8]
@@ -22,9 +22,9 @@ package struct KeptCommand {
   private let tail: [UInt8]
 
   /// - Parameters:
-  ///   - head: What the command has before the body: little.
-  ///   - body: As `Reactor.keep` returned it.
-  ///   - tail: What the command has behind the body: little.
+  ///   - head: The few bytes of the command before the body.
+  ///   - body: The result of `Reactor.keep`.
+  ///   - tail: The few bytes of the command after the body.
   package init(head: [UInt8] = [], body: Bytes, tail: [UInt8] = []) {
     self.head = head
     self.body = body
@@ -34,8 +34,7 @@ package struct KeptCommand {
   /// The size of the command.
   var byteCount: Int { head.count + body.byteCount + tail.count }
 
-  /// The command as the only item of a request, behind `prefix` bytes that are left for headers, and how many
-  /// bytes of it were copied for that.
+  /// Builds a request frame with this command as its only item, after `prefix` bytes for headers.
   func makeFrame(
     prefix: Int, pool: BufferPool
   ) throws(TransportError) -> (frame: Bytes, copiedBytes: Int) {
@@ -47,7 +46,7 @@ package struct KeptCommand {
       unsafe copy(tail, to: start + (before + body.byteCount))
       return (frame, head.count + tail.count)
     }
-    // What waits is bounded, and has been accepted: it may take memory beyond the budget.
+    // The command was admitted and pending bytes are bounded, so it may exceed the memory budget.
     var buffer = try Buffer(minimumCapacity: before + body.byteCount + tail.count, owedBy: pool)
     buffer.appendZeros(prefix)
     buffer.append(littleEndian: UInt32(byteCount))

@@ -1,17 +1,18 @@
+import CycladesPaxos
 import CycladesTransport
 
-/// All commands that one node gathered for one group in one turn: the unit that is forwarded, logged
-/// and applied exactly once.
+/// The header of a request: the commands that one node batched for one group in one event loop
+/// iteration. A request is the unit that is forwarded, logged and deduplicated.
 ///
 /// ```
 ///  0 u32 size       header and commands        4 u32 count      of commands
-///  8 u64 session    of the node that gathered 16 u64 sequence   1, 2, 3… within session and group
-/// 24 u64 floor      every sequence below it is answered, its reply may be forgotten
-/// 32 u32 origin     the node that gathered    36 u32 zero
+///  8 u64 session    of the submitting node    16 u64 sequence   1, 2, 3… per session and group
+/// 24 u64 floor      every lower sequence has completed, so its replies may be evicted
+/// 32 u32 origin     the submitting node       36 u32 zero
 /// 40 count × { u32 size, bytes }
 /// ```
 ///
-/// The body of an entry, and of a forwarded request, is a sequence of these.
+/// The body of an entry, and of a forwarded frame, is a sequence of requests.
 struct RequestHeader: Equatable {
   static let byteCount = 40
 
@@ -33,7 +34,7 @@ struct RequestHeader: Equatable {
     unsafe target.storeBytes(of: 0, toByteOffset: 36, as: UInt32.self)
   }
 
-  /// Reads a header; `nil` when the bytes do not hold one, or not all of its request.
+  /// Decodes a header; `nil` if it is malformed or its request is truncated.
   init?(_ bytes: RawSpan) {
     guard bytes.byteCount >= RequestHeader.byteCount else { return nil }
     size = bytes.littleEndianInteger(at: 0, as: UInt32.self)!
@@ -84,7 +85,7 @@ package struct SizedItems {
     return count
   }
 
-  /// Where an item begins; all before it must be there.
+  /// The offset of an item; all earlier items must be present.
   static func offset(of index: Int, in bytes: RawSpan) -> Int {
     (0..<index).reduce(0) { offset, _ in end(of: bytes, at: offset)! }
   }
@@ -97,21 +98,24 @@ package struct SizedItems {
   }
 }
 
-/// Gathers items behind a frame header (and, for writes, a request header), copying each once. Who submits
-/// more than there is memory for is refused, before the log is.
+/// Collects items after room for a frame header (and, for writes, a request header), copying each
+/// once. It leaves the pool's reserve alone, so submitters run out of memory before the log does.
 struct RequestBuilder: ~Copyable {
+  /// Calls `append` once and returns its result. It keeps pointers out of the code in between.
+  typealias ItemEncoder = (inout RequestBuilder) throws(TransportError) -> Int
+
   /// Where the items start in the frame.
   let start: Int
-  /// Of the items gathered.
+  /// The number of items.
   private(set) var count = 0
-  /// Bytes copied so far: each item once, and all of them again where they outgrew their block.
+  /// Bytes copied so far: each item once, and all of them again when the buffer grows.
   private(set) var copiedBytes = 0
   private var buffer: Buffer
   private let pool: BufferPool
 
   /// - Parameters:
   ///   - prefix: Bytes left free before the first item, for headers.
-  ///   - capacity: How many bytes are likely to gather; more only cost a copy of those before them.
+  ///   - capacity: The expected size. Exceeding it only costs a copy.
   init(prefix: Int, capacity: Int, pool: BufferPool) throws(TransportError) {
     start = prefix
     self.pool = pool
@@ -119,10 +123,10 @@ struct RequestBuilder: ~Copyable {
     buffer.appendZeros(prefix)
   }
 
-  /// Bytes gathered, headers included.
+  /// The size so far, headers included.
   var byteCount: Int { buffer.byteCount }
 
-  /// Appends an item of `size` bytes that `encode` fills in; returns the bytes gathered so far.
+  /// Appends an item of `size` bytes that `encode` fills in; returns the size so far.
   mutating func append(
     _ size: Int, _ encode: (UnsafeMutableRawPointer) -> Void
   ) throws(TransportError) -> Int {
@@ -144,9 +148,14 @@ struct RequestBuilder: ~Copyable {
     return buffer.byteCount
   }
 
-  /// Ends the gathering; `fill` writes the headers into the bytes left free for them.
-  consuming func finish(_ fill: (UnsafeMutableRawPointer) -> Void) -> Bytes {
-    unsafe buffer.withUnsafeMutableBytes { unsafe fill($0.baseAddress!) }
+  /// Returns the frame. A write request's `header` goes after the room for the frame header.
+  consuming func finish(_ header: RequestHeader? = nil) -> Bytes {
+    if let header {
+      precondition(start >= WireHeader.byteCount + RequestHeader.byteCount)
+      unsafe buffer.withUnsafeMutableBytes {
+        unsafe header.store($0.baseAddress! + WireHeader.byteCount)
+      }
+    }
     return buffer.freeze()
   }
 }

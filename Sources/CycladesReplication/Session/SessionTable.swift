@@ -1,28 +1,28 @@
 import CycladesPaxos
 
-/// Which requests have been applied, so that one that arrives twice is applied once.
+/// Deduplicates requests, so that resending one is idempotent.
 ///
-/// Replicated state: every replica of a group decides the same from the same entries. A session is
-/// one run of a node; its requests to a group are numbered 1, 2, 3… and applied in that order only.
-/// A request that comes again gets the reply it got; one that comes too early, because an earlier one
-/// was lost with a leader, is turned away and sent again behind it.
+/// The table is replicated state: every replica derives the same from the same entries. A session
+/// is one run of a node. Its requests to a group are numbered 1, 2, 3… and applied only in that
+/// order. A duplicate gets the cached replies. A request whose predecessor was lost in a leader
+/// change is rejected, and resent after it.
 ///
-/// Replies are bounded, too, since every snapshot has them in one frame: one that is larger than
-/// `replyBytesMax` is not kept, and when all are together larger than `allBytesMax`, those of the session
-/// unused for the most slots go. If their answers were lost, the outcome is unknown.
+/// Cached replies are bounded, because a snapshot holds them in one frame. One above
+/// `replyBytesMax` is not cached, and above `allBytesMax` in total those of the least recently used
+/// session are evicted. If such a response was lost, the outcome is unknown.
 ///
-/// Sessions are bounded: beyond `sessionsMax`, the one unused for the most slots is forgotten. A node
-/// that finds its session forgotten must treat what it had in flight as of unknown outcome.
+/// Beyond `sessionsMax` the least recently used session is evicted. A node whose session was
+/// evicted must treat the outcome of its requests in flight as unknown.
 struct SessionTable {
-  /// What to do with a request.
+  /// The result of looking a request up.
   enum Verdict: Equatable {
     /// Apply it, then `record` its replies.
     case apply
-    /// It was applied: here are its replies.
+    /// A duplicate, with its cached replies.
     case replay([UInt8])
-    /// It was applied, and its origin has the replies.
+    /// A duplicate whose replies the origin has acknowledged.
     case forgotten
-    /// A request before it is missing: `expected` comes next.
+    /// An earlier request is missing; `expected` is the next sequence number.
     case early(expected: UInt64)
   }
 
@@ -37,7 +37,7 @@ struct SessionTable {
   private static let allBytesMax = 32 << 20
 
   private var sessions: [Session] = []
-  /// Of all replies.
+  /// The size of all cached replies.
   private var replyBytes = 0
   let sessionsMax: Int
 
@@ -49,9 +49,9 @@ struct SessionTable {
   /// The number of sessions remembered.
   var count: Int { sessions.count }
 
-  /// Judges a request of the entry in `slot`, and forgets replies below its floor.
+  /// Classifies a request of the entry in `slot`, and evicts the replies below its floor.
   ///
-  /// - Complexity: O(sessions), which are as many as nodes that wrote lately.
+  /// - Complexity: O(sessions), which is the number of nodes that wrote recently.
   mutating func admit(_ request: RequestHeader, slot: Slot) -> Verdict {
     let position = find(request.session, slot)
     sessions[position].lastSlot = slot
@@ -65,7 +65,7 @@ struct SessionTable {
     return .forgotten
   }
 
-  /// Remembers the replies to a request that was admitted and applied.
+  /// Caches the replies to a request that was admitted and applied.
   mutating func record(_ request: RequestHeader, replies: [UInt8]) {
     guard let position = sessions.firstIndex(where: { $0.id == request.session }) else {
       preconditionFailure("a request was applied without a session")
@@ -98,7 +98,7 @@ struct SessionTable {
   private mutating func find(_ id: UInt64, _ slot: Slot) -> Int {
     if let position = sessions.firstIndex(where: { $0.id == id }) { return position }
     if sessions.count == sessionsMax {
-      // The oldest use goes; the order of entry, the same everywhere, breaks ties.
+      // Evict the least recently used. Insertion order, the same on all replicas, breaks ties.
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       forgetReplies(of: oldest) { _ in true }
       sessions.remove(at: oldest)
@@ -112,8 +112,9 @@ struct SessionTable {
   /// Appends the whole table: the same bytes on every replica in the same slot.
   ///
   /// ```
-  /// u32 count, then for each session, in the order of entry:
-  ///   u64 id, u64 next, u64 last slot, u32 count of replies, then { u64 sequence, u32 size, bytes }
+  /// u32 count, then for each session, in insertion order:
+  ///   u64 id, u64 next, u64 last slot, u32 count of replies,
+  ///   then for each reply { u64 sequence, u32 size, bytes }
   /// ```
   func encode(into output: inout Reply) {
     output.append(littleEndian: UInt32(sessions.count))
@@ -130,7 +131,7 @@ struct SessionTable {
     }
   }
 
-  /// Reads a table back; `nil` when the bytes are not one.
+  /// Decodes a table; `nil` if the bytes are malformed.
   init?(_ input: inout ByteReader, sessionsMax: Int = 1024) {
     self.init(sessionsMax: sessionsMax)
     guard let count = input.read(UInt32.self), count <= UInt32(sessionsMax) else { return nil }

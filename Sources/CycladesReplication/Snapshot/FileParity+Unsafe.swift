@@ -2,10 +2,9 @@ import CCycladesWire
 import CycladesPaxos
 import Glibc
 
-/// Gives back what rots of a file that was written once; `cyc_block.h` draws what stands behind the
-/// file's content.
+/// Parity that repairs bit rot in a write-once file. `cyc_block.h` shows the trailer's layout.
 struct FileParity {
-  /// The content so far, and what of it is no whole block yet.
+  /// The length of the content so far, and its incomplete last block.
   private var length = 0
   private var open: [UInt8] = []
   private var parity: [UInt8] = []
@@ -17,12 +16,12 @@ struct FileParity {
 
   init() { open.reserveCapacity(Self.blockBytes) }
 
-  /// Where the parity of a block begins among all parities.
+  /// The offset of a block's parity within the parity area.
   private static func column(of block: Int) -> Int {
     (block / stretchBlocks * columnCount + block % columnCount) * blockBytes
   }
 
-  /// Takes in the next bytes of the content.
+  /// Adds the next bytes of the content.
   mutating func add(_ bytes: RawSpan) {
     length += bytes.byteCount
     unsafe bytes.withUnsafeBytes { bytes in
@@ -50,18 +49,18 @@ struct FileParity {
     open.removeAll(keepingCapacity: true)
   }
 
-  /// The bytes that the content so far lacks of a whole block.
+  /// The padding that completes the content's last block.
   private var paddingBytes: Int { LogEncoding.align(length, Self.blockBytes) - length }
 
-  /// What has to stand behind the content, all of which was added.
+  /// The trailer to write after the content, once all of it has been added.
   mutating func finish() -> [UInt8] {
     let padding = [UInt8](repeating: 0, count: paddingBytes)
     add(padding.rawSpan)
     return padding + parity + Self.end(checksums, length)
   }
 
-  /// Rewrites the parity of a file whose content was verified and added, if it is damaged, missing or in
-  /// the layout of an earlier version. No block with content is written.
+  /// Rewrites the parity of a file whose content was verified and added, if it is damaged, missing
+  /// or in the layout of the first release. No block with content is written.
   ///
   /// - Returns: Whether it was damaged.
   mutating func renew(_ path: String, in folder: String) throws(ReplicationError) -> Bool {
@@ -79,15 +78,15 @@ struct FileParity {
     let isSameSize = size == length + expected.count
     let stored = try Files.read(descriptor, path, at: length, count: expected.count)
     if isSameSize, stored == expected { return false }
-    let told = try Self.storedLength(descriptor, path, size)
-    let isEarlierLayout = unpadded < length && told == UInt64(unpadded)
-    try Files.mend(descriptor, path, with: expected, at: length)
+    let recorded = try Self.storedLength(descriptor, path, size)
+    let isEarlierLayout = unpadded < length && recorded == UInt64(unpadded)
+    try Files.repair(descriptor, path, with: expected, at: length)
     try Files.truncate(descriptor, path, to: length + expected.count)
     try Files.sync(descriptor, path)
     return isSameSize && !isEarlierLayout
   }
 
-  /// The length of the content, as the end of the file has it.
+  /// The length of the content according to the trailer.
   private static func storedLength(
     _ descriptor: Int32, _ path: String, _ size: Int
   ) throws(ReplicationError) -> UInt64? {
@@ -103,17 +102,18 @@ struct FileParity {
     return end.bytes
   }
 
-  /// Mends a file in place; false when nothing was damaged, or more than can be mended.
+  /// Repairs a file in place; false if it was intact or is beyond repair.
   static func repair(_ path: String) throws(ReplicationError) -> Bool {
     let descriptor = try Files.open(path, O_RDWR)
     defer { Files.close(descriptor) }
     let size = try Files.size(descriptor, path)
-    guard let told = try storedLength(descriptor, path, size), told > 0, told < size else {
+    guard let recorded = try storedLength(descriptor, path, size), recorded > 0, recorded < size
+    else {
       return false
     }
-    let length = Int(told)
+    let length = Int(recorded)
     let blocks = (length + blockBytes - 1) / blockBytes
-    // Earlier versions did not pad the content to whole blocks.
+    // The first release did not pad the content to whole blocks.
     let parityStart = LogEncoding.align(length, 512)
     let endBytes = (blocks + 2) * 8
     guard size - endBytes > parityStart else { return false }
@@ -126,30 +126,30 @@ struct FileParity {
     guard end == Self.end(checksums, length) else { return false }
     let parity = try Files.read(
       descriptor, path, at: parityStart, count: size - endBytes - parityStart)
-    var isMended = false
+    var isRepaired = false
     for first in stride(from: 0, to: blocks, by: stretchBlocks) {
       let start = first * blockBytes
       let content = try Files.read(
         descriptor, path, at: start, count: min(stretchBlocks * blockBytes, length - start))
-      guard let mended = mend(content, first, parity, checksums) else { return false }
-      for (block, bytes) in mended {
-        try Files.mend(descriptor, path, with: bytes, at: block * blockBytes)
-        isMended = true
+      guard let repaired = reconstruct(content, first, parity, checksums) else { return false }
+      for (block, bytes) in repaired {
+        try Files.repair(descriptor, path, with: bytes, at: block * blockBytes)
+        isRepaired = true
       }
     }
-    if isMended { try Files.sync(descriptor, path) }
-    return isMended
+    if isRepaired { try Files.sync(descriptor, path) }
+    return isRepaired
   }
 
-  /// The damaged blocks of a stretch as they were; `nil` when there are too many.
-  private static func mend(
+  /// Reconstructs the damaged blocks of a stretch; `nil` if there are too many.
+  private static func reconstruct(
     _ content: [UInt8], _ first: Int, _ parity: [UInt8], _ checksums: [UInt64]
   ) -> [(block: Int, bytes: [UInt8])]? {
-    var mended: [(Int, [UInt8])] = []
+    var repaired: [(Int, [UInt8])] = []
     for column in 0..<columnCount where first + column < checksums.count {
       let start = Self.column(of: first + column)
       guard start < parity.count else { return nil }
-      // What is wrong with the column: zeros when nothing is.
+      // The column's syndrome: all zeros if it is intact.
       var sum = Array(parity[start..<min(start + blockBytes, parity.count)])
       sum += [UInt8](repeating: 0, count: blockBytes - sum.count)
       var damaged: [(block: Int, bytes: [UInt8])] = []
@@ -167,8 +167,8 @@ struct FileParity {
       unsafe cyc_block_add(&bytes, sum, bytes.count)
       guard unsafe cyc_block_checksum(bytes, bytes.count, UInt64(block)) == checksums[block]
       else { return nil }
-      mended.append((block, bytes))
+      repaired.append((block, bytes))
     }
-    return mended
+    return repaired
   }
 }

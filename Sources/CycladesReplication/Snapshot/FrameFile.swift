@@ -1,8 +1,9 @@
 import CycladesPaxos
 import CycladesTransport
+internal import DequeModule
 import Glibc
 
-/// Told how a file of frames comes along.
+/// Receives the progress of a `FrameFile`.
 protocol FrameFileOwner: AnyObject {
   /// Everything appended so far is written, though not durable.
   func drained(_ file: FrameFile)
@@ -12,13 +13,13 @@ protocol FrameFileOwner: AnyObject {
   func failed(_ file: FrameFile, _ error: ReplicationError)
 }
 
-/// A file that is written frame by frame through the reactor and gets its name only when all of it
-/// is durable: after a crash it is there whole, or not at all.
+/// A file that is written frame by frame through the reactor, and renamed once it is durable: after
+/// a crash it is complete or absent.
 ///
 /// One write is in flight at a time; frames appended meanwhile go with the next.
 final class FrameFile: FileCompletion {
   let path: String
-  /// Where each frame starts, and behind them where the next one would.
+  /// The offset of each frame, followed by the end of the last one.
   private(set) var offsets = [0]
 
   private enum Token {
@@ -29,15 +30,15 @@ final class FrameFile: FileCompletion {
   }
 
   private static let framesPerWrite = 64
-  /// The file is synced whenever it has grown by so many bytes. The log shares the disk: behind 512 MiB that go there
-  /// at once, one of its writes waited for 400 ms, and with this for 40 to 80.
+  /// The file is fsynced whenever it has grown by this much, because the log shares the disk. A log
+  /// write waited 400 ms behind one flush of 512 MiB, and 40 to 80 ms with this limit.
   private static let unsyncedBytesMax = 1 << 20
 
   private unowned let owner: any FrameFileOwner
   private let folder: DataFolder
   private let reactor: Reactor
   private var descriptor: Int32
-  private var waiting: [Bytes] = []
+  private var waiting: Deque<Bytes> = []
   private var parity = FileParity()
   private var written = 0
   private var synced = 0
@@ -70,17 +71,17 @@ final class FrameFile: FileCompletion {
     writeNext()
   }
 
-  /// Makes the file durable under its name, when everything is written, and the parity behind it.
+  /// Appends the parity, and makes the file durable under its name once everything is written.
   func finish() {
     isFinishing = true
-    // Without memory for it the file is as good, as long as nothing rots.
+    // Without memory for the parity the file is still valid, but cannot be repaired.
     if let parity = try? Bytes(copying: parity.finish().rawSpan, in: reactor.pool) {
       waiting.append(parity)
     }
     writeNext()
   }
 
-  /// Gives the file up, and removes what there is of it.
+  /// Cancels the writing and deletes the file.
   func discard() {
     if isDiscarded { return }
     isDiscarded = true
@@ -117,17 +118,17 @@ final class FrameFile: FileCompletion {
         return fail("write", result < 0 ? Int32(-result) : ENOSPC)
       }
       written += result
-      goOn()
+      proceed()
     case Token.partSync:
       if result < 0 { return fail("sync", Int32(-result)) }
       synced = written
-      goOn()
+      proceed()
     case Token.sync:
       if result < 0 { return fail("sync", Int32(-result)) }
       do {
         try Files.rename(path + SnapshotFormat.unfinished, to: path)
       } catch {
-        return giveUp(error)
+        return abort(error)
       }
       isBusy = true
       reactor.sync(folder.descriptor, completion: self, token: Token.folder)
@@ -139,16 +140,16 @@ final class FrameFile: FileCompletion {
     }
   }
 
-  private func goOn() {
+  private func proceed() {
     writeNext()
     if !isBusy { owner.drained(self) }
   }
 
   private func fail(_ what: String, _ code: Int32) {
-    giveUp(Files.failure(what, path, code))
+    abort(Files.failure(what, path, code))
   }
 
-  private func giveUp(_ error: ReplicationError) {
+  private func abort(_ error: ReplicationError) {
     isDiscarded = true
     close()
     owner.failed(self, error)
@@ -156,7 +157,7 @@ final class FrameFile: FileCompletion {
 
   private func close() {
     if descriptor < 0 { return }
-    // Gone already when it was renamed; it is complete then, and the next start will find it.
+    // Already gone if it was renamed. It is complete then, and the next start finds it.
     try? Files.remove(path + SnapshotFormat.unfinished)
     Files.release(descriptor)
     descriptor = -1

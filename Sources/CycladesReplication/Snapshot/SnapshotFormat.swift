@@ -1,33 +1,33 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// A snapshot is a file of frames, the same that carry it to a peer:
+/// A snapshot file is a sequence of the same frames that carry it to a peer:
 ///
 /// ```
 ///   head                          part 1          part 2     ...   end
 ///   log time, members, sessions   state           state            nothing
 ///
-///   header of each:  group   slot = the last one applied   extra = a random number of the snapshot
-///                    token = 0, 1, 2 ... its place          time = log time (head)
-///                    flags = 1: the part goes on in the next frame
+///   header of each:  group   slot = the last one applied   extra = the snapshot's random number
+///                    token = the frame's index, from 0     time = log time (head)
+///                    flags = 1: the part continues in the next frame
 /// ```
 ///
-/// A part of more than 1 MiB takes several frames, which are joined before the machine sees it: so it
-/// may have any size, and a peer on a slow link hears something all the time.
+/// A part above 1 MiB spans several frames, which are joined before the machine sees it. So a part
+/// may have any size, and a peer on a slow link sees steady progress.
 ///
-/// Behind the frames stands what gives back any damaged sector of them; see `cyc_block.h`.
+/// The frames are followed by parity that restores any damaged sector; see `cyc_block.h`.
 ///
-/// The number and the place are under the header's checksum, so a frame of another snapshot, or of
-/// another place in this one, is never taken for what belongs there. A replica that installs a
-/// snapshot keeps the frames as they came, and can serve them in turn.
+/// The header's checksum covers the number and the index, so a frame of another snapshot or
+/// position is never mistaken for the expected one. A replica that installs a snapshot stores the
+/// frames unchanged, and can serve them to others.
 enum SnapshotFormat {
-  /// What a part of a machine's state aims at, in bytes: to make one, or to build one in, holds up a turn of the
-  /// reactor, here for some 0.3 ms.
+  /// The target size of a part, in bytes. Encoding or restoring one blocks the event loop, at this
+  /// size for about 0.3 ms.
   static let partBytesTarget = 64 << 10
-  /// The most that one frame has of a part, in bytes.
+  /// The most bytes of a part in one frame.
   static let frameBytesMax = 1 << 20
-  /// Set in the flags of a frame whose part goes on in the next one.
-  static let goesOn: UInt16 = 1
+  /// Flag of a frame whose part continues in the next one.
+  static let continues: UInt16 = 1
 
   private static let prefix = "snapshot-"
   static let unfinished = ".new"
@@ -57,13 +57,13 @@ enum SnapshotFormat {
   }
 }
 
-/// Which snapshot: what all its frames have in common.
+/// Identifies a snapshot; all its frames carry these fields.
 struct SnapshotID: Hashable {
   var group: UInt32
   var slot: Slot
   var number: UInt64
 
-  /// What a frame says it belongs to.
+  /// The snapshot that a frame belongs to.
   init(_ header: WireHeader) {
     group = header.group
     slot = header.slot
@@ -76,23 +76,23 @@ struct SnapshotID: Hashable {
     self.number = number
   }
 
-  /// The header of the frame in a place of this snapshot, or about it.
+  /// The header of a frame of this snapshot, or of an offer or pull for it.
   func header(
-    _ kind: WireHeader.Kind, place: Int, cluster: UInt64, node: NodeID, bodyByteCount: Int = 0
+    _ kind: WireHeader.Kind, index: Int, cluster: UInt64, node: NodeID, bodyByteCount: Int = 0
   ) -> WireHeader {
     var header = WireHeader(
       kind: kind, cluster: cluster, group: group, sender: node, bodyByteCount: bodyByteCount)
     header.slot = slot
     header.extra = number
-    header.token = UInt64(place)
+    header.token = UInt64(index)
     return header
   }
 }
 
-/// What a replica holds beside its machine, as of a slot: the body of a snapshot's head.
+/// A replica's state outside its machine, as of a slot: the body of a snapshot's first frame.
 struct SnapshotHead {
   var logTime: UInt64 = 0
-  /// Who the members are behind the slot; `nil` when they never changed.
+  /// The memberships after the slot; `nil` if they never changed.
   var schedule: MembershipSchedule?
   var sessions = SessionTable()
   /// The digest of all replies.
@@ -109,7 +109,7 @@ struct SnapshotHead {
     return output.bytes
   }
 
-  /// Makes the head of a group without a past, or with the one given.
+  /// Creates a head; by default that of a new group.
   init(
     logTime: UInt64 = 0, schedule: MembershipSchedule? = nil,
     sessions: SessionTable = SessionTable(), chain: UInt64 = 0
@@ -120,7 +120,7 @@ struct SnapshotHead {
     self.chain = chain
   }
 
-  /// Reads the body of a head; `nil` when it is none.
+  /// Decodes a head; `nil` if it is malformed.
   init?(_ body: RawSpan) {
     var input = ByteReader(body)
     guard let logTime = input.read(UInt64.self), let chain = input.read(UInt64.self),
@@ -138,11 +138,11 @@ struct SnapshotHead {
   }
 }
 
-/// A complete and durable snapshot of a group, and where its frames stand in the file.
+/// A complete and durable snapshot of a group, with the offsets of its frames.
 struct StoredSnapshot {
   var id: SnapshotID
   var path: String
-  /// The offset of each frame, and behind them that of the end of the file.
+  /// The offset of each frame, followed by the end of the last one.
   var offsets: [Int]
 
   var slot: Slot { id.slot }
@@ -150,7 +150,7 @@ struct StoredSnapshot {
   var byteCount: Int { offsets.last! }
 }
 
-/// Cuts the state of a machine into the frames that stand behind the head of a snapshot.
+/// Splits a machine's state into the frames that follow a snapshot's head.
 struct SnapshotFrames {
   struct Frame {
     var kind: WireHeader.Kind
@@ -178,14 +178,14 @@ struct SnapshotFrames {
     defer { cut = end }
     let isWhole = end - cut == part.byteCount
     return Frame(
-      kind: .snapshotPart, flags: end < part.byteCount ? SnapshotFormat.goesOn : 0,
+      kind: .snapshotPart, flags: end < part.byteCount ? SnapshotFormat.continues : 0,
       body: isWhole ? part.bytes : Array(part.bytes[cut..<end]))
   }
 }
 
 /// Takes the frames of one snapshot in order, from a file or from a peer, and builds the state.
 struct SnapshotAssembly {
-  /// What the frames amount to.
+  /// The restored state.
   struct State {
     var machine: any StateMachine
     var head: SnapshotHead
@@ -197,23 +197,23 @@ struct SnapshotAssembly {
   }
 
   let id: SnapshotID
-  /// What there is of the state.
+  /// The state restored so far.
   private(set) var machine: any StateMachine
   private var head: SnapshotHead?
-  /// What there is of a part that goes on.
-  private var begun = Reply()
-  /// The place of the frame that comes next.
+  /// The received bytes of a part that spans frames.
+  private var partial = Reply()
+  /// The index of the next frame.
   private(set) var next = 0
 
-  /// - Parameter machine: A machine just made.
+  /// - Parameter machine: A new machine.
   init(_ id: SnapshotID, _ machine: any StateMachine) {
     self.id = id
     self.machine = machine
   }
 
-  /// Takes the next frame, whose checksums were verified; `nil` when it is not what comes next.
+  /// Takes the next frame, whose checksums were verified; `nil` if it is not the expected one.
   ///
-  /// - Throws: `foreignFolder` when it is, and yet cannot be read: another version wrote it.
+  /// - Throws: `foreignFolder` if it is, but cannot be decoded: another version wrote it.
   mutating func take(
     _ header: WireHeader, _ body: RawSpan
   ) throws(ReplicationError) -> Progress? {
@@ -225,18 +225,18 @@ struct SnapshotAssembly {
       if head == nil { throw ReplicationError(.foreignFolder, "its head is of another version") }
       return .more
     case .snapshotPart where next > 0:
-      if header.flags & SnapshotFormat.goesOn != 0 {
-        begun.append(body)
-      } else if begun.byteCount == 0 {
+      if header.flags & SnapshotFormat.continues != 0 {
+        partial.append(body)
+      } else if partial.byteCount == 0 {
         try restore(body)
       } else {
-        var part = begun
-        begun = Reply()
+        var part = partial
+        partial = Reply()
         part.append(body)
         try restore(part.bytes.rawSpan)
       }
       return .more
-    case .snapshotEnd where next > 0 && begun.byteCount == 0:
+    case .snapshotEnd where next > 0 && partial.byteCount == 0:
       guard let head else { return nil }
       return .complete(State(machine: machine, head: head))
     default: return nil

@@ -3,43 +3,54 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// Sends peers the frames of stored snapshots that they ask for.
+/// What a `SnapshotProvider` needs of its host.
+protocol SnapshotProviderHost: AnyObject {
+  var cluster: UInt64 { get }
+  var reactor: Reactor { get }
+  var logger: Logger { get }
+  func send(_ frame: Bytes, to peer: NodeID)
+  /// Whether peers may have a snapshot: not if its state may have diverged.
+  func mayShare(_ snapshot: StoredSnapshot) -> Bool
+}
+
+/// Sends peers the frames of stored snapshots that they request.
 ///
-/// They are read through the reactor, which waits for no disk. What has rotted is mended with the
-/// file's parity, on a thread of its own, since all of the file has to be read for that; when it is
-/// impossible it is not passed on, and another peer may have it.
+/// Frames are read asynchronously through the reactor. A corrupt one is repaired from the file's
+/// parity on another thread, because that reads the whole file. If the repair fails the frame is
+/// not sent, and the peer may get a snapshot elsewhere.
 final class SnapshotProvider: FileCompletion {
   private struct Reading {
     var snapshot: StoredSnapshot
-    var place: Int
+    var index: Int
     var peer: NodeID
     var descriptor: Int32
-    var isMended: Bool
+    var isRepaired: Bool
   }
 
-  private unowned let host: any SnapshotsHost
-  /// What is under way. Beyond a bound nothing is read: a peer asks again for what does not come.
+  private unowned let host: any SnapshotProviderHost
+  /// Reads in flight. Requests beyond `readingsMax` are dropped, and the peer repeats them.
   private var readings: [UInt64: Reading] = [:]
   private var lastToken: UInt64 = 0
-  /// The files that are being mended.
-  private var mending: Set<String> = []
+  /// The files that are being repaired.
+  private var repairing: Set<String> = []
 
   private static let readingsMax = 128
 
-  init(host: any SnapshotsHost) { self.host = host }
+  init(host: any SnapshotProviderHost) { self.host = host }
 
   deinit { for reading in readings.values { Files.close(reading.descriptor) } }
 
   /// Sends a peer one frame of a snapshot, which may be replaced meanwhile.
   func provide(
-    _ place: Int, of snapshot: StoredSnapshot, to peer: NodeID, isMended: Bool = false
+    _ index: Int, of snapshot: StoredSnapshot, to peer: NodeID, isRepaired: Bool = false
   ) {
     guard readings.count < Self.readingsMax else { return }
     do {
       let descriptor = try Files.open(snapshot.path, O_RDONLY)
       read(
         Reading(
-          snapshot: snapshot, place: place, peer: peer, descriptor: descriptor, isMended: isMended))
+          snapshot: snapshot, index: index, peer: peer, descriptor: descriptor,
+          isRepaired: isRepaired))
     } catch {
       warn(snapshot, peer, error)
     }
@@ -50,8 +61,8 @@ final class SnapshotProvider: FileCompletion {
     readings[lastToken] = reading
     let offsets = reading.snapshot.offsets
     host.reactor.read(
-      offsets[reading.place + 1] - offsets[reading.place], from: reading.descriptor,
-      at: Int64(offsets[reading.place]), completion: self, token: lastToken)
+      offsets[reading.index + 1] - offsets[reading.index], from: reading.descriptor,
+      at: Int64(offsets[reading.index]), completion: self, token: lastToken)
   }
 
   func completed(_ token: UInt64, result: Int) {
@@ -64,39 +75,40 @@ final class SnapshotProvider: FileCompletion {
   func completed(_ token: UInt64, bytes: Bytes) {
     guard let reading = readings.removeValue(forKey: token) else { return }
     Files.close(reading.descriptor)
-    // The verdict may have come while the frame was read.
+    // An audit may have found divergence while the frame was read.
     guard host.mayShare(reading.snapshot) else { return }
     if (try? WireHeader(verifying: bytes.span, cluster: host.cluster)) != nil {
       host.send(bytes, to: reading.peer)
-    } else if reading.isMended {
+    } else if reading.isRepaired {
       warnOfDamage(reading)
     } else {
-      mend(reading)
+      repair(reading)
     }
   }
 
-  /// Has a file mended, and then read again. What else is asked for of it meanwhile will be asked for again.
-  private func mend(_ reading: Reading) {
+  /// Repairs a file and reads the frame again. Other requests that hit the damage meanwhile are
+  /// dropped, and repeated by the peer.
+  private func repair(_ reading: Reading) {
     let path = reading.snapshot.path
-    guard mending.insert(path).inserted else { return }
-    let mend: @Sendable () -> Result<Bool, ReplicationError> = {
+    guard repairing.insert(path).inserted else { return }
+    let repair: @Sendable () -> Result<Bool, ReplicationError> = {
       Result { () throws(ReplicationError) in try FileParity.repair(path) }
     }
-    let receiver = Receiver { [weak self] in self?.mended(reading, $0) }
+    let receiver = Receiver { [weak self] in self?.repaired(reading, $0) }
     let isStarted =
       !host.reactor.isSimulated
       && startThread(name: "files") { [mailbox = host.reactor.mailbox] in
-        let result = mend()
+        let result = repair()
         mailbox.post { _ in receiver.take()?(result) }
       }
-    if !isStarted { mended(reading, mend()) }
+    if !isStarted { repaired(reading, repair()) }
   }
 
-  private func mended(_ reading: Reading, _ result: Result<Bool, ReplicationError>) {
-    mending.remove(reading.snapshot.path)
+  private func repaired(_ reading: Reading, _ result: Result<Bool, ReplicationError>) {
+    repairing.remove(reading.snapshot.path)
     switch result {
     case .success(true):
-      provide(reading.place, of: reading.snapshot, to: reading.peer, isMended: true)
+      provide(reading.index, of: reading.snapshot, to: reading.peer, isRepaired: true)
     case .success(false): warnOfDamage(reading)
     case .failure(let error): warn(reading.snapshot, reading.peer, error)
     }

@@ -7,11 +7,12 @@ protocol SnapshotReceiverHost: AnyObject {
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
 }
 
-/// Pulls one snapshot from a peer, frame by frame, keeps the frames in a file and builds the state
-/// from them as they come.
+/// Pulls one snapshot from a peer frame by frame, writes the frames to a file, and restores the
+/// state from them as they arrive.
 ///
-/// A few frames are asked for ahead, and may come in any order, for the source reads them from its disk; what
-/// does not come is asked for again. The replica keeps its old state until the new one is complete and durable.
+/// A few frames are requested ahead. They may arrive in any order, because the source reads them
+/// from disk, and missing ones are requested again. The replica keeps its old state until the new
+/// one is complete and durable.
 final class SnapshotReceiver: FrameFileOwner {
   enum End {
     case complete(SnapshotAssembly.State, StoredSnapshot)
@@ -27,22 +28,22 @@ final class SnapshotReceiver: FrameFileOwner {
   private var assembly: SnapshotAssembly
   private var file: FrameFile!
   private var state: SnapshotAssembly.State?
-  /// By place: frames that came and are not part of the state yet.
+  /// By index: frames that have arrived and are not restored yet.
   private var waiting: [Int: (header: WireHeader, frame: Bytes)] = [:]
-  /// The place of the next frame to ask for.
+  /// The index of the next frame to request.
   private var asked = 0
   private let frameCount: Int
   private(set) var progressAt: UInt64
   private var askedAt: UInt64
 
-  /// Frames asked for and not there yet.
+  /// The most frames that are requested ahead.
   private static let framesAhead: Int = 8
-  /// Bytes that may wait for the disk before no more is asked for.
+  /// Backpressure: no more frames are requested while this many bytes wait for the disk.
   private static let backlogMax: Int = 8 << 20
-  private static let patience: UInt64 = 500_000_000
-  private static let patienceInAll: UInt64 = 5_000_000_000
+  private static let retryTimeout: UInt64 = 500_000_000
+  private static let abortTimeout: UInt64 = 5_000_000_000
 
-  /// Starts to pull the snapshot that `offer`, from `source`, speaks of.
+  /// Starts to pull the snapshot that `source` has offered.
   init(
     _ offer: WireHeader, from source: NodeID, into machine: any StateMachine, now: UInt64,
     node: NodeID,
@@ -65,7 +66,7 @@ final class SnapshotReceiver: FrameFileOwner {
     ask(now)
   }
 
-  /// Gives the snapshot up.
+  /// Cancels the transfer and deletes its file.
   func cancel() {
     file.discard()
     host.retired.add(assembly.machine)
@@ -74,7 +75,7 @@ final class SnapshotReceiver: FrameFileOwner {
   /// The state is complete, and is being made durable.
   private var isComplete: Bool { state != nil }
 
-  /// Takes a frame of the snapshot, verified; one that was not asked for is ignored.
+  /// Takes a verified frame; one that was not requested is ignored.
   func received(_ header: WireHeader, _ frame: Bytes) {
     guard SnapshotID(header) == id, !isComplete,
       header.token >= UInt64(assembly.next), header.token < UInt64(asked)
@@ -82,15 +83,15 @@ final class SnapshotReceiver: FrameFileOwner {
     waiting[Int(header.token)] = (header, frame)
   }
 
-  /// Whether what was asked for does not come.
+  /// Whether the requested frames are overdue.
   func isStalled(_ now: UInt64) -> Bool {
-    !isComplete && !canBuild && now - progressAt > Self.patience
+    !isComplete && !canBuild && now - progressAt > Self.retryTimeout
   }
 
-  /// Whether the frame that comes next is there.
+  /// Whether the next frame has arrived.
   var canBuild: Bool { waiting[assembly.next] != nil }
 
-  /// Makes the next frame a part of the state, and asks for more.
+  /// Restores the next frame into the state, and requests more.
   func build(now: UInt64) {
     guard let (header, frame) = waiting.removeValue(forKey: assembly.next) else { return }
     let body = frame.span.extracting(WireHeader.byteCount..<frame.byteCount)
@@ -117,7 +118,7 @@ final class SnapshotReceiver: FrameFileOwner {
     guard file.backlog < Self.backlogMax else { return }
     while asked < frameCount && asked < assembly.next + Self.framesAhead {
       if waiting[asked] == nil {
-        var header = id.header(.snapshotPull, place: asked, cluster: cluster, node: node)
+        var header = id.header(.snapshotPull, index: asked, cluster: cluster, node: node)
         host.send(&header, RawSpan(), to: source)
       }
       asked += 1
@@ -125,15 +126,15 @@ final class SnapshotReceiver: FrameFileOwner {
     }
   }
 
-  /// Asks again for what does not come; gives up when nothing comes at all.
+  /// Requests overdue frames again, and fails after a long time without progress.
   func tick(_ now: UInt64) {
     if isComplete { return }
     if file.backlog >= Self.backlogMax {
       progressAt = now
       return
     }
-    if now - progressAt > Self.patienceInAll { return fail("nothing comes any more") }
-    if now - max(askedAt, progressAt) > Self.patience { asked = assembly.next }
+    if now - progressAt > Self.abortTimeout { return fail("nothing comes any more") }
+    if now - max(askedAt, progressAt) > Self.retryTimeout { asked = assembly.next }
     ask(now)
   }
 

@@ -3,20 +3,20 @@ import CycladesTransport
 import Glibc
 import Logging
 
-/// A group's state as its newest good snapshot has it.
+/// A group's state, restored from its newest intact snapshot.
 struct LoadedSnapshot {
   var state: SnapshotAssembly.State
   var stored: StoredSnapshot
 }
 
-/// Finds the snapshots in a data folder at the start, and tidies up what a crash left of others.
+/// Loads the snapshots of a data folder at the start, and removes those that a crash left behind.
 struct SnapshotRecovery {
   private let folder: DataFolder
   private let cluster: UInt64
   private let logger: Logger
   /// By group, the newest first.
   private var files: [UInt32: [Slot]] = [:]
-  /// Damaged snapshots that were mended, and those that were beyond it.
+  /// Damaged snapshots that were repaired, and those beyond repair.
   private(set) var repairedCount: UInt64 = 0
   private(set) var damagedCount: UInt64 = 0
 
@@ -35,14 +35,13 @@ struct SnapshotRecovery {
     for group in files.keys { files[group]!.sort(by: >) }
   }
 
-  /// Restores the group's newest snapshot that is whole; `nil` when there is none. Every byte is
-  /// verified.
+  /// Restores the group's newest intact snapshot; `nil` if there is none. Every byte is verified.
   ///
-  /// A damaged snapshot is mended by its parity. One that cannot be is passed over: whether an older one
-  /// will do, the log decides.
+  /// A damaged snapshot is repaired from its parity, or else skipped. Log recovery decides whether
+  /// an older one is enough.
   ///
-  /// - Throws: `foreignFolder` when a snapshot is whole, but not of this version. It may be the last copy
-  ///   of what it says, so nothing must be changed then.
+  /// - Throws: `foreignFolder` if a snapshot is intact but of another version. It may be the last
+  ///   copy of its data, so nothing must be changed then.
   mutating func load(
     _ group: UInt32, _ makeMachine: () -> any StateMachine
   ) throws(ReplicationError) -> LoadedSnapshot? {
@@ -79,8 +78,8 @@ struct SnapshotRecovery {
     }
   }
 
-  /// Removes all snapshots but those that the groups begin with.
-  func tidy(keeping slots: [Slot?]) throws(ReplicationError) {
+  /// Removes all snapshots except those that the groups start from.
+  func removeAll(keeping slots: [Slot?]) throws(ReplicationError) {
     var hasRemoved = false
     for (group, found) in files {
       let kept = group < UInt32(slots.count) ? slots[Int(group)] : nil
@@ -89,7 +88,7 @@ struct SnapshotRecovery {
         hasRemoved = true
       }
     }
-    // Were one to come back after a power cut, it would be taken for what the group had since.
+    // A snapshot that reappeared after a power cut would be mistaken for a newer state.
     if hasRemoved { try Files.syncFolder(folder.path) }
   }
 

@@ -1,16 +1,16 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// Told how the writing of a snapshot ended.
+/// Receives the result of writing a snapshot.
 protocol SnapshotWriterOwner: AnyObject {
   func written(_ snapshot: StoredSnapshot)
   func notWritten(_ id: SnapshotID, _ error: ReplicationError)
 }
 
-/// Writes a group's state of one moment into a file, while the group goes on.
+/// Writes a snapshot of a group to a file while the group keeps running.
 ///
-/// A frame is made when the one before it is written: the disk sets the pace, and a turn of the
-/// reactor is held up by one part at the most.
+/// Each frame is encoded when the previous one is written. So the disk sets the pace, and an event
+/// loop iteration is delayed by at most one part.
 final class SnapshotWriter: FrameFileOwner {
   let id: SnapshotID
   private var frames: SnapshotFrames
@@ -19,7 +19,7 @@ final class SnapshotWriter: FrameFileOwner {
   private let node: NodeID
   private let pool: BufferPool
   private var file: FrameFile!
-  private var place = 0
+  private var index = 0
 
   /// Starts writing; `source` is the machine's state in the slot of `id`.
   init(
@@ -43,10 +43,10 @@ final class SnapshotWriter: FrameFileOwner {
     }
   }
 
-  /// Bytes made so far.
+  /// Bytes encoded so far.
   var byteCount: Int { file.offsets.last! }
 
-  /// Gives the snapshot up.
+  /// Cancels the snapshot and deletes its file.
   func cancel() { file.discard() }
 
   func drained(_ file: FrameFile) {
@@ -64,10 +64,10 @@ final class SnapshotWriter: FrameFileOwner {
     _ content: SnapshotFrames.Frame, logTime: UInt64 = 0
   ) throws(ReplicationError) {
     var header = id.header(
-      content.kind, place: place, cluster: cluster, node: node, bodyByteCount: content.body.count)
+      content.kind, index: index, cluster: cluster, node: node, bodyByteCount: content.body.count)
     header.flags = content.flags
     header.time = logTime
-    place += 1
+    index += 1
     do {
       var buffer = try Buffer(minimumCapacity: header.frameByteCount, in: pool)
       buffer.appendZeros(WireHeader.byteCount)

@@ -1,0 +1,177 @@
+public import CycladesPaxos
+public import CycladesTransport
+
+/// One replicated group and the nodes that hold its first replicas.
+public struct GroupConfiguration: Sendable {
+  /// The group's number, unique in the cluster.
+  public var id: UInt32
+  /// The founding voters, in order of preference for leadership. Identical on all nodes and never
+  /// changed; the current membership is decided in the group's log.
+  public var members: [NodeID]
+  /// The write quorum of the first membership: how many members must have a command on disk before
+  /// it is decided; `nil` for a majority. Identical on all nodes. See `Membership.acceptances`.
+  public var acceptances: Int?
+
+  /// Slots that may be proposed beyond the last decided one. A membership change takes effect this
+  /// many slots after it is decided. Identical on all nodes and never changed.
+  static let window = 64
+
+  /// The founding membership.
+  var schedule: MembershipSchedule {
+    MembershipSchedule(
+      current: Membership(
+        number: 0, members: members.map { Member(id: $0) }, acceptances: acceptances))
+  }
+
+  /// Makes a group of `members`.
+  public init(id: UInt32, members: [NodeID], acceptances: Int? = nil) {
+    self.id = id
+    self.members = members
+    self.acceptances = acceptances
+  }
+}
+
+/// Limits on a host's memory, batches and waiting times.
+public struct HostLimits: Sendable {
+  /// The largest command or query, in bytes. Larger ones are refused with `Refusal.tooLarge`.
+  ///
+  /// An entry is sent whole and heartbeats queue behind it, so each megabyte beyond 16 adds 5 ms to
+  /// the election timeout and 40 ms to the disk timeout.
+  public var commandBytesMax = 16 << 20
+  /// The size that the timeouts allow for, if larger commands are too rare to justify longer ones.
+  public var expectedCommandBytesMax: Int?
+  /// A batch of commands is closed at this size, in bytes.
+  public var requestBytesTarget = 256 << 10
+  /// Write requests per group that may be in flight before further ones queue. A large command,
+  /// which is a request by itself, counts as a sixteenth.
+  public var requestsInFlightMax = 16
+  /// The backpressure limit: bytes of pending commands per group. Further commands are refused with
+  /// `Refusal.overloaded`.
+  public var requestBytesPendingMax = 256 << 20
+  /// The request timeout, in nanoseconds. After it the outcome is `notDone` or `unknown`.
+  public var timeoutNanoseconds: UInt64 = 10_000_000_000
+  /// The request timeout: another name for ``timeoutNanoseconds``.
+  public var patienceNanoseconds: UInt64 {
+    get { timeoutNanoseconds }
+    set { timeoutNanoseconds = newValue }
+  }
+  /// The size at which the log starts a new segment file, in bytes.
+  public var segmentBytes = 32 << 20
+  /// The log size, in bytes, above which groups are snapshotted and old segments removed.
+  ///
+  /// Bounds the replay at a restart. If all snapshots together exceed half of this, the log may
+  /// grow to twice their size. Up to four more segments are kept for reuse.
+  public var logBytesTarget = 128 << 20
+
+  /// The defaults.
+  public init() {}
+}
+
+/// The configuration of a ``ReplicaHost``.
+public struct HostConfiguration: Sendable {
+  /// The cluster's name. Nodes with another name are refused at the handshake.
+  public var cluster: String
+  /// This node's id, a key of `peers`.
+  public var node: NodeID
+  /// The peer addresses of the cluster's nodes, this one included. Other nodes become known when
+  /// they connect.
+  public var peers: [NodeID: SocketAddress]
+  /// The address to listen on for peers; may differ from what `peers` announces.
+  public var peerListen: SocketAddress
+  /// The data folder. Created if missing; refused if it belongs to another node or program.
+  public var directory: String
+  /// Every group of the cluster; this node keeps a replica of those it is a member of.
+  public var groups: [GroupConfiguration]
+  /// Application data sent to peers in the handshake; at most 1 KiB.
+  public var announcement: [UInt8] = []
+  /// Election and heartbeat times.
+  public var timing = Timing()
+  /// Memory and batch bounds.
+  public var limits = HostLimits()
+  /// Leader leases, which let a leader answer queries without asking a quorum; off by default.
+  ///
+  /// Must be identical on all nodes: a peer with another lease is refused. To change it, first stop
+  /// all nodes for longer than the lease lasts.
+  public var lease: Lease?
+  /// Whether this node joins a running cluster. If so, it takes no part in a group that its data
+  /// folder knows nothing of until the group's leader contacts it. That holds for founding members
+  /// too, which might otherwise found the group a second time.
+  public var isJoining = false
+  /// A fingerprint of the settings that determine the machines' initial state, because a log is
+  /// only meaningful for that state. Identical on all nodes and never changed; 0 disables the
+  /// check.
+  public var initialState: UInt64 = 0
+
+  /// Whether another folder or node may have begun with the same state.
+  func mayShareState(with other: UInt64) -> Bool {
+    initialState == 0 || other == 0 || initialState == other
+  }
+
+  /// The highest cluster version that the machines support; see `ReplicaHost+Versions.swift`.
+  package var supportedVersion: UInt32 = 1
+  /// Set if the machines' results depend on the architecture. Peers and folders of another one are
+  /// then refused.
+  package var architecture: Architecture?
+  /// The groups that this host owns, if the node has several hosts.
+  package var share = HostShare()
+  /// The node's boot ID, if another of its hosts has already created it.
+  package var bootID: BootID?
+
+  /// Makes a configuration with default timing and limits.
+  public init(
+    cluster: String, node: NodeID, peers: [NodeID: SocketAddress], peerListen: SocketAddress,
+    directory: String, groups: [GroupConfiguration]
+  ) {
+    self.cluster = cluster
+    self.node = node
+    self.peers = peers
+    self.peerListen = peerListen
+    self.directory = directory
+    self.groups = groups
+  }
+
+  /// The 64-bit hash of the cluster's name (FNV-1a), which seeds every checksum.
+  var clusterHash: UInt64 {
+    cluster.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+  }
+
+  /// The configured timing, extended by the transfer time of the largest command.
+  var effectiveTiming: Timing {
+    let largest = limits.expectedCommandBytesMax ?? limits.commandBytesMax
+    let beyond = UInt64(max(0, largest - (16 << 20)))
+    var timing = timing
+    timing.electionTimeout += beyond * 5
+    timing.diskTimeout += beyond * 40
+    return timing
+  }
+
+  /// Throws `badConfiguration` with one line when the parts contradict each other.
+  func validate() throws(ReplicationError) {
+    func refuse(_ message: String) throws(ReplicationError) {
+      throw ReplicationError(.badConfiguration, message)
+    }
+    if cluster.isEmpty || cluster.utf8.count > 255 {
+      try refuse("cluster name must have 1 to 255 bytes")
+    }
+    if peers[node] == nil { try refuse("node \(node) is not in the list of peers") }
+    if !(4096...1 << 30).contains(limits.segmentBytes)
+      || limits.logBytesTarget < limits.segmentBytes
+    {
+      try refuse("limits: a segment has 4 KiB to 1 GiB, and the log at least one segment")
+    }
+    if announcement.count > 1024 { try refuse("announcement exceeds 1024 bytes") }
+    if groups.isEmpty { try refuse("no groups configured") }
+    var ids = Set<UInt32>()
+    for group in groups {
+      if !ids.insert(group.id).inserted { try refuse("group \(group.id) is configured twice") }
+      if group.members.isEmpty { try refuse("group \(group.id) has no members") }
+      if Set(group.members).count != group.members.count {
+        try refuse("group \(group.id) names a member twice")
+      }
+      if let acceptances = group.acceptances, !(1...group.members.count).contains(acceptances) {
+        try refuse(
+          "group \(group.id) cannot decide by \(acceptances) of \(group.members.count) members")
+      }
+    }
+  }
+}

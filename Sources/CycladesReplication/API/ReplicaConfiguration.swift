@@ -1,0 +1,58 @@
+public import CycladesPaxos
+public import CycladesTransport
+
+/// The configuration of a ``Replica``: one group, replicated on all peers.
+public struct ReplicaConfiguration: Sendable {
+  /// The cluster's name; all replicas must give the same.
+  public var cluster: String
+  /// This replica, a key of `peers`.
+  public var node: NodeID
+  /// The address at which the others reach each replica.
+  public var peers: [NodeID: SocketAddress]
+  /// The address to listen on, if it differs from the one in `peers`, as behind NAT or in a
+  /// container.
+  public var listen: SocketAddress?
+  /// The founding members, identical on all replicas; by default all of `peers`. A replica that
+  /// joins later is not among them.
+  public var founders: [NodeID]
+  /// Whether the group is already running, so that a replica with a new data folder waits for its
+  /// state. Set it when a replica has lost its folder: a founder that was the only one, or cannot
+  /// reach the others, would otherwise found the group again.
+  public var isJoining = false
+  /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
+  /// for a majority. Identical on all replicas. See `Membership.acceptances`.
+  public var acceptances: Int?
+  /// The data folder, which no other replica may use.
+  public var directory: String
+  /// Election and heartbeat times.
+  public var timing = Timing()
+  /// Memory and batch bounds.
+  public var limits = HostLimits()
+  /// Leader leases for reads; see ``HostConfiguration/lease``.
+  public var lease: Lease?
+  /// Mutual TLS between replicas: this one's certificate and the trusted roots, which must be the
+  /// same on all. ``TLS/Server/any`` certificate from those roots is accepted as a server. `nil`,
+  /// the default, disables TLS.
+  public var tls: TLS?
+
+  /// Makes a configuration with default timing and limits.
+  public init(cluster: String, node: NodeID, peers: [NodeID: SocketAddress], directory: String) {
+    self.cluster = cluster
+    self.node = node
+    self.peers = peers
+    self.directory = directory
+    founders = peers.keys.sorted()
+  }
+}
+
+/// The replica that answers a query.
+public enum ReadSource: Sendable {
+  /// The leader, to which the query is forwarded. Linearizable.
+  case leader
+  /// A follower read: the local replica answers once it has reached the leader's read index.
+  /// Linearizable, and it spares the leader large replies and long queries.
+  case here
+  /// A stale read: the local replica answers at once, without contacting any peer. The reply can be
+  /// arbitrarily old during a partition, and older than an earlier reply.
+  case hereStale
+}

@@ -1,0 +1,78 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// Reads a group's decided entries from the log and sends them to peers that lack them.
+///
+/// The log bypasses the page cache, so entries come from the disk, and the read is asynchronous. It
+/// covers one piece of a segment, starting at the first requested entry. The entries in that piece
+/// are sent. They may be few, because other groups' entries lie between them, and the peer asks for
+/// the rest.
+///
+/// The segment may be dropped before the read happens, so every frame is verified.
+final class EntryProvider: FileCompletion {
+  private struct Reading {
+    var peer: NodeID
+    var from: Slot
+    var piece: LogPiece
+  }
+
+  private let group: UInt32
+  private let index: Int
+  private unowned let host: any GroupHost
+  /// Reads in flight: at most one per peer, which asks again after a timeout.
+  private var readings: [UInt64: Reading] = [:]
+
+  init(group: UInt32, index: Int, host: any GroupHost) {
+    self.group = group
+    self.index = index
+    self.host = host
+  }
+
+  /// Sends a peer a prefix of these slots, which must be decided and durable.
+  func provide(_ peer: NodeID, from: Slot, through: Slot) {
+    let token = UInt64(peer.rawValue)
+    guard readings[token] == nil,
+      let piece = host.log.piece(group: index, from: from, through: through)
+    else { return }
+    readings[token] = Reading(peer: peer, from: from, piece: piece)
+    host.reactor.read(
+      piece.byteCount, from: piece.descriptor, at: Int64(piece.offset), completion: self,
+      token: token)
+  }
+
+  func completed(_ token: UInt64, result: Int) {
+    guard let reading = readings.removeValue(forKey: token) else { return }
+    host.logger.warning(
+      "cannot serve entries to a peer",
+      metadata: ["group": "\(group)", "peer": "\(reading.peer)", "errno": "\(-result)"])
+  }
+
+  func completed(_ token: UInt64, bytes: Bytes) {
+    guard let reading = readings.removeValue(forKey: token) else { return }
+    var found: [Range<Int>] = []
+    for frame in reading.piece.frames {
+      // A corrupt frame is not sent. The peer asks another node, or the scrubber repairs it.
+      guard frame.upperBound <= bytes.byteCount,
+        let header = try? WireHeader(
+          verifying: bytes.span.extracting(frame), cluster: host.cluster),
+        header.group == group, header.slot == reading.from + Slot(found.count)
+      else { break }
+      found.append(frame)
+    }
+    let size = found.reduce(0) { $0 + $1.count }
+    guard !found.isEmpty,
+      var buffer = try? Buffer(
+        minimumCapacity: WireHeader.byteCount + size, sparingReserveOf: host.pool)
+    else { return }
+    buffer.appendZeros(WireHeader.byteCount)
+    for frame in found { buffer.append(bytes.span.extracting(frame)) }
+    var header = WireHeader(
+      kind: .learn, cluster: host.cluster, group: group, sender: host.node, bodyByteCount: size)
+    header.slot = reading.from
+    header.count = UInt32(found.count)
+    let all = buffer.freeze()
+    all.seal(&header)
+    host.send(all, to: reading.peer)
+  }
+}

@@ -1,0 +1,181 @@
+import CycladesPaxos
+import CycladesTransport
+internal import DequeModule
+
+// Linearizable reads. The queries of one event loop iteration are confirmed together: on the leader
+// by its ballot, on a follower by the leader's read index. Then the local machine answers them.
+
+/// A replica's pending queries, by stage.
+struct Queries {
+  struct Query {
+    var origin: NodeID
+    var id: UInt64
+    var body: Bytes
+    /// Whether the origin resends the queries that a partial reply leaves out.
+    var acceptsPartialReply = true
+  }
+
+  /// Queries of this loop iteration that need the leader.
+  var incoming: [Query] = []
+  /// Follower reads of this loop iteration.
+  var incomingHere: [Query] = []
+  /// Batches that are being confirmed.
+  private var confirming: [(id: UInt64, queries: [Query])] = []
+  private var nextID: UInt64 = 1
+  /// Confirmed batches that wait for log time to pass a deadline, earliest first. Each has its own
+  /// deadline: a shared one would move with every read and never be reached.
+  var overdue: Deque<(until: UInt64, queries: [Query])> = []
+
+  var isEmpty: Bool {
+    incoming.isEmpty && incomingHere.isEmpty && confirming.isEmpty && overdue.isEmpty
+  }
+
+  /// Moves `incoming` into a new batch to be confirmed, and returns its ID.
+  mutating func confirmIncoming() -> UInt64 {
+    defer { incoming = [] }
+    return confirm(incoming)
+  }
+
+  /// Like `confirmIncoming`, for follower reads.
+  mutating func confirmIncomingHere() -> UInt64 {
+    defer { incomingHere = [] }
+    return confirm(incomingHere)
+  }
+
+  private mutating func confirm(_ queries: [Query]) -> UInt64 {
+    defer { nextID += 1 }
+    confirming.append((nextID, queries))
+    return nextID
+  }
+
+  /// Removes and returns the batch with an ID.
+  mutating func remove(_ id: UInt64) -> [Query]? {
+    confirming.firstIndex { $0.id == id }.map { confirming.remove(at: $0).queries }
+  }
+}
+
+extension Group {
+  /// Queues a query to be confirmed and answered; false if this node does not lead.
+  func read(_ body: Bytes, id: UInt64, origin: NodeID, acceptsPartialReply: Bool = true) -> Bool {
+    guard leads else { return false }
+    queries.incoming.append(
+      Queries.Query(origin: origin, id: id, body: body, acceptsPartialReply: acceptsPartialReply))
+    return true
+  }
+
+  /// Queues a local query that this replica answers even as a follower; false if its state may have
+  /// diverged.
+  func readHere(_ body: Bytes, id: UInt64) -> Bool {
+    if leads { return read(body, id: id, origin: host.node) }
+    guard !core.isStateSuspect else { return false }
+    queries.incomingHere.append(Queries.Query(origin: host.node, id: id, body: body))
+    return true
+  }
+
+  /// Starts to confirm the queries of this loop iteration.
+  func confirmQueries() {
+    if !queries.incoming.isEmpty {
+      // A lease must be checked against the clock after the queries arrived. `reactor.now` dates
+      // from the start of the iteration.
+      let hasLease = core.configuration.lease != nil
+      step(
+        .read(
+          id: queries.confirmIncoming(), now: hasLease ? host.reactor.clock.nanoseconds : nil))
+    }
+    if !queries.incomingHere.isEmpty { step(.readHere(id: queries.confirmIncomingHere())) }
+  }
+
+  /// Completes a confirmed batch.
+  func complete(read id: UInt64) {
+    guard var confirmed = queries.remove(id) else {
+      preconditionFailure("a read was confirmed that nobody asked for")
+    }
+    // The state may have become suspect since the core confirmed them.
+    guard leads || !core.isStateSuspect else { return redirect(confirmed) }
+    let (time, deadline) = (time, machine.nextDeadline)
+    guard leads, let deadline, deadline <= time, logTime < time else {
+      return complete(confirmed, at: latest(time, deadline))
+    }
+    // Expiry happens at one point of the log, so a query that could observe it waits for that
+    // point.
+    let firstDue = confirmed.partition { isDue($0, by: time) }
+    if firstDue < confirmed.count {
+      queries.overdue.append((time, Array(confirmed[firstDue...])))
+    }
+    if firstDue > 0 { complete(Array(confirmed[..<firstDue]), at: time) }
+  }
+
+  /// Whether a query's reply may depend on something that expired by `time` and is still stored.
+  private func isDue(_ query: Queries.Query, by time: UInt64) -> Bool {
+    guard let machine = machine as? any TimedMachine else { return true }
+    var isDue = false
+    _ = SizedItems.forEach(query.body.span) { item in
+      if !isDue { isDue = machine.isDue(item, by: time) }
+    }
+    return isDue
+  }
+
+  /// Completes the batches whose deadline log time has passed.
+  func completeOverdue() {
+    while let waiting = queries.overdue.first, logTime >= waiting.until {
+      queries.overdue.removeFirst()
+      guard leads else { return redirect(waiting.queries) }
+      complete(waiting.queries, at: logTime)
+    }
+  }
+
+  /// The latest time, in milliseconds since 1970, at which the current state is still valid.
+  /// Queries use it, so that remaining TTLs count down even without writes.
+  ///
+  /// On a follower a deadline may have passed. No client has seen that expiry: a leader reveals it
+  /// only after a log entry, which would have removed it from this state.
+  private func latest(_ time: UInt64, _ deadline: UInt64?) -> UInt64 {
+    max(logTime, deadline.map { min(time, max($0, 1) - 1) } ?? time)
+  }
+
+  /// A reply is cut off after this many bytes, and the origin resends the remaining queries.
+  private static let replyBytesTarget = 16 << 20
+
+  private func complete(_ queries: [Queries.Query], at time: UInt64) {
+    let context = ApplyContext(group: id, slot: core.applied, time: time)
+    // Held here because a property is checked and retained anew for every query.
+    let machine = machine
+    var reply = Reply()
+    swap(&reply, &self.reply)
+    defer { swap(&reply, &self.reply) }
+    for query in queries {
+      reply.removeAll()
+      warming?.warm(query.body.span)
+      _ = SizedItems.forEach(query.body.span) { item in
+        if query.acceptsPartialReply, reply.byteCount > Self.replyBytesTarget { return }
+        Applier.sized(&reply) { machine.read(item, context, reply: &$0) }
+      }
+      host.complete(.readReplies(id: query.id, reply.bytes), to: query.origin, group: index)
+    }
+  }
+
+  /// Answers a query from the current state, however stale.
+  func readStale(_ query: RawSpan) -> [UInt8] {
+    let time = latest(time, machine.nextDeadline)
+    var reply = Reply()
+    machine.read(query, ApplyContext(group: id, slot: core.applied, time: time), reply: &reply)
+    return reply.bytes
+  }
+
+  /// Rejects a batch that could not be confirmed; its forwarders retry.
+  func redirect(_ id: UInt64) { redirect(queries.remove(id) ?? []) }
+
+  /// Rejects the queries that only a leader can confirm.
+  func redirectQueries() {
+    let waiting = queries.incoming + queries.overdue.flatMap(\.queries)
+    queries.incoming = []
+    queries.overdue = []
+    redirect(waiting)
+  }
+
+  private func redirect(_ queries: [Queries.Query]) {
+    for query in queries {
+      host.complete(.notLeader(leader: core.leader), to: query.origin, group: index)
+    }
+  }
+}

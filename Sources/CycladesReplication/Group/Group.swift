@@ -1,0 +1,523 @@
+import CycladesPaxos
+import CycladesTransport
+internal import DequeModule
+import Logging
+
+/// This node's replica of one group: drives the Paxos core and the state machine.
+///
+/// The core's effects run here in order, except in `writeBeforeApplying`. The core is never
+/// re-entered: submitted work is queued and proposed at the end of the event loop iteration.
+final class Group {
+  let id: UInt32
+  let index: Int
+  /// The replica is being dropped; the core gets no more events.
+  var isLeaving = false
+  private let guardedCore: Guarded<Paxos>
+  private(set) var core: Paxos {
+    _read { yield guardedCore.value }
+    _modify { yield &guardedCore.value }
+  }
+  private(set) var machine: any StateMachine
+  /// The machine, if it can prefetch.
+  private(set) var warming: (any WarmingMachine)?
+  /// The machine, if it limits the size of its state.
+  private var bounded: (any BoundedMachine)?
+  /// The machine, if it removes expired keys incrementally.
+  private var expiring: (any ExpiringMachine)?
+  unowned let host: any GroupHost
+  private let provider: EntryProvider
+
+  private var sessions = SessionTable()
+  /// The hash chain over all replies so far.
+  private var chain: UInt64
+  /// Log time of the last applied entry, in milliseconds since 1970.
+  private(set) var logTime: UInt64 = 0 {
+    didSet { logClock.note(logTime, at: host.reactor.now) }
+  }
+  private var logClock = LogClock()
+  /// The current log time.
+  var time: UInt64 { logClock.time(host.time, at: host.reactor.now) }
+  /// How far log time is ahead of the cluster's clock, in seconds.
+  var secondsAhead: Int {
+    // Read once, because the clock advances.
+    let known = host.time
+    return Int((logClock.time(known, at: host.reactor.now) - known) / 1000)
+  }
+  private let guardedEffects = Guarded([Effect]())
+  private var effects: [Effect] {
+    _read { yield guardedEffects.value }
+    _modify { yield &guardedEffects.value }
+  }
+  private var isRunningEffects = false
+  private var held: [(token: UInt64, message: Message, to: NodeID)] = []
+  private var durable: UInt64 = 0
+  var reply = Reply()
+  /// The promised ballot when the replica was created.
+  private let promisedAtStart: Ballot
+  /// When an audit found that a quorum has a different state from this replica.
+  private var outvotedAt: UInt64?
+  /// When this node last was a member or knew a leader, which implies that it is treated as one.
+  private var heardAt: UInt64 = 0
+  /// When this node last knew of a leader.
+  private(set) var ledAt: UInt64 = 0
+
+  /// Requests to propose at the end of the loop iteration.
+  private var incoming: Deque<(body: Bytes, frame: Bytes?)> = []
+  var queries = Queries()
+  private var expiry = ExpiryPacer()
+
+  /// An entry takes no more requests at this size, in bytes.
+  private static let entryBytesTarget: Int = 1 << 20
+  /// A larger request gets its own entry, because merging it would copy it.
+  private static let joinedBytesMax = KeptCommand.byteCountMin
+  /// Below this size, in bytes, applying an entry costs less than the system call of an early
+  /// write.
+  private static let overtakenBytesMin = 1024
+  /// A non-member that hears of no leader for this long, in nanoseconds, drops its replica.
+  static let silenceMax: UInt64 = 5_000_000_000
+  private static let rebuildDelayMax: UInt64 = 1_000_000_000
+  /// How long expired state may remain in a group without writes, in milliseconds.
+  private static let expiryDelay: UInt64 = 500
+
+  init(
+    _ configuration: GroupConfiguration, index: Int, recovered: RecoveredState,
+    timing: Timing, lease: Lease?, windowBytes: Int, host: any GroupHost
+  ) throws(ReplicationError) {
+    id = configuration.id
+    self.index = index
+    self.host = host
+    provider = EntryProvider(group: id, index: index, host: host)
+    machine = recovered.machine
+    warming = recovered.machine as? any WarmingMachine
+    bounded = recovered.machine as? any BoundedMachine
+    expiring = recovered.machine as? any ExpiringMachine
+    promisedAtStart = recovered.paxos.promised
+    sessions = recovered.sessions
+    chain = recovered.chain
+    logTime = recovered.logTime
+    logClock.note(logTime, at: host.reactor.now)
+    let cluster = host.cluster
+    let pool = host.pool
+    let reactor = host.reactor
+    do {
+      guardedCore = Guarded(
+        try Paxos(
+          Configuration(
+            node: host.node, incarnation: host.incarnation,
+            membership: configuration.schedule.current, timing: timing,
+            window: GroupConfiguration.window, windowBytes: windowBytes,
+            lease: lease),
+          recovered: recovered.paxos, seed: host.reactor.random(),
+          // These entries leave log time unchanged.
+          makeMembership: {
+            EntryPayload.changing(to: $0, time: 0, cluster: cluster, pool: pool)
+          },
+          makeNoop: {
+            EntryPayload.empty(time: 0, extra: reactor.random(), cluster: cluster, pool: pool)
+          }))
+    } catch {
+      throw ReplicationError(.badConfiguration, "group \(configuration.id): \(error)")
+    }
+  }
+
+  /// Whether this node leads the group.
+  var leads: Bool { core.role == .leader }
+
+  // MARK: Events
+
+  /// `isOutvoted` if the replica was outvoted before a restart.
+  func start(now: UInt64, isOutvoted: Bool) {
+    heardAt = now
+    ledAt = now
+    core.start(now: now, into: &effects)
+    if isOutvoted { core.restoreOutvoted(into: &effects) }
+    runEffects()
+    if core.applied > 0 { noteState(after: core.applied) }
+  }
+
+  func step(_ event: Event) {
+    if event.needsTick { wake() }
+    let wasQuiet = core.isQuiet
+    // A quiet group has no ticks.
+    if wasQuiet, core.leader != nil { ledAt = host.reactor.now.nanoseconds }
+    core.step(event, into: &effects)
+    if wasQuiet && !core.isQuiet { host.woke(index) }
+    writeBeforeApplying()
+    runEffects()
+  }
+
+  /// Brings a quiet core's clock up to date before it gets an event.
+  func wake() {
+    guard core.isQuiet else { return }
+    heardAt = host.reactor.now.nanoseconds
+    step(.tick(now: heardAt))
+  }
+
+  /// Advances the core's clock, and lets the group go quiet if it has no work.
+  func tick(now: UInt64, present: [NodeID]) {
+    if core.leader != nil { ledAt = now }
+    step(.tick(now: now))
+    if leads, !drainExpired(), !hasWork, !expireIfDue() { step(.idle(present: present)) }
+  }
+
+  /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
+  /// none do.
+  private func drainExpired() -> Bool {
+    let hasBacklog = expiring?.hasExpiryBacklog ?? false
+    let count = expiry.entriesDue(hasBacklog: hasBacklog, commit: core.commit, last: core.last)
+    for _ in 0..<count where core.canPropose { proposeEmpty() }
+    return hasBacklog
+  }
+
+  /// Advances log time with an empty entry if something in the machine expired a while ago; false
+  /// if nothing did.
+  ///
+  /// State expires only as entries are applied, a bounded amount with each. Without writes, or when
+  /// much expires between few entries, empty entries have to do it.
+  @discardableResult
+  func expireIfDue() -> Bool {
+    guard leads, let deadline = machine.nextDeadline else { return false }
+    let time = time
+    // Whatever the last entry left over is due one millisecond after it.
+    guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
+      return false
+    }
+    wake()
+    if core.canPropose, core.last == core.commit { proposeEmpty() }
+    return true
+  }
+
+  /// Whether requests or queries are pending.
+  var hasWork: Bool {
+    !incoming.isEmpty || !queries.isEmpty
+  }
+
+  /// Everything persisted up to `token` is durable.
+  func logged(_ token: UInt64) {
+    precondition(token >= durable, "durability is reported in order")
+    durable = token
+    step(.persisted(token: token))
+    var kept = 0
+    for position in held.indices {
+      if held[position].token <= durable {
+        transmit(held[position].message, to: held[position].to)
+      } else {
+        held[kept] = held[position]
+        kept += 1
+      }
+    }
+    held.removeSubrange(kept...)
+  }
+
+  /// The replica's current state outside the machine, for a snapshot.
+  var snapshotHead: SnapshotHead {
+    SnapshotHead(logTime: logTime, schedule: core.schedule, sessions: sessions, chain: chain)
+  }
+
+  /// Installs a durable snapshot in place of the entries up to `slot`.
+  func install(_ state: SnapshotAssembly.State, through slot: Slot) {
+    precondition(slot > core.applied && !leads, "a snapshot must not set a replica back")
+    wake()
+    host.retired.add(machine)
+    machine = state.machine
+    warming = state.machine as? any WarmingMachine
+    bounded = state.machine as? any BoundedMachine
+    expiring = state.machine as? any ExpiringMachine
+    sessions = state.head.sessions
+    logTime = state.head.logTime
+    chain = state.head.chain
+    core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects)
+    noteState(after: slot)
+    runEffects()
+  }
+
+  /// Appends the accepted but undecided entries to the log again, so that older segments can go.
+  func relogUndecided() {
+    for entry in core.undecided { log(entry, token: 0) }
+  }
+
+  /// Proposes a membership change.
+  func propose(members: [Member]) throws(PaxosError) {
+    wake()
+    _ = try core.propose(membership: members, into: &effects)
+    runEffects()
+  }
+
+  /// Starts a leadership transfer.
+  func transferLeadership(to node: NodeID) throws(PaxosError) {
+    wake()
+    try core.transferLeadership(to: node, into: &effects)
+    runEffects()
+  }
+
+  /// Steps down and tells another voter to start an election at once (TimeoutNow).
+  func abdicate() {
+    wake()
+    core.abdicate(into: &effects)
+    runEffects()
+  }
+
+  /// Sets the preferred leader, which may be this node.
+  func favour(_ node: NodeID?) { core.favourite = node }
+
+  /// Whether the replica knows less than it did when this node last dropped the group.
+  ///
+  /// The entries that it had accepted are gone, so it does not vote until it has all of them back
+  /// as decided. Meanwhile it accepts entries and fetches missing ones.
+  var isVotingSuspended: Bool { core.hasForgotten }
+
+  /// Whether a leader's message comes from a node that cannot lead this group, such as one that
+  /// lost its folder and founded a group of its own. A member's folder changes only by a decision,
+  /// which that member knows. So a leader that has decided no more than this node must have a
+  /// folder that is known here.
+  private func isOfAnotherGroup(
+    _ message: Message, from peer: NodeID, _ incarnation: UInt64
+  ) -> Bool {
+    let commit: Slot
+    switch message {
+    case .accept(let entry): commit = entry.commit
+    case .heartbeat(_, let decided, _, _), .quiesce(_, let decided): commit = decided
+    default: return false
+    }
+    let members = core.schedule.members(peer)
+    return commit <= core.commit && !members.isEmpty
+      && members.allSatisfy { $0.incarnation != 0 && $0.incarnation != incarnation }
+  }
+
+  /// Handles a peer's Paxos message.
+  func received(_ message: Message, from peer: NodeID, incarnation: UInt64) {
+    if isOfAnotherGroup(message, from: peer, incarnation) { return }
+    if isVotingSuspended {
+      switch message {
+      case .prepare, .stand, .quiesce: return
+      // Entries must not overtake the snapshot that replaces a diverged state.
+      case .learn where host.isReceivingSnapshot(index): return
+      // It may have forgotten that it is a member, and must not leave while it catches up.
+      case .canvass(let commit, _) where commit >= core.forgotten:
+        heardAt = host.reactor.now.nanoseconds
+      case .audit(let ballot, let slot, _, _) where ballot > promisedAtStart:
+        // The leader was elected without this node's vote, so it has applied everything that this
+        // node's forgotten votes may have decided.
+        core.forgotten = min(core.forgotten, slot)
+      default: break
+      }
+    }
+    step(.received(message, from: peer, incarnation: incarnation))
+  }
+
+  /// Whether this node is no longer a member, as far as it knows at `now`.
+  ///
+  /// A node that is joining or rejoining replays memberships that exclude it, but hears from a
+  /// leader meanwhile.
+  func hasLeft(now: UInt64) -> Bool {
+    // Its vote may be needed until the change is in force.
+    if !isExcluded || core.schedule.next != nil { heardAt = now }
+    return now - heardAt > Self.silenceMax
+  }
+
+  /// Whether this node is not in the newest membership and knows no leader, so will not learn of
+  /// one.
+  var isExcluded: Bool {
+    core.leader == nil && !core.schedule.newest.members.contains(where: isSelf)
+  }
+
+  func isSelf(_ member: Member) -> Bool { member.id == host.node }
+
+  /// Queues a request to be proposed; false if this node does not lead.
+  ///
+  /// `frame`, if given, is the body preceded by 128 free bytes that nothing else uses.
+  func lead(_ body: Bytes, frame: Bytes?) -> Bool {
+    guard leads else { return false }
+    incoming.append((body, frame))
+    return true
+  }
+
+  /// Proposes the queued requests, unless they are held for a larger batch, and starts to confirm
+  /// the queries.
+  func iterationEnding(isBatching: Bool) {
+    if !isBatching, !incoming.isEmpty || !queries.overdue.isEmpty {
+      wake()
+      propose()
+    }
+    confirmQueries()
+  }
+
+  private func propose() {
+    while !incoming.isEmpty && core.canPropose {
+      guard let payload = nextPayload() else { return }
+      guard core.propose(payload, into: &effects) != nil else {
+        preconditionFailure("a core that can propose refused to")
+      }
+      runEffects()
+    }
+    if let overdue = queries.overdue.last, logTime < overdue.until, core.canPropose,
+      core.last == core.commit
+    {
+      // No entry in flight would advance log time, so an empty one has to.
+      proposeEmpty()
+    }
+  }
+
+  private func proposeEmpty() {
+    let payload = EntryPayload.empty(
+      time: max(time, queries.overdue.last?.until ?? 0),
+      cluster: host.cluster, pool: host.pool)
+    _ = core.propose(payload, into: &effects)
+    runEffects()
+  }
+
+  /// Makes an entry of as many incoming requests as fit; `nil` when memory is short.
+  private func nextPayload() -> EntryPayload? {
+    let (time, extra) = (time, bounded?.stateBytesMax ?? 0)
+    if let frame = incoming[0].frame, incoming.count == 1 || isLarge(incoming[0].body) {
+      incoming.removeFirst()
+      return EntryPayload(
+        unsealed: frame, count: 1, time: time, extra: extra, cluster: host.cluster)
+    }
+    var count = 0
+    var size = WireHeader.byteCount
+    while count < incoming.count,
+      count == 0
+        || size + incoming[count].body.byteCount <= Self.entryBytesTarget
+          && !isLarge(incoming[count].body)
+    {
+      size += incoming[count].body.byteCount
+      count += 1
+    }
+    guard var buffer = try? Buffer(minimumCapacity: size, sparingReserveOf: host.pool) else {
+      return nil
+    }
+    buffer.appendZeros(WireHeader.byteCount)
+    for request in incoming[..<count] { buffer.append(request.body.span) }
+    host.copied(size - WireHeader.byteCount)
+    incoming.removeFirst(count)
+    return EntryPayload(
+      unsealed: buffer.freeze(), count: count, time: time, extra: extra, cluster: host.cluster)
+  }
+
+  private func isLarge(_ body: Bytes) -> Bool { body.byteCount >= Self.joinedBytesMax }
+
+  // MARK: Effects
+
+  private func runEffects() {
+    // An effect's handler may cause another event, whose effects are appended and run in order.
+    if isRunningEffects { return }
+    isRunningEffects = true
+    defer { isRunningEffects = false }
+    var position = 0
+    while position < effects.count {
+      switch effects[position] {
+      case .persistPromise(let ballot, let token):
+        host.log.append(promise: ballot, group: index, token: token)
+      case .persistEntry(let entry, let token): log(entry, token: token)
+      case .send(let message, let peer, let after):
+        if let after, after > durable {
+          held.append((after, message, peer))
+        } else {
+          transmit(message, to: peer)
+        }
+      case .apply(let entry): apply(entry)
+      case .provide(let peer, let from, let through):
+        provide(peer, from: from, through: through)
+      case .provideSnapshot(let peer):
+        if !repair(peer, from: core.compacted) { host.offerSnapshot(index, to: peer) }
+      case .stateDiffers(let slot, let isOutvoted):
+        if isOutvoted { outvotedAt = host.reactor.now.nanoseconds }
+        host.stateDiffers(index, after: slot, isOutvoted: isOutvoted)
+      case .readReady(let id): complete(read: id)
+      case .readRefused(let id): redirect(id)
+      case .roleChanged(let role, _, _): changed(role)
+      case .membershipChanged(let membership, _):
+        host.membershipChanged(index, membership)
+      }
+      position += 1
+    }
+    effects.removeAll(keepingCapacity: true)
+  }
+
+  private func provide(_ peer: NodeID, from: Slot, through: Slot) {
+    if !repair(peer, from: from) { provider.provide(peer, from: from, through: through) }
+  }
+
+  /// Offers a snapshot to a peer that would otherwise replay the slot in which it diverged.
+  private func repair(_ peer: NodeID, from: Slot) -> Bool {
+    guard let slot = core.divergence(of: peer), from <= slot else { return false }
+    return host.offerSnapshot(index, to: peer, covering: slot)
+  }
+
+  /// A follower learns from each entry that the previous one is decided. The leader waits for the
+  /// new entry's write, and nobody waits for the old one to be applied. So the write starts first,
+  /// and the old entry is applied while the disk works.
+  private func writeBeforeApplying() {
+    guard !isRunningEffects, effects.count == 2, case .apply(let decided) = effects[0],
+      case .persistEntry(let entry, let token) = effects[1],
+      decided.payload.byteCount >= Self.overtakenBytesMin, host.isLastAppend
+    else { return }
+    effects.removeLast()
+    log(entry, token: token)
+    host.log.flush()
+    host.reactor.submit()
+  }
+
+  private func log(_ entry: Entry, token: UInt64) {
+    host.log.append(
+      entry: frame(of: entry), slot: entry.slot, ballot: entry.ballot, group: index, token: token)
+  }
+
+  private func changed(_ role: Role) {
+    if role != .leader {
+      // The forwarders will resend these to the next leader.
+      for request in incoming {
+        guard let header = RequestHeader(request.body.span) else { continue }
+        host.complete(
+          .notLeader(leader: core.leader), to: NodeID(rawValue: header.origin), group: index)
+      }
+      incoming.removeAll()
+      redirectQueries()
+    }
+    host.leaderChanged(index)
+  }
+}
+
+// MARK: - Applying
+
+extension Group {
+  private func apply(_ entry: Entry) {
+    let payload = entry.payload as! EntryPayload
+    let context = Applier.advance(&machine, &logTime, payload, group: id, slot: entry.slot)
+    Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) {
+      request, verdict in
+      let origin = NodeID(rawValue: request.origin)
+      // The leader's reply reaches the origin too, so a suspect follower need not give its own.
+      guard leads || origin == host.node && !core.isStateSuspect else { return }
+      switch verdict {
+      case .replay(let replies):
+        host.complete(
+          .writeReplies(session: request.session, sequence: request.sequence, replies), to: origin,
+          group: index)
+      // A follower may apply this late, long after the request has completed.
+      case .early(let expected) where leads:
+        host.complete(
+          .outOfOrder(session: request.session, expected: expected), to: origin, group: index)
+      case .early, .apply, .forgotten: break
+      }
+    }
+    if leads { host.noteDecision() }
+    noteState(after: entry.slot)
+    completeOverdue()
+  }
+
+  private func noteState(after slot: Slot) {
+    logClock.note(machine.timeElsewhere, at: host.reactor.now)
+    core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
+  }
+
+  /// Whether to rebuild the replica now, because its state has diverged.
+  ///
+  /// Its log is correct and others may depend on it, so it is kept until all of it is decided, or
+  /// for a short time if there is no leader.
+  func needsRebuild(now: UInt64) -> Bool {
+    guard let outvotedAt else { return false }
+    return core.commit == core.last || now - outvotedAt > Self.rebuildDelayMax
+  }
+}

@@ -1,0 +1,43 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// What a replica needs of its host.
+protocol GroupHost: AnyObject {
+  var node: NodeID { get }
+  /// The incarnation of this node's data folder.
+  var incarnation: UInt64 { get }
+  var cluster: UInt64 { get }
+  var pool: BufferPool { get }
+  /// The source of monotonic time and random numbers.
+  var reactor: Reactor { get }
+  /// The cluster's time, in milliseconds since 1970.
+  var time: UInt64 { get }
+  var log: Log { get }
+  var logger: Logger { get }
+  /// Whether the log is idle and the current message is the last to append in this loop iteration.
+  var isLastAppend: Bool { get }
+  var retired: RetiredMachines { get }
+  /// The nodes that are connected now.
+  var connected: [NodeID] { get }
+  func send(_ frame: Bytes, to peer: NodeID)
+  /// Sends a frame that may be delayed briefly, to be coalesced with others.
+  func sendSoon(_ frame: Bytes, to peer: NodeID)
+  func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
+  /// Returns a response to the node that submitted the request.
+  func complete(_ response: Response, to origin: NodeID, group: Int)
+  /// A group that this node leads has decided an entry.
+  func noteDecision()
+  /// The group needs ticks again.
+  func woke(_ group: Int)
+  func leaderChanged(_ group: Int)
+  func membershipChanged(_ group: Int, _ membership: Membership)
+  func offerSnapshot(_ group: Int, to peer: NodeID)
+  /// Offers a snapshot of `slot` or later, as soon as one is written; false if none can be now.
+  func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool
+  /// Whether a peer's snapshot of the group is arriving.
+  func isReceivingSnapshot(_ group: Int) -> Bool
+  func stateDiffers(_ group: Int, after slot: Slot, isOutvoted: Bool)
+  /// Counts copied command bytes.
+  func copied(_ byteCount: Int)
+}

@@ -1,0 +1,87 @@
+import CycladesPaxos
+import CycladesTransport
+
+/// A group's state, rebuilt from its snapshot and its log.
+struct RecoveredState {
+  var machine: any StateMachine
+  var logTime: UInt64
+  var sessions: SessionTable
+  var chain: UInt64
+  var paxos = Recovered()
+  /// The memberships after the snapshot, each but the first with the slot from which it governs.
+  private var memberships: [(from: Slot, membership: Membership)]
+  /// The ballot of the last log entry; zero if the snapshot covers everything.
+  var lastBallot = Ballot.zero
+
+  /// Applies the decided entries of `group` to the state of its snapshot, or to a fresh machine,
+  /// and loads the undecided ones.
+  ///
+  /// - Complexity: O(log after the snapshot).
+  init(
+    _ start: SnapshotAssembly.State, _ group: RecoveredGroup, _ configuration: GroupConfiguration,
+    segments: [LogSegment], cluster: UInt64, pool: BufferPool
+  ) throws(ReplicationError) {
+    machine = start.machine
+    logTime = start.head.logTime
+    sessions = start.head.sessions
+    chain = start.head.chain
+    var schedule = start.head.schedule ?? configuration.schedule
+    memberships = [(0, schedule.current)]
+    if let next = schedule.next { memberships.append((schedule.nextFrom, next)) }
+    let commit = min(group.commit, group.index.last)
+    let holes = group.index.holes
+    // Nothing after a hole can be applied, even if decided, until a peer has filled it.
+    let applicable = min(commit, (holes.first ?? .max) - 1)
+    var reply = Reply()
+    var entries: [Entry] = []
+    for slot in (group.index.base + 1)..<(group.index.last + 1) {
+      guard let location = group.index[slot] else { continue }
+      guard let segment = segments.first(where: { $0.number == UInt64(location.segment) }) else {
+        preconditionFailure("recovery found an entry in a segment it did not read")
+      }
+      let frame: Bytes
+      do {
+        var buffer = try Buffer(minimumCapacity: Int(location.byteCount), owedBy: pool)
+        try segment.read(location, into: &buffer)
+        frame = buffer.freeze()
+      } catch let error as ReplicationError {
+        throw error
+      } catch {
+        throw ReplicationError(.ioFailed, "no memory to read the log back: \(error)")
+      }
+      // This is a second read, and the disk may have lost the frame since it was verified.
+      guard let header = try? WireHeader(verifying: frame.span, cluster: cluster) else {
+        throw ReplicationError(
+          .damagedLog, "\(segment.path) changed while it was read: start the node again")
+      }
+      guard let payload = EntryPayload(frame, header) else {
+        throw ReplicationError(
+          .damagedLog,
+          "\(segment.path): slot \(slot) of group \(configuration.id) is of another version")
+      }
+      lastBallot = header.ballot
+      if slot > applicable {
+        entries.append(header.entry(payload))
+        continue
+      }
+      let context = Applier.advance(
+        &machine, &logTime, payload, group: configuration.id, slot: slot)
+      Applier.apply(payload, context, &machine, nil, &sessions, &chain, &reply) { _, _ in }
+      if let membership = payload.membership,
+        schedule.decide(membership, in: slot, window: GroupConfiguration.window)
+      {
+        memberships.append((schedule.nextFrom, membership))
+      }
+      _ = schedule.advance(behind: slot)
+    }
+    paxos = Recovered(
+      promised: group.promised, commit: commit, applied: applicable, entries: entries,
+      damaged: holes, forgotten: group.forgotten, schedule: schedule)
+  }
+
+  /// The memberships that govern the slots after `slot`, the newest last.
+  func memberships(after slot: Slot) -> [Membership] {
+    let passed = memberships.dropFirst().prefix { $0.from <= slot + 1 }.count
+    return memberships[passed...].map(\.membership)
+  }
+}

@@ -1,0 +1,185 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+// The handshake: each side of a connection sends a hello, and refuses a peer whose cluster,
+// configuration, version or data folder does not fit.
+
+extension ReplicaHost {
+  /// Unknown peers are refused once this many are known.
+  private static let peersMax = 1024
+
+  /// The body of a hello: this node's peer address, then the announcement.
+  private var helloBody: [UInt8] {
+    let address = Array("\(configuration.peers[node] ?? configuration.peerListen)".utf8)
+    var body = Reply()
+    body.append(littleEndian: UInt16(address.count))
+    body.append(contentsOf: address)
+    body.append(contentsOf: announcement)
+    return body.bytes
+  }
+
+  private func decodeHello(_ body: RawSpan) -> (SocketAddress, [UInt8])? {
+    var input = ByteReader(body)
+    guard let size = input.read(UInt16.self), let text = input.read(byteCount: Int(size)),
+      let announcement = input.read(byteCount: body.byteCount - 2 - Int(size)),
+      announcement.count <= 1024,
+      let address = try? SocketAddress(parsing: String(decoding: text, as: UTF8.self))
+    else { return nil }
+    return (address, announcement)
+  }
+
+  func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
+    if refusal?.isOfFirstRelease == true { return sendUnknownVersion(connection) }
+    let body = helloBody
+    var header = helloHeader(bodyByteCount: body.count, refusal?.conflict)
+    reactor.send(connection, &header, body.rawSpan)
+  }
+
+  /// Sends another hello on an open connection, because its content has changed.
+  func resendHello(to peer: NodeID) {
+    let body = helloBody
+    var header = helloHeader(bodyByteCount: body.count)
+    peerDirectory.link(to: peer)?.send(&header, body.rawSpan)
+  }
+
+  private func helloHeader(bodyByteCount: Int, _ conflict: BootConflict? = nil) -> WireHeader {
+    // The group field carries the reason why the receiver is refused, or 0.
+    var header = WireHeader(
+      kind: .hello, cluster: cluster, group: conflict?.rawValue ?? 0, sender: node,
+      bodyByteCount: bodyByteCount)
+    header.token = incarnation
+    header.configuration = compatibility.encoded
+    header.extra = folder.identity.placement
+    header.chain = configuration.initialState
+    header.time = configuration.lease?.duration ?? 0
+    header.slot = configuration.lease?.maximumDrift ?? 0
+    header.count = UInt32(configuration.share.count)
+    header.flags = UInt16(configuration.share.index)
+    header.commit = origin ?? Origin.none
+    header.ballot = Ballot(round: bootID.generation, node: NodeID(rawValue: bootID.number))
+    return header
+  }
+
+  func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal> {
+    validateHello(frame).map { identity, hasChanged in
+      // Only the host that has the connection tells its siblings, or they would echo it forever.
+      if hasChanged { siblings?.introduce(frame) }
+      return identity
+    }
+  }
+
+  /// Validates a hello on any host of the node, and records what it says. `hasChanged` tells
+  /// whether the peer's address, folder, boot ID, origin or required version is new.
+  ///
+  /// - Parameter isVouchedFor: Whether another host of this node has accepted the hello.
+  func validateHello(
+    _ frame: Bytes, isVouchedFor: Bool = false
+  ) -> Result<(PeerIdentity, hasChanged: Bool), PeerRefusal> {
+    func refuse(
+      _ reason: String, _ conflict: BootConflict? = nil, isOfFirstRelease: Bool = false
+    ) -> Result<(PeerIdentity, hasChanged: Bool), PeerRefusal> {
+      counters.peersRefused += 1
+      return .failure(
+        PeerRefusal(reason: reason, conflict: conflict, isOfFirstRelease: isOfFirstRelease))
+    }
+    let header: WireHeader
+    do {
+      header = try WireHeader(verifying: frame.span, cluster: cluster)
+    } catch {
+      return refuse("not a frame of cluster \"\(configuration.cluster)\": \(error)")
+    }
+    let peer = header.sender
+    guard header.kind == .hello, peer.rawValue != 0, header.bodyByteCount <= 2048,
+      let (address, announcement) = decodeHello(
+        frame.span.extracting(WireHeader.byteCount..<frame.byteCount))
+    else { return refuse("no introduction") }
+    guard peer != node else { return refuse("another node says that it is node \(peer), too") }
+    guard !folder.identity.declaredLost.contains(peer) else {
+      return refuse(
+        "node \(peer) was given up when a quorum was lost: it can come back with an empty folder, "
+          + "under another number", .declaredLost)
+    }
+    guard header.extra == folder.identity.placement,
+      configuration.mayShareState(with: header.chain)
+    else {
+      return refuse("node \(peer) was started with other shards or first members than this node")
+    }
+    guard header.time == configuration.lease?.duration ?? 0,
+      header.slot == configuration.lease?.maximumDrift ?? 0
+    else { return refuse("node \(peer) was started with another lease than this node") }
+    if let reason = refusal(ofOrigin: header.commit, peer, header.token) {
+      // Close the outbound link too, unless the sender merely claims that peer's node ID.
+      if peerDirectory.incarnation(of: peer) == header.token {
+        peerDirectory.link(to: peer)?.reconnect()
+      }
+      return refuse(reason)
+    }
+    let other = Compatibility(encoded: header.configuration)
+    // A node that founded a cluster of its own by mistake must not impose its version on this one.
+    let speaksForCluster = origin == nil || header.commit == origin
+    if let reason = incompatibility(with: other, of: peer) {
+      if speaksForCluster, other.requiredVersion > configuration.supportedVersion {
+        stopAsTooOld(reason)
+      }
+      return refuse(reason, isOfFirstRelease: header.configuration == 0)
+    }
+    let bootID = BootID(
+      incarnation: header.token, generation: header.ballot.round,
+      number: header.ballot.node.rawValue)
+    let conflict = conflict(about: bootID, of: peer, isVouchedFor: isVouchedFor)
+    guard header.group == 0 else {
+      // A peer that may itself run on a copied folder cannot declare this node a copy.
+      if conflict == nil, header.group == BootConflict.rolledBack.rawValue { stopAsCopy() }
+      guard header.group != BootConflict.declaredLost.rawValue else {
+        return refuse(
+          "node \(peer) goes on without this one, which was given up when a quorum was lost: start it with "
+            + "an empty folder, under another number")
+      }
+      return refuse("node \(peer) does not take this one for node \(node): \(BootID.advice)")
+    }
+    switch conflict {
+    case nil: break
+    case .overlapping:
+      return refuse("node \(peer) seems to be there already, since an earlier start")
+    case let conflict?:
+      return refuse("this is not the node \(peer) that was there: \(BootID.advice)", conflict)
+    }
+    let isKnown = peerDirectory.link(to: peer) != nil && folder.identity.peers[peer] != nil
+    guard isKnown || max(peerDirectory.count, folder.identity.peers.count) < Self.peersMax else {
+      return refuse("there are \(Self.peersMax) peers already")
+    }
+    if let known = folder.identity.peers[peer] {
+      if known != header.token, peerDirectory.incarnation(of: peer) != header.token {
+        logger.notice(
+          "a peer came back with another data folder, its votes do not count yet",
+          metadata: ["peer": "\(peer)"])
+      }
+    } else {
+      // The peer's messages do not count until its incarnation is durable.
+      storage.remember(peer, incarnation: header.token) { [self] in
+        if !isStopping, peerDirectory.isConnected(peer) { opened(peer) }
+      }
+    }
+    // Detect a move by the peer's previous hello. The configured address may be a proxy's.
+    let before = peerDirectory[addressesOf: peer].advertised
+    peerDirectory[addressesOf: peer].advertised = address
+    let hasMoved = before != nil && before != address
+    if hasMoved {
+      logger.notice("a peer has moved", metadata: ["peer": "\(peer)", "to": "\(address)"])
+    }
+    let isNewFolder = peerDirectory.incarnation(of: peer) != header.token
+    if isNewFolder { peerDirectory.forgetOrigin(of: peer) }
+    let hasChanged =
+      note(bootID, of: peer) || hasMoved || isNewFolder
+      || peerDirectory.origin(of: peer) ?? 0 != header.commit
+      || other.requiredVersion > peerDirectory.compatibility(of: peer)?.requiredVersion ?? 0
+    let identity = PeerIdentity(node: peer, incarnation: header.token, bootNumber: bootID.number)
+    peerDirectory.noteHello(of: identity, other, now: now)
+    if speaksForCluster { require(version: other.requiredVersion) }
+    note(origin: header.commit, of: peer)
+    peerDirectory.setAnnouncement(announcement, of: peer)
+    if peerDirectory.link(to: peer) == nil || hasMoved { connect(to: peer, at: address) }
+    return .success((identity, hasChanged))
+  }
+}

@@ -1,0 +1,64 @@
+package import CycladesPaxos
+import CycladesTransport
+import Logging
+
+// Node heartbeats (`pulse` on the wire). They feed the failure detector that all quiet groups
+// share, and carry the sender's wall clock and folder generation.
+
+extension ReplicaHost {
+  /// The cluster's time in milliseconds since 1970, by the clocks of the majority.
+  package var time: UInt64 { clock.time(reactor.wallClockMilliseconds, at: reactor.now) }
+
+  /// The clock skew, in seconds, of each node whose clock is wrong; negative if it is slow. Of two
+  /// nodes that disagree, the one that is ahead counts as wrong.
+  package var clockErrors: [NodeID: Int] { clock.errors }
+
+  /// Sends heartbeats when they are due, and tells the groups about peers that have timed out.
+  func exchangeHeartbeats() {
+    if let due = peerDirectory.heartbeatsDue(now: now, interval: configuration.timing.heartbeat) {
+      clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
+      for peer in due { sendHeartbeat(to: peer) }
+      if configuration.share.index == 0 { logPeerAndClockProblems() }
+    }
+    while let peer = peerDirectory.nextTimedOut(now: now) {
+      lost(peer)
+      for index in replicas.indices { member(index)?.step(.silent(peer, now: now)) }
+    }
+  }
+
+  func sendHeartbeat(to peer: NodeID) {
+    var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
+    heartbeat.token = folderGeneration
+    heartbeat.time = reactor.wallClockMilliseconds
+    peerDirectory.link(to: peer)?.send(&heartbeat, RawSpan())
+  }
+
+  func receivedHeartbeat(_ heartbeat: WireHeader, from peer: NodeID) {
+    storage.note(folderGeneration: heartbeat.token, of: peer)
+    // A build before the first release sends 0, which is ignored.
+    clock.hear(heartbeat.time, from: peer, at: reactor.clock)
+    peerDirectory.noteHeartbeat(from: peer, now: now)
+    noteSignOfLife(of: peer)
+  }
+
+  /// Marks a peer as present until it times out. If it was absent, wakes the quiet groups, which
+  /// may have messages for it.
+  func noteSignOfLife(of peer: NodeID) {
+    guard case .returned(let wasReportedMissing) = peerDirectory.noteSignOfLife(of: peer, now: now)
+    else { return }
+    if wasReportedMissing, configuration.share.index == 0 {
+      logger.notice("a peer is back", metadata: ["peer": "\(peer)"])
+    }
+    for index in replicas.indices { member(index)?.wake() }
+  }
+
+  private func logPeerAndClockProblems() {
+    for peer in peerDirectory.missingToReport(now: now) {
+      logger.notice("a peer is not heard of", metadata: ["peer": "\(peer)"])
+    }
+    guard let seconds = clock.errorToReport(at: reactor.now) else { return }
+    logger.warning(
+      "this node's clock is wrong, others' count instead: set it",
+      metadata: ["seconds.ahead": "\(seconds)"])
+  }
+}

@@ -1,0 +1,73 @@
+import CycladesPaxos
+import CycladesTransport
+
+// The way back of a reply: from the replica that applied a request, over the network if another
+// node submitted it, to that node's `RequestForwarder`, which completes the callers.
+
+extension ReplicaHost {
+  func complete(_ response: Response, to origin: NodeID, group: Int) {
+    if origin == node {
+      complete(local: response, group)
+      return
+    }
+    switch response {
+    case .writeReplies(let session, let sequence, let replies):
+      let bytes = fitting(replies)
+      var header = replyHeader(.writeReplies, group, bytes.count)
+      header.extra = session
+      header.token = sequence
+      send(&header, bytes.rawSpan, to: origin)
+    case .outOfOrder(let session, let expected):
+      var header = replyHeader(.outOfOrder, group, 0)
+      header.extra = session
+      header.token = expected
+      send(&header, RawSpan(), to: origin)
+    case .readReplies(let id, let replies):
+      let bytes = fitting(replies)
+      var header = replyHeader(.readReplies, group, bytes.count)
+      header.token = id
+      send(&header, bytes.rawSpan, to: origin)
+    case .notLeader(let leader):
+      var header = replyHeader(.notLeader, group, 0)
+      header.ballot = Ballot(round: 0, node: leader ?? NodeID(rawValue: 0))
+      send(&header, RawSpan(), to: origin)
+    }
+  }
+
+  /// Replies that exceed a frame are sent empty, so their callers get `unknown` and do not retry.
+  private func fitting(_ replies: [UInt8]) -> [UInt8] {
+    WireHeader.byteCount + replies.count <= PeerFrames.byteCountMax ? replies : []
+  }
+
+  private func replyHeader(_ kind: Frames.ReplyKind, _ group: Int, _ size: Int) -> WireHeader {
+    var header = header(.reply, group: group, bodyByteCount: size)
+    header.flags = kind.rawValue
+    return header
+  }
+
+  /// Completes a request with a `reply` frame from a peer.
+  func complete(remote header: WireHeader, _ frame: Bytes, _ group: Int) {
+    let body = frame.slice(WireHeader.byteCount..<frame.byteCount)
+    switch Frames.ReplyKind(rawValue: header.flags) {
+    case .writeReplies:
+      forwarders[group].complete(
+        session: header.extra, sequence: header.token, replies: body.span)
+    case .outOfOrder: forwarders[group].outOfOrder(session: header.extra, expected: header.token)
+    case .readReplies: forwarders[group].complete(read: header.token, replies: body.span)
+    case .notLeader: redirected(group, by: header.sender, header.ballot.node)
+    case nil: break
+    }
+  }
+
+  private func complete(local response: Response, _ group: Int) {
+    switch response {
+    case .writeReplies(let session, let sequence, let bytes):
+      forwarders[group].complete(session: session, sequence: sequence, replies: bytes.rawSpan)
+    case .outOfOrder(let session, let expected):
+      forwarders[group].outOfOrder(session: session, expected: expected)
+    case .readReplies(let id, let bytes):
+      forwarders[group].complete(read: id, replies: bytes.rawSpan)
+    case .notLeader: forwarders[group].retryLater()
+    }
+  }
+}

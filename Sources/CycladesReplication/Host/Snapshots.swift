@@ -1,0 +1,382 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// What `Snapshots` needs of its host.
+protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
+  var node: NodeID { get }
+  var folder: DataFolder { get }
+  var log: Log { get }
+  var configuration: HostConfiguration { get }
+  func replica(_ group: Int) -> Group?
+  func makeMachine(_ group: Int) -> any StateMachine
+  /// See `SiblingHosts`.
+  func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
+}
+
+extension SnapshotsHost {
+  func mayShare(_ snapshot: StoredSnapshot) -> Bool {
+    replica(Int(snapshot.id.group))?.core.mayShareSnapshot(after: snapshot.slot) ?? false
+  }
+}
+
+/// Manages the snapshots of a host's groups: writes them for log compaction, serves them to peers,
+/// and installs those of peers.
+///
+/// The log may grow to `HostLimits.logBytesTarget`, or to twice the size of all snapshots and
+/// undecided entries if that is more. So snapshots never cost more than half the log's write
+/// volume. Beyond that size, or when disk space is short and the log takes much of it, the groups
+/// with entries in the oldest segment are snapshotted one at a time until it can be dropped. While
+/// a backup reads such a group, the log may first grow to twice that size.
+final class Snapshots: SnapshotWriterOwner {
+  /// Counters since the start.
+  struct Counters {
+    var written: UInt64 = 0
+    var installed: UInt64 = 0
+    var failed: UInt64 = 0
+  }
+
+  private unowned let host: any SnapshotsHost
+  private let provider: SnapshotProvider
+  private(set) var counters = Counters()
+  /// By group: the snapshot that a restart would begin with.
+  private var stored: [StoredSnapshot?]
+  /// Superseded snapshots, kept until the peers that are pulling them have finished.
+  private var retiring: [StoredSnapshot] = []
+  private var pulledAt: [SnapshotID: UInt64] = [:]
+  private var writer: SnapshotWriter?
+  private var writeAgainAt: UInt64 = 0
+  /// Peers that wait for the snapshot that is being written.
+  private var waiting: Set<NodeID> = []
+  private(set) var space: DiskSpace
+  private var measuredAt: UInt64 = 0
+  /// Measures the disk; tests replace it.
+  var measureDisk: () -> (free: Int, total: Int)?
+  /// Segments up to this one are damaged, and are dropped however small the log is.
+  private var damagedThrough: UInt64 = 0
+  private var receivers: [Int: SnapshotReceiver] = [:]
+  /// A loop iteration is scheduled to restore a received frame.
+  private var isBuilding = false
+
+  /// Snapshots pulled at a time; other groups wait.
+  private static let receiversMax: Int = 4
+  private static let retryInterval: UInt64 = 5_000_000_000
+  /// How soon to check whether re-logged entries are durable, so that the next segment can go.
+  private static let relogInterval: UInt64 = 100_000_000
+  private static let pullTimeout: UInt64 = 5_000_000_000
+  private static let measureInterval: UInt64 = 1_000_000_000
+
+  init(_ stored: [StoredSnapshot?], host: any SnapshotsHost) {
+    self.stored = stored
+    self.host = host
+    space = DiskSpace(segmentBytes: host.configuration.limits.segmentBytes)
+    measureDisk = { [folder = host.folder.path] in Files.space(in: folder) }
+    provider = SnapshotProvider(host: host)
+  }
+
+  /// The slot up to which a durable snapshot covers a group's entries; 0 without one. All entries
+  /// of a group without a local replica count as covered.
+  ///
+  /// Never beyond the log's gap-free durable prefix, because a repaired entry may be in flight.
+  func covered(_ group: Int) -> Slot {
+    guard let replica = host.replica(group) else { return Slot.max }
+    return min(stored[group]?.slot ?? 0, replica.core.compactable)
+  }
+
+  /// Durably deletes all snapshots of a group that this node has left, before it can rejoin.
+  func forget(_ group: Int) throws(ReplicationError) {
+    if writer?.id.group == UInt32(group) {
+      writer?.cancel()
+      writer = nil
+    }
+    receivers.removeValue(forKey: group)?.cancel()
+    retiring.removeAll { $0.id.group == UInt32(group) }
+    stored[group] = nil
+    // This includes one that was just cancelled but already has its final name.
+    let path = host.folder.path
+    let left = try Files.names(in: path).filter {
+      SnapshotFormat.parse($0)?.group == UInt32(group)
+    }
+    for name in left { try Files.removeSoon(path + "/" + name) }
+    if !left.isEmpty { try Files.syncFolder(path) }
+  }
+
+  /// Bytes in all snapshots.
+  var byteCount: Int { stored.reduce(0) { $0 + ($1?.byteCount ?? 0) } }
+
+  func stop() {
+    writer?.cancel()
+    for receiver in receivers.values { receiver.cancel() }
+    receivers.removeAll()
+  }
+
+  func tick(_ now: UInt64) {
+    updateDiskSpace(now)
+    compact(now)
+    for receiver in receivers.values { receiver.tick(now) }
+    if pulledAt.isEmpty && retiring.isEmpty { return }
+    pulledAt = pulledAt.filter { now - $0.value <= Self.pullTimeout }
+    for old in retiring where pulledAt[old.id] == nil { remove(old) }
+    retiring.removeAll { pulledAt[$0.id] == nil }
+  }
+
+  private func remove(_ snapshot: StoredSnapshot) {
+    do {
+      try Files.removeSoon(snapshot.path)
+    } catch {
+      host.logger.warning("old snapshot stays", metadata: ["error": "\(error)"])
+    }
+  }
+
+  /// Makes a snapshot the group's current one.
+  private func store(_ snapshot: StoredSnapshot) {
+    let group = Int(snapshot.id.group)
+    if let old = stored[group] {
+      precondition(old.slot < snapshot.slot, "an older snapshot must not replace a newer one")
+      if pulledAt[old.id] != nil { retiring.append(old) } else { remove(old) }
+    }
+    stored[group] = snapshot
+  }
+
+  // MARK: Writing
+
+  /// Has snapshots replace all segments through `number`, because that one is damaged.
+  func replace(segmentsThrough number: UInt64) { damagedThrough = max(damagedThrough, number) }
+
+  /// Log bytes that no snapshot can cover, and that stay in the log however often it is compacted.
+  private var undecidedBytes: Int {
+    stored.indices.reduce(0) { $0 + (host.replica($1)?.core.undecidedBytes ?? 0) }
+  }
+
+  /// The size of a group's next snapshot, or the remainder of the one being written.
+  private func bytesToWrite(_ group: Int) -> Int {
+    let all = host.replica(group)?.machine.snapshotByteCount ?? stored[group]?.byteCount ?? 0
+    return writer?.id.group == UInt32(group) ? max(0, all - writer!.byteCount) : all
+  }
+
+  /// Measures the disk once a second, or on every tick while space is short.
+  private func updateDiskSpace(_ now: UInt64) {
+    guard now >= measuredAt + Self.measureInterval || space.isShort else { return }
+    measuredAt = now
+    if space.isShort { host.log.dropSpares() }
+    guard let disk = measureDisk() else { return }
+    (space.free, space.total) = disk
+    // The node's other reactors may write their snapshots at the same time.
+    (space.snapshotBytes, space.logBytes) = host.totals(
+      snapshotBytes: stored.indices.map(bytesToWrite).max() ?? 0, logBytes: host.log.byteCount)
+  }
+
+  /// Whether something in the oldest segment is damaged.
+  private var isDamaged: Bool {
+    host.log.segments.first.map { $0.number <= damagedThrough } ?? false
+  }
+
+  private var hasOpenDivergence: Bool {
+    stored.indices.contains { host.replica($0)?.core.hasOpenDivergence == true }
+  }
+
+  private func compact(_ now: UInt64) {
+    let (log, target) = (host.log, host.configuration.limits.logBytesTarget)
+    guard writer == nil else { return }
+    let bytesMax = max(target, 2 * (byteCount + undecidedBytes))
+    let isDue = log.byteCount > bytesMax || isDamaged
+    guard isDue || space.isShort else { return }
+    // An absent member can tell which diverged state is right only by replaying the log.
+    if !isDamaged, !space.isShort, hasOpenDivergence { return }
+    guard let group = log.pinning(covered) else { return log.dropOldest(covered) }
+    // Aborting one shard's export makes a backup restart with all shards.
+    let mayWait = !isDamaged && !space.isShort && log.byteCount <= 2 * bytesMax
+    if mayWait, isLent(group) { return }
+    if now >= writeAgainAt, isDue || space.isLogLong { write(group, now) }
+  }
+
+  private func isLent(_ group: Int) -> Bool {
+    (host.replica(group)?.machine as? any LendingMachine)?.isLent == true
+  }
+
+  private func write(_ group: Int, _ now: UInt64) {
+    guard let replica = host.replica(group), !replica.core.isOutvoted, receivers[group] == nil
+    else { return }
+    guard replica.core.applied > stored[group]?.slot ?? 0 else {
+      // The group waits for a quorum, perhaps for days, and must not pin the log of all others, so
+      // its undecided entries are logged again. Only one copy is in flight, because this node's
+      // messages wait behind it. If the log holds little else, a new copy would gain nothing.
+      writeAgainAt = now + Self.relogInterval
+      let (log, segmentBytes) = (host.log, host.configuration.limits.segmentBytes)
+      if !log.isRelogging, isDamaged || log.byteCount > 2 * undecidedBytes + segmentBytes {
+        replica.relogUndecided()
+      }
+      return
+    }
+    let id = SnapshotID(
+      group: UInt32(group), slot: replica.core.applied, number: max(1, host.reactor.random()))
+    let byteCount = bytesToWrite(group)
+    guard space.fits(byteCount) else {
+      let error = "it takes about \(byteCount) bytes, and the disk has room for \(space.free)"
+      return notWritten(id, ReplicationError(.ioFailed, error))
+    }
+    waiting = []
+    do {
+      writer = try SnapshotWriter(
+        id, replica.snapshotHead, replica.machine.snapshot(), cluster: host.cluster,
+        node: host.node, folder: host.folder, reactor: host.reactor, owner: self)
+    } catch {
+      notWritten(id, error)
+    }
+  }
+
+  func written(_ snapshot: StoredSnapshot) {
+    writer = nil
+    counters.written += 1
+    host.logger.debug(
+      "snapshot written",
+      metadata: [
+        "group": "\(snapshot.id.group)", "slot": "\(snapshot.slot)",
+        "bytes": "\(snapshot.byteCount)",
+      ])
+    let group = Int(snapshot.id.group)
+    let held = stored[group]
+    if host.replica(group) == nil || held?.slot ?? 0 > snapshot.slot {
+      // The node has left the group, or installed a newer snapshot meanwhile.
+      remove(snapshot)
+    } else if held?.slot == snapshot.slot {
+      // The new file has replaced the old one, which had the same name.
+      stored[group] = snapshot
+    } else {
+      store(snapshot)
+    }
+    for peer in waiting.sorted() { offer(group, to: peer) }
+  }
+
+  func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
+    // This only costs disk space: the log keeps the entries.
+    writer = nil
+    counters.failed += 1
+    writeAgainAt = host.reactor.now.nanoseconds + Self.retryInterval
+    host.logger.error(
+      "cannot write a snapshot, the log keeps growing",
+      metadata: ["group": "\(id.group)", "error": "\(error)"])
+  }
+
+  // MARK: Serving
+
+  /// Offers the current snapshot to a peer that lacks entries which the log has dropped.
+  func offer(_ group: Int, to peer: NodeID) {
+    guard let snapshot = stored[group], host.mayShare(snapshot) else { return }
+    var header = snapshot.id.header(
+      .snapshotOffer, index: 0, cluster: host.cluster, node: host.node)
+    header.count = UInt32(snapshot.frameCount)
+    host.send(&header, RawSpan(), to: peer)
+  }
+
+  /// Offers a snapshot of `slot` or later, which is written first if need be; false if it cannot be
+  /// now.
+  func offer(_ group: Int, to peer: NodeID, covering slot: Slot, now: UInt64) -> Bool {
+    if stored[group]?.slot ?? 0 >= slot {
+      offer(group, to: peer)
+      return true
+    }
+    if writer == nil, now >= writeAgainAt, !isLent(group) { write(group, now) }
+    guard let writer, writer.id.group == UInt32(group), writer.id.slot >= slot else { return false }
+    waiting.insert(peer)
+    return true
+  }
+
+  private func serve(_ header: WireHeader, to peer: NodeID) {
+    let id = SnapshotID(header)
+    guard let snapshot = ([stored[Int(id.group)]] + retiring).first(where: { $0?.id == id }),
+      let snapshot
+    else { return offer(Int(id.group), to: peer) }
+    guard header.token < UInt64(snapshot.frameCount), host.mayShare(snapshot) else { return }
+    pulledAt[id] = host.reactor.now.nanoseconds
+    provider.provide(Int(header.token), of: snapshot, to: peer)
+  }
+
+  // MARK: Receiving
+
+  /// Whether a snapshot of the group is arriving.
+  func isReceiving(_ group: Int, now: UInt64) -> Bool { receivers[group]?.isStalled(now) == false }
+
+  /// Handles a snapshot frame: an offer, a pull or a part.
+  func received(_ header: WireHeader, _ frame: Bytes, from peer: NodeID) {
+    let now = host.reactor.now.nanoseconds
+    let group = Int(header.group)
+    switch header.kind {
+    case .snapshotOffer: consider(header, from: peer, now)
+    case .snapshotPull: serve(header, to: peer)
+    default:
+      receivers[group]?.received(header, frame)
+      buildSoon()
+    }
+  }
+
+  /// Restores one frame per loop iteration, so that other work continues however many frames
+  /// arrive.
+  private func buildSoon() {
+    guard !isBuilding, receivers.values.contains(where: \.canBuild) else { return }
+    isBuilding = true
+    host.reactor.schedule(after: .zero) { [weak self] in
+      guard let self else { return }
+      isBuilding = false
+      // Serve the receiver that has waited longest, so that none starves.
+      let ready = receivers.filter { $0.value.canBuild }.min {
+        ($0.value.progressAt, $0.key) < ($1.value.progressAt, $1.key)
+      }
+      ready?.value.build(now: host.reactor.now.nanoseconds)
+      buildSoon()
+    }
+  }
+
+  private func consider(_ offer: WireHeader, from peer: NodeID, _ now: UInt64) {
+    let group = Int(offer.group)
+    guard let replica = host.replica(group), replica.core.canInstall(through: offer.slot),
+      offer.count >= 2
+    else { return }
+    if let receiver = receivers[group] {
+      // The source may offer a newer snapshot, but keeps the first while it is being pulled.
+      guard receiver.source == peer, receiver.id != SnapshotID(offer), receiver.isStalled(now)
+      else { return }
+      receiver.cancel()
+      receivers[group] = nil
+    }
+    guard receivers.count < Self.receiversMax else { return }
+    do {
+      receivers[group] = try SnapshotReceiver(
+        offer, from: peer, into: host.makeMachine(group), now: now, node: host.node,
+        cluster: host.cluster, folder: host.folder, reactor: host.reactor, host: host
+      ) { [unowned self] in ended($0, group) }
+    } catch {
+      host.logger.error("cannot receive a snapshot", metadata: ["error": "\(error)"])
+    }
+  }
+
+  private func ended(_ end: SnapshotReceiver.End, _ group: Int) {
+    receivers[group] = nil
+    switch end {
+    case .failed(let reason):
+      counters.failed += 1
+      host.logger.warning(
+        "snapshot not received", metadata: ["group": "\(group)", "reason": "\(reason)"])
+    case .complete(let state, let snapshot):
+      guard let replica = host.replica(group), replica.core.canInstall(through: snapshot.slot)
+      else {
+        host.retired.add(state.machine)
+        return remove(snapshot)
+      }
+      if let writer, writer.id.group == snapshot.id.group {
+        // It is a snapshot of the state that is about to be replaced.
+        writer.cancel()
+        self.writer = nil
+      }
+      store(snapshot)
+      host.log.installed(group: group, through: snapshot.slot)
+      replica.install(state, through: snapshot.slot)
+      counters.installed += 1
+      host.logger.info(
+        "snapshot installed",
+        metadata: [
+          "group": "\(group)", "slot": "\(snapshot.slot)", "bytes": "\(snapshot.byteCount)",
+        ])
+    }
+  }
+}

@@ -1,0 +1,11 @@
+/// The reason to refuse a peer's boot ID. The raw values are sent in the refusing hello.
+enum BootConflict: UInt32 {
+  /// The previous process seems to be alive. Not reported to the peer, because it is temporary.
+  case overlapping = 0
+  /// The previous process has stayed alive for too long.
+  case duplicate = 1
+  /// The data folder has been seen at a later generation.
+  case rolledBack = 2
+  /// The node was declared lost in the recovery from a quorum loss.
+  case declaredLost = 3
+}

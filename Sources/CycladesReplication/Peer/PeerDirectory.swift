@@ -1,0 +1,217 @@
+import CycladesPaxos
+import CycladesTransport
+
+/// Everything that a host knows about its peers in memory: connections, addresses, the content of
+/// their handshakes, and which of them are alive.
+///
+/// The directory only keeps the state. The host decides what follows from it, and keeps the durable
+/// part (incarnations and boot records) in the superblock.
+final class PeerDirectory {
+  /// The state of a peer that no per-message path reads.
+  private struct Details {
+    var addresses = PeerAddresses()
+    var announcement: [UInt8]?
+    var duplicate: Duplicate?
+  }
+
+  /// A second process that claimed a peer's node ID while the first seemed to be alive.
+  private struct Duplicate {
+    var bootNumber: UInt32
+    var firstSeenAt: UInt64
+    /// The last heartbeat of the first process.
+    var originalHeardAt: UInt64
+  }
+
+  private unowned let host: any PeerHost
+  private let listener: PeerListener
+  private var links: [NodeID: PeerLink] = [:]
+  private var details: [NodeID: Details] = [:]
+  private var handshakes = PeerHandshakes()
+  private var origins: [NodeID: UInt64] = [:]
+  private var foreign: Set<NodeID> = []
+  /// The failure detector that all quiet groups share.
+  private var presence: Presence
+  /// Peers that have timed out since they were last heard.
+  private var silent: Set<NodeID> = []
+  private var missing = MissingPeers()
+  private var heartbeatAt: UInt64 = 0
+
+  init(timing: Timing, host: any PeerHost) {
+    self.host = host
+    listener = PeerListener(host: host)
+    presence = Presence(timing)
+  }
+
+  // MARK: Connections
+
+  func listen(on address: SocketAddress, _ sharing: PortSharing) throws(TransportError) {
+    try listener.listen(on: address, PeerFrames.mode, sharing)
+  }
+
+  var listenAddress: SocketAddress? { listener.address }
+
+  /// The outbound link to a peer, connected or not.
+  func link(to peer: NodeID) -> PeerLink? { links[peer] }
+
+  /// The peers that have a link, in the order of their IDs.
+  var ids: [NodeID] { links.keys.sorted() }
+
+  var count: Int { links.count }
+
+  /// Whether the handshake on the link to a peer is complete.
+  func isConnected(_ peer: NodeID) -> Bool { links[peer]?.isReady == true }
+
+  /// Dials a peer, replacing a link to another address.
+  func connect(to peer: NodeID, at address: SocketAddress) {
+    if links[peer]?.address == address { return }
+    links[peer]?.stop(flush: false)
+    let link = PeerLink(peer, address, PeerFrames.mode, host: host)
+    links[peer] = link
+    link.dial()
+  }
+
+  /// Closes a peer's inbound connections without reading what is left.
+  func dropInbound(from peer: NodeID) { listener.drop(peer) }
+
+  /// Closes the connections in both directions, so that the peer is validated again.
+  func reconnect(_ peer: NodeID) {
+    listener.drop(peer)
+    links[peer]?.reconnect()
+  }
+
+  /// Closes the link to a peer and forgets its addresses.
+  func remove(_ peer: NodeID) {
+    details[peer]?.addresses = PeerAddresses()
+    links.removeValue(forKey: peer)?.stop(flush: false)
+  }
+
+  func stop(flush: Bool) {
+    listener.stop()
+    for link in links.values { link.stop(flush: flush) }
+  }
+
+  var statuses: [PeerStatus] {
+    ids.map { peer in
+      PeerStatus(
+        node: peer, address: links[peer]!.address,
+        isConnected: isConnected(peer) && !silent.contains(peer),
+        announcement: details[peer]?.announcement)
+    }
+  }
+
+  // MARK: Addresses and handshakes
+
+  subscript(addressesOf peer: NodeID) -> PeerAddresses {
+    get { details[peer]?.addresses ?? PeerAddresses() }
+    set { details[peer, default: Details()].addresses = newValue }
+  }
+
+  /// Records an accepted hello at `now`, in nanoseconds.
+  func noteHello(of peer: PeerIdentity, _ compatibility: Compatibility, now: UInt64) {
+    handshakes.note(
+      peer.node, peer.incarnation, bootNumber: peer.bootNumber, compatibility, now: now)
+  }
+
+  func setAnnouncement(_ announcement: [UInt8], of peer: NodeID) {
+    details[peer, default: Details()].announcement = announcement
+  }
+
+  /// The data folder of a peer's last handshake; 0 before the first.
+  func incarnation(of peer: NodeID) -> UInt64 { handshakes.incarnation(peer) }
+
+  /// A peer's versions; `nil` before its first handshake.
+  func compatibility(of peer: NodeID) -> Compatibility? { handshakes.compatibility(peer) }
+
+  /// Whether the peer's last handshake had this folder and boot number.
+  func isCurrent(_ peer: PeerIdentity) -> Bool { handshakes.isCurrent(peer) }
+
+  /// The incarnation of the folder that has replaced a member's decided one, once it is stable.
+  func replacementFolder(of member: Member, now: UInt64) -> UInt64? {
+    handshakes.replacement(of: member, now: now)
+  }
+
+  // MARK: Origins
+
+  /// The cluster origin in each peer's hello; `Origin.none` if the peer has none yet.
+  var allOrigins: [NodeID: UInt64] { origins }
+
+  func origin(of peer: NodeID) -> UInt64? { origins[peer] }
+
+  /// Forgets the origin of a peer that has come back with another folder.
+  func forgetOrigin(of peer: NodeID) { origins[peer] = nil }
+
+  /// Records a peer's origin. A foreign peer may follow and send requests, but not lead.
+  func setOrigin(_ origin: UInt64?, of peer: NodeID, isForeign: Bool) {
+    origins[peer] = origin
+    if isForeign { foreign.insert(peer) } else { foreign.remove(peer) }
+  }
+
+  func isForeign(_ peer: NodeID) -> Bool { !foreign.isEmpty && foreign.contains(peer) }
+
+  // MARK: Duplicate processes
+
+  /// Records that another process claims a live peer's node ID. Returns for how long, in
+  /// nanoseconds, the original has kept sending heartbeats since that process first appeared.
+  func noteDuplicate(of peer: NodeID, bootNumber: UInt32, now: UInt64) -> UInt64 {
+    if let known = details[peer]?.duplicate, known.bootNumber == bootNumber {
+      return known.originalHeardAt - known.firstSeenAt
+    }
+    details[peer, default: Details()].duplicate = Duplicate(
+      bootNumber: bootNumber, firstSeenAt: now, originalHeardAt: now)
+    return 0
+  }
+
+  func forgetDuplicate(of peer: NodeID) { details[peer]?.duplicate = nil }
+
+  // MARK: Liveness
+
+  /// The peers that have not timed out.
+  var present: [NodeID] { presence.present }
+
+  /// Whether a peer has not timed out and has a connection in either direction.
+  func isAlive(_ peer: NodeID) -> Bool {
+    presence.present.contains(peer) && (isConnected(peer) || listener.has(peer))
+  }
+
+  /// Whether requests may be sent to a peer. Being connected is not enough: a peer that hangs or
+  /// has lost power keeps its connection for a long time, and a foreign one's replies are ignored.
+  func canServeRequests(_ peer: NodeID) -> Bool {
+    isConnected(peer) && !silent.contains(peer) && !foreign.contains(peer)
+  }
+
+  /// The peers to send a heartbeat to, once per `interval`; `nil` in between.
+  func heartbeatsDue(now: UInt64, interval: UInt64) -> [NodeID: PeerLink].Keys? {
+    guard now >= heartbeatAt else { return nil }
+    heartbeatAt = now + interval
+    return links.keys
+  }
+
+  /// Records a heartbeat as evidence that a duplicate's original is still running.
+  func noteHeartbeat(from peer: NodeID, now: UInt64) {
+    details[peer]?.duplicate?.originalHeardAt = now
+  }
+
+  /// What a sign of life changed.
+  enum Arrival {
+    case alreadyPresent
+    case returned(wasReportedMissing: Bool)
+  }
+
+  /// Marks a peer as present until it times out.
+  func noteSignOfLife(of peer: NodeID, now: UInt64) -> Arrival {
+    guard presence.hear(peer, now: now) else { return .alreadyPresent }
+    silent.remove(peer)
+    return .returned(wasReportedMissing: missing.remove(peer))
+  }
+
+  /// The next peer that has just timed out. Each timeout is returned once.
+  func nextTimedOut(now: UInt64) -> NodeID? {
+    guard let peer = presence.nextSilent(now: now) else { return nil }
+    silent.insert(peer)
+    missing.add(peer, now: now)
+    return peer
+  }
+
+  /// The peers that have been unreachable long enough to be logged. Each is returned once.
+  func missingToReport(now: UInt64) -> [NodeID] { missing.dueForLog(now: now) }
+}

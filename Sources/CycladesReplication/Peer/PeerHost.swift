@@ -1,0 +1,48 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// The owner of peer links and of the peer listener.
+protocol PeerHost: AnyObject {
+  var reactor: Reactor { get }
+  var logger: Logger { get }
+  /// How many entries were decided in groups while this node led them.
+  var decisions: UInt64 { get }
+  /// Sends this node's hello, the first frame in each direction of a connection. To a refused peer
+  /// it carries the reason.
+  func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?)
+  /// Validates a peer's hello: returns its identity, or the reason to refuse it.
+  func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
+  /// The address to try next for a peer that is unreachable at `address`.
+  func nextAddress(of peer: NodeID, after address: SocketAddress) -> SocketAddress
+  /// Whether the peer's last handshake had this data folder and boot number.
+  func isCurrent(_ peer: PeerIdentity) -> Bool
+  func opened(_ peer: NodeID)
+  func lost(_ peer: NodeID)
+  /// The peer was up and its machine now refuses connections, so its process has exited.
+  func ended(_ peer: NodeID)
+  /// Whether the hello comes from a reactor of the peer that does not own this host's groups.
+  func isMismatch(_ hello: Bytes) -> Bool
+  /// Handles a frame after the hello; false closes the connection.
+  func received(_ frame: Bytes, from peer: NodeID) -> Bool
+}
+
+/// The peer on a connection: its node ID, and the data folder in its hello.
+///
+/// Two processes may claim one node ID, for instance when a replaced machine comes back. Neither
+/// knows the other's promises, so their frames must not be mixed.
+struct PeerIdentity: Equatable {
+  var node: NodeID
+  var incarnation: UInt64
+  /// The number of its boot ID.
+  var bootNumber: UInt32
+}
+
+/// The reason why a peer's hello was refused.
+struct PeerRefusal: Error {
+  var reason: String
+  /// The conflict of its boot ID, if that is the reason.
+  var conflict: BootConflict?
+  /// The peer is too old, and predates cluster versions: it cannot tell that from a handshake.
+  var isOfFirstRelease = false
+}

@@ -1,0 +1,91 @@
+import CycladesPaxos
+import CycladesTransport
+import Logging
+
+/// Accepts the inbound connections of peers.
+final class PeerListener: Endpoint {
+  private unowned let host: any PeerHost
+  private var listener: Listener?
+  private var peers: [ConnectionID: PeerIdentity?] = [:]
+  /// Connections whose peer has since shown another data folder or boot number.
+  private var outdated: Set<ConnectionID> = []
+  /// Logs a refusal once, however often the peer retries.
+  private var refusals = LogRateLimiter()
+  private static let dropDelay = Duration.seconds(2)
+
+  init(host: any PeerHost) { self.host = host }
+
+  var address: SocketAddress? { listener?.address }
+
+  func listen(
+    on address: SocketAddress, _ mode: Mode, _ sharing: PortSharing
+  ) throws(TransportError) {
+    listener = try host.reactor.listen(on: address, sharing: sharing, mode: mode, endpoint: self)
+  }
+
+  func stop() {
+    listener?.close()
+    for connection in peers.keys { host.reactor.close(connection, flush: false) }
+  }
+
+  /// Whether an accepted peer has an inbound connection.
+  func has(_ peer: NodeID) -> Bool { peers.values.contains { $0?.node == peer } }
+
+  /// Closes a peer's inbound connections without reading what is left.
+  func drop(_ peer: NodeID) {
+    for (connection, identity) in peers where identity?.node == peer {
+      host.reactor.close(connection, flush: false)
+    }
+  }
+
+  func opened(_ connection: ConnectionID) {
+    peers[connection] = .some(nil)
+    host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
+      guard let self, let known = peers[connection], known == nil else { return }
+      host.reactor.close(connection, flush: false)
+    }
+  }
+
+  func received(_ connection: ConnectionID, frame: Bytes) {
+    guard let known = peers[connection] else { return }
+    if let peer = known {
+      guard host.isCurrent(peer) else { return dropSoon(connection) }
+      if !host.received(frame, from: peer.node) {
+        host.reactor.close(connection, flush: false, reason: .protocolViolation)
+      }
+      return
+    }
+    switch host.acceptHello(frame) {
+    case .success(let peer):
+      peers[connection] = peer
+      host.sendHello(connection, refusing: nil)
+    case .failure(let refusal):
+      if refusals.shouldLog(refusal.reason, now: host.reactor.now) {
+        host.logger.warning(
+          "connection refused",
+          metadata: [
+            "from": "\(host.reactor.peerAddress(connection)?.description ?? "?")",
+            "reason": "\(refusal.reason)",
+          ])
+      }
+      // Send a hello before closing, so that the other side can log the reason too.
+      host.sendHello(connection, refusing: refusal)
+      host.reactor.close(connection, flush: true)
+    }
+  }
+
+  /// Ignores a connection's frames and closes it after a delay. The peer may then reconnect;
+  /// without the delay, two processes with one node ID would keep displacing each other.
+  private func dropSoon(_ connection: ConnectionID) {
+    guard outdated.insert(connection).inserted else { return }
+    host.reactor.schedule(after: Self.dropDelay) { [weak self] in
+      guard let self, outdated.contains(connection) else { return }
+      host.reactor.close(connection, flush: false)
+    }
+  }
+
+  func closed(_ connection: ConnectionID, _ reason: CloseReason) {
+    peers[connection] = nil
+    outdated.remove(connection)
+  }
+}

@@ -1,0 +1,450 @@
+import CycladesPaxos
+import CycladesTransport
+internal import DequeModule
+
+/// The current destination of a group's requests.
+enum Route: Equatable {
+  /// This node leads the group.
+  case here
+  /// This peer is believed to lead, and is connected.
+  case peer(NodeID)
+  /// No leader is reachable.
+  case nowhere
+}
+
+/// What a `RequestForwarder` needs of its host.
+protocol ForwarderHost: AnyObject {
+  var pool: BufferPool { get }
+  /// Monotonic time, in nanoseconds.
+  var now: UInt64 { get }
+  /// A random number that is not 0.
+  func randomID() -> UInt64
+  func route(to group: Int) -> Route
+  /// Hands a request to this node's own replica; false when it does not lead.
+  func lead(_ request: WriteRequest, group: Int) -> Bool
+  /// Hands a query to this node's own replica; false when it does not lead.
+  func lead(_ query: ReadRequest, group: Int) -> Bool
+  /// Hands a follower read to this node's own replica; false when it cannot answer.
+  func readHere(_ query: ReadRequest, group: Int) -> Bool
+  func send(_ frame: Bytes, to peer: NodeID)
+  func header(_ kind: WireHeader.Kind, group: Int, bodyByteCount: Int) -> WireHeader
+  func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan)
+  /// Completes commands as done, with one `{ u32 size, bytes }` reply per context.
+  func complete(_ contexts: [RequestContext], _ replies: RawSpan)
+  /// Reports the final result of a command whose outcome was unknown; see `BatchDelegate`.
+  func completeLate(_ context: RequestContext, _ reply: RawSpan)
+  /// Counts copied command bytes.
+  func copied(_ byteCount: Int)
+  /// Makes another event loop iteration follow at once.
+  func scheduleIteration()
+  /// Sends the replies so far without waiting for the end of the loop iteration.
+  func sendNow()
+}
+
+/// Batches this node's commands and queries for one group, forwards them to the group's leader, and
+/// completes them when the replies arrive.
+///
+/// The commands of one event loop iteration become one request. A request gets a sequence number
+/// when it is first sent. Replicas apply requests in that order and deduplicate them
+/// (`SessionTable`), so resending one to a new leader is idempotent.
+///
+/// A request that times out before it was sent is definitely not done. One that was sent has an
+/// unknown outcome. It is then withdrawn: an empty request with its number is resent until a reply
+/// shows which of the two was applied. Queries wait for that, so the next read through this node
+/// sees the final result.
+final class RequestForwarder {
+  private unowned let host: any ForwarderHost
+  private let group: Int
+  private let node: NodeID
+  private let limits: HostLimits
+
+  private var session: UInt64
+  private var nextSequence: UInt64 = 1
+  /// Starts at a random value, because a leader may still answer a read from before a restart.
+  private var nextReadID: UInt64
+
+  private let openWrites = Guarded(RequestBatch(prefix: RequestForwarder.prefix))
+  private let openReads = Guarded(RequestBatch(prefix: WireHeader.byteCount))
+
+  private var waiting: Deque<WriteRequest> = []
+  private var inFlight: [WriteRequest] = []
+  private var reads: Deque<ReadRequest> = []
+  private(set) var pendingBytes = 0
+  /// Nothing is sent before this time, after a node replied that it is not the leader.
+  private var backoffUntil: UInt64 = 0
+  /// Before this time `dispatch` does nothing unless there is a new batch, because everything in
+  /// flight was just found to be with the current leader.
+  private var recheckAt: UInt64 = 0
+
+  /// The retransmission timeout, in nanoseconds, with `byteCount` bytes pending. Large requests get
+  /// the time that slow disks and networks need.
+  private static func resendAfter(_ byteCount: Int) -> UInt64 {
+    1_000_000_000 + UInt64(byteCount) * 100
+  }
+
+  /// How often to check for a new leader without another reason to, in nanoseconds. A node has many
+  /// busy groups and tens of thousands of loop iterations a second.
+  private static let recheckInterval: UInt64 = 1_000_000
+  /// The backoff after a not-leader response, in nanoseconds.
+  private static let backoff: UInt64 = 5_000_000
+  static let prefix = WireHeader.byteCount + RequestHeader.byteCount
+
+  init(group: Int, node: NodeID, limits: HostLimits, host: any ForwarderHost) {
+    self.group = group
+    self.node = node
+    self.limits = limits
+    self.host = host
+    session = host.randomID()
+    nextReadID = host.randomID()
+  }
+
+  /// Whether nothing is batched, queued or in flight.
+  var isIdle: Bool {
+    openWrites.value.isEmpty && openReads.value.isEmpty && waiting.isEmpty && inFlight.isEmpty
+      && reads.isEmpty
+  }
+
+  /// Adds a command of `size` bytes to the current batch; returns the refusal, if any.
+  func write(
+    _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder
+  ) -> Refusal? {
+    add(context, size, encode, in: openWrites) { sealWrites() }
+  }
+
+  /// Queues a large command as a request of its own; returns the refusal, if any.
+  func write(_ context: RequestContext, _ command: KeptCommand) -> Refusal? {
+    if let refusal = refusal(ofByteCount: command.byteCount) { return refusal }
+    if !openWrites.value.isEmpty { sealWrites() }
+    let request = WriteRequest(command, context, submittedAt: host.now)
+    pendingBytes += request.pendingBytes
+    waiting.append(request)
+    recheckAt = 0
+    return nil
+  }
+
+  /// Adds a query of `size` bytes to the current batch; returns the refusal, if any.
+  func read(
+    _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder
+  ) -> Refusal? {
+    add(context, size, encode, in: openReads) { sealReads() }
+  }
+
+  /// Like `read`, for a follower read that this node's own replica answers.
+  func readHere(
+    _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder
+  ) -> Refusal? {
+    if !openReads.value.isEmpty { sealReads() }
+    let refusal = add(context, size, encode, in: openReads) {}
+    if refusal == nil { sealReads(isHere: true) }
+    return refusal
+  }
+
+  private func add(
+    _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder,
+    in open: borrowing Guarded<RequestBatch>, seal: () -> Void
+  ) -> Refusal? {
+    if let refusal = refusal(ofByteCount: size) { return refusal }
+    do {
+      let byteCount = try open.value.append(context, encode, pool: host.pool)
+      pendingBytes += size + 4
+      if byteCount >= limits.requestBytesTarget { seal() }
+      return nil
+    } catch {
+      return .overloaded
+    }
+  }
+
+  private func refusal(ofByteCount size: Int) -> Refusal? {
+    if size > limits.commandBytesMax { return .tooLarge }
+    return pendingBytes + size > limits.requestBytesPendingMax ? .overloaded : nil
+  }
+
+  /// Closes the current batch as a request whose replies are sent without waiting for the rest.
+  func sealFirstBatch() {
+    if openWrites.value.isEmpty { return }
+    sealWrites()
+    waiting.last?.isFirstBatch = true
+  }
+
+  private func sealWrites() {
+    let contexts = openWrites.value.contexts
+    let builder = openWrites.value.take(limits)
+    let count = builder.count
+    let size = builder.byteCount - WireHeader.byteCount
+    host.copied(builder.copiedBytes)
+    let header = RequestHeader(
+      size: size, count: count, session: session, sequence: 1, floor: 1, origin: node.rawValue)
+    let frame = builder.finish(header)
+    waiting.append(WriteRequest(frame, count, contexts, submittedAt: host.now))
+    recheckAt = 0
+  }
+
+  private func sealReads(isHere: Bool = false) {
+    let contexts = openReads.value.contexts
+    let builder = openReads.value.take(limits)
+    append(builder.finish(), contexts, isHere: isHere)
+  }
+
+  private func append(_ frame: Bytes, _ contexts: [RequestContext], isHere: Bool) {
+    let read = ReadRequest(frame, contexts, id: nextReadID, isHere: isHere, submittedAt: host.now)
+    reads.append(read)
+    nextReadID &+= 1
+    recheckAt = 0
+  }
+
+  /// Sends what can be sent. Called at the end of each loop iteration while the group is busy.
+  ///
+  /// - Parameter isBatching: Whether to hold commands back for a larger group commit. Queries are
+  ///   never held for that.
+  func dispatch(isBatching: Bool = false) {
+    let hasWrites = !isBatching && !openWrites.value.isEmpty
+    let hasReads = !openReads.value.isEmpty
+    if !hasWrites, !hasReads, host.now < recheckAt { return }
+    if hasWrites { sealWrites() }
+    if hasReads { sealReads() }
+    recheckAt = 0
+    let route = host.route(to: group)
+    if route == .nowhere || host.now < backoffUntil { return }
+    guard resend(route) else { return }
+    var weight = inFlight.reduce(0) { $0 + $1.weight }
+    while !isBatching && !waiting.isEmpty && weight < 16 * limits.requestsInFlightMax {
+      let request = waiting[0]
+      weight += request.weight
+      request.sequence = nextSequence
+      guard transmit(request, to: route) else { return }
+      nextSequence += 1
+      waiting.removeFirst()
+      inFlight.append(request)
+    }
+    // Requests are withdrawn in the order they were sent, so checking the first is enough.
+    if inFlight.first?.isWithdrawn == true { return }
+    let resendAfter = RequestForwarder.resendAfter(pendingBytes)
+    for read in reads {
+      let destination = read.isHere ? .here : route
+      guard read.sentTo != destination || host.now &- read.sentAt > resendAfter else { continue }
+      guard transmit(read, to: destination) || read.isHere else { return }
+    }
+    if waiting.isEmpty { recheckAt = host.now &+ RequestForwarder.recheckInterval }
+  }
+
+  /// Resends everything in flight, in order, if the leader changed or a reply is overdue; false if
+  /// that failed.
+  private func resend(_ route: Route) -> Bool {
+    guard let first = inFlight.first else { return true }
+    let overdue = host.now &- first.sentAt > RequestForwarder.resendAfter(pendingBytes)
+    if !overdue && inFlight.allSatisfy({ $0.sentTo == route }) { return true }
+    return inFlight.allSatisfy { transmit($0, to: route) }
+  }
+
+  private func transmit(_ request: WriteRequest, to route: Route) -> Bool {
+    if !request.wasSent {
+      guard let copiedBytes = request.build(host.pool) else { return false }
+      host.copied(copiedBytes)
+      let floor = inFlight.first?.sequence ?? request.sequence
+      request.frame.stamp(
+        RequestHeader(
+          size: request.frame.byteCount - WireHeader.byteCount, count: request.count,
+          session: session, sequence: request.sequence, floor: floor, origin: node.rawValue))
+    }
+    switch route {
+    case .here:
+      guard host.lead(request, group: group) else { return false }
+    case .peer(let peer):
+      if request.wasSent { host.copied(request.frame.byteCount) }
+      guard
+        forward(
+          request.frame, .request, request.count, request.sequence, copy: request.wasSent, to: peer)
+      else { return false }
+    case .nowhere: return false
+    }
+    request.noteSent(route, at: host.now)
+    return true
+  }
+
+  private func transmit(_ read: ReadRequest, to route: Route) -> Bool {
+    switch route {
+    case .here:
+      guard read.isHere ? host.readHere(read, group: group) : host.lead(read, group: group)
+      else { return false }
+    case .peer(let peer):
+      guard forward(read.frame, .query, read.contexts.count, read.id, copy: read.wasSent, to: peer)
+      else {
+        return false
+      }
+    case .nowhere: return false
+    }
+    read.noteSent(route, at: host.now)
+    return true
+  }
+
+  private func forward(
+    _ frame: Bytes, _ kind: WireHeader.Kind, _ count: Int, _ token: UInt64, copy: Bool,
+    to peer: NodeID
+  ) -> Bool {
+    guard let frame = copy ? try? Bytes(copying: frame.span, in: host.pool) : frame else {
+      return false
+    }
+    var header = host.header(
+      kind, group: group, bodyByteCount: frame.byteCount - WireHeader.byteCount)
+    header.count = UInt32(count)
+    header.token = token
+    if kind == .query { header.flags = Frames.acceptsPartialReply }
+    frame.seal(&header)
+    host.send(frame, to: peer)
+    return true
+  }
+}
+
+// MARK: - Completion
+
+extension RequestForwarder {
+  /// Completes a write request with its replies. A duplicate response is ignored.
+  func complete(session: UInt64, sequence: UInt64, replies: RawSpan) {
+    guard session == self.session,
+      let position = inFlight.firstIndex(where: { $0.sequence == sequence })
+    else { return }
+    let request = inFlight.remove(at: position)
+    pendingBytes -= request.pendingBytes
+    if request.isWithdrawn {
+      completeLate(request, replies)
+      // Queries may have waited for it.
+      host.scheduleIteration()
+    } else {
+      complete(request.contexts, replies)
+      if request.isFirstBatch { host.sendNow() }
+    }
+  }
+
+  /// Reports the final result to callers that got `unknown`. No replies means not executed.
+  private func completeLate(_ request: WriteRequest, _ replies: RawSpan) {
+    guard SizedItems.count(replies) == request.contexts.count else {
+      for context in request.contexts { host.completeLate(context, RawSpan()) }
+      return
+    }
+    var next = 0
+    _ = SizedItems.forEach(replies) { reply in
+      host.completeLate(request.contexts[next], reply)
+      next += 1
+    }
+  }
+
+  /// Completes a read request with its replies, or a prefix of it if the replies were too long.
+  func complete(read id: UInt64, replies: RawSpan) {
+    guard let position = reads.firstIndex(where: { $0.id == id }) else { return }
+    let read = reads.remove(at: position)
+    pendingBytes -= read.pendingBytes
+    let count = SizedItems.count(replies) ?? 0
+    guard count > 0, count < read.contexts.count else { return complete(read.contexts, replies) }
+    resubmit(read, from: count)
+    complete(Array(read.contexts[..<count]), replies)
+  }
+
+  /// Resubmits the queries of a read request from index `first` on.
+  private func resubmit(_ read: ReadRequest, from first: Int) {
+    let contexts = Array(read.contexts[first...])
+    let rest = read.body.slice(
+      SizedItems.offset(of: first, in: read.body.span)..<read.body.byteCount)
+    guard
+      var buffer = try? Buffer(
+        minimumCapacity: WireHeader.byteCount + rest.byteCount, sparingReserveOf: host.pool)
+    else {
+      for context in contexts { host.complete(context, .notDone(.overloaded), RawSpan()) }
+      return
+    }
+    buffer.appendZeros(WireHeader.byteCount)
+    buffer.append(rest.span)
+    pendingBytes += rest.byteCount
+    append(buffer.freeze(), contexts, isHere: read.isHere)
+    host.scheduleIteration()
+  }
+
+  private func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
+    guard SizedItems.count(replies) == contexts.count else {
+      for context in contexts { host.complete(context, .unknown, RawSpan()) }
+      return
+    }
+    host.complete(contexts, replies)
+  }
+
+  /// Marks everything in flight for resending, in order, after a backoff: the receiver does not
+  /// lead.
+  func retryLater() {
+    recheckAt = 0
+    backoffUntil = host.now &+ RequestForwarder.backoff
+    for request in inFlight { request.noteLost() }
+    for read in reads { read.noteLost() }
+  }
+
+  /// Ends the backoff, because the local replica has learned of a leader.
+  func leaderFound() {
+    recheckAt = 0
+    backoffUntil = 0
+  }
+
+  /// Handles a request that reached the log before an earlier one of its session.
+  func outOfOrder(session: UInt64, expected: UInt64) {
+    guard session == self.session, let first = inFlight.first else { return }
+    if expected >= first.sequence { return retryLater() }
+    // The replicas have evicted the session, so requests in flight may or may not be applied.
+    let lost = inFlight
+    inFlight = []
+    self.session = host.randomID()
+    nextSequence = 1
+    for request in lost {
+      withdraw(request)
+      completeLate(request, RawSpan())
+    }
+  }
+
+  /// Marks the requests sent to a peer for resending, because the connection to it was lost.
+  func lost(_ peer: NodeID) {
+    recheckAt = 0
+    for request in inFlight where request.sentTo == .peer(peer) { request.noteLost() }
+    for read in reads where read.sentTo == .peer(peer) { read.noteLost() }
+  }
+
+  /// Completes the requests that have timed out.
+  func timeOutRequests() {
+    let now = host.now
+    let timeout = limits.timeoutNanoseconds
+    for request in inFlight where now &- request.submittedAt > timeout { withdraw(request) }
+    while let request = waiting.first, now &- request.submittedAt > timeout {
+      waiting.removeFirst()
+      pendingBytes -= request.pendingBytes
+      for context in request.contexts {
+        host.complete(context, .notDone(.noLeader), RawSpan())
+      }
+    }
+    while let read = reads.first, now &- read.submittedAt > timeout {
+      reads.removeFirst()
+      pendingBytes -= read.pendingBytes
+      for context in read.contexts { host.complete(context, .notDone(.noLeader), RawSpan()) }
+    }
+  }
+
+  private func withdraw(_ request: WriteRequest) {
+    if request.isWithdrawn { return }
+    pendingBytes -= request.pendingBytes
+    request.withdraw()
+    recheckAt = 0
+    for context in request.contexts { host.complete(context, .unknown, RawSpan()) }
+  }
+
+  /// Completes everything that is pending, because the node stops.
+  func stop() {
+    if !openWrites.value.isEmpty { sealWrites() }
+    if !openReads.value.isEmpty { sealReads() }
+    let (sent, unsent, unanswered) = (inFlight, waiting, reads)
+    inFlight = []
+    waiting = []
+    reads = []
+    for request in sent { withdraw(request) }
+    pendingBytes = 0
+    for request in unsent {
+      for context in request.contexts { host.complete(context, .notDone(.stopping), RawSpan()) }
+    }
+    for read in unanswered {
+      for context in read.contexts { host.complete(context, .notDone(.stopping), RawSpan()) }
+    }
+  }
+}
