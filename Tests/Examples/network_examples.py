@@ -75,9 +75,9 @@ def check_chat(example):
 
     ada, ada_reads = join("ada")
     bob, bob_reads = join("bob")
-    expect(ada_reads.readline(), "* bob is here, one of 2\n", "ada hears of bob")
+    expect(ada_reads.readline(), "* bob has joined (2 in the room)\n", "ada hears of bob")
     _, other_reads = join("bob")
-    expect(other_reads.readline(), "Somebody is called that already.\n", "one name, one person")
+    expect(other_reads.readline(), "That name is taken.\n", "one name, one person")
     ada.sendall(b"hello\nthere\n")
     expect(bob_reads.readline(), "ada: hello\n", "bob hears ada")
     expect(bob_reads.readline(), "ada: there\n", "bob hears ada again")
