@@ -115,7 +115,12 @@ public struct StoreServerConfiguration: Sendable {
   /// none, or that the outcome is unknown.
   ///
   /// An election may take three seconds. And many clients give up after five, and send the command again.
-  public var patience = Duration.seconds(4)
+  public var timeout = Duration.seconds(4)
+  /// The request timeout: another name for ``timeout``.
+  public var patience: Duration {
+    get { timeout }
+    set { timeout = newValue }
+  }
   /// How long `stop` waits for answers that are still owed to clients.
   public var drainTimeout = Duration.seconds(5)
   /// Bounds of the replication layer, where nothing above decides them.
@@ -140,7 +145,7 @@ public struct StoreServerConfiguration: Sendable {
   /// Checks what can be checked before anything is opened.
   ///
   /// - Throws: `ServerError` with code `badConfiguration`, naming the setting.
-  func validate() throws(ServerError) {
+  package func validate() throws(ServerError) {
     func require(_ condition: Bool, _ message: @autoclosure () -> String) throws(ServerError) {
       if !condition { throw ServerError(.badConfiguration, message()) }
     }
@@ -172,8 +177,8 @@ public struct StoreServerConfiguration: Sendable {
       shardGroups >= shards && shardGroups <= 2048,
       "\(shardGroups - shards) spare shards: with the others they must be no more than 2048")
     try require(
-      (1...min(shardGroups, ConnectionID.reactorsMax)).contains(reactors),
-      "\(reactors) reactors: there must be at least 1, and at most \(ConnectionID.reactorsMax) or as "
+      (1...min(shardGroups, Self.reactorsMax)).contains(reactors),
+      "\(reactors) reactors: there must be at least 1, and at most \(Self.reactorsMax) or as "
         + "many as shards, spare ones included (\(shardGroups))")
     try require(
       maximumValueBytes > 0 && maximumValueBytes <= 512 << 20,
@@ -191,7 +196,7 @@ public struct StoreServerConfiguration: Sendable {
     try require(
       KeyEvents.Kinds(keyspaceEvents) != nil,
       "the events '\(keyspaceEvents)' are not letters of '\(KeyEvents.Kinds.known)'")
-    try require(patience > .zero, "commands need some patience with their shard")
+    try require(timeout > .zero, "commands need some patience with their shard")
     try require(listenerBytesMax > 0, "listeners need some room for messages")
     try require(maximumClients > 0, "at least one client must be allowed")
   }

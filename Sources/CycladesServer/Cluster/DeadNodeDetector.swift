@@ -6,7 +6,7 @@ import CycladesTransport
 /// It alone judges, and only while most nodes are in its reach: then a node that it cannot reach is
 /// more likely the one with the trouble. The judgement is a change of the map, decided by a majority;
 /// it costs no safety when it is wrong, only the work of moving shards.
-struct Absences {
+struct DeadNodeDetector {
   private var since: [UInt32: Instant] = [:]
   private var lastVerdict: Instant?
 

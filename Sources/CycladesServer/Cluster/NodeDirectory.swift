@@ -1,6 +1,14 @@
 import CycladesPaxos
 import CycladesReplication
 
+/// One of the two ports that clients connect to.
+enum ClientPort {
+  /// Speaks the Redis Cluster protocol: a key whose shard is led elsewhere gets MOVED.
+  case cluster
+  /// Serves every key, by forwarding to the shard's leader.
+  case plain
+}
+
 /// Where clients reach a listener: a host name or address, and a port.
 struct ClientAddress: Hashable, Sendable, CustomStringConvertible {
   var host: String
@@ -36,7 +44,7 @@ struct NodeAnnouncement: Equatable, Sendable {
   /// `clusterPort plainPort host`, as text: the host goes last, so it may hold anything.
   var bytes: [UInt8] { Array("\(clusterPort) \(plainPort) \(host)".utf8) }
 
-  func address(for port: Client.Port) -> ClientAddress {
+  func address(for port: ClientPort) -> ClientAddress {
     ClientAddress(host: host, port: port == .cluster ? clusterPort : plainPort)
   }
 }
@@ -59,7 +67,7 @@ final class NodeDirectory {
   }
 
   /// Where clients of one kind reach a node; `nil` until the node was heard, and for this one until it listens.
-  func address(of node: NodeID, for port: Client.Port) -> ClientAddress? {
+  func address(of node: NodeID, for port: ClientPort) -> ClientAddress? {
     if node == own { return ownAnnouncement?.address(for: port) }
     let announced = host.peers.first { $0.node == node }?.announcement
     return announced.flatMap(NodeAnnouncement.init)?.address(for: port)
@@ -75,4 +83,9 @@ final class NodeDirectory {
     let digits = String(node.rawValue, radix: 16)
     return String(repeating: "0", count: 40 - digits.count) + digits
   }
+}
+
+extension NodeID {
+  /// The node that a member of the placement ring stands for.
+  init(member: String) { self.init(rawValue: UInt32(member)!) }
 }

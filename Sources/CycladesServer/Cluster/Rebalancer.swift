@@ -39,12 +39,12 @@ final class Rebalancer {
   private var isWaitNoted = false
   /// The map has named this node since it was started.
   private var wasNamed = false
-  private var absences = Absences()
+  private var deadNodes = DeadNodeDetector()
   /// Since when all nodes have been there, while the cluster has no origin.
   private var completeSince: Instant?
   private let names: PeerNames
   /// Where the commands for each shard come in; `nil` where leaders are not to follow them.
-  var demand: Demand?
+  var shardLoad: ShardLoad?
   /// Nodes whose disk is almost full: they may end at any moment, and had better lead nothing.
   var fullDisks: Set<NodeID> = []
   private var isStopped = false
@@ -75,7 +75,7 @@ final class Rebalancer {
     names = PeerNames(
       configuration.peerNames, configuration.peers, host, reactor: reactor, logger: logger)
     if configuration.leadsNearClients || configuration.shards == 1 {
-      demand = Demand(
+      shardLoad = ShardLoad(
         configuration.node, reactor: reactorIndex, shardCount: configuration.shardGroups,
         now: reactor.now)
     }
@@ -84,12 +84,9 @@ final class Rebalancer {
   /// This node's copy of the map; `nil` until it was given one.
   var map: ClusterMap? { host.machine(of: group) as? ClusterMap }
 
-  /// Where the shards should be; `nil` until this node was given a map.
-  var plan: ShardMap? { map?.plan }
-
   /// Submits a change of the map, which is made unless the map refuses it; looking at the map tells.
   func submit(_ change: String) {
-    host.write(group, RequestContext(a: 0, b: 0), Array(change.utf8).rawSpan)
+    host.write(group, .ignored, Array(change.utf8).rawSpan)
   }
 
   func start() {
@@ -103,7 +100,7 @@ final class Rebalancer {
     if isStopped { return }
     announce()
     names.tick()
-    if let notice = demand?.measure(now: reactor.now) { host.remind(notice.rawSpan) }
+    if let notice = shardLoad?.measure(now: reactor.now) { host.remind(notice.rawSpan) }
     if let map {
       meet(map)
       judge(map)
@@ -156,11 +153,11 @@ final class Rebalancer {
     guard let grace = configuration.evictionGrace,
       host.groups.last?.role == .leader
     else {
-      absences = Absences()
+      deadNodes = DeadNodeDetector()
       return
     }
     let connected = Set(host.peers.filter(\.isConnected).map(\.node.rawValue))
-    let verdict = absences.verdict(
+    let verdict = deadNodes.verdict(
       map, own: configuration.node.rawValue, connected: connected, now: reactor.now, grace: grace)
     guard let verdict else { return }
     logger.notice(
@@ -243,9 +240,9 @@ final class Rebalancer {
 
   /// Tells each replica who should lead; also where others do, as the group may come back.
   private func favour(_ map: ClusterMap) {
-    if !configuration.leadsNearClients, demand != nil, map.splits.contains(where: \.isDone) {
+    if !configuration.leadsNearClients, shardLoad != nil, map.splits.contains(where: \.isDone) {
       // A sole shard is led near its clients, as there is nothing to spread; now there is.
-      demand = nil
+      shardLoad = nil
     }
     for status in host.groups where status.role != nil {
       host.favour(favourite(of: status.id, map), for: status.id)
@@ -256,7 +253,7 @@ final class Rebalancer {
   /// or the next one with room on its disk.
   private func favourite(of id: UInt32, _ map: ClusterMap) -> NodeID? {
     let holders = wanted(id, map).filter(\.votes).map(\.node)
-    let near = demand?.favourite(of: id).flatMap { holders.contains($0) ? $0 : nil }
+    let near = shardLoad?.favourite(of: id).flatMap { holders.contains($0) ? $0 : nil }
     guard let first = near ?? holders.first, fullDisks.contains(first) else { return near }
     return holders.first { !fullDisks.contains($0) }
   }

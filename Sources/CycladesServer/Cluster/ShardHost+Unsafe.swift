@@ -12,6 +12,9 @@ protocol ShardHost: AnyObject {
   /// This node's copy of a shard, to be looked at; `nil` when it holds none.
   func shard(_ group: UInt32) -> StoreShard?
 
+  /// Whether any reactor of this node has a replica of a shard.
+  func isHeld(_ group: UInt32) -> Bool
+
   /// Told the outcome of every command.
   var delegate: (any ReplicaHostDelegate)? { get set }
 
@@ -77,27 +80,32 @@ protocol ShardHost: AnyObject {
   var clockErrors: [NodeID: Int] { get }
 }
 
+extension ReplicaHost: ShardHost {
+  func shard(_ group: UInt32) -> StoreShard? { machine(of: group) as? StoreShard }
+}
+
 extension ShardHost {
+  func isHeld(_ group: UInt32) -> Bool { shard(group) != nil }
+
   /// Submits a request as it was parsed, packed straight into the batch that it travels in, or around
   /// a large argument.
   func submit(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
-    _ duty: ReplyQueue.Duty, _ context: RequestContext
+    to group: UInt32, isWrite: Bool, _ context: RequestContext
   ) {
-    // Not the duty's, which counts also what the command may make of a value.
     let size = PackedCommand.byteCount(arguments)
-    if duty.isWrite {
+    if isWrite {
       if let large = largeArgument(of: arguments, size),
-        let body = keep(arguments[large], for: duty.group)
+        let body = keep(arguments[large], for: group)
       {
         let (head, tail) = PackedCommand.around(large, command, arguments, version)
-        return write(duty.group, context, KeptCommand(head: head, body: body, tail: tail))
+        return write(group, context, KeptCommand(head: head, body: body, tail: tail))
       }
-      unsafe write(duty.group, context, byteCount: size) {
+      unsafe write(group, context, byteCount: size) {
         unsafe PackedCommand.encode(command, arguments, version, into: $0)
       }
     } else {
-      unsafe read(duty.group, context, byteCount: size) {
+      unsafe read(group, context, byteCount: size) {
         unsafe PackedCommand.encode(command, arguments, version, into: $0)
       }
     }

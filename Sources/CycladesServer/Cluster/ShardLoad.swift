@@ -12,7 +12,7 @@ import CycladesTransport
 ///
 /// Every reactor counts for itself and tells all others once a second. What gets lost on the way is told
 /// again, and leads to no worse than a leader in another place.
-struct Demand {
+struct ShardLoad {
   /// Commands per second for one shard: from clients that are bound to a node, and from others.
   struct Rate: Equatable {
     var bound: UInt32 = 0
@@ -31,8 +31,6 @@ struct Demand {
   private var toldAt: Instant
   private var favourites: [UInt32: NodeID] = [:]
 
-  /// What a notice among nodes begins with that is about demand.
-  private static let mark: UInt8 = 0x44
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
   /// Below so many commands per second a shard may as well be led anywhere.
@@ -75,7 +73,7 @@ struct Demand {
   /// `{ u8 mark, u8 reactor }`, then `{ u32 shard, u32 bound, u32 free }` for each shard that has any.
   private func notice(_ rates: [UInt32: Rate]) -> [UInt8] {
     var notice = Reply()
-    notice.append(Self.mark)
+    notice.append(NoticeKind.shardLoad.rawValue)
     notice.append(own.reactor)
     for (shard, rate) in rates.sorted(by: { $0.key < $1.key }) {
       for number in [shard, rate.bound, rate.free] { notice.append(littleEndian: number) }
@@ -83,9 +81,9 @@ struct Demand {
     return notice.bytes
   }
 
-  /// Takes in what another reactor told; false when it is about something else.
-  mutating func heard(_ notice: RawSpan, from node: NodeID, now: Instant) -> Bool {
-    guard notice.byteCount % 12 == 2, notice.byte(at: 0) == Self.mark else { return false }
+  /// Records the rates that another reactor has broadcast.
+  mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
+    guard notice.byteCount % 12 == 2 else { return }
     var told: [UInt32: Rate] = [:]
     for offset in stride(from: 2, to: notice.byteCount, by: 12) {
       func number(_ place: Int) -> UInt32 {
@@ -94,7 +92,6 @@ struct Demand {
       told[number(0)] = Rate(bound: number(1), free: number(2))
     }
     rates[Source(node: node, reactor: notice.byte(at: 1))] = (told, now)
-    return true
   }
 
   /// The node where two thirds of a shard's commands come in, from clients that are bound to it; `nil` for none.

@@ -20,8 +20,7 @@ final class ShardSplitter {
   }
 
   /// A step that was submitted, or whose answer is still to be taken in.
-  private struct Sent {
-    var number: UInt64
+  private struct Step {
     /// The shard that this node has to lead for it.
     let source: Int
     let shard: Int
@@ -30,11 +29,10 @@ final class ShardSplitter {
     let isOfMove: Bool
   }
 
-  private unowned let node: StoreNode
+  private let cluster: ClusterView
   private let logger: Logger
   private var run: Run?
-  private var sent: Sent?
-  private var lastNumber: UInt64 = 0
+  private var isStepInFlight = false
   /// Where to look for keys that have moved, in the shard from which they are being removed; `nil` when
   /// all were found.
   private var clearing: (shard: Int, position: UInt64?)?
@@ -44,16 +42,16 @@ final class ShardSplitter {
 
   private static let interval = Duration.milliseconds(100)
   private static let pause = Duration.milliseconds(10)
-  private static let patience = Duration.seconds(5)
+  private static let oversizeRetryDelay = Duration.seconds(5)
   /// From the first step to the freeze. By then all nodes know that there will be two shards, and send no
   /// more commands whose keys would be in both.
   private static let noticePeriod = Duration.milliseconds(500)
   /// Keys that are looked at, to remove those that have moved, at a time.
   private static let keysPerLook = 1024
 
-  init(_ node: StoreNode, logger: Logger) {
-    self.node = node
-    self.logger = logger
+  init(_ cluster: ClusterView) {
+    self.cluster = cluster
+    logger = cluster.logger
   }
 
   func start() { tick() }
@@ -62,13 +60,13 @@ final class ShardSplitter {
 
   private func tick() {
     if isStopped { return }
-    node.learnSplits()
+    cluster.refreshSplits()
     if !isScheduled { advance() }
-    _ = node.reactor.schedule(after: Self.interval) { [weak self] in self?.tick() }
+    _ = cluster.reactor.schedule(after: Self.interval) { [weak self] in self?.tick() }
   }
 
   private func later(after delay: Duration = .zero, _ body: @escaping (ShardSplitter) -> Void) {
-    _ = node.reactor.schedule(after: delay) { [weak self] in
+    _ = cluster.reactor.schedule(after: delay) { [weak self] in
       if let self, !isStopped { body(self) }
     }
   }
@@ -84,21 +82,21 @@ final class ShardSplitter {
 
   /// Whether the shard is led here: by this node, and on this reactor where there are several.
   private func leads(_ shard: Int) -> Bool {
-    node.host.leader(of: UInt32(shard)) == node.id && node.host.shard(UInt32(shard)) != nil
+    cluster.host.leader(of: UInt32(shard)) == cluster.id && cluster.host.shard(UInt32(shard)) != nil
   }
 
   // MARK: What is to be done
 
   /// Takes the next step of what there is to do, when none is under way.
   private func advance() {
-    guard sent == nil else { return }
+    guard !isStepInFlight else { return }
     if let run, !leads(run.split.source) || wanted(run.split) == nil { self.run = nil }
     // What an earlier split left behind would go along with the next one.
     if run?.move.isBeginning ?? true, clear() { return }
     if run == nil { begin() }
-    guard let split = run?.split, let shard = node.host.shard(UInt32(split.source)) else { return }
+    guard let split = run?.split, let shard = cluster.host.shard(UInt32(split.source)) else { return }
     if wanted(split)?.isCancelled == true { run!.move.cancel(end: run!.end) }
-    let mayFreeze = node.reactor.now - run!.startedAt >= Self.noticePeriod
+    let mayFreeze = cluster.reactor.now - run!.startedAt >= Self.noticePeriod
     switch run!.move.next(shard, mayFreeze: mayFreeze) {
     case .source(let bytes): submit(bytes, to: split.source, from: split.source, isOfMove: true)
     case .target(let bytes): submit(bytes, to: split.target, from: split.source, isOfMove: true)
@@ -107,26 +105,26 @@ final class ShardSplitter {
     case .done: finish()
     case .undone: giveUp(split)
     }
-    if run?.frozenAt == nil, run?.move.isFreezing == true { run?.frozenAt = node.reactor.now }
+    if run?.frozenAt == nil, run?.move.isFreezing == true { run?.frozenAt = cluster.reactor.now }
   }
 
   /// What the map says of a split by now; `nil` when it is over.
   private func wanted(_ split: SlotTable.Split) -> SlotTable.Split? {
-    node.rebalancer?.map?.splits.first { !$0.isDone && $0.isSame(as: split) }
+    cluster.map?.splits.first { !$0.isDone && $0.isSame(as: split) }
   }
 
   /// Begins with the next split that the map wants.
   private func begin() {
-    node.learnSplits()
-    for split in node.rebalancer?.map?.splits ?? [] where !split.isDone && leads(split.source) {
-      if node.isKnownToBeDone(split) {
+    cluster.refreshSplits()
+    for split in cluster.map?.splits ?? [] where !split.isDone && leads(split.source) {
+      if cluster.isDone(split) {
         // Decided, and the map is still to say so.
-        node.rebalancer?.submit("moved \(split.target)")
+        cluster.rebalancer?.submit("moved \(split.target)")
         continue
       }
       run = Run(
-        split: split, end: node.table.cut(of: split.source) ?? KeySlot.count,
-        startedAt: node.reactor.now,
+        split: split, end: cluster.table.cut(of: split.source) ?? KeySlot.count,
+        startedAt: cluster.reactor.now,
         move: SlotMove(from: split.slot, round: split.round))
       logger.info(
         split.isCancelled ? "taking a split back" : "splitting a shard",
@@ -139,9 +137,9 @@ final class ShardSplitter {
   private func finish() {
     guard let run else { return }
     self.run = nil
-    node.spread(run.split)
-    node.rebalancer?.submit("moved \(run.split.target)")
-    let frozen = run.frozenAt.map { "\(node.reactor.now - $0)" } ?? "by another leader"
+    cluster.announce(run.split)
+    cluster.rebalancer?.submit("moved \(run.split.target)")
+    let frozen = run.frozenAt.map { "\(cluster.reactor.now - $0)" } ?? "by another leader"
     logger.info(
       "a shard was split",
       metadata: [
@@ -153,16 +151,16 @@ final class ShardSplitter {
   /// The source has kept its slots. Should the map not hear of it, all is found out anew.
   private func giveUp(_ split: SlotTable.Split) {
     run = nil
-    node.rebalancer?.submit("kept \(split.target) \(split.round)")
+    cluster.rebalancer?.submit("kept \(split.target) \(split.round)")
     logger.info("a split was cancelled", metadata: ["shard": "\(split.source)"])
   }
 
   /// Removes keys that have moved; false when there are none.
   private func clear() -> Bool {
-    for shard in node.table.shards where node.table.isCut(shard) && leads(shard) {
+    for shard in cluster.table.shards where cluster.table.isCut(shard) && leads(shard) {
       // Where the shard's slots end before those that the table gives it, another split is on its way.
-      guard let store = node.host.shard(UInt32(shard)), let end = store.endBeforeRemains,
-        end == node.table.cut(of: shard)
+      guard let store = cluster.host.shard(UInt32(shard)), let end = store.endBeforeRemains,
+        end == cluster.table.cut(of: shard)
       else { continue }
       if clearing?.shard != shard { clearing = (shard, 0) }
       var keys: [[UInt8]] = []
@@ -185,20 +183,17 @@ final class ShardSplitter {
   // MARK: Steps under way
 
   private func submit(_ bytes: [UInt8], to shard: Int, from source: Int, isOfMove: Bool) {
-    submit(Sent(number: 0, source: source, shard: shard, bytes: bytes, isOfMove: isOfMove))
+    submit(Step(source: source, shard: shard, bytes: bytes, isOfMove: isOfMove))
   }
 
-  private func submit(_ step: Sent) {
-    lastNumber += 1
-    sent = step
-    sent!.number = lastNumber
-    // No connection has the number 0.
-    node.host.write(UInt32(step.shard), RequestContext(a: 0, b: lastNumber), step.bytes.rawSpan)
+  private func submit(_ step: Step) {
+    isStepInFlight = true
+    cluster.write(step.bytes, to: UInt32(step.shard)) { [weak self] outcome, reply in
+      self?.complete(step, outcome, reply.rawSpan)
+    }
   }
 
-  /// Takes in the outcome of a step.
-  func completed(_ number: UInt64, _ outcome: Outcome, _ reply: RawSpan) {
-    guard let step = sent, step.number == number else { return }
+  private func complete(_ step: Step, _ outcome: Outcome, _ reply: RawSpan) {
     let numbers = RESPReader.integers(reply)
     // An element that is longer than the log takes, from a version that allowed it. It may be gone when the move
     // has begun anew.
@@ -209,9 +204,9 @@ final class ShardSplitter {
         metadata: ["shard": "\(step.source)"])
     }
     // The host may be in the middle of a shard's changes, so none is looked at now.
-    let delay = outcome == .done ? .zero : isTooLarge ? Self.patience : Self.pause
+    let delay = outcome == .done ? .zero : isTooLarge ? Self.oversizeRetryDelay : Self.pause
     later(after: delay) { splitter in
-      splitter.sent = nil
+      splitter.isStepInFlight = false
       if outcome == .done || isTooLarge {
         if step.isOfMove { splitter.run?.move.answered(isTooLarge ? nil : numbers) }
       } else if splitter.leads(step.source) {

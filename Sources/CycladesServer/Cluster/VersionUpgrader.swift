@@ -4,6 +4,13 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
+/// Holds back the writes of a reactor's clients.
+protocol WriteGate: AnyObject {
+  func hold(for owner: UInt64, atMost duration: Duration)
+  func isHolding(for owner: UInt64) -> Bool
+  @discardableResult func endHold(for owner: UInt64) -> Bool
+}
+
 /// Raises the cluster version when every node runs a build that supports a higher one.
 ///
 /// 1. The leader of the cluster map sees that all nodes support the version, and requires it. Its peers follow:
@@ -14,7 +21,8 @@ import Logging
 /// So no build that does not know the entries of steps 2 and 3 can ever read them. Every step is idempotent, and
 /// another leader goes on from any of them.
 final class VersionUpgrader {
-  private weak var node: StoreNode?
+  private let cluster: ClusterView
+  private let gate: any WriteGate
   private let host: ReplicaHost
   private let mapGroup: UInt32
   /// The map's version at the last tick.
@@ -23,6 +31,7 @@ final class VersionUpgrader {
   private var retryAt: [UInt32: Instant] = [:]
   /// Whether writes are held back because the cluster is being founded.
   private var isHoldingWrites = false
+  private var isStopped = false
 
   private static let idleInterval = Duration.milliseconds(200)
   private static let busyInterval = Duration.milliseconds(10)
@@ -32,58 +41,58 @@ final class VersionUpgrader {
   /// The key of this hold among those of clients, whose ids are lower.
   private static let holdID = UInt64.max
 
-  init(_ node: StoreNode, host: ReplicaHost) {
-    self.node = node
+  init(_ cluster: ClusterView, host: ReplicaHost, gate: any WriteGate) {
+    self.cluster = cluster
+    self.gate = gate
     self.host = host
-    mapGroup = UInt32(node.configuration.shardGroups)
+    mapGroup = UInt32(cluster.configuration.shardGroups)
   }
 
   /// Call before the reactor serves its first client.
   func start() {
-    guard let node else { return }
     // Founders cannot know each other's builds, so every cluster begins at version 1. Without the hold, its first
     // commands would be applied by the old rules.
-    let configuration = node.configuration
-    if !configuration.isJoining, configuration.founders.contains(node.id),
+    let configuration = cluster.configuration
+    if !configuration.isJoining, configuration.founders.contains(cluster.id),
       configuration.supportedVersion > .v1, host.groups.allSatisfy({ $0.last == 0 })
     {
       isHoldingWrites = true
-      node.hold(for: Self.holdID, atMost: Self.foundingTimeout)
+      gate.hold(for: Self.holdID, atMost: Self.foundingTimeout)
     }
     tick()
   }
 
-  func stop() { node = nil }
+  func stop() { isStopped = true }
 
   private func tick() {
-    guard let node else { return }
-    isHoldingWrites = isHoldingWrites && node.holds[Self.holdID] != nil
+    if isStopped { return }
+    isHoldingWrites = isHoldingWrites && gate.isHolding(for: Self.holdID)
     var isBusy = isHoldingWrites
-    if let map = node.rebalancer?.map {
-      let leadsMap = node.share.has(mapGroup) && host.leader(of: mapGroup) == node.id
-      if leadsMap, raiseVersion(of: map, node) { isBusy = true }
+    if let map = cluster.map {
+      let leadsMap = cluster.share.has(mapGroup) && host.leader(of: mapGroup) == cluster.id
+      if leadsMap, raiseVersion(of: map) { isBusy = true }
       host.require(version: map.version.rawValue)
       let hasRisen = map.version > mapVersion ?? (isHoldingWrites ? .v1 : map.version)
       if hasRisen, leadsMap {
-        node.logger.info(
+        cluster.logger.info(
           "cluster version raised", metadata: ["version": "\(map.version.rawValue)"])
       }
       mapVersion = map.version
       upgradeShards(
-        to: map.version, includingOthers: hasRisen && (leadsMap || isHoldingWrites), node)
+        to: map.version, includingOthers: hasRisen && (leadsMap || isHoldingWrites))
       // A node's writes to a shard are applied in order, so those that waited come after the upgrade.
-      if hasRisen, isHoldingWrites { _ = node.endHold(for: Self.holdID) }
+      if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
     }
-    node.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in
+    cluster.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in
       self?.tick()
     }
   }
 
   /// Takes steps 1 and 2; true while they are under way.
-  private func raiseVersion(of map: ClusterMap, _ node: StoreNode) -> Bool {
-    guard map.version < node.configuration.supportedVersion else { return false }
+  private func raiseVersion(of map: ClusterMap) -> Bool {
+    guard map.version < cluster.configuration.supportedVersion else { return false }
     // A node that is joining counts, too: it would be refused before it is in the map.
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node) + [node.id])
+    let connected = Set(host.peers.filter(\.isConnected).map(\.node) + [cluster.id])
     let nodes = connected.compactMap(host.compatibility(of:))
     guard map.nodes.allSatisfy({ connected.contains(NodeID(rawValue: $0.id)) }),
       nodes.count == connected.count, let version = nodes.map(\.supportedVersion).min(),
@@ -95,25 +104,25 @@ final class VersionUpgrader {
     }
     host.require(version: version)
     if nodes.allSatisfy({ $0.requiredVersion >= version }) {
-      submit(Array("version \(version)".utf8), to: mapGroup, node)
+      submit(Array("version \(version)".utf8), to: mapGroup)
     }
     return true
   }
 
   /// Takes step 3 for the shards that this reactor leads, or for all of them at once.
-  private func upgradeShards(to version: ClusterVersion, includingOthers: Bool, _ node: StoreNode) {
+  private func upgradeShards(to version: ClusterVersion, includingOthers: Bool) {
     guard version > .v1 else { return }
     for group in 0..<mapGroup {
       let isBehind =
-        host.leader(of: group) == node.id && host.shard(group)?.clusterVersion ?? version < version
-      if includingOthers || isBehind { submit(PackedCommand.upgrade(to: version), to: group, node) }
+        host.leader(of: group) == cluster.id && host.shard(group)?.clusterVersion ?? version < version
+      if includingOthers || isBehind { submit(PackedCommand.upgrade(to: version), to: group) }
     }
   }
 
-  private func submit(_ command: [UInt8], to group: UInt32, _ node: StoreNode) {
-    let now = node.reactor.now
+  private func submit(_ command: [UInt8], to group: UInt32) {
+    let now = cluster.reactor.now
     guard retryAt[group] ?? now <= now else { return }
     retryAt[group] = now + Self.retryInterval
-    node.host.write(group, RequestContext(a: 0, b: 0), command.rawSpan)
+    cluster.host.write(group, .ignored, command.rawSpan)
   }
 }

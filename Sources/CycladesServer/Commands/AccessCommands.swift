@@ -5,12 +5,12 @@ extension ServerCommands {
   /// ACL and its subcommands. Users are those of a file, which is the same on all nodes, so none is changed
   /// through a connection to one of them.
   static func access(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    let users = client.node.users.all
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
+    let users = client.node.access.allUsers
     let count = arguments.count
     switch arguments.string(1).uppercased() {
-    case "WHOAMI" where count == 2: reply.appendBulk(client.userName)
+    case "WHOAMI" where count == 2: reply.appendBulk(client.node.access.userName(of: client))
     case "USERS" where count == 2:
       reply.appendArray(users.count)
       for name in users.keys.sorted() { reply.appendBulk(name) }
@@ -39,9 +39,9 @@ extension ServerCommands {
   }
 
   private static func dryRun(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    guard let user = client.node.users.all[arguments.string(2)] else {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
+    guard let user = client.node.access.allUsers[arguments.string(2)] else {
       throw .other("ERR User '\(arguments.string(2).prefix(128))' not found")
     }
     let request = arguments.dropFirst(3)
@@ -65,23 +65,4 @@ extension ServerCommands {
     "LIST", "    Show the users with their rules.", "USERS", "    List the names of the users.",
     "WHOAMI", "    Return who this connection is.",
   ]
-}
-
-extension Client {
-  /// Who the client is; before it has logged in, the one without a name.
-  var userName: String { session.user?.name ?? Users.defaultName }
-
-  /// The command in place of one that the client may run: scripts of those who may not use all keys keep to
-  /// the keys that they are given and publish nothing, nor do those of others who may not publish anywhere.
-  func asPermitted(_ command: Command) -> Command {
-    guard let rights = session.user?.rights, command.flags.contains(.script) else { return command }
-    if rights.areAboutKeys { return command.withKeysGiven ?? command }
-    return rights.mayPublishAnywhere ? command : command.withoutPublishing ?? command
-  }
-
-  /// Whether the client may run a command with these arguments; if not, it was told.
-  func mayRun(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    guard let refusal = session.user?.rights?.refusal(of: command, arguments) else { return true }
-    return reject { $0.appendError(refusal.text) }
-  }
 }

@@ -4,7 +4,7 @@ import CycladesTransport
 
 extension ServerCommands {
   /// A client name: printable ASCII without blanks.
-  static func clientName(_ bytes: RawSpan) throws(Misuse) -> String {
+  static func clientName(_ bytes: RawSpan) throws(CommandError) -> String {
     for offset in 0..<bytes.byteCount {
       guard (0x21...0x7e).contains(bytes.byte(at: offset)) else { throw .badClientName }
     }
@@ -12,27 +12,27 @@ extension ServerCommands {
   }
 
   /// CLIENT REPLY (ON | OFF | SKIP), which decides about its own reply, too.
-  static func reply(_ client: Client, _ arguments: borrowing Arguments) -> Bool? {
+  static func reply(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
     guard arguments.equals(1, "REPLY"), arguments.count == 3 else { return nil }
     if arguments.equals(2, "ON") {
       client.session.unansweredCount = 0
       client.replies.isSilent = false
-      client.answer { $0.appendOK() }
+      client.respond { $0.appendOK() }
     } else if arguments.equals(2, "OFF") {
       client.session.unansweredCount = .max
     } else if arguments.equals(2, "SKIP") {
       // This one and the next.
       client.session.unansweredCount = max(client.session.unansweredCount, 2)
     } else {
-      client.answer { $0.appendError("ERR syntax error") }
+      client.respond { $0.appendError("ERR syntax error") }
     }
     return true
   }
 
   /// CLIENT and its subcommands.
   static func client(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let count = arguments.count
     switch arguments.string(1).uppercased() {
     case "ID" where count == 2:
@@ -50,9 +50,9 @@ extension ServerCommands {
       try setInfo(client, arguments)
       reply.appendOK()
     case "INFO" where count == 2:
-      reply.appendVerbatim(client.listing + "\n", client.session.version)
+      reply.appendVerbatim(ClientListing(client).line + "\n", client.session.version)
     case "LIST":
-      let parts = client.node.carryOutEverywhere(try ClientAction(arguments), for: client)
+      let parts = try ClientAction(arguments).performOnAllReactors(for: client)
       let lines = parts.flatMap(\.lines).sorted { $0.id < $1.id }
       reply.appendVerbatim(lines.map { $0.text + "\n" }.joined(), client.session.version)
     case "NO-EVICT" where count == 3:
@@ -62,10 +62,10 @@ extension ServerCommands {
       client.session.isNoTouch = try isOn(arguments)
       reply.appendOK()
     case "UNBLOCK":
-      let parts = client.node.carryOutEverywhere(try ClientAction(arguments), for: client)
+      let parts = try ClientAction(arguments).performOnAllReactors(for: client)
       reply.appendInteger(Int64(parts.reduce(0) { $0 + $1.count }))
     case "PAUSE", "UNPAUSE":
-      _ = client.node.carryOutEverywhere(try ClientAction(arguments), for: client)
+      _ = try ClientAction(arguments).performOnAllReactors(for: client)
       reply.appendOK()
     case "TRACKING" where count > 2:
       try track(client, arguments)
@@ -77,11 +77,11 @@ extension ServerCommands {
     case "GETREDIR" where count == 2: reply.appendInteger(redirection(of: client))
     case "KILL":
       let action = try ClientAction(arguments)
-      if case .kill(let filter) = action, let user = filter.user, client.node.users.all[user] == nil
+      if case .kill(let filter) = action, let user = filter.user, client.node.access.allUsers[user] == nil
       {
         throw .other("ERR No such user '\(user.prefix(128))'")
       }
-      let parts = client.node.carryOutEverywhere(action, for: client)
+      let parts = action.performOnAllReactors(for: client)
       let killed = parts.reduce(0) { $0 + $1.count }
       if count > 3 {
         reply.appendInteger(Int64(killed))
@@ -126,8 +126,8 @@ extension ServerCommands {
   ]
 
   private static func setInfo(
-    _ client: Client, _ arguments: borrowing Arguments
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments
+  ) throws(CommandError) {
     let isName = arguments.equals(2, "LIB-NAME")
     guard isName || arguments.equals(2, "LIB-VER") else {
       throw .other("ERR Unrecognized option '\(arguments.string(2).prefix(128))'")
@@ -143,49 +143,9 @@ extension ServerCommands {
     }
   }
 
-  private static func isOn(_ arguments: borrowing Arguments) throws(Misuse) -> Bool {
+  private static func isOn(_ arguments: borrowing Arguments) throws(CommandError) -> Bool {
     if arguments.equals(2, "ON") { return true }
     guard arguments.equals(2, "OFF") else { throw .syntax }
     return false
-  }
-}
-
-extension Client {
-  /// The line that CLIENT LIST shows.
-  var listing: String {
-    let now = node.reactor.now
-    var fields = [
-      "id=\(id)", "addr=\(address)", "laddr=\(localAddress)", "name=\(session.name)",
-      "age=\(connectedAt.seconds(until: now))", "idle=\(lastRequestAt.seconds(until: now))",
-      "flags=\(flags)", "db=\(session.database)", "sub=\(listening.channels.count)",
-      "psub=\(listening.patterns.count)", "ssub=\(listening.shardChannels.count)",
-      "multi=\(transaction.isQueueing ? transaction.steps.count : -1)",
-      "watch=\(transaction.watchedCount)", "owed=\(owed)",
-    ]
-    fields.append("cmd=\(lastCommand?.fullName(lastWord) ?? "NULL")")
-    fields.append("user=\(userName)")
-    fields.append("redir=\(ServerCommands.redirection(of: self))")
-    fields.append("lib-name=\(session.libraryName)")
-    fields.append("lib-ver=\(session.libraryVersion)")
-    fields.append("resp=\(session.version.rawValue)")
-    return fields.joined(separator: " ")
-  }
-
-  /// Redis' letters for what the connection is in.
-  private var flags: String {
-    var letters = ""
-    if case .pop = awaited { letters += "b" }
-    if isSuspended { letters += "b" }
-    if !listening[.commands].isEmpty {
-      letters += "O"
-    } else if !listening.isEmpty {
-      letters += "P"
-    }
-    if session.isReadOnly { letters += "r" }
-    if transaction.isQueueing { letters += "x" }
-    if let tracking = session.tracking {
-      letters += "t" + (tracking.isBroken ? "R" : "") + (tracking.prefixes != nil ? "B" : "")
-    }
-    return letters.isEmpty ? "N" : letters
   }
 }

@@ -5,12 +5,12 @@ import CycladesTransport
 extension ServerCommands {
   /// CONFIG GET, SET, RESETSTAT and HELP.
   static func config(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let count = arguments.count
     switch arguments.string(1).uppercased() {
     case "GET" where count > 2:
-      var matching = client.node.settings(for: client.port)
+      var matching = Setting.all(of: client.node, for: client.port)
       let patterns = (2..<count).map { GlobPattern(arguments.string($0).lowercased()) }
       matching.removeAll { setting in !patterns.contains { $0.matches(setting.name) } }
       reply.appendMap(matching.count, client.session.version)
@@ -22,8 +22,8 @@ extension ServerCommands {
       try set(client, arguments)
       reply.appendOK()
     case "RESETSTAT" where count == 2:
-      client.node.resetStatistics()
-      client.node.siblings?.tellOthers { $0.resetStatistics() }
+      resetStatistics(of: client.node)
+      client.node.siblings?.tellOthers { resetStatistics(of: $0) }
       reply.appendOK()
     case "HELP" where count == 2:
       reply.appendHelp([
@@ -44,10 +44,10 @@ extension ServerCommands {
   /// The others are fixed when the server starts; setting one to what it is already is not an error, so
   /// that tools which insist on a setting go on when it holds. All are set, or none.
   private static func set(
-    _ client: Client, _ arguments: borrowing Arguments
-  ) throws(Misuse) {
-    let settings = client.node.settings(for: client.port)
-    var (limits, names) = (client.node.limits, Set<String>())
+    _ client: ClientConnection, _ arguments: borrowing Arguments
+  ) throws(CommandError) {
+    let settings = Setting.all(of: client.node, for: client.port)
+    var (limits, names) = (MutableSettings(client.node), Set<String>())
     for index in stride(from: 2, to: arguments.count, by: 2) {
       let name = arguments.string(index).lowercased()
       let value = arguments.string(index + 1)
@@ -72,7 +72,7 @@ extension ServerCommands {
         guard let count = Int(value), (1...1_000_000).contains(count) else {
           throw failure(name, "argument must be between 1 and 1000000 inclusive")
         }
-        let most = client.node.configuration.clientsMost
+        let most = client.node.cluster.configuration.clientsMost
         guard count <= most else {
           throw failure(name, "the system lets this node have \(most) clients at most")
         }
@@ -92,7 +92,7 @@ extension ServerCommands {
           throw failure(
             name, "Invalid event class character. Use '\(KeyEvents.Kinds.known)'.")
         }
-        limits.events.say(kinds, at: client.node.reactor.wallClockMilliseconds)
+        limits.events.set(kinds, at: client.reactor.wallClockMilliseconds)
       default:
         guard setting.value == value else {
           throw failure(
@@ -100,54 +100,55 @@ extension ServerCommands {
         }
       }
     }
-    client.node.limits = limits
-    client.node.siblings?.tellOthers { [limits] in $0.limits = limits }
+    limits.apply(to: client.node)
+    client.node.siblings?.tellOthers { [limits] in limits.apply(to: $0) }
   }
 
-  private static func failure(_ name: String, _ reason: String) -> Misuse {
+  private static func resetStatistics(of node: StoreNode) {
+    node.statistics.reset()
+    for shard in node.cluster.localShards { shard.keyUse = KeyUse() }
+  }
+
+  private static func failure(_ name: String, _ reason: String) -> CommandError {
     .other("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
   }
 }
 
-extension StoreNode {
-  /// What can be changed while the node runs.
-  fileprivate struct Limits {
-    /// Bytes that keys and values may take; `nil` for as many as there are.
-    var memory: Int?
-    /// Which keys go when that is not enough.
-    var memoryPolicy: MemoryPolicy
-    /// Clients served at once.
-    var clients: Int
-    var slowLog: SlowLog.Limits
-    var events: EventWish
+/// The settings that CONFIG SET can change.
+private struct MutableSettings {
+  /// `maxmemory` in bytes; `nil` for no limit.
+  var memory: Int?
+  var memoryPolicy: MemoryPolicy
+  /// `maxclients`
+  var clients: Int
+  var slowLog: SlowLog.Limits
+  var events: KeyspaceEventConfig
+
+  init(_ node: StoreNode) {
+    memory = node.memory.limit
+    memoryPolicy = node.memory.policy
+    clients = node.listeners.maximumClients
+    slowLog = node.statistics.slowLog.limits
+    events = node.keyspaceEvents.config
   }
 
-  fileprivate var limits: Limits {
-    get {
-      Limits(
-        memory: memory.limit, memoryPolicy: memory.policy, clients: maximumClients,
-        slowLog: slowLog.limits, events: eventWish)
-    }
-    set {
-      memory.limit = newValue.memory
-      memory.policy = newValue.memoryPolicy
-      maximumClients = newValue.clients
-      slowLog.limits = newValue.slowLog
-      eventWish = newValue.events
-      measureMemory()
-    }
+  func apply(to node: StoreNode) {
+    node.listeners.maximumClients = clients
+    node.statistics.slowLog.limits = slowLog
+    node.keyspaceEvents.config = events
+    node.memory.configure(limit: memory, policy: memoryPolicy)
   }
+}
 
-  /// A parameter as CONFIG GET shows it.
-  struct Setting {
-    var name: String
-    var value: String
-  }
+/// A parameter as CONFIG GET shows it.
+private struct Setting {
+  var name: String
+  var value: String
 
-  /// The parameters that Redis tools ask for, with what holds here: every write is durable before it
-  /// is acknowledged, and there is one database.
-  func settings(for port: Client.Port) -> [Setting] {
-    let own = directory.address(of: id, for: port)!
+  /// The parameters that Redis tools ask for, with the values that describe this server.
+  static func all(of node: StoreNode, for port: ClientPort) -> [Setting] {
+    let (configuration, current) = (node.cluster.configuration, MutableSettings(node))
+    let own = node.cluster.directory.address(of: node.cluster.id, for: port)!
     let values = [
       ("appendfsync", "always"), ("appendonly", "yes"), ("bind", own.host),
       ("cluster-enabled", port == .cluster ? "yes" : "no"),
@@ -155,13 +156,13 @@ extension StoreNode {
       ("databases", String(port == .plain ? KeyName.databaseCount : 1)),
       ("dir", configuration.directory), ("io-threads", String(configuration.reactors)),
       ("latency-monitor-threshold", "0"), ("lazyfree-lazy-user-del", "yes"),
-      ("maxclients", String(maximumClients)), ("maxmemory", String(memory.limit ?? 0)),
-      ("maxmemory-policy", memory.policy.rawValue),
-      ("notify-keyspace-events", eventWish.kinds.text),
+      ("maxclients", String(current.clients)), ("maxmemory", String(current.memory ?? 0)),
+      ("maxmemory-policy", current.memoryPolicy.rawValue),
+      ("notify-keyspace-events", current.events.kinds.text),
       ("port", String(own.port)), ("proto-max-bulk-len", String(configuration.maximumValueBytes)),
       ("requirepass", configuration.password ?? ""), ("save", ""),
-      ("slowlog-log-slower-than", String(slowLog.limits.microseconds)),
-      ("slowlog-max-len", String(slowLog.limits.count)), ("tcp-keepalive", "300"),
+      ("slowlog-log-slower-than", String(current.slowLog.microseconds)),
+      ("slowlog-max-len", String(current.slowLog.count)), ("tcp-keepalive", "300"),
       ("timeout", "0"),
     ]
     return values.map { Setting(name: $0.0, value: $0.1) }

@@ -3,12 +3,12 @@ import CycladesStore
 
 extension ServerCommands {
   static func ping(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     guard arguments.count <= 2 else {
       throw .other("ERR wrong number of arguments for 'ping' command")
     }
-    if client.session.version == .v2, !client.listening.isEmpty {
+    if client.session.version == .v2, client.flags.contains(.subscribed) {
       reply.appendArray(2)
       reply.appendBulk("pong")
       reply.appendBulk(arguments.count > 1 ? [UInt8](copying: arguments[1]) : [])
@@ -20,15 +20,15 @@ extension ServerCommands {
   }
 
   static func echo(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     reply.appendBulk(arguments[1])
   }
 
   /// HELLO [2|3 [AUTH user password] [SETNAME name]]
   static func hello(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     var session = client.session
     if arguments.count > 1 {
       guard let number = arguments.integer(1) else {
@@ -39,30 +39,32 @@ extension ServerCommands {
       }
       session.version = version
     }
+    var user: User?
     var index = 2
     while index < arguments.count {
       if arguments.equals(index, "SETNAME"), index + 1 < arguments.count {
         session.name = try clientName(arguments[index + 1])
         index += 2
       } else if arguments.equals(index, "AUTH"), index + 2 < arguments.count {
-        session.user = try authenticate(client, arguments, user: index + 1)
+        user = try authenticate(client, arguments, user: index + 1)
         index += 3
       } else {
         let option = String(arguments.string(index).prefix(128))
         throw .other("ERR Syntax error in HELLO option '\(option)'")
       }
     }
-    guard session.isTrusted else {
+    guard user != nil || client.flags.contains(.authenticated) else {
       throw .other(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
           + "<proto> AUTH <user> <pass> option can be used to authenticate the client and select the "
           + "RESP protocol version at the same time")
     }
     client.session = session
+    if let user { client.node.access.setUser(user, of: client) }
     greet(client, &reply)
   }
 
-  private static func greet(_ client: Client, _ reply: inout Reply) {
+  private static func greet(_ client: ClientConnection, _ reply: inout Reply) {
     reply.appendMap(7, client.session.version)
     reply.appendBulk("server")
     reply.appendBulk("redis")
@@ -82,50 +84,54 @@ extension ServerCommands {
 
   /// AUTH [user] password
   static func auth(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     guard arguments.count <= 3 else { throw .syntax }
-    if arguments.count == 2, client.node.users.stranger != nil {
+    if arguments.count == 2, !client.node.access.requiresPassword {
       throw .other(
         "ERR AUTH <password> called without any password configured for the default user. "
           + "Are you sure your configuration is correct?")
     }
-    client.session.user = try authenticate(client, arguments, user: arguments.count == 3 ? 1 : nil)
+    let user = try authenticate(client, arguments, user: arguments.count == 3 ? 1 : nil)
+    client.node.access.setUser(user, of: client)
     reply.appendOK()
   }
 
   /// The user whose name is at `user`, or the one without a name, if the word behind it is its password.
   private static func authenticate(
-    _ client: Client, _ arguments: borrowing Arguments, user: Int?
-  ) throws(Misuse) -> User {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, user: Int?
+  ) throws(CommandError) -> User {
     let name = user.map { arguments.string($0) } ?? Users.defaultName
-    guard let user = client.node.users.logIn(name, arguments[(user ?? 0) + 1]) else {
+    guard let user = client.node.access.authenticate(name, arguments[(user ?? 0) + 1]) else {
       throw .other("WRONGPASS invalid username-password pair or user is disabled.")
     }
     return user
   }
 
-  static func quit(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+  static func select(
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
+    client.session.database = try Databases.selected(by: arguments, on: client.port)
     reply.appendOK()
-    client.end(isAnswering: true)
+  }
+
+  static func quit(
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
+    reply.appendOK()
+    client.end(isResponding: true)
   }
 
   static func reset(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    client.stopListening()
-    client.stopTracking()
-    client.session = ClientSession(client.node.users.stranger)
-    client.transaction = ClientTransaction()
-    client.replies.isSilent = false
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
+    client.node.reset(client)
     reply.appendSimple("RESET")
   }
 
   static func time(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let (seconds, microseconds) = microsecondsSinceEpoch().quotientAndRemainder(
       dividingBy: 1_000_000)
     reply.appendArray(2)
@@ -136,21 +142,21 @@ extension ServerCommands {
   /// WAIT answers how many nodes hold every acknowledged write durably besides the one that leads: those of a
   /// majority, always, since no write is acknowledged before. There is nothing to wait for.
   static func wait(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     guard let replicas = arguments.integer(1), let timeout = arguments.integer(2) else {
       throw .notAnInteger
     }
     guard timeout >= 0 else { throw .other("ERR timeout is negative") }
     guard replicas >= 0 else { throw .other("ERR value is out of range, must be positive") }
-    reply.appendInteger(Int64(client.node.quorum - 1))
+    reply.appendInteger(Int64(client.node.cluster.quorum - 1))
   }
 
   /// DEBUG accepts what only tunes parts of Redis that are not here. All else is refused, as by a Redis that was not
   /// told otherwise: to answer OK would promise a reload, or a sleep, that never was.
   static func debug(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let name = arguments.string(1).uppercased()
     if name == "HELP" {
       return reply.appendHelp(
@@ -170,8 +176,8 @@ extension ServerCommands {
   /// ROLE answers as a Redis master without replicas does: any node takes writes, and nobody is to ask
   /// another one for the copies that shards have.
   static func role(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     reply.appendArray(3)
     reply.appendBulk("master")
     reply.appendInteger(0)
@@ -179,29 +185,29 @@ extension ServerCommands {
   }
 
   static func readOnly(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     client.session.isReadOnly = true
     reply.appendOK()
   }
 
   static func readWrite(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     client.session.isReadOnly = false
     reply.appendOK()
   }
 
   /// ASK redirections are never sent, since shards change owners at one instant; so nothing changes.
   static func asking(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     reply.appendOK()
   }
 
   static func command(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     CommandReplies.append(arguments, client.session.version, to: &reply)
   }
 }

@@ -1,29 +1,25 @@
 import CycladesReplication
 import CycladesStore
 
-/// FUNCTION, FCALL and FCALL_RO.
-///
-/// The libraries are in the cluster map, so that every node has them; the node that a client asks turns a call
-/// into the script that it runs, which is all that shards see. A library that was replaced may be called for
-/// another moment by clients of other nodes; one that is new is known everywhere at once.
+/// FUNCTION and its subcommands.
 extension ServerCommands {
   /// What changes the libraries, and is answered when the cluster has decided on it; `nil` for any other.
-  static func changeFunctions(_ client: Client, _ arguments: borrowing Arguments) -> Bool? {
-    guard FunctionChange.subcommands.contains(arguments.string(1).lowercased()) else { return nil }
+  static func changeFunctions(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+    guard Command.functionWrites.contains(arguments.string(1).lowercased()) else { return nil }
     let change: FunctionChange
-    do throws(Misuse) {
+    do throws(CommandError) {
       change = try FunctionChange(arguments)
     } catch {
-      client.answer { $0.append(error, Command.named(arguments[0])!, arguments) }
+      client.respond { $0.append(error, Command.named(arguments[0])!, arguments) }
       return true
     }
-    guard client.node.functions != nil else {
-      client.answer { $0.appendError("ERR this node has no map of the cluster yet, ask another") }
+    guard client.node.scripts.libraries != nil else {
+      client.respond { $0.appendError("ERR this node has no map of the cluster yet, ask another") }
       return true
     }
-    let sequence = client.waitForOthers()
-    client.node.changeMap(change.command) { [weak client] outcome, answer in
-      client?.finish(sequence) { _, reply in
+    let sequence = client.waitForTask()
+    client.node.cluster.changeMap(change.command) { [weak client] outcome, answer in
+      client?.completeBarrier(sequence) { _, reply in
         if outcome != .done {
           Refusals.append(outcome, to: &reply)
         } else if answer.first == UInt8(ascii: "+"), let name = change.loadedName {
@@ -38,10 +34,10 @@ extension ServerCommands {
 
   /// FUNCTION LIST | STATS | DUMP | KILL | HELP
   static func function(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let subcommand = arguments.string(1).uppercased()
-    let libraries = client.node.functions?.all ?? []
+    let libraries = client.node.scripts.libraries?.all ?? []
     switch subcommand {
     case "LIST":
       try list(libraries, arguments, client.session.version, &reply)
@@ -53,7 +49,7 @@ extension ServerCommands {
       throw .other("NOTBUSY No scripts in execution right now.")
     case "HELP" where arguments.count == 2:
       reply.appendHelp(functionHelp)
-    case _ where FunctionChange.subcommands.contains(subcommand.lowercased()):
+    case _ where Command.functionWrites.contains(subcommand.lowercased()):
       throw .other("ERR functions are not changed inside a transaction")
     default: throw .badSubcommand
     }
@@ -63,7 +59,7 @@ extension ServerCommands {
   private static func list(
     _ libraries: [FunctionLibrary], _ arguments: borrowing Arguments, _ version: RESPVersion,
     _ reply: inout Reply
-  ) throws(Misuse) {
+  ) throws(CommandError) {
     var (pattern, hasCode, index) = (GlobPattern?.none, false, 2)
     while index < arguments.count {
       if !hasCode, arguments.equals(index, "WITHCODE") {
@@ -139,26 +135,17 @@ extension ServerCommands {
     "STATS", "    Count libraries and functions.",
     "KILL", "    Does nothing: functions end by themselves.",
   ]
-
-  static func callFunction(_ client: Client, _ arguments: borrowing Arguments) -> Bool {
-    // A node without a map is a store by itself, and has no functions.
-    let isKnown = client.node.functions.map { $0.find(arguments.string(1)) != nil } ?? true
-    return !client.waitsForNews(unless: isKnown, client.node.refreshMap)
-      && client.evaluateByName(arguments)
-  }
 }
 
 /// A change of the libraries, as FUNCTION asks for it.
 struct FunctionChange {
-  static let subcommands: Set<String> = ["delete", "flush", "load", "restore"]
-
   /// For the cluster map.
   let command: [UInt8]
   /// What FUNCTION LOAD answers.
   private(set) var loadedName: String?
 
   /// Reads a command with one of these subcommands.
-  init(_ arguments: borrowing Arguments) throws(Misuse) {
+  init(_ arguments: borrowing Arguments) throws(CommandError) {
     let (subcommand, count) = (arguments.string(1).uppercased(), arguments.count)
     guard Script.areKnown else { throw .other(Refusals.withoutScripts) }
     let last = [UInt8](copying: arguments[count - 1])
@@ -201,12 +188,7 @@ struct FunctionChange {
 
   private static func checked<Value>(
     _ body: () throws(StoreError) -> Value
-  ) throws(Misuse) -> Value {
+  ) throws(CommandError) -> Value {
     do { return try body() } catch { throw .other("ERR \(error)") }
   }
-}
-
-extension StoreNode {
-  /// What this node knows of the cluster's functions; `nil` while it has no map of the cluster.
-  var functions: FunctionLibraries? { rebalancer?.map?.functions }
 }

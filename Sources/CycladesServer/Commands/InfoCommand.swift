@@ -4,74 +4,17 @@ import CycladesStore
 import CycladesTransport
 import Glibc
 
-/// What the server calls itself.
-enum ServerVersion {
-  /// The version of Cyclades.
-  static let cyclades = "0.1.0"
-  /// The version of Redis whose protocol and replies are followed; clients switch features by it.
-  static let redis = "7.0.15"
-}
-
-/// What the clients of a node did since it started, or since CONFIG RESETSTAT.
-struct ServerStatistics {
-  var connections: UInt64 = 0
-  var rejectedConnections: UInt64 = 0
-  var protocolErrors: UInt64 = 0
-  /// Commands that were not executed for want of a leader, of time, or of room: through no fault of their clients.
-  var refusals: UInt64 = 0
-  /// Messages that clients of this node published.
-  var messages: UInt64 = 0
-  /// Elements that were popped for clients that had left, and were put back.
-  var popsPutBack: UInt64 = 0
-  /// Commands that came to a shard from which their keys had just left, and were taken there.
-  var returnedCommands: UInt64 = 0
-  /// Keys that shards led by this node removed to make room.
-  var evictedKeys: UInt64 = 0
-  /// Clients that were closed because they listened but did not read.
-  var slowListeners: UInt64 = 0
-  /// Commands answered with UNKNOWNOUTCOME.
-  var unknownOutcomes: UInt64 = 0
-  var errors = ErrorCounts()
-
-  mutating func note(_ outcome: Outcome) {
-    switch outcome {
-    case .done: break
-    case .notDone: refusals += 1
-    case .unknown: unknownOutcomes += 1
-    }
-  }
-}
-
-/// How fast a count grows, as of the last two times that somebody asked.
-struct GrowthRate {
-  private var last: (count: UInt64, at: Instant)
-  private var rate: UInt64 = 0
-
-  /// Of a count that is 0 now.
-  init(at now: Instant) { last = (0, now) }
-
-  /// Asked again within a second, it answers the same.
-  mutating func perSecond(_ count: UInt64, at now: Instant) -> UInt64 {
-    let time = (now - last.at) / .milliseconds(1)
-    guard time >= 1000 else { return rate }
-    // CONFIG RESETSTAT may have begun anew.
-    rate = count < last.count ? 0 : (count - last.count) * 1000 / UInt64(time)
-    last = (count, now)
-    return rate
-  }
-}
-
 extension ServerCommands {
   /// INFO [section ...]
   static func info(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     var chosen: Set<String> = []
     for index in 1..<max(arguments.count, 1) { chosen.insert(arguments.string(index).lowercased()) }
     let isEverything = !chosen.isDisjoint(with: ["all", "everything"])
     let isUsual = isEverything || chosen.isEmpty || chosen.contains("default")
     var text = ""
-    for section in client.node.infoSections(for: client)
+    for section in Info(client.node).sections(for: client)
     where (section.isDetail ? isEverything : isUsual) || chosen.contains(section.name.lowercased())
     {
       if !text.isEmpty { text += "\r\n" }
@@ -82,35 +25,38 @@ extension ServerCommands {
   }
 }
 
-extension StoreNode {
-  func resetStatistics() {
-    statistics = ServerStatistics()
-    times.value = CommandTimes()
-    for copy in copies { copy.keyUse = KeyUse() }
+/// Builds the sections of INFO.
+struct Info {
+  private let node: StoreNode
+  private let cluster: ClusterView
+
+  init(_ node: StoreNode) {
+    self.node = node
+    cluster = node.cluster
   }
 
   /// A part of INFO.
-  struct InfoSection {
+  struct Section {
     var name: String
     var fields: [(String, String)]
     /// Shown only when it is asked for.
     var isDetail = false
   }
 
-  func infoSections(for client: Client) -> [InfoSection] {
-    let parts = parts
+  func sections(for client: ClientConnection) -> [Section] {
+    let parts = node.commands.reports(of: node)
     let commands = parts.commandTimes.called
     return [
       serverSection(client.port), clientsSection(parts), memorySection(parts),
       persistenceSection(parts), statsSection(parts, commands), replicationSection,
       processorSection, errorSection(parts),
-      InfoSection(
+      Section(
         name: "Cluster", fields: [("cluster_enabled", client.port == .cluster ? "1" : "0")]),
       keyspaceSection(parts),
     ] + commandSections(commands)
   }
 
-  private func commandSections(_ commands: [CommandTimes.Row]) -> [InfoSection] {
+  private func commandSections(_ commands: [CommandTimes.Row]) -> [Section] {
     let counts = commands.map { row in
       let mean = Self.hundredths(row.microseconds * 100 / max(row.calls, 1))
       return (
@@ -126,56 +72,57 @@ extension StoreNode {
       )
     }
     return [
-      InfoSection(name: "Commandstats", fields: counts, isDetail: true),
-      InfoSection(name: "Latencystats", fields: times, isDetail: true),
+      Section(name: "Commandstats", fields: counts, isDetail: true),
+      Section(name: "Latencystats", fields: times, isDetail: true),
     ]
   }
 
-  private func serverSection(_ port: Client.Port) -> InfoSection {
-    let own = directory.address(of: id, for: port)!
-    return InfoSection(
+  private func serverSection(_ port: ClientPort) -> Section {
+    let uptimeSeconds = node.statistics.startedAt.seconds(until: cluster.reactor.now)
+    let own = cluster.directory.address(of: cluster.id, for: port)!
+    return Section(
       name: "Server",
       fields: [
         ("redis_version", ServerVersion.redis), ("cyclades_version", ServerVersion.cyclades),
         ("redis_mode", port == .cluster ? "cluster" : "standalone"), ("os", "Linux"),
         ("arch_bits", "64"), ("process_id", String(getpid())),
-        ("run_id", directory.clusterID(of: id)),
-        ("tcp_port", String(own.port)), ("node_id", String(id.rawValue)),
-        ("cluster_name", configuration.cluster),
+        ("run_id", cluster.directory.clusterID(of: cluster.id)),
+        ("tcp_port", String(own.port)), ("node_id", String(cluster.id.rawValue)),
+        ("cluster_name", cluster.configuration.cluster),
         ("uptime_in_seconds", String(uptimeSeconds)),
         ("uptime_in_days", String(uptimeSeconds / 86_400)),
       ])
   }
 
-  private func clientsSection(_ parts: [NodePart]) -> InfoSection {
-    InfoSection(
+  private func clientsSection(_ parts: [ReactorReport]) -> Section {
+    Section(
       name: "Clients",
       fields: [
         ("connected_clients", String(parts.total(\.clientCount))),
-        ("maxclients", String(maximumClients)),
+        ("maxclients", String(node.listeners.maximumClients)),
         ("blocked_clients", String(parts.total(\.blockedCount))),
         ("tracking_clients", String(parts.total(\.trackingCount))),
       ])
   }
 
-  private func memorySection(_ parts: [NodePart]) -> InfoSection {
+  private func memorySection(_ parts: [ReactorReport]) -> Section {
     let used = parts.total(\.usedBytes)
-    let limit = memory.limit ?? 0
-    return InfoSection(
+    let limit = node.memory.limit ?? 0
+    return Section(
       name: "Memory",
       fields: [
         ("used_memory", String(used)), ("used_memory_human", Self.humanBytes(used)),
         ("used_memory_rss", String(residentBytes())), ("maxmemory", String(limit)),
-        ("maxmemory_human", Self.humanBytes(limit)), ("maxmemory_policy", memory.policy.rawValue),
+        ("maxmemory_human", Self.humanBytes(limit)), ("maxmemory_policy", node.memory.policy.rawValue),
       ])
   }
 
-  private func persistenceSection(_ parts: [NodePart]) -> InfoSection {
-    InfoSection(
+  private func persistenceSection(_ parts: [ReactorReport]) -> Section {
+    Section(
       name: "Persistence",
       fields: [
         ("loading", "0"), ("rdb_bgsave_in_progress", "0"), ("aof_enabled", "1"),
-        ("aof_last_write_status", memory.isDiskFull ? "err" : "ok"),
+        ("aof_last_write_status", node.memory.isDiskFull ? "err" : "ok"),
         ("log_bytes", String(parts.total(\.log.byteCount))),
         ("log_syncs", String(parts.total(\.log.writes))),
         ("snapshot_bytes", String(parts.total(\.log.snapshotBytes))),
@@ -184,14 +131,14 @@ extension StoreNode {
       ])
   }
 
-  private func statsSection(_ parts: [NodePart], _ commands: [CommandTimes.Row]) -> InfoSection {
+  private func statsSection(_ parts: [ReactorReport], _ commands: [CommandTimes.Row]) -> Section {
     let calls = commands.reduce(0) { $0 + $1.calls }
-    return InfoSection(
+    return Section(
       name: "Stats",
       fields: [
         ("total_connections_received", String(parts.total(\.statistics.connections))),
         ("total_commands_processed", String(calls)),
-        ("instantaneous_ops_per_sec", String(commandRate.perSecond(calls, at: reactor.now))),
+        ("instantaneous_ops_per_sec", String(node.statistics.commandRate.perSecond(calls, at: cluster.reactor.now))),
         ("total_net_input_bytes", String(parts.total(\.receivedBytes))),
         ("total_net_output_bytes", String(parts.total(\.sentBytes))),
         ("keyspace_hits", String(parts.total(\.keyUse.hits))),
@@ -203,9 +150,9 @@ extension StoreNode {
         ("refused_commands", String(parts.total(\.statistics.refusals))),
         ("unknown_outcomes", String(parts.total(\.statistics.unknownOutcomes))),
         ("evicted_keys", String(parts.total(\.statistics.evictedKeys))),
-        ("pubsub_channels", String(subscriptions.count(.channel))),
-        ("pubsub_patterns", String(subscriptions.count(.pattern))),
-        ("pubsubshard_channels", String(subscriptions.count(.shardChannel))),
+        ("pubsub_channels", String(node.pubSub.localNameCount(.channel))),
+        ("pubsub_patterns", String(node.pubSub.localNameCount(.pattern))),
+        ("pubsubshard_channels", String(node.pubSub.localNameCount(.shardChannel))),
         ("commands_taken_on", String(parts.total(\.statistics.returnedCommands))),
         ("pops_put_back", String(parts.total(\.statistics.popsPutBack))),
         ("pubsub_messages", String(parts.total(\.statistics.messages))),
@@ -214,37 +161,37 @@ extension StoreNode {
   }
 
   /// Any node takes writes, so each calls itself a master; tools look no further than that.
-  private var replicationSection: InfoSection {
-    let led = table.shards.count { host.leader(of: UInt32($0)) == id }
-    return InfoSection(
+  private var replicationSection: Section {
+    let led = cluster.table.shards.count { cluster.host.leader(of: UInt32($0)) == cluster.id }
+    return Section(
       name: "Replication",
       fields: [
         ("role", "master"), ("connected_slaves", "0"), ("master_repl_offset", "0"),
-        ("shards", String(table.shards.count)), ("shards_led", String(led)),
-        ("quorum", String(quorum)),
+        ("shards", String(cluster.table.shards.count)), ("shards_led", String(led)),
+        ("quorum", String(cluster.quorum)),
       ])
   }
 
-  private var processorSection: InfoSection {
+  private var processorSection: Section {
     let time = processorTime()
-    return InfoSection(
+    return Section(
       name: "CPU",
       fields: [
         ("used_cpu_sys", Self.seconds(time.system)), ("used_cpu_user", Self.seconds(time.own)),
       ])
   }
 
-  private func errorSection(_ parts: [NodePart]) -> InfoSection {
+  private func errorSection(_ parts: [ReactorReport]) -> Section {
     let counts = parts.errors.byCode.sorted { $0.key < $1.key }
-    return InfoSection(
+    return Section(
       name: "Errorstats", fields: counts.map { ("errorstat_\($0.key)", "count=\($0.value)") })
   }
 
-  private func keyspaceSection(_ parts: [NodePart]) -> InfoSection {
+  private func keyspaceSection(_ parts: [ReactorReport]) -> Section {
     let counts = (0..<KeyName.databaseCount).map { database in
       (database, parts.reduce(into: KeyCounts()) { $0 += $1.databases[database] })
     }
-    return InfoSection(
+    return Section(
       name: "Keyspace",
       fields: counts.filter { $0.1.keys > 0 }.map {
         ("db\($0.0)", "keys=\($0.1.keys),expires=\($0.1.ending),avg_ttl=0")

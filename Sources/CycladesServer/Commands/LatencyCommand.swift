@@ -6,8 +6,8 @@ extension ServerCommands {
   ///
   /// The monitor of events is off, as Redis' is unless it is told otherwise: there are none.
   static func latency(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let version = client.session.version
     switch arguments.string(1).uppercased() {
     case "HISTOGRAM":
@@ -15,7 +15,7 @@ extension ServerCommands {
       for index in 2..<max(arguments.count, 2) {
         chosen.insert(arguments.string(index).lowercased())
       }
-      let rows = client.node.parts.commandTimes.called.filter {
+      let rows = client.node.commands.reports(of: client.node).commandTimes.called.filter {
         $0.replyCount > 0 && (chosen.isEmpty || chosen.contains($0.command.name))
       }
       reply.appendMap(rows.count, version)

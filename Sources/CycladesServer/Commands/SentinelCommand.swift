@@ -12,10 +12,10 @@ import CycladesStore
 /// On the cluster port there is no such command, as in Redis: some tools take whoever answers it for a sentinel alone.
 extension ServerCommands {
   static func sentinel(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     guard client.port == .plain else { return reply.appendUnknownCommand(arguments) }
-    let node = client.node
+    let node = client.node.cluster
     let version = client.session.version
     switch arguments.string(1).uppercased() {
     case "GET-MASTER-ADDR-BY-NAME" where arguments.count == 3:
@@ -59,10 +59,7 @@ extension ServerCommands {
   ]
 }
 
-extension StoreNode {
-  /// Whether every shard has a leader, as far as this node knows.
-  var isServing: Bool { table.shards.allSatisfy { host.leader(of: UInt32($0)) != nil } }
-
+extension ClusterView {
   fileprivate var otherSentinels: [(NodeID, ClientAddress)] {
     host.peers.filter(\.isConnected).map(\.node).sorted().compactMap { node in
       directory.address(of: node, for: .plain).map { (node, $0) }

@@ -7,12 +7,12 @@ import CycladesStore
 /// what they do. A command of the table that is missing here answers an error that says so.
 struct ServerCommands {
   /// Appends the reply, or throws before it appended anything.
-  typealias Handler = @Sendable (Client, borrowing Arguments, inout Reply) throws(Misuse) -> Void
+  typealias Handler = @Sendable (ClientConnection, borrowing Arguments, inout Reply) throws(CommandError) -> Void
   /// Answers by itself, now or later; false when it must wait for what the client is owed.
-  typealias Actor = @Sendable (Client, borrowing Arguments) -> Bool
+  typealias Actor = @Sendable (ClientConnection, borrowing Arguments) -> Bool
 
   /// Answers some of a command's subcommands by itself, and leaves the others to a handler with `nil`.
-  typealias PartialActor = @Sendable (Client, borrowing Arguments) -> Bool?
+  typealias PartialActor = @Sendable (ClientConnection, borrowing Arguments) -> Bool?
 
   private enum Action {
     case answer(Handler)
@@ -24,7 +24,7 @@ struct ServerCommands {
   /// By command code.
   private let actions: [Action?]
   private let isImmediate: [Bool]
-  private let isForListeners: [Bool]
+  private let isAllowedWhileSubscribed: [Bool]
 
   init() {
     let count = Int(Command.all.map(\.code).max() ?? 0) + 1
@@ -36,10 +36,10 @@ struct ServerCommands {
     }
     var isImmediate = [Bool](repeating: false, count: count)
     for name in Self.immediate { isImmediate[Self.index(of: name)] = true }
-    var isForListeners = [Bool](repeating: false, count: count)
-    for name in Self.forListeners { isForListeners[Self.index(of: name)] = true }
+    var isAllowedWhileSubscribed = [Bool](repeating: false, count: count)
+    for name in Self.allowedWhileSubscribed { isAllowedWhileSubscribed[Self.index(of: name)] = true }
     self.actions = actions
-    self.isForListeners = isForListeners
+    self.isAllowedWhileSubscribed = isAllowedWhileSubscribed
     self.isImmediate = isImmediate
   }
 
@@ -65,27 +65,27 @@ struct ServerCommands {
     ("psubscribe", subscribeToPatterns), ("punsubscribe", unsubscribeFromPatterns),
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
     ("evalsha", evaluateByName), ("evalsha_ro", evaluateByName),
-    ("fcall", callFunction), ("fcall_ro", callFunction), ("monitor", monitor),
+    ("fcall", evaluateByName), ("fcall_ro", evaluateByName), ("monitor", monitor),
   ]
 
   private static let mixed: [(String, PartialActor, Handler)] = [
     ("cluster", clusterKeys, cluster), ("cyclades", answeredByShards, cyclades),
     ("client", reply, client), ("function", changeFunctions, function),
     ("script", findScripts, script),
-    ("publish", publishInTurn, publish), ("spublish", publishToShardInTurn, publishToShard),
+    ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
   ]
 
   /// What is carried out after MULTI and not queued.
   private static let immediate = ["multi", "exec", "discard", "watch", "quit", "reset"]
 
   /// What a RESP2 connection that listens may ask for: it could not tell other replies from messages.
-  private static let forListeners = [
+  private static let allowedWhileSubscribed = [
     "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ssubscribe", "sunsubscribe", "ping",
     "quit", "reset",
   ]
 
   /// Whether a RESP2 connection that listens to channels may ask for a command.
-  func isForListeners(_ command: Command) -> Bool { isForListeners[Int(command.code)] }
+  func isAllowedWhileSubscribed(_ command: Command) -> Bool { isAllowedWhileSubscribed[Int(command.code)] }
 
   /// Whether a command is carried out at once even after MULTI.
   func isImmediate(_ command: Command) -> Bool { isImmediate[Int(command.code)] }
@@ -97,20 +97,20 @@ struct ServerCommands {
 
   /// Carries out one command; replies leave in the order of the client's commands. False when it must
   /// wait.
-  func run(_ command: Command, _ arguments: borrowing Arguments, for client: Client) -> Bool {
+  func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
     switch actions[Int(command.code)] {
     case .act(let actor): return actor(client, arguments)
     case .actOrAnswer(let actor, _):
       if let isStarted = actor(client, arguments) { return isStarted }
     case .answer, nil: break
     }
-    client.answer { reply in answer(command, arguments, for: client, &reply) }
+    client.respond { reply in answer(command, arguments, for: client, &reply) }
     return true
   }
 
   /// Appends the reply to a command that is answered at once.
   func answer(
-    _ command: Command, _ arguments: borrowing Arguments, for client: Client, _ reply: inout Reply
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection, _ reply: inout Reply
   ) {
     let handler: Handler
     switch actions[Int(command.code)] {
@@ -118,51 +118,10 @@ struct ServerCommands {
     case .actOrAnswer(_, let others): handler = others
     case .act, nil: return reply.appendError("ERR the command '\(command.name)' is not served")
     }
-    do throws(Misuse) {
+    do throws(CommandError) {
       try handler(client, arguments, &reply)
     } catch {
       reply.append(error, command, arguments)
-    }
-  }
-}
-
-/// Why a command of the table cannot be carried out as it was given.
-enum Misuse: Error {
-  case syntax
-  case notAnInteger
-  case badClientName
-  /// There is no such subcommand, or not with that number of arguments.
-  case badSubcommand
-  /// Anything else, in Redis' words.
-  case other(String)
-}
-
-extension Reply {
-  /// Appends the error for a command that was given wrongly.
-  mutating func append(_ misuse: Misuse, _ command: Command, _ arguments: borrowing Arguments) {
-    switch misuse {
-    case .syntax: appendError("ERR syntax error")
-    case .notAnInteger: appendError("ERR value is not an integer or out of range")
-    case .badClientName:
-      appendError("ERR Client names cannot contain spaces, newlines or special characters.")
-    case .badSubcommand:
-      let name = String(arguments.string(1).prefix(32)).lowercased()
-      if command.subcommands.contains(name) {
-        appendWrongArity(command, name)
-      } else {
-        appendUnknownSubcommand(command, arguments[1])
-      }
-    case .other(let text): appendError(text)
-    }
-  }
-
-  /// Appends lines of help, as Redis lays them out.
-  mutating func appendHelp(_ lines: [String]) {
-    appendArray(lines.count)
-    for line in lines {
-      append(UInt8(ascii: "+"))
-      append(contentsOf: line.utf8)
-      append("\r\n")
     }
   }
 }

@@ -17,36 +17,44 @@ import CycladesStore
 /// number of its words, and carries them out as one step. The shard refuses with NOSESSION,
 /// STALESEQUENCE, WINDOWFULL and REPLYLOST; of these only the last one means that the command was
 /// carried out.
-extension Client {
+struct Sessions {
+  private let client: ClientConnection
+  private let node: StoreNode
+
   private static let numbersStart = 2
   private static let commandStart = 5
 
+  init(_ client: ClientConnection) {
+    self.client = client
+    node = client.node
+  }
+
   /// Carries out CYCLADES SESSION; false when it must wait.
-  func openSession(_ arguments: borrowing Arguments) -> Bool {
+  func open(_ arguments: borrowing Arguments) -> Bool {
     func slot(_ index: Int) -> KeySlot? {
       arguments.integer(index).flatMap(UInt16.init(exactly:)).flatMap(KeySlot.init(rawValue:))
     }
     guard (3...4).contains(arguments.count), let first = slot(2),
       let last = slot(arguments.count - 1), first <= last
     else {
-      answer { $0.appendError("ERR a session begins in the shard of slots from 0 to 16383") }
+      client.respond { $0.appendError("ERR a session begins in the shard of slots from 0 to 16383") }
       return true
     }
-    let group = UInt32(node.table.shard(of: first))
-    guard node.table.shard(of: last) == group else {
-      answer { Refusals.crossShard(&$0) }
+    let group = UInt32(node.cluster.table.shard(of: first))
+    guard node.cluster.table.shard(of: last) == group else {
+      client.respond { Refusals.crossShard(&$0) }
       return true
     }
-    if port == .cluster, isLedElsewhere(group, first) { return true }
-    return submit(.write, to: group) {
+    if client.port == .cluster, node.router.redirects(client, group, first) { return true }
+    return node.router.submit(.write, to: group, for: client) {
       PackedCommand.session(in: Int(first.rawValue)...Int(last.rawValue))
     } != nil
   }
 
   /// Carries out CYCLADES ONCE; false when it must wait.
-  func once(_ arguments: borrowing Arguments) -> Bool {
+  func runOnce(_ arguments: borrowing Arguments) -> Bool {
     guard arguments.count > Self.commandStart else {
-      answer { $0.appendError("ERR wrong number of arguments for 'cyclades|once' command") }
+      client.respond { $0.appendError("ERR wrong number of arguments for 'cyclades|once' command") }
       return true
     }
     var numbers: [[UInt8]] = []
@@ -54,11 +62,11 @@ extension Client {
       numbers.append([UInt8](copying: arguments[index]))
     }
     let inner = arguments.dropFirst(Self.commandStart)
-    let version = session.version
+    let version = client.session.version
     if inner.equals(0, "EXEC") { return onceTogether(inner, numbers) }
     guard let command = numbered(inner) else { return true }
     guard let group = group(of: command, inner) else { return true }
-    return submit(.write, to: group) {
+    return node.router.submit(.write, to: group, for: client) {
       PackedCommand.once(numbers: numbers, command, inner, version)
     } != nil
   }
@@ -69,64 +77,50 @@ extension Client {
     var group: UInt32?
     var start = 2
     guard arguments.count > 1, let count = arguments.integer(1), count > 0 else {
-      answer { $0.appendError("ERR syntax error") }
+      client.respond { $0.appendError("ERR syntax error") }
       return true
     }
     for _ in 0..<count {
       guard start < arguments.count, let words = arguments.integer(start), words > 0,
         words <= Int64(arguments.count - start - 1)
       else {
-        answer { $0.appendError("ERR syntax error") }
+        client.respond { $0.appendError("ERR syntax error") }
         return true
       }
       let request = arguments.slice(start + 1, count: Int(words))
       guard let command = numbered(request) else { return true }
       guard let own = self.group(of: command, request) else { return true }
       guard group == nil || group == own else {
-        answer { Refusals.crossShard(&$0) }
+        client.respond { Refusals.crossShard(&$0) }
         return true
       }
       group = own
-      transaction.append(command, request, session.version)
+      transaction.append(command, request, client.session.version)
       start += 1 + Int(words)
     }
     guard start == arguments.count, let group else {
-      answer { $0.appendError("ERR syntax error") }
+      client.respond { $0.appendError("ERR syntax error") }
       return true
     }
-    let (builder, version) = (transaction, session.version)
-    return submit(.write, to: group) {
+    let (builder, version) = (transaction, client.session.version)
+    return node.router.submit(.write, to: group, for: client) {
       PackedCommand.once(numbers: numbers, builder, version)
     } != nil
   }
 
-  /// The command of a request within a request; `nil` when there is none like it, or the client may not run it,
-  /// as it was told.
-  func known(_ arguments: borrowing Arguments) -> Command? {
-    guard let command = Command.named(arguments[0]) else {
-      answer { $0.appendUnknownCommand(arguments) }
-      return nil
-    }
-    guard command.accepts(argumentCount: arguments.count) else {
-      answer { $0.appendWrongArity(command) }
-      return nil
-    }
-    return mayRun(command, arguments) ? asPermitted(command) : nil
-  }
-
   /// The command of a request that may be numbered; `nil` when it was refused.
   private func numbered(_ arguments: borrowing Arguments) -> Command? {
-    guard let command = known(arguments) else { return nil }
-    if node.memory.isShort, !command.flags.isDisjoint(with: [.denyOOM, .script]) {
-      rejectForRoom()
+    guard let command = ServerCommands.nestedCommand(arguments, of: client) else { return nil }
+    if node.admission.exhausted != nil, !command.flags.isDisjoint(with: [.denyOOM, .script]) {
+      node.admission.rejectForSpace(client)
       return nil
     }
-    if command.flags.contains(.script), let flaw = ServerCommands.flaw(ofScript: arguments[1]) {
-      answer { $0.appendError(flaw) }
+    if command.flags.contains(.script), let refusal = Scripts.refusal(of: arguments[1]) {
+      client.respond { $0.appendError(refusal) }
       return nil
     }
     guard command.isTransactional, !command.isBlocking, command.keys != nil else {
-      answer { $0.appendError("ERR the command '\(command.name)' cannot be part of a session") }
+      client.respond { $0.appendError("ERR the command '\(command.name)' cannot be part of a session") }
       return nil
     }
     return command
@@ -134,9 +128,9 @@ extension Client {
 
   /// The one shard of a command's keys, if the client may ask for it here; else it was told.
   private func group(of command: Command, _ arguments: borrowing Arguments) -> UInt32? {
-    if port == .cluster { return clusterGroup(command, arguments) }
-    guard case .shard(let shard) = node.table.route(command, arguments, session.version) else {
-      answer { Refusals.crossShard(&$0) }
+    if client.port == .cluster { return node.router.clusterGroup(command, arguments, for: client) }
+    guard case .shard(let shard) = node.cluster.table.route(command, arguments, client.session.version) else {
+      client.respond { Refusals.crossShard(&$0) }
       return nil
     }
     return UInt32(shard)

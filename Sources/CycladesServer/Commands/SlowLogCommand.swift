@@ -7,8 +7,8 @@ extension ServerCommands {
   /// The entries are those of all reactors of this node. They do not say who sent a command: every replica
   /// of a shard carries out what was written to any of them.
   static func slowLog(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
+    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
+  ) throws(CommandError) {
     let count = arguments.count
     if arguments.equals(1, "GET") {
       guard count <= 3 else { throw .badSubcommand }
@@ -20,15 +20,15 @@ extension ServerCommands {
         }
         shown = number == -1 ? .max : Int(number)
       }
-      let slowest = client.node.slowest.prefix(shown)
+      let slowest = slowCommands(of: client.node).prefix(shown)
       reply.appendArray(slowest.count)
       for entry in slowest { reply.append(entry) }
     } else if arguments.equals(1, "LEN") {
       guard count == 2 else { throw .badSubcommand }
-      reply.appendInteger(Int64(client.node.slowest.count))
+      reply.appendInteger(Int64(slowCommands(of: client.node).count))
     } else if arguments.equals(1, "RESET") {
       guard count == 2 else { throw .badSubcommand }
-      client.node.slowLog.removeAll()
+      client.node.statistics.slowLog.removeAll()
       reply.appendOK()
     } else if arguments.equals(1, "HELP"), count == 2 {
       reply.appendHelp([
@@ -41,15 +41,14 @@ extension ServerCommands {
       throw .badSubcommand
     }
   }
-}
 
-extension StoreNode {
-  /// The slow commands of all reactors, the latest first.
-  fileprivate var slowest: ArraySlice<SlowLog.Entry> {
-    parts.flatMap(\.slowest).sorted { ($0.time, $0.id) > ($1.time, $1.id) }
-      .prefix(slowLog.limits.count)
+  /// The slow commands of all reactors, newest first.
+  private static func slowCommands(of node: StoreNode) -> ArraySlice<SlowLog.Entry> {
+    node.commands.reports(of: node).flatMap(\.slowest).sorted { ($0.time, $0.id) > ($1.time, $1.id) }
+      .prefix(node.statistics.slowLog.limits.count)
   }
 }
+
 
 extension Reply {
   fileprivate mutating func append(_ entry: SlowLog.Entry) {

@@ -3,19 +3,16 @@ import CycladesStore
 
 extension ServerCommands {
   /// CLIENT TRACKING (ON | OFF) and its options.
-  static func track(_ client: Client, _ arguments: borrowing Arguments) throws(Misuse) {
-    if arguments.equals(2, "OFF") { return client.stopTracking() }
+  static func track(_ client: ClientConnection, _ arguments: borrowing Arguments) throws(CommandError) {
+    if arguments.equals(2, "OFF") { return client.node.tracking.disable(for: client) }
     guard arguments.equals(2, "ON") else { throw .syntax }
-    let tracking = try Tracking(arguments, before: client.session.tracking)
-    if let id = tracking.redirection, !client.node.mayKnow(id) {
-      throw .other("ERR The client ID you want redirect to does not exist")
-    }
-    client.startTracking(tracking)
+    let options = try TrackingOptions(arguments, before: client.node.tracking.options(of: client))
+    try client.node.tracking.enable(options, for: client)
   }
 
   /// CLIENT CACHING (YES | NO)
-  static func cache(_ client: Client, _ arguments: borrowing Arguments) throws(Misuse) {
-    guard let choice = client.session.tracking?.choice else {
+  static func cache(_ client: ClientConnection, _ arguments: borrowing Arguments) throws(CommandError) {
+    guard let choice = client.node.tracking.options(of: client)?.choice else {
       throw .other(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT "
           + "mode enabled")
@@ -31,12 +28,12 @@ extension ServerCommands {
     } else {
       throw .syntax
     }
-    client.session.tracking?.caching = choice == .chosen
+    client.node.tracking.setCaching(choice == .chosen, for: client)
   }
 
   /// CLIENT TRACKINGINFO
-  static func appendTracking(of client: Client, _ reply: inout Reply) {
-    let (tracking, version) = (client.session.tracking, client.session.version)
+  static func appendTracking(of client: ClientConnection, _ reply: inout Reply) {
+    let (tracking, version) = (client.node.tracking.options(of: client), client.session.version)
     let flags = tracking?.flags ?? ["off"]
     reply.appendMap(3, version)
     reply.appendBulk("flags")
@@ -51,7 +48,7 @@ extension ServerCommands {
   }
 
   /// What CLIENT GETREDIR answers: who is told in place of the client, 0 for nobody, -1 when it does not track.
-  static func redirection(of client: Client) -> Int64 {
-    client.session.tracking.map { Int64($0.redirection ?? 0) } ?? -1
+  static func redirection(of client: ClientConnection) -> Int64 {
+    client.node.tracking.options(of: client).map { Int64($0.redirection ?? 0) } ?? -1
   }
 }

@@ -1,61 +1,60 @@
 import CycladesTransport
 
-/// A client that takes none of its replies, while there is more to read.
-struct IdleReader {
-  /// Whether somebody looks at it after a while.
-  var isWatched = false
-  /// When it was first seen to take nothing.
-  var since: Instant?
+/// The state of a client that reads none of its replies while it has more requests to send.
+///
+/// Many clients write a whole pipeline before they read, and would deadlock against a fixed window. So the window
+/// of such a client widens for as long as the node has buffers to spare. When it has none, a client that has not
+/// read for a minute is disconnected.
+struct SlowReader {
+  /// Whether a check is scheduled.
+  fileprivate var isWatched = false
+  /// When the client was first seen not to read.
+  fileprivate var since: Instant?
 }
 
-// Many clients send a whole pipeline before they read, and would wait for ever if nothing more were started. So more
-// and more replies are made ready for who takes none, as long as the node has room. Where there is none, who has not
-// read for a minute, as its process hangs, makes some.
+extension ClientConnection {
+  /// How long a client may read nothing before its window widens.
+  private static let widenDelay = Duration.milliseconds(100)
+  /// How long it may hold buffers that others need.
+  private static let slowReaderTimeout = Duration.seconds(60)
 
-extension Client {
-  /// How long a client may take nothing before more is made ready for it.
-  private static let readerPatience = Duration.milliseconds(100)
-  /// How long it may keep what others need.
-  private static let hoardingMax = Duration.seconds(60)
-
-  /// Looks after a while whether the client has read, if it has more to read than usual, or than there is room for.
-  func watchReader() {
-    if idleReader.isWatched { return }
+  /// Schedules a check whether the client has read, if its send queue is full or the reply budget is exhausted.
+  func watchSlowReader() {
+    if slowReader.isWatched { return }
     let queued = reactor.queuedBytes(connection)
-    guard window.isFull(queued) || queued > 0 && crowd.isCrowded else { return }
-    idleReader.isWatched = true
-    let isOld = idleReader.since.map { reactor.now - $0 > .seconds(5) } ?? false
-    _ = reactor.schedule(after: isOld ? .seconds(5) : Self.readerPatience) { [weak self] in
+    guard window.isFull(queued) || queued > 0 && clients.replyBudget.isExhausted else { return }
+    slowReader.isWatched = true
+    let isOld = slowReader.since.map { reactor.now - $0 > .seconds(5) } ?? false
+    reactor.schedule(after: isOld ? .seconds(5) : Self.widenDelay) { [weak self] in
       guard let self else { return }
-      idleReader.isWatched = false
-      guard node.clients[connection] === self, case .window = pause else { return }
-      // While replies are to come, what it takes does not show.
+      slowReader.isWatched = false
+      guard isRegistered, case .window = pause else { return }
+      // While replies are still arriving, the queue's size does not show whether the client reads.
       if replies.isEmpty, reactor.queuedBytes(connection) == queued {
-        idle()
+        didNotRead()
       } else {
-        idleReader.since = nil
+        slowReader.since = nil
         resumeIfPossible()
       }
     }
   }
 
-  private func idle() {
-    // Nobody knows who a stranger is, so nothing more is kept for it.
-    if !session.isTrusted { return reactor.close(connection, flush: false) }
-    let since = idleReader.since ?? reactor.now
-    idleReader.since = since
-    if crowd.hasRoom {
-      // When that was enough, `drained` tells that it reads.
+  private func didNotRead() {
+    // An unauthenticated client gets no extra memory.
+    guard flags.contains(.authenticated) else { return reactor.close(connection, flush: false) }
+    let since = slowReader.since ?? reactor.now
+    slowReader.since = since
+    if clients.replyBudget.hasRoom {
       if window.isFull(reactor.queuedBytes(connection)) { window.widen() }
-    } else if reactor.now - since > Self.hoardingMax {
+    } else if reactor.now - since > Self.slowReaderTimeout {
       return reactor.close(connection, flush: false)
     }
     resumeIfPossible()
   }
 
-  /// The client has taken most of what waited for it.
+  /// The client has read most of its send queue.
   func drained() {
-    idleReader.since = nil
+    slowReader.since = nil
     window.narrow()
     resumeIfPossible()
   }

@@ -1,81 +1,46 @@
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
+import DequeModule
 
-/// One client connection: it parses requests in place, sends each where it belongs, and answers in
-/// the order they came.
+/// One client connection: parses requests in place, hands each to the node, and sends the replies in order.
 ///
 /// ```
-///  bytes -> parse -> server command -> reply ----------------------+
-///                 -> one shard      -> host -> completed -> cell --+-> send queue, in order
-///                 -> several shards -> host -> Gather    -> cell --+
+///  bytes -> parse -> server command -> respond -------------------------+
+///                 -> one shard      -> host -> complete -> ReplyQueue --+-> send queue
+///                 -> several shards -> host -> Gather   -> ReplyQueue --+
 /// ```
 ///
-/// It stops reading, and leaves what it has not parsed to the transport, while it owes as much as its
-/// `ReplyWindow` allows, while the client is slow to take replies, while a write waits for reads of
-/// the same connection (`ProgramOrder`), and behind a command that later ones depend on (`Awaited`).
-///
-/// Lives on the reactor's thread.
-final class Client {
-  /// Which of the two listeners the client came through.
-  enum Port {
-    /// Cluster protocol: keys led elsewhere are answered with MOVED.
-    case cluster
-    /// Every command is served here, by the shard's leader wherever that is.
-    case plain
-  }
-
-  /// As many small commands are started without looking at the window again, which they overshoot by
-  /// no more than that; not while replies are large, or each of thousands of clients would overshoot
-  /// by megabytes.
+/// While it has a ``ReadPause``, it leaves unparsed input with the transport. It lives on the reactor's thread.
+final class ClientConnection {
+  /// How many small commands start between two checks of the window, which they may overshoot by that much.
+  /// While replies are large every command is checked, or thousands of clients would each overshoot by megabytes.
   private static let commandsPerCheck = 16
-  /// A reply that is no larger is small, in bytes.
-  private static let smallReply = 1024
-  /// A request that is no larger is small, in bytes.
-  private static let smallRequest = 512
-  /// What a client may send ahead while a pop of its own waits.
-  private static let unparsedMax = 64 << 10
+  private static let smallReplyBytes = 1024
+  private static let smallRequestBytes = 512
+  /// How much input a paused client may send ahead before the socket is no longer read.
+  private static let unparsedBytesMax = 64 << 10
+  /// What a client may retain however much the others do.
+  private static let guaranteedRetainedBytes = 16 << 10
 
   let id: UInt64
   let connection: ConnectionID
-  let port: Port
+  let port: ClientPort
   let address: String
   let connectedAt: Instant
-  /// Strong, for speed; the node lets go of the client when its connection has closed.
+  /// Dispatches commands. The reference is strong for speed; the node drops the client when it closes.
   let node: StoreNode
+  let clients: Clients
   let reactor: Reactor
-  let crowd: Crowd
 
-  var session: ClientSession
-  private let guardedTransaction = Guarded(ClientTransaction())
-  var transaction: ClientTransaction {
-    _read { yield guardedTransaction.value }
-    _modify {
-      let before = guardedTransaction.value.byteCount
-      defer { node.keptBytes += guardedTransaction.value.byteCount - before }
-      yield &guardedTransaction.value
-    }
-  }
-  var awaited: Awaited?
-  private let guardedListening = Guarded(Listening())
-  var listening: Listening {
-    _read { yield guardedListening.value }
-    _modify {
-      let before = guardedListening.value.memoryBytes
-      defer { node.keptBytes += guardedListening.value.memoryBytes - before }
-      yield &guardedListening.value
-    }
-  }
-  /// The shard that is being copied for the client.
-  var exportedGroup: UInt32?
-  /// What the client asked for last; `nil` when that was no command.
-  private(set) var lastCommand: Command? {
-    didSet { repeatedCommand = lastCommand?.subcommands.isEmpty == true ? lastCommand : nil }
-  }
-  /// The last command if it has no subcommands: when it comes again, there is nothing new to note.
-  private var repeatedCommand: Command?
-  /// The word behind the last command, if it has subcommands.
-  private(set) var lastWord = ""
+  var session = ClientSession()
+  var flags: ClientFlags = []
+  /// The database of a SELECT that is queued in a transaction.
+  var queuedDatabase: Int?
+  /// The latest command; `nil` if the latest request was not a known command.
+  private(set) var lastCommand: Command?
+  /// The subcommand of the latest command, if it has subcommands.
+  private(set) var lastSubcommand = ""
   private(set) var lastRequestAt: Instant
 
   private let guardedReplies = Guarded(ReplyQueue())
@@ -88,435 +53,493 @@ final class Client {
     _read { yield guardedOrder.value }
     _modify { yield &guardedOrder.value }
   }
-  /// Messages that are to be published when all before them is answered, and their bytes, 0 without any.
-  private var messages: [PublishedMessage] = []
-  private(set) var messageBytes = 0
-  /// True while one of them is published.
-  private(set) var isPublishing = false
   var window: ReplyWindow
-  /// Somebody looks whether the client takes its replies.
-  var idleReader = IdleReader()
-  /// What groups were asked and have not answered.
-  private var dutyCount = 0
-  var pause = Pause.none
-  /// This node has heard from others what they know, for the command at hand.
-  private var hasNews = false
-  /// How far the request was read that is not there as a whole.
-  private var begun = RequestProgress()
-  /// True when requests were left unparsed behind the reason for the pause.
-  private var isHoldingInput = false
-  /// True once the client sends nothing more.
+  var slowReader = SlowReader()
+  /// Commands and parts of commands that were submitted to shards and have not completed.
+  private(set) var submittedCount = 0
+  private var deferred = DeferredCommands()
+  /// An upper bound on the bytes of pushes that the client has not read.
+  private var pushedBytes = 0
+
+  private(set) var pause: ReadPause?
+  private var barrier: Barrier?
+  /// The lookup for the current command has finished.
+  private var isLookupDone = false
+  /// How far an incomplete request has been parsed.
+  private var partialRequest = RequestProgress()
+  /// Whether a pause has left requests unparsed.
+  private var hasUnparsedInput = false
+  /// Whether the client has shut down its sending side.
   private(set) var hasInputEnded = false
-  /// Bytes of messages that wait for the client to read, at most.
-  var pushedBytes = 0
-  /// True once the connection was closed from outside: by CLIENT KILL, or because it listened and did
-  /// not read.
-  var isCut = false
-  /// True once nothing more is read; the connection closes behind the last reply.
+  /// Whether the server has dropped the connection, as CLIENT KILL does.
+  private(set) var isKilled = false
+  /// Whether no more requests are read; the connection closes after the last reply.
   private var isEnding = false
 
-  init(
-    id: UInt64, connection: ConnectionID, port: Port, address: String, node: StoreNode
-  ) {
+  private struct DeferredCommands {
+    var queue: Deque<(byteCount: Int, run: (inout Reply) -> Void)> = []
+    var byteCount = 0
+    var isRunning = false
+  }
+
+  init(id: UInt64, connection: ConnectionID, port: ClientPort, clients: Clients, node: StoreNode) {
     self.id = id
     self.connection = connection
     self.port = port
-    self.address = address
+    self.clients = clients
     self.node = node
-    reactor = node.reactor
-    crowd = node.crowd
-    connectedAt = node.reactor.now
+    reactor = clients.cluster.reactor
+    address = reactor.peerAddress(connection)?.description ?? "?"
+    connectedAt = reactor.now
     lastRequestAt = connectedAt
-    session = ClientSession(node.users.stranger)
-    window = ReplyWindow(node.windowLimits)
-    guardedOrder = Guarded(ProgramOrder(groups: node.configuration.shardGroups))
+    window = ReplyWindow(clients.windowLimits)
+    guardedOrder = Guarded(ProgramOrder(groups: clients.cluster.configuration.shardGroups))
   }
 
-  /// Commands that are not answered yet.
-  var owed: Int { replies.count }
+  /// The number of commands whose replies have not been sent.
+  var pendingCount: Int { replies.count }
+
+  /// The database of the current command.
+  var database: Int { queuedDatabase ?? session.database }
+
+  /// Whether the connection has not been reported closed.
+  var isRegistered: Bool { clients[connection] === self }
 
   // MARK: - Requests
 
-  /// Parses and starts as many requests as are there and may start now.
+  /// Parses and starts as many requests as have arrived and may start now.
   func received(_ bytes: RawSpan) -> Progress {
     lastRequestAt = reactor.now
-    isHoldingInput = false
-    // It has read all messages, whatever else it asks for.
+    hasUnparsedInput = false
     if pushedBytes > 0, reactor.queuedBytes(connection) == 0 { pushedBytes = 0 }
-    // As behind CLIENT PAUSE: who has given up waiting does not want it done late.
-    if node.standstill.isFelt(at: reactor.now), reactor.hasEnded(connection) { isEnding = true }
+    // After a stall, drop the buffered commands of a client that has disconnected: it may have retried elsewhere.
+    if clients.stallDetector.isInputStale(at: reactor.now), reactor.hasEnded(connection) {
+      isEnding = true
+    }
     defer { closeIfDone() }
-    var isTrusted = session.isTrusted
-    var parser = isTrusted ? node.parser : node.strangersParser
-    var progress = begun
-    begun = RequestProgress()
+    var isAuthenticated = flags.contains(.authenticated)
+    var parser = isAuthenticated ? clients.parser : clients.unauthenticatedParser
+    var progress = partialRequest
+    partialRequest = RequestProgress()
     var consumed = 0
     var unchecked = 0
     while consumed < bytes.byteCount {
       guard !isEnding else { break }
-      if unchecked == 0 || isPaused {
+      if unchecked == 0 || pause != nil {
         guard mayStart(bytes.byteCount - consumed) else { return Progress(consumed: consumed) }
-        unchecked = crowd.usualReply <= Self.smallReply ? Self.commandsPerCheck : 1
+        let areRepliesSmall = clients.replyBudget.typicalReplyBytes <= Self.smallReplyBytes
+        unchecked = areRepliesSmall ? Self.commandsPerCheck : 1
       }
       let rest = bytes.extracting(consumed..<bytes.byteCount)
       switch parser.parse(rest, from: &progress) {
       case .request(let byteCount):
         let arguments = parser.arguments(of: rest)
-        let owed = replies.count
+        let pendingBefore = replies.count
         let request = rest.extracting(0..<byteCount)
         guard arguments.count == 0 || execute(arguments, request) else {
           return Progress(consumed: consumed)
         }
         consumed += byteCount
         if session.unansweredCount > 0 { countUnanswered() }
-        if session.isTrusted != isTrusted {
-          isTrusted.toggle()
-          parser = isTrusted ? node.parser : node.strangersParser
+        if flags.contains(.authenticated) != isAuthenticated {
+          isAuthenticated.toggle()
+          parser = isAuthenticated ? clients.parser : clients.unauthenticatedParser
         }
-        // What was answered at once may have been answered at length.
-        let isSmall = byteCount <= Self.smallRequest && replies.count > owed
+        // A reply that was sent at once may have been large.
+        let isSmall = byteCount <= Self.smallRequestBytes && replies.count > pendingBefore
         unchecked = isSmall ? unchecked - 1 : 0
       case .incomplete(let needs):
-        begun = progress
+        partialRequest = progress
         return Progress(consumed: consumed, needs: needs)
       case .violation(let violation):
-        node.statistics.protocolErrors += 1
+        clients.statistics.counters.protocolErrors += 1
         lastCommand = nil
-        answer { $0.append(violation) }
+        respond { $0.append(violation) }
         isEnding = true
       }
     }
     return Progress(consumed: bytes.byteCount)
   }
 
-  /// Starts one command; false when it must wait, which leaves it unparsed.
-  ///
-  /// - Parameter request: the bytes that `arguments` were parsed from.
+  /// Starts one command. Returns false if it must wait, which leaves it unparsed.
   private func execute(_ arguments: borrowing Arguments, _ request: RawSpan) -> Bool {
-    guard var command = Command.named(arguments[0]) else {
+    guard let command = Command.named(arguments[0]) else {
       lastCommand = nil
       if arguments.equals(0, "POST") || arguments.equals(0, "HOST:") {
-        // A web page may have a browser send commands in the body of a request: none is carried out.
-        node.refusedBrowser(at: address)
+        // Cross-protocol scripting: a web page can make a browser send commands in an HTTP body.
+        node.refusedHTTP(from: address)
         isEnding = true
-        return true
+      } else {
+        reject { $0.appendUnknownCommand(arguments) }
       }
-      reject { $0.appendUnknownCommand(arguments) }
       return true
     }
-    if repeatedCommand !== command { note(command, arguments) }
-    guard admits(&command, arguments) else {
-      if !isSuspended { node.times.value.began(lastCommand!.code) }
-      return !isSuspended
+    if lastCommand !== command { lastCommand = command }
+    if !command.subcommands.isEmpty {
+      lastSubcommand = arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
     }
-    let owed = dutyCount
-    if database > 0 || command.crossesDatabases, command.hasKeys {
-      guard named(command, arguments, { start(command, $0, request) }) else { return false }
-    } else {
-      guard start(command, arguments, request) else { return false }
-    }
-    if node.isMonitored { node.show(command, arguments, of: self) }
-    if dutyCount == owed || isPopping { node.times.value.began(lastCommand!.code) }
-    return true
+    return node.dispatch(command, arguments, request, from: self)
   }
 
-  private func note(_ command: Command, _ arguments: borrowing Arguments) {
-    lastCommand = command
-    if command.subcommands.isEmpty { return }
-    lastWord = arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
-  }
-
-  /// Starts a command whose keys have the names under which they are kept; false when it must wait.
-  private func start(
-    _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan
-  ) -> Bool {
-    if transaction.isQueueing, !node.commands.isImmediate(command) {
-      guard !command.flags.contains(.script) || !waitsForScript(arguments) else { return false }
-      queue(command, arguments, request)
-    } else if command.scope == .server {
-      if node.siblings != nil, node.concernsNode(command, arguments) {
-        answerForNode(request)
-      } else {
-        guard node.commands.run(command, arguments, for: self) else { return false }
-      }
-    } else {
-      guard route(command, arguments) else { return false }
-    }
-    if session.tracking != nil { track(command, arguments) }
-    return true
-  }
-
-  /// A command was begun: decides whether the next one is answered.
+  /// Applies CLIENT REPLY to the next command.
   private func countUnanswered() {
     if session.unansweredCount < .max { session.unansweredCount -= 1 }
     replies.isSilent = session.unansweredCount > 0
   }
 
-  /// Whether the command at hand waits, perhaps, for what other clients do.
-  private var isPopping: Bool {
-    if case .pop = awaited { true } else { false }
-  }
-
-  private var isPaused: Bool {
-    if case .none = pause { false } else { true }
-  }
-
-  /// Whether the command at hand is left unparsed until this node knows what others do: once, unless it knows what
-  /// the command needs.
+  /// Whether the connection may retain `more` bytes on top of `retained`; if not, rejects the command.
   ///
-  /// - Parameter refresh: asks the others, and calls back in a later turn.
-  func waitsForNews(unless hasIt: Bool, _ refresh: (@escaping () -> Void) -> Void) -> Bool {
-    let hasAsked = hasNews
-    hasNews = false
-    if hasIt || hasAsked { return false }
-    pauseReading(.news)
-    refresh { [weak self] in
-      self?.hasNews = true
-      self?.resumeIfPossible()
+  /// MULTI queues and subscriptions have limits per client, but thousands of clients would still exhaust memory.
+  func mayRetain(_ more: Int, besides retained: Int) -> Bool {
+    if retained + more <= Self.guaranteedRetainedBytes { return true }
+    if clients.retainedBytes + more <= clients.retainedBytesMax { return true }
+    clients.statistics.counters.refusals += 1
+    return reject {
+      $0.appendError("OOM clients have queued, or listen to, as much as this node has memory for")
     }
-    return true
   }
 
-  /// Whether the client waits for the end of CLIENT PAUSE.
-  var isSuspended: Bool {
-    if case .suspended = pause { true } else { false }
+  // MARK: - Pausing
+
+  /// Whether the current command is a blocking one, such as BLPOP.
+  var isBlocked: Bool {
+    if case .blocked = barrier { true } else { false }
   }
 
-  /// Stops reading while too much is owed.
+  /// Whether CLIENT PAUSE or a write hold delays the next command.
+  var isHeldBack: Bool {
+    if case .admission = pause { true } else { false }
+  }
+
+  private var isInClientPause: Bool {
+    if case .admission(let admission) = pause { admission.isPaused } else { false }
+  }
+
   private func mayStart(_ unparsed: Int) -> Bool {
-    guard case .none = pause else {
-      isHoldingInput = true
-      if unparsed > Self.unparsedMax { reactor.pauseReading(connection) }
+    guard pause == nil else {
+      hasUnparsedInput = true
+      if unparsed > Self.unparsedBytesMax { reactor.pauseReading(connection) }
       return false
     }
-    if window.isOpen(load, usual: crowd.usualReply), !crowd.holds(back: self) {
+    let budget = clients.replyBudget
+    if window.isOpen(load, usual: budget.typicalReplyBytes), !budget.holds(back: self) {
       return true
     }
     pauseReading(.window)
-    watchReader()
+    watchSlowReader()
     return false
   }
 
   private var load: ReplyWindow.Load {
     ReplyWindow.Load(
-      owed: replies.count, parkedBytes: replies.parkedBytes + messageBytes,
+      pendingCount: replies.count, parkedBytes: replies.parkedBytes + deferred.byteCount,
       queuedBytes: reactor.queuedBytes(connection))
   }
 
-  /// Leaves the request at hand, and those behind it, unparsed.
-  func pauseReading(_ reason: Pause) {
+  /// Leaves the current request, and all after it, unparsed.
+  func pauseReading(_ reason: ReadPause) {
     pause = reason
-    isHoldingInput = true
-    // During CLIENT PAUSE, which may last long, the end of the connection must be noticed. The node's own holds are
-    // short, and must not drop the commands of a client that has only closed its sending side.
-    if !isSuspended || node.suspension == nil { reactor.pauseReading(connection) }
+    hasUnparsedInput = true
+    // CLIENT PAUSE may last long, so the socket is still read to notice a disconnect. Write holds are short, and
+    // must not drop the commands of a client that has only shut down its sending side.
+    if !isInClientPause { reactor.pauseReading(connection) }
   }
 
-  /// Starts nothing behind the command at hand until it is answered.
-  func wait(for command: Awaited) {
-    awaited = command
-    pause = .awaited
-    // While a pop waits, which may be for ever, the end of the connection must be noticed.
-    if case .pop = command { return }
-    reactor.pauseReading(connection)
+  /// Pauses the current command for one lookup at other nodes, unless `isKnown`. Returns whether it paused.
+  ///
+  /// - Parameter lookUp: starts the lookup, and calls back in a later iteration.
+  func pausesForLookup(unless isKnown: Bool, _ lookUp: (@escaping () -> Void) -> Void) -> Bool {
+    let hasLookedUp = isLookupDone
+    isLookupDone = false
+    if isKnown || hasLookedUp { return false }
+    pauseReading(.lookup)
+    lookUp { [weak self] in
+      self?.isLookupDone = true
+      self?.resumeIfPossible()
+    }
+    return true
   }
 
-  /// Takes the place of a reply to which others than shards contribute, and starts nothing behind it until
-  /// `finish`.
-  func waitForOthers() -> UInt64 {
-    let sequence = replies.expect(duty(of: 0, isWrite: false, byteCount: 0))
-    wait(for: .others(sequence: sequence))
+  /// Pauses the current command until the deferred ones have run. Returns whether it paused.
+  func pausesForDeferredCommands() -> Bool {
+    if deferred.queue.isEmpty { return false }
+    pauseReading(.pendingReplies)
+    return true
+  }
+
+  /// Starts no command after the current one until that has completed.
+  func wait(for barrier: Barrier) {
+    self.barrier = barrier
+    pause = .barrier
+    // A blocking command may wait for ever, so the socket is still read to notice a disconnect.
+    if !isBlocked { reactor.pauseReading(connection) }
+  }
+
+  /// Reserves the reply of a command that needs work outside the shards, and waits for `completeBarrier`.
+  func waitForTask() -> UInt64 {
+    let sequence = replies.expect(pendingCommand(for: 0, isWrite: false, byteCount: 0))
+    wait(for: .task(sequence: sequence))
     return sequence
   }
 
-  /// Answers the awaited command, unless the client is gone, or was ended from outside, meanwhile.
-  func finish(_ sequence: UInt64, _ write: (Client, inout Reply) -> Void) {
-    guard awaited?.sequence == sequence, node.clients[connection] === self else { return }
-    awaited = nil
-    let answer = node.compose { write(self, &$0) }
-    fulfil(sequence, answer.rawSpan)
-    resumeIfPossible()
-    closeIfDone()
-  }
+  /// Keeps a barrier up for work that follows its shard's reply; call from its `onReply`.
+  func continueAsTask(_ sequence: UInt64) { barrier = .task(sequence: sequence) }
 
-  /// Goes on with what was left unparsed, when the reason to wait is gone.
+  /// Whether the connection is open and still waits for this command.
+  func isWaiting(for sequence: UInt64) -> Bool { barrier?.sequence == sequence && isRegistered }
+
+  /// Lifts the barrier of a blocking command, which its handler then completes.
+  func unblock() { barrier = nil }
+
+  /// Resumes parsing if the reason for the pause is gone.
   func resumeIfPossible() {
     switch pause {
-    case .none: return
+    case nil: return
     case .window:
-      guard window.mayReopen(load, usual: crowd.usualReply), !crowd.holds(back: self)
-      else { return watchReader() }
+      let budget = clients.replyBudget
+      guard window.mayReopen(load, usual: budget.typicalReplyBytes), !budget.holds(back: self)
+      else { return watchSlowReader() }
     case .order(let group, let kind):
       guard order.passage(for: group, kind) != .hold else { return }
-    case .replies:
+    case .pendingReplies:
       guard replies.isEmpty else { return }
-    case .news:
-      guard hasNews else { return }
-    case .awaited:
-      guard awaited == nil else { return }
-      // What came while a pop waited is only offered again to who stopped reading.
+    case .lookup:
+      guard isLookupDone else { return }
+    case .barrier:
+      guard barrier == nil else { return }
+      // The transport offers buffered input again only to a connection that had paused reading.
       reactor.pauseReading(connection)
-    case .suspended:
-      guard node.suspended == nil else { return }
+    case .admission(let admission):
+      guard admission.heldBack == nil else { return }
       reactor.pauseReading(connection)
     }
-    pause = .none
+    pause = nil
     reactor.resumeReading(connection)
   }
 
   // MARK: - Replies
 
-  /// Appends a reply that is known now, behind everything owed.
-  func answer(_ write: (inout Reply) -> Void) {
-    let reply = node.compose(write)
-    if RESPReader.isError(reply.rawSpan) { note(error: reply.rawSpan, of: lastCommand?.code) }
+  /// Queues a reply that is known now, after all pending ones.
+  func respond(_ write: (inout Reply) -> Void) {
+    let reply = clients.compose(write)
+    if RESPReader.isError(reply.rawSpan) {
+      clients.statistics.record(error: reply.rawSpan, of: lastCommand?.code)
+    }
     if replies.isSilent { return }
-    replies.append(reply.rawSpan) { reactor.send(connection, copying: $0) }
+    enqueue(reply)
   }
 
-  /// Takes in what a group answered to a command, or to a part of one.
-  func completed(_ ticket: Ticket, _ outcome: Outcome, _ reply: RawSpan) {
-    take(ticket, outcome, reply)
-    if outcome == .notDone(.noLeader), port == .plain, !node.isServing {
-      // Who knows one server looks for another only when its connection ends.
-      end()
-    }
-    settle()
+  /// Queues bytes after all pending replies, whatever CLIENT REPLY says.
+  func enqueue(_ bytes: [UInt8]) {
+    replies.append(bytes.rawSpan) { reactor.send(connection, copying: $0) }
   }
 
-  /// Goes on, or ends, after answers were taken in.
-  func settle() {
-    resumeIfPossible()
-    closeIfDone()
+  /// Responds with the reason why the current command does not start, and aborts its transaction.
+  ///
+  /// - Returns: false, for callers that check whether it may start.
+  @discardableResult
+  func reject(_ write: (inout Reply) -> Void) -> Bool {
+    abortTransaction()
+    if let lastCommand { clients.statistics.times.value.rejected(lastCommand.code) }
+    respond(write)
+    return false
   }
 
-  /// As `completed`, to be followed by `settle`.
-  func take(_ ticket: Ticket, _ outcome: Outcome, _ reply: RawSpan) {
-    switch replies.expectation(of: ticket.sequence) {
-    case .nothing: preconditionFailure("a command is completed once")
-    case .one(let duty):
-      ended(duty)
-      if case .pop(let pop) = awaited, pop.sequence == ticket.sequence {
-        return tried(pop, outcome, reply)
-      }
-      node.times.value.answered(duty, at: reactor.now)
-      if outcome != .done {
-        if case .watch = awaited { transaction.missWatch() }
-        if awaited?.sequence == ticket.sequence { awaited = nil }
-        node.statistics.note(outcome)
-        let refusal = node.compose { Refusals.append(outcome, to: &$0) }
-        fulfil(ticket.sequence, refusal.rawSpan)
-      } else if let awaited, awaited.sequence == ticket.sequence {
-        self.awaited = nil
-        finish(awaited, reply)
-      } else {
-        fulfil(ticket.sequence, reply)
-      }
-    case .parts(let gather):
-      let duty = gather.parts[ticket.part].duty
-      ended(duty)
-      guard gather.receive(part: ticket.part, outcome, reply) else { break }
-      node.times.value.answered(duty, at: reactor.now)
-      node.statistics.note(gather.outcome)
-      let whole = node.compose { gather.finish(into: &$0) }
-      fulfil(ticket.sequence, whole.rawSpan)
-    }
+  /// Makes EXEC fail, if a transaction is open.
+  func abortTransaction() {
+    if flags.contains(.multi) { node.abortTransaction(of: self) }
   }
 
-  /// What a group is to answer to the command at hand.
-  func duty(of group: UInt32, isWrite: Bool, byteCount: Int) -> ReplyQueue.Duty {
-    ReplyQueue.Duty(
+  /// Describes the submission of the current command to a group.
+  func pendingCommand(for group: UInt32, isWrite: Bool, byteCount: Int) -> PendingCommand {
+    PendingCommand(
       group: group, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
       startedAt: reactor.now.nanoseconds)
   }
 
-  func began(_ duty: ReplyQueue.Duty) {
-    order.began(duty)
-    window.began(duty)
-    node.crowd.began()
-    node.rebalancer?.demand?.note(duty.group, isBound: port == .plain)
-    dutyCount += 1
+  /// Accounts for a command that is being submitted.
+  func began(_ pending: PendingCommand) {
+    order.began(pending)
+    window.began(pending)
+    clients.replyBudget.began()
+    clients.cluster.rebalancer?.shardLoad?.note(pending.group, isBound: port == .plain)
+    submittedCount += 1
   }
 
-  private func ended(_ duty: ReplyQueue.Duty) {
-    order.ended(duty)
-    window.ended(duty)
-    node.crowd.ended()
-    dutyCount -= 1
+  private func ended(_ pending: PendingCommand) {
+    order.ended(pending)
+    window.ended(pending)
+    clients.replyBudget.ended()
+    submittedCount -= 1
   }
 
-  /// The connection is gone: what groups still answer finds nobody, and what it published waits for no answer.
-  func stopOwing() {
-    for message in messages { _ = node.publish(message) }
-    node.crowd.ended(dutyCount)
-    dutyCount = 0
-  }
-
-  func fulfil(_ sequence: UInt64, _ reply: RawSpan) {
-    if RESPReader.isError(reply) { note(error: reply, of: replies.command(of: sequence)) }
-    window.answered(reply.byteCount)
-    crowd.answered(reply.byteCount)
-    replies.fulfil(sequence, reply) { reactor.send(connection, copying: $0) }
-    if messageBytes > 0 { publishNext() }
-  }
-
-  /// Publishes a message when all is answered that came before it.
-  func publishLater(_ message: PublishedMessage) {
-    messages.append(message)
-    messageBytes += message.byteCount
-    replies.expectMessage()
-  }
-
-  private func publishNext() {
-    isPublishing = true
-    defer { isPublishing = false }
-    while let sequence = replies.nextMessage {
-      let message = messages.removeFirst()
-      messageBytes -= message.byteCount
-      let answer = node.compose { $0.appendInteger(Int64(node.publish(message))) }
-      replies.fulfil(sequence, answer.rawSpan) { reactor.send(connection, copying: $0) }
-    }
-  }
-
-  // MARK: - End
-
-  /// Reads nothing more; closes when everything owed is answered.
-  ///
-  /// - Parameter isAnswering: true when it is this client's own command that ends it, whose reply is
-  ///   still to come.
-  func end(isAnswering: Bool = false) {
-    isEnding = true
-    if case .pop(let pop) = awaited {
-      if pop.isTrying {
-        // What it finds is the client's.
-        pop.ending = pop.ending ?? .timeout
-        return
+  /// Completes a submitted command, or one part of it. Call `resumeOrClose` after a batch of these.
+  func complete(_ id: RequestID, _ outcome: Outcome, _ reply: RawSpan) {
+    switch replies.expectation(of: id.sequence) {
+    case .nothing: preconditionFailure("a command is completed once")
+    case .one(let pending):
+      ended(pending)
+      if case .blocked(id.sequence, let handler) = barrier {
+        handler.completeAttempt(of: self, outcome, reply)
+        break
       }
-      // As Redis does: workers come again when a connection ends, and take an error for their own.
-      return reactor.close(connection, flush: reactor.queuedBytes(connection) > 0)
+      recordLatency(of: pending)
+      if outcome != .done {
+        if case .shard(_, _, let onFailure) = barrier { onFailure() }
+        if barrier?.sequence == id.sequence { barrier = nil }
+        complete(id.sequence, failure: outcome)
+      } else if case .shard(id.sequence, let onReply, _) = barrier {
+        barrier = nil
+        onReply(reply)
+      } else {
+        complete(id.sequence, reply)
+      }
+    case .parts(let gather):
+      let pending = gather.parts[id.part].pending
+      ended(pending)
+      guard gather.complete(part: id.part, outcome, reply) else { break }
+      recordLatency(of: pending)
+      clients.statistics.counters.note(gather.outcome)
+      let whole = clients.compose { gather.finish(into: &$0) }
+      complete(id.sequence, whole.rawSpan)
     }
-    if !isAnswering { closeIfDone() }
+    // A client that knows only one server looks for another only when its connection closes.
+    if outcome == .notDone(.noLeader), port == .plain, !clients.cluster.isServing { end() }
   }
 
-  /// The client sends nothing more, and is owed what it asked for.
+  private func recordLatency(of pending: PendingCommand) {
+    clients.statistics.times.value.completed(
+      pending.command, startedAt: pending.startedAt, at: reactor.now)
+  }
+
+  /// Completes a command with its final reply.
+  func complete(_ sequence: UInt64, _ reply: RawSpan) {
+    if RESPReader.isError(reply) {
+      clients.statistics.record(error: reply, of: replies.command(of: sequence))
+    }
+    window.recordReply(reply.byteCount)
+    clients.replyBudget.recordReply(reply.byteCount)
+    replies.complete(sequence, reply) { reactor.send(connection, copying: $0) }
+    if deferred.byteCount > 0 { runDeferredCommands() }
+  }
+
+  /// Completes a command with the error for an outcome other than `done`.
+  func complete(_ sequence: UInt64, failure: Outcome) {
+    clients.statistics.counters.note(failure)
+    let error = clients.compose { Refusals.append(failure, to: &$0) }
+    complete(sequence, error.rawSpan)
+  }
+
+  /// Completes the command of a `task` barrier, unless the client has disconnected meanwhile.
+  func completeBarrier(_ sequence: UInt64, _ write: (ClientConnection, inout Reply) -> Void) {
+    guard isWaiting(for: sequence) else { return }
+    barrier = nil
+    let reply = clients.compose { write(self, &$0) }
+    complete(sequence, reply.rawSpan)
+    resumeOrClose()
+  }
+
+  /// Goes on with the next requests, or closes, after commands have completed.
+  func resumeOrClose() {
+    resumeIfPossible()
+    closeIfDone()
+  }
+
+  // MARK: - Deferred commands and pushes
+
+  /// Runs a command, such as PUBLISH, once all earlier ones have completed.
+  ///
+  /// - Parameter byteCount: the memory that it holds until then; more than 0.
+  func runInOrder(byteCount: Int, _ run: @escaping (inout Reply) -> Void) {
+    deferred.queue.append((byteCount, run))
+    deferred.byteCount += byteCount
+    replies.expectDeferred()
+  }
+
+  private func runDeferredCommands() {
+    deferred.isRunning = true
+    defer { deferred.isRunning = false }
+    while let sequence = replies.nextDeferred {
+      let command = deferred.queue.removeFirst()
+      deferred.byteCount -= command.byteCount
+      let reply = clients.compose(command.run)
+      replies.complete(sequence, reply.rawSpan) { reactor.send(connection, copying: $0) }
+    }
+  }
+
+  /// Sends an out-of-band message after all pending replies: a RESP2 client takes whatever arrives for the reply
+  /// that it awaits, and the confirmation of a subscription must precede its first message.
+  ///
+  /// A subscriber that does not read is disconnected, so that messages do not pile up. Neither its replies nor
+  /// this message, which may be larger than the limit, count towards that.
+  func push(_ message: [UInt8]) {
+    if isKilled { return }
+    pushedBytes = min(pushedBytes, reactor.queuedBytes(connection) + replies.parkedBytes)
+    guard pushedBytes <= clients.cluster.configuration.listenerBytesMax else {
+      clients.statistics.counters.slowListeners += 1
+      return kill()
+    }
+    pushedBytes += message.count
+    // A client's own message precedes the reply to its PUBLISH. And RESP3 tells pushes from replies, so none has
+    // to wait for a blocking command.
+    if deferred.isRunning || session.version == .v3 && isBlocked && replies.count == 1 {
+      reactor.send(connection, copying: message.rawSpan)
+    } else {
+      enqueue(message)
+    }
+  }
+
+  // MARK: - Closing
+
+  /// Reads no more requests, and closes once the pending commands have completed.
+  ///
+  /// - Parameter isResponding: whether the client's own command ends it, whose reply is still to be queued.
+  func end(isResponding: Bool = false) {
+    isEnding = true
+    if case .blocked(_, let handler) = barrier {
+      // As in Redis, a blocked client gets no error: workers reconnect after a close, but fail on an error.
+      if !handler.endAfterAttempt(of: self) { close() }
+    } else if !isResponding {
+      closeIfDone()
+    }
+  }
+
+  /// Drops the connection at once, without its pending replies.
+  func kill() {
+    isKilled = true
+    reactor.close(connection, flush: false)
+  }
+
+  /// The client has shut down its sending side, but may still read its replies.
   func inputEnded() -> InputEnd {
     hasInputEnded = true
-    // Whether the client only has nothing more to say, or is gone, looks the same; what it would pop
-    // must not be lost.
-    if case .pop = awaited { return .close }
-    // As Redis does: who has given up waiting, and may have asked elsewhere, does not want it done late.
-    if isSuspended, node.suspension != nil { isEnding = true }
+    // A half-close looks like a disconnect, and an element popped for a client that is gone would be lost.
+    if isBlocked { return .close }
+    // As in Redis, drop the commands of a client that gave up during CLIENT PAUSE.
+    if isInClientPause { isEnding = true }
     return isDone ? .close : .keepSending
   }
 
-  /// True when nothing more will be started and nothing is owed.
-  private var isDone: Bool {
-    replies.isEmpty && (isEnding || (hasInputEnded && !isHoldingInput))
+  /// The connection has closed. Deferred commands still run; completions will find no client.
+  func closed() {
+    barrier = nil
+    for command in deferred.queue { _ = clients.compose(command.run) }
+    deferred = DeferredCommands()
+    clients.replyBudget.ended(submittedCount)
+    submittedCount = 0
   }
 
-  func closeIfDone() {
-    guard isDone else { return }
-    // A flushing close waits for the client to close as well; without need when it has all it is owed.
+  /// Whether nothing more will start and nothing is pending.
+  private var isDone: Bool {
+    replies.isEmpty && (isEnding || (hasInputEnded && !hasUnparsedInput))
+  }
+
+  private func closeIfDone() {
+    if isDone { close() }
+  }
+
+  private func close() {
+    // A flushing close also waits for the client's close, which is needless when nothing is queued.
     reactor.close(connection, flush: reactor.queuedBytes(connection) > 0)
   }
 }

@@ -1,32 +1,41 @@
 import CycladesStore
 
-/// What a client chose for its connection; RESET puts it back.
+/// The options that a client has set on its connection. RESET restores the defaults.
 struct ClientSession {
-  /// Who the client is, once it has logged in, or where it need not.
-  var user: User?
-  /// The protocol version of replies, chosen by HELLO.
+  /// The protocol version of replies, set by HELLO.
   var version = RESPVersion.v2
-  /// The name given by CLIENT SETNAME or HELLO SETNAME.
+  /// Set by CLIENT SETNAME or HELLO SETNAME.
   var name = ""
-  /// The name of the client library, given by CLIENT SETINFO.
+  /// Set by CLIENT SETINFO.
   var libraryName = ""
-  /// The version of the client library, given by CLIENT SETINFO.
+  /// Set by CLIENT SETINFO.
   var libraryVersion = ""
-  /// The database that SELECT chose.
+  /// Set by SELECT.
   var database = 0
-  /// What CLIENT TRACKING asked for.
-  var tracking: Tracking?
-  /// True after READONLY: reads on the cluster port are answered by any node.
+  /// Set by READONLY: any node serves reads on the cluster port.
   var isReadOnly = false
-  /// How many commands from the one at hand on are not answered: set by CLIENT REPLY.
+  /// Set by CLIENT REPLY: how many commands, the current one included, get no reply.
   var unansweredCount = 0
-  /// True after CLIENT NO-EVICT ON, which is only reported: no client is closed to save memory.
+  /// Set by CLIENT NO-EVICT, and only reported: no client is ever evicted to save memory.
   var isNoEvict = false
-  /// True after CLIENT NO-TOUCH ON, which is only reported: what the client reads counts as used.
+  /// Set by CLIENT NO-TOUCH, and only reported: the client's reads still count as accesses.
   var isNoTouch = false
+}
 
-  init(_ user: User?) { self.user = user }
+/// Which features are active on a connection, like Redis' client flags.
+///
+/// Each feature keeps its per-connection state to itself and sets its flag, so that a command of a connection
+/// without flags consults none of them.
+struct ClientFlags: OptionSet {
+  let rawValue: UInt8
 
-  /// Whether the client is somebody.
-  var isTrusted: Bool { user != nil }
+  static let authenticated = Self(rawValue: 1 << 0)
+  /// The user has an ACL that does not allow everything.
+  static let restricted = Self(rawValue: 1 << 1)
+  /// Between MULTI and EXEC.
+  static let multi = Self(rawValue: 1 << 2)
+  /// Has at least one subscription, or runs MONITOR.
+  static let subscribed = Self(rawValue: 1 << 3)
+  /// CLIENT TRACKING is on.
+  static let tracking = Self(rawValue: 1 << 4)
 }

@@ -7,7 +7,7 @@ import CycladesStore
 final class Gather {
   /// One shard's share of the command.
   struct Part {
-    var duty: ReplyQueue.Duty
+    var pending: PendingCommand
     /// Which of the command's keys this shard holds, counted from 0.
     var keys: [Int]
   }
@@ -28,7 +28,7 @@ final class Gather {
   }
 
   /// Takes in the outcome of one part, and its reply if it is done; true when it was the last one.
-  func receive(part: Int, _ outcome: Outcome, _ reply: RawSpan) -> Bool {
+  func complete(part: Int, _ outcome: Outcome, _ reply: RawSpan) -> Bool {
     precondition(outstanding > 0, "every part answers once")
     outstanding -= 1
     switch outcome {
@@ -52,7 +52,7 @@ final class Gather {
   func finish(into reply: inout Reply) {
     precondition(outstanding == 0, "a gather ends with its last part")
     guard failure != nil || refusal != nil else { return join.finish(into: &reply) }
-    let isWrite = parts.contains { $0.duty.isWrite }
+    let isWrite = parts.contains { $0.pending.isWrite }
     if isWrite, done > 0, failure != .unknown {
       Refusals.executedInPart(&reply)
     } else if let failure {

@@ -50,13 +50,13 @@ struct ProgramOrder {
   }
 
   /// Notes a command that was sent.
-  mutating func began(_ duty: ReplyQueue.Duty) {
-    if duty.isWrite { writes[Int(duty.group)] += 1 } else { reads[Int(duty.group)] += 1 }
+  mutating func began(_ pending: PendingCommand) {
+    if pending.isWrite { writes[Int(pending.group)] += 1 } else { reads[Int(pending.group)] += 1 }
   }
 
   /// Notes that a command was answered.
-  mutating func ended(_ duty: ReplyQueue.Duty) {
-    if duty.isWrite { writes[Int(duty.group)] -= 1 } else { reads[Int(duty.group)] -= 1 }
+  mutating func ended(_ pending: PendingCommand) {
+    if pending.isWrite { writes[Int(pending.group)] -= 1 } else { reads[Int(pending.group)] -= 1 }
     if !handovers.isEmpty { handovers = handovers.filter { isBusy($0.from) } }
   }
 

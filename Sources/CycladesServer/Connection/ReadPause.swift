@@ -1,46 +1,43 @@
-import CycladesStore
+import CycladesReplication
 
-// What a client may wait for.
+/// Why a connection has stopped parsing requests.
+enum ReadPause {
+  /// Backpressure: too many commands are pending, or the client reads its replies too slowly.
+  case window
+  /// The next command must wait for the connection's earlier ones in a group.
+  case order(group: UInt32, ProgramOrder.Kind)
+  /// Later commands depend on one that has not completed.
+  case barrier
+  /// The next command may start only when nothing is pending.
+  case pendingReplies
+  /// The next command needs a script or function that other nodes are being asked for.
+  case lookup
+  /// CLIENT PAUSE or a write hold.
+  case admission(Admission)
+}
 
-extension Client {
-  /// Why parsing stands still.
-  enum Pause {
-    case none
-    /// Too much is owed to the client, or it takes replies too slowly.
-    case window
-    /// A command waits for the connection's others in this group.
-    case order(group: UInt32, ProgramOrder.Kind)
-    /// Later commands depend on one that is not answered yet.
-    case awaited
-    /// The command at hand may wait for ever, and nothing else may with it.
-    case replies
-    /// The command at hand needs what other nodes may know, and this one does not yet.
-    case news
-    /// CLIENT PAUSE holds the next command back.
-    case suspended
-  }
+/// A pending command after which its connection starts no other.
+enum Barrier {
+  /// A shard's reply goes to `onReply`, which completes the command. `onFailure` runs when any command of the
+  /// connection fails meanwhile.
+  case shard(sequence: UInt64, onReply: (RawSpan) -> Void, onFailure: () -> Void = {})
+  /// Work outside the shards, which ends with `ClientConnection.completeBarrier`.
+  case task(sequence: UInt64)
+  /// A blocking command such as BLPOP, which may never complete.
+  case blocked(sequence: UInt64, any BlockingHandler)
 
-  /// A command whose reply takes more than passing on what the shard says, and behind which nothing
-  /// is started.
-  enum Awaited {
-    /// WATCH: the shard answers versions, which go into the transaction with the keys.
-    case watch(sequence: UInt64, keys: [[UInt8]])
-    /// EXEC: commands of the server's are part of the transaction.
-    case transaction(sequence: UInt64, PendingTransaction)
-    /// A pop that waits for something to pop.
-    case pop(BlockedPop)
-    /// CYCLADES EXPORT: the shard is copied when its leader is known to lead.
-    case export(sequence: UInt64, group: UInt32)
-    /// Other reactors of the node, or the group of the cluster map, have to do their part.
-    case others(sequence: UInt64)
-
-    var sequence: UInt64 {
-      switch self {
-      case .watch(let sequence, _), .transaction(let sequence, _), .export(let sequence, _),
-        .others(let sequence):
-        sequence
-      case .pop(let pop): pop.sequence
-      }
+  var sequence: UInt64 {
+    switch self {
+    case .shard(let sequence, _, _), .task(let sequence), .blocked(let sequence, _): sequence
     }
   }
+}
+
+/// Runs the blocking command of a connection.
+protocol BlockingHandler: AnyObject {
+  /// Completes one attempt at the command.
+  func completeAttempt(of client: ClientConnection, _ outcome: Outcome, _ reply: RawSpan)
+
+  /// Makes the attempt in flight the last one; false if there is none.
+  func endAfterAttempt(of client: ClientConnection) -> Bool
 }

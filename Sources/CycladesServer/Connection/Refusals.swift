@@ -46,18 +46,18 @@ enum Refusals {
     reply.appendError("MOVED \(slot.rawValue) \(address.host):\(address.port)")
   }
 
-  static func listening(_ command: Command, _ reply: inout Reply) {
+  static func notWhileSubscribed(_ command: Command, _ reply: inout Reply) {
     reply.appendError(
       "ERR Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
         + "RESET are allowed in this context")
   }
 
-  static func stranger(_ reply: inout Reply) {
+  static func unauthenticated(_ reply: inout Reply) {
     reply.appendError("NOAUTH Authentication required.")
   }
 
-  static func short(of shortage: MemoryLimit.Shortage?, _ reply: inout Reply) {
-    if shortage == .disk {
+  static func outOf(_ resource: Admission.Resource?, _ reply: inout Reply) {
+    if resource == .disk {
       reply.appendError("OOM command not allowed: the disk of a node is almost full.")
     } else {
       reply.appendError("OOM command not allowed when used memory > 'maxmemory'.")

@@ -10,42 +10,42 @@ import CycladesTransport
 /// How large the replies under way are is not known before they come: each is expected to weigh what
 /// the average of recent ones did, and before there were any, 256 KiB. Without that, everybody who
 /// starts in the same turn would find the buffers empty.
-final class Crowd {
+final class ReplyBudget {
   /// What the heavier of recent replies weighed, in bytes: a guess for connections that have had none.
-  private(set) var usualReply = 0
+  private(set) var typicalReplyBytes = 0
 
   private let reactor: Reactor
   private var averageReply = 256 << 10
   /// Commands that groups have not answered yet, over all clients.
-  private var owed = 0
+  private var pendingCount = 0
   private var pool = (takenBytes: 0, limitBytes: Int.max)
 
   init(_ reactor: Reactor) { self.reactor = reactor }
 
   /// Looks at the buffers; once a turn.
-  func count() {
+  func sampleBuffers() {
     let statistics = reactor.pool.statistics
     pool = (statistics.takenBytes, statistics.budgetBytes / 4)
   }
 
   /// Notes commands that groups were asked to carry out.
-  func began(_ count: Int = 1) { owed += count }
+  func began(_ count: Int = 1) { pendingCount += count }
 
   /// Notes commands that were answered, or whose client is gone.
   func ended(_ count: Int = 1) {
-    owed -= count
-    precondition(owed >= 0, "a command ends once")
+    pendingCount -= count
+    precondition(pendingCount >= 0, "a command ends once")
   }
 
   /// Notes the size of a reply: growth counts at once, shrinkage slowly.
-  func answered(_ byteCount: Int) {
-    usualReply = max(byteCount, usualReply - usualReply / 1024)
+  func recordReply(_ byteCount: Int) {
+    typicalReplyBytes = max(byteCount, typicalReplyBytes - typicalReplyBytes / 1024)
     averageReply += (byteCount - averageReply) / 64
   }
 
   /// Whether nobody starts more who has not taken what was sent.
-  var isCrowded: Bool {
-    pool.takenBytes + owed * max(averageReply, 64) > pool.limitBytes
+  var isExhausted: Bool {
+    pool.takenBytes + pendingCount * max(averageReply, 64) > pool.limitBytes
   }
 
   /// Whether so much is left that one client may have more than its share, and others do not notice.
@@ -53,9 +53,9 @@ final class Crowd {
 
   /// Whether a client must wait until it has taken what it was sent. It looks again when it gets a reply
   /// that it is owed, and when its queue is empty: nobody looks after those who do not read.
-  func holds(back client: Client) -> Bool {
-    guard isCrowded else { return false }
-    guard reactor.queuedBytes(client.connection) > 0 else { return client.owed > 0 }
+  func holds(back client: ClientConnection) -> Bool {
+    guard isExhausted else { return false }
+    guard reactor.queuedBytes(client.connection) > 0 else { return client.pendingCount > 0 }
     reactor.reportWhenEmpty(client.connection)
     return true
   }

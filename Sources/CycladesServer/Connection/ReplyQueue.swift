@@ -8,40 +8,26 @@ import CycladesStore
 ///
 /// ```
 ///   head                      tail
-///    | waiting | ready | gathering | ready | message | waiting |
+///    | waiting | ready | gathering | ready | deferred | waiting |
 /// ```
 ///
 /// A reply for the head goes straight to `emit`, followed by every ready cell behind it; any other
 /// reply is parked in its cell. Most replies (`+OK`, counters, short values) fit inside the cell, so
 /// an out-of-order reply costs no allocation.
 struct ReplyQueue {
-  /// What a group still has to answer for one command.
-  struct Duty {
-    /// The group that was asked.
-    var group: UInt32
-    /// True when the command went through the log.
-    var isWrite: Bool
-    /// The code of the client's command.
-    var command: UInt16 = 0
-    /// The size of what was sent to the group, and of the zeros that it asks for.
-    var byteCount: Int
-    /// The turn in which the command came, in nanoseconds of the reactor's clock.
-    var startedAt: UInt64 = 0
-  }
-
   /// What becomes of a cell when a reply for it arrives.
   enum Expectation {
-    case one(Duty)
+    case one(PendingCommand)
     case parts(Gather)
     /// Already answered, or not a command of this queue.
     case nothing
   }
 
   private enum Cell {
-    case waiting(Duty)
+    case waiting(PendingCommand)
     case gathering(Gather)
-    /// A message of the client's, to be published when everything before it is answered.
-    case message
+    /// A command, such as PUBLISH, that runs once all earlier ones have completed.
+    case deferred
     case short(ShortReply)
     case long([UInt8])
   }
@@ -55,9 +41,9 @@ struct ReplyQueue {
   /// Commands that are under way, and are not to be answered.
   private var silent: Set<UInt64> = []
 
-  /// The cell whose turn it is, if it is a message's: that is to be published now, and the cell to be fulfilled.
-  var nextMessage: UInt64? {
-    guard head < tail, case .message = cells[index(of: head)] else { return nil }
+  /// The sequence of the head cell, if its deferred command can run now.
+  var nextDeferred: UInt64? {
+    guard head < tail, case .deferred = cells[index(of: head)] else { return nil }
     return head
   }
 
@@ -70,13 +56,13 @@ struct ReplyQueue {
   var isEmpty: Bool { head == tail }
 
   /// Takes the next cell for a command that one group answers.
-  mutating func expect(_ duty: Duty) -> UInt64 { expect(.waiting(duty)) }
+  mutating func expect(_ pending: PendingCommand) -> UInt64 { expect(.waiting(pending)) }
 
   /// Takes the next cell for a command that several groups answer in parts.
   mutating func expect(_ gather: Gather) -> UInt64 { expect(.gathering(gather)) }
 
-  /// Takes the next cell for a message that is to be published in its turn.
-  mutating func expectMessage() { _ = expect(.message) }
+  /// Takes the next cell for a deferred command.
+  mutating func expectDeferred() { _ = expect(.deferred) }
 
   private mutating func expect(_ cell: Cell) -> UInt64 {
     if isSilent { silent.insert(tail) }
@@ -84,28 +70,28 @@ struct ReplyQueue {
   }
 
   /// Has a command that nobody carries out just now wait for another group.
-  mutating func redirect(_ sequence: UInt64, _ duty: Duty) {
+  mutating func redirect(_ sequence: UInt64, _ pending: PendingCommand) {
     guard case .one = expectation(of: sequence) else {
       preconditionFailure("a command of one group is redirected")
     }
-    cells[index(of: sequence)] = .waiting(duty)
+    cells[index(of: sequence)] = .waiting(pending)
   }
 
   /// What the cell of `sequence` waits for.
   func expectation(of sequence: UInt64) -> Expectation {
     guard sequence >= head, sequence < tail else { return .nothing }
     switch cells[index(of: sequence)] {
-    case .waiting(let duty): return .one(duty)
+    case .waiting(let pending): return .one(pending)
     case .gathering(let gather): return .parts(gather)
-    case .message, .short, .long: return .nothing
+    case .deferred, .short, .long: return .nothing
     }
   }
 
   /// The code of the client's command for which the cell of `sequence` waits.
   func command(of sequence: UInt64) -> UInt16? {
     switch expectation(of: sequence) {
-    case .one(let duty): duty.command
-    case .parts(let gather): gather.parts.first?.duty.command
+    case .one(let pending): pending.command
+    case .parts(let gather): gather.parts.first?.pending.command
     case .nothing: nil
     }
   }
@@ -122,11 +108,11 @@ struct ReplyQueue {
   /// Hands over the reply of a command, and every later one that waited for it.
   ///
   /// - Complexity: O(replies emitted); a reply that must wait is copied once.
-  mutating func fulfil(_ sequence: UInt64, _ reply: RawSpan, emit: (RawSpan) -> Void) {
+  mutating func complete(_ sequence: UInt64, _ reply: RawSpan, emit: (RawSpan) -> Void) {
     precondition(sequence >= head && sequence < tail, "a reply belongs to an open cell")
     if !silent.isEmpty, silent.remove(sequence) != nil {
       let nothing: [UInt8] = []
-      return fulfil(sequence, nothing.rawSpan, emit: emit)
+      return complete(sequence, nothing.rawSpan, emit: emit)
     }
     guard sequence == head else {
       cells[index(of: sequence)] = park(reply)
@@ -140,7 +126,7 @@ struct ReplyQueue {
   private mutating func emitReady(_ emit: (RawSpan) -> Void) {
     while head < tail {
       switch cells[index(of: head)] {
-      case .waiting, .gathering, .message:
+      case .waiting, .gathering, .deferred:
         return
       case .short(let reply):
         parkedBytes -= reply.byteCount

@@ -9,7 +9,7 @@
 /// Large requests are bounded by their own size: however small their replies, what waits for the
 /// shards is memory too.
 ///
-/// Many slow clients together may still be too much: that is for `Crowd` to see.
+/// Many slow clients together may still be too much: that is for `ReplyBudget` to see.
 ///
 /// What was answered but not sent yet is the transport's to count: a connection above its send
 /// watermark starts nothing, and `drained` says when to look again. Who takes nothing while there is more to
@@ -28,7 +28,7 @@ struct ReplyWindow {
 
   /// What a connection owes and holds now.
   struct Load {
-    var owed: Int
+    var pendingCount: Int
     var parkedBytes: Int
     var queuedBytes: Int
   }
@@ -45,13 +45,13 @@ struct ReplyWindow {
   }
 
   /// Notes what was sent to a group.
-  mutating func began(_ duty: ReplyQueue.Duty) { requestBytes += duty.byteCount }
+  mutating func began(_ pending: PendingCommand) { requestBytes += pending.byteCount }
 
   /// Notes that a group answered.
-  mutating func ended(_ duty: ReplyQueue.Duty) { requestBytes -= duty.byteCount }
+  mutating func ended(_ pending: PendingCommand) { requestBytes -= pending.byteCount }
 
   /// Learns the size of a reply: growth counts at once, shrinkage by an eighth at a time.
-  mutating func answered(_ byteCount: Int) {
+  mutating func recordReply(_ byteCount: Int) {
     charge = max(byteCount, charge - charge / 8, 64)
     hasAnswered = true
   }
@@ -81,8 +81,8 @@ struct ReplyWindow {
     let charge = hasAnswered ? charge : max(charge, usual)
     // At the mark itself no `drained` would follow.
     if isFull(load.queuedBytes) { return false }
-    guard load.owed > 0 else { return true }
-    return load.owed < limits.countMax / share && requestBytes < limits.requestBytesMax / share
-      && load.owed * charge + load.parkedBytes < limits.bytesMax / share
+    guard load.pendingCount > 0 else { return true }
+    return load.pendingCount < limits.countMax / share && requestBytes < limits.requestBytesMax / share
+      && load.pendingCount * charge + load.parkedBytes < limits.bytesMax / share
   }
 }

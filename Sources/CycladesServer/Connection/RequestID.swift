@@ -6,7 +6,7 @@ import CycladesTransport
 /// It travels through the replication layer as a `RequestContext`: the connection in `a`, the sequence
 /// in the upper 48 bits of `b`, the part in the lower 16. A connection would need a century at a
 /// million commands a second to use its sequences up, and there are fewer shards than parts.
-struct Ticket {
+struct RequestID {
   var sequence: UInt64
   var part = 0
 

@@ -1,28 +1,29 @@
 import CycladesTransport
 
-/// Notices when a node has stood still: its process was stopped, its machine paused, or a turn took long.
+/// Detects that the event loop has stalled: the process was stopped, the machine paused, or an iteration took long.
 ///
-/// Then requests lie in the system's buffers, also those of clients that have given up since, and asked another
-/// node.
-struct Standstill {
-  /// Clients seldom give up sooner, in nanoseconds.
-  private static let least: UInt64 = 1_000_000_000
-  /// How long it may take to read all that came meanwhile.
-  private static let aftermath: UInt64 = 100_000_000
+/// After a stall the socket buffers hold requests of clients that have since given up and asked another node.
+struct StallDetector {
+  /// The shortest stall that counts, in nanoseconds; few clients time out sooner.
+  private static let threshold: UInt64 = 1_000_000_000
+  /// How long it may take to read everything that arrived during a stall.
+  private static let drainTime: UInt64 = 100_000_000
 
-  /// When the last turn began: there is one every few milliseconds.
-  private var turnAt: UInt64
-  private var heededUntil: UInt64 = 0
+  /// The start of the last iteration. There is one every few milliseconds, even when idle.
+  private var lastIteration: UInt64
+  private var staleUntil: UInt64 = 0
 
-  init(_ now: Instant) { turnAt = now.nanoseconds }
+  init(_ now: Instant) { lastIteration = now.nanoseconds }
 
-  /// Whether what is received in the turn of `now` may have been sent long ago.
-  func isFelt(at now: Instant) -> Bool {
-    now.nanoseconds < heededUntil || now.nanoseconds &- turnAt > Self.least
+  /// Whether the input of the iteration that began at `now` may have been sent long ago.
+  func isInputStale(at now: Instant) -> Bool {
+    now.nanoseconds < staleUntil || now.nanoseconds &- lastIteration > Self.threshold
   }
 
-  mutating func turnEnding(_ now: Instant) {
-    if now.nanoseconds &- turnAt > Self.least { heededUntil = now.nanoseconds &+ Self.aftermath }
-    turnAt = now.nanoseconds
+  mutating func iterationEnding(_ now: Instant) {
+    if now.nanoseconds &- lastIteration > Self.threshold {
+      staleUntil = now.nanoseconds &+ Self.drainTime
+    }
+    lastIteration = now.nanoseconds
   }
 }

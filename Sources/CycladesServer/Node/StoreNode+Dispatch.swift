@@ -2,72 +2,125 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What is refused, or held back, before it is started.
-extension Client {
-  /// Whether a command may be started; if not, the client was told, or is suspended. A script may become one
-  /// that may do less.
-  // Every command comes by here, where a call would cost more than the questions.
+/// The way of a parsed request: admission, then the transaction, the server, a feature or the router.
+extension StoreNode {
+  /// Starts a command. Returns false if it must wait, which leaves it unparsed.
+  // Every command passes here, where a call costs more than the checks.
   @inline(__always)
-  func admits(_ command: inout Command, _ arguments: borrowing Arguments) -> Bool {
-    guard command.accepts(argumentCount: arguments.count) else {
-      return rejectArity(of: command)
+  func dispatch(
+    _ requested: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
+    from client: ClientConnection
+  ) -> Bool {
+    var command = requested
+    guard admits(&command, arguments, from: client) else {
+      if !client.isHeldBack { statistics.times.value.began(requested.code) }
+      return !client.isHeldBack
     }
-    guard session.isTrusted || command.flags.contains(.noAuth) else {
-      return reject { Refusals.stranger(&$0) }
+    let submittedBefore = client.submittedCount
+    if client.database > 0 || command.crossesDatabases, command.hasKeys {
+      let isStarted = databases.withStoredKeys(command, arguments, of: client) {
+        start(command, $0, request, for: client)
+      }
+      guard isStarted else { return false }
+    } else {
+      guard start(command, arguments, request, for: client) else { return false }
     }
-    if session.user?.rights != nil {
-      guard mayRun(command, arguments) else { return false }
-      command = asPermitted(command)
+    if pubSub.isMonitored { pubSub.showToMonitors(command, arguments, of: client) }
+    // Other commands are counted, with their latency, when they complete.
+    if client.submittedCount == submittedBefore || client.isBlocked {
+      statistics.times.value.began(requested.code)
     }
-    if session.version == .v2, !listening.isEmpty, !node.commands.isForListeners(command) {
-      return reject { Refusals.listening(command, &$0) }
-    }
-    guard node.isRestricted else { return true }
-    if node.memory.isShort, command.flags.contains(.denyOOM) {
-      return rejectForRoom()
-    }
-    return !isHeldBack(command, arguments)
+    return true
   }
 
-  /// As in Redis, an EXEC that is refused ends its transaction.
-  private func rejectArity(of command: Command) -> Bool {
-    guard command.name == "exec" else { return reject { $0.appendWrongArity(command) } }
-    transaction = ClientTransaction()
-    return reject {
+  /// Whether a command may start; if not, it was rejected or is held back. An ACL may confine a script.
+  @inline(__always)
+  private func admits(
+    _ command: inout Command, _ arguments: borrowing Arguments, from client: ClientConnection
+  ) -> Bool {
+    guard command.accepts(argumentCount: arguments.count) else {
+      return rejectArity(of: command, from: client)
+    }
+    let flags = client.flags
+    guard flags.contains(.authenticated) || command.flags.contains(.noAuth) else {
+      return client.reject { Refusals.unauthenticated(&$0) }
+    }
+    if flags.contains(.restricted) {
+      guard let allowed = access.authorize(command, arguments, for: client) else { return false }
+      command = allowed
+    }
+    if flags.contains(.subscribed), client.session.version == .v2,
+      !commands.isAllowedWhileSubscribed(command)
+    {
+      return client.reject { Refusals.notWhileSubscribed(command, &$0) }
+    }
+    return !admission.isRestricted || admitsWhileRestricted(command, arguments, from: client)
+  }
+
+  private func admitsWhileRestricted(
+    _ command: Command, _ arguments: borrowing Arguments, from client: ClientConnection
+  ) -> Bool {
+    if admission.exhausted != nil, command.flags.contains(.denyOOM) {
+      return admission.rejectForSpace(client)
+    }
+    guard let scope = admission.heldBack else { return true }
+    if scope == .writes {
+      let mayWrite =
+        command.name == "exec"
+        ? transactions.mayWrite(client) : scripts.mayWrite(command, arguments)
+      if !mayWrite { return true }
+    }
+    client.pauseReading(.admission(admission))
+    return false
+  }
+
+  /// As in Redis, a malformed EXEC discards its transaction.
+  private func rejectArity(of command: Command, from client: ClientConnection) -> Bool {
+    guard command.name == "exec" else { return client.reject { $0.appendWrongArity(command) } }
+    transactions.discard(for: client)
+    return client.reject {
       $0.appendError(
         "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
     }
   }
 
-  /// What each client may have this reactor keep for it, however much others do.
-  private static let keptBytesLeast = 16 << 10
+  /// Starts a command whose keys have their stored names.
+  private func start(
+    _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
+    for client: ClientConnection
+  ) -> Bool {
+    let isStarted =
+      if client.flags.contains(.multi), !commands.isImmediate(command) {
+        transactions.queue(command, arguments, request, for: client)
+      } else if command.scope == .server {
+        commands.start(command, arguments, request, for: client)
+      } else if command.flags.isDisjoint(with: [.blocking, .script]) {
+        router.route(command, arguments, for: client)
+      } else if !command.isBlocking {
+        scripts.evaluate(command, arguments, for: client)
+      } else if command.mayWait(arguments) {
+        blocking.start(command, arguments, for: client)
+      } else {
+        router.route(command, arguments, for: client)
+      }
+    if isStarted, client.flags.contains(.tracking) { track(command, arguments, of: client) }
+    return isStarted
+  }
 
-  /// Whether the client may have something more kept for it, besides `byteCount` bytes; if not, it was told.
-  ///
-  /// Each has a bound of its own, but thousands of them would take all memory.
-  func mayKeep(_ more: Int, besides byteCount: Int) -> Bool {
-    if byteCount + more <= Self.keptBytesLeast { return true }
-    if node.keptBytes + more <= node.keptBytesMax { return true }
-    node.statistics.refusals += 1
-    return reject {
-      $0.appendError("OOM clients have queued, or listen to, as much as this node has memory for")
+  private func track(_ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection)
+  {
+    tracking.forEachCachedKey(command, arguments, of: client) { key in
+      if client.flags.contains(.multi) {
+        transactions.trackAtExec(key, for: client)
+      } else {
+        tracking.track(key, for: client)
+      }
     }
   }
 
-  /// Refuses the command at hand, as this node or another has no room for what it may need; returns false.
-  @discardableResult
-  func rejectForRoom() -> Bool {
-    node.statistics.refusals += 1
-    return reject { Refusals.short(of: node.memory.shortage, &$0) }
-  }
+  /// A command was refused between MULTI and EXEC.
+  func abortTransaction(of client: ClientConnection) { transactions.abort(for: client) }
 
-  /// Answers the command at hand with the reason why it is not started, which dooms a transaction; returns
-  /// false, for who asks whether it may be.
-  @discardableResult
-  func reject(_ write: (inout Reply) -> Void) -> Bool {
-    transaction.doom()
-    if let lastCommand { node.times.value.rejected(lastCommand.code) }
-    answer(write)
-    return false
-  }
+  /// A client was disconnected because it spoke HTTP.
+  func refusedHTTP(from address: String) { listeners.refusedHTTP(from: address) }
 }

@@ -3,471 +3,319 @@ import CycladesReplication
 import CycladesRing
 import CycladesStore
 import CycladesTransport
-import Glibc
 import Logging
 
-/// Everything of one server that lives on one reactor's thread: shards' replicas, both client listeners
-/// and clients.
+/// The part of a server that lives on one reactor. It wires the layers together and passes events between them.
+///
+/// A request comes in through `dispatch`, and its reply comes back through `complete`. Everything else that
+/// happens to the node goes to each ``Feature``.
 final class StoreNode {
-  let configuration: StoreServerConfiguration
-  let reactor: Reactor
-  /// Which nodes held which shard in the beginning.
-  let shards: ShardMap
-  /// Which shard has which slots.
-  var table: SlotTable {
-    didSet { if areEventsNoted, table != oldValue { tellTrackers(of: nil) } }
-  }
-  let host: any ShardHost
-  /// The host, where the node has other reactors beside this one.
+  let cluster: ClusterView
+  let statistics: Statistics
+  let listeners: ClientListeners
+  let clients: Clients
+  let admission: Admission
+  let router: Router
+  let databases: Databases
+  let commands: CommandRunner
+  /// The host, if the node has more than one reactor.
   let siblings: SharedHost?
-  let directory: NodeDirectory
-  /// `nil` where a test put another host in place.
-  let rebalancer: Rebalancer?
-  private(set) var splitter: ShardSplitter?
-  private var upgrader: VersionUpgrader?
-  let commands = ServerCommands()
-  let parser: RequestParser
-  /// For clients that have not said the password.
-  let strangersParser = RequestParser(limits: .strangers)
-  let users: Users
-  /// For requests that were queued by MULTI, which are parsed again while others are being handled.
-  let queuedParser: RequestParser
-  /// For requests that are given the names of keys of a database other than 0.
-  let namingParser: RequestParser
-  let windowLimits: ReplyWindow.Limits
 
-  private(set) var clients: ClientTable
-  /// Copies of this reactor's shards that connections are reading, also those of other reactors.
-  var exports: [ConnectionID: Export] = [:]
-  /// What the other reactors did of the command at hand.
-  var otherParts: [NodePart] = []
-  var subscriptions = Subscriptions()
-  /// Who listens through other nodes.
-  var audience: Audience
-  var eventWish: EventWish {
-    didSet { if eventWish.kinds != oldValue.kinds { eventsSeenAt = nil } }
-  }
-  let eventSignal = KeyEvents.Signal()
-  var eventsSeenAt: Instant?
-  /// Whether copies of shards note what happens to keys.
-  var areEventsNoted = false
-  var tracking = TrackingState()
-  var blocked = BlockedPops()
-  var returned = ReturnedCommands()
-  var scripts = ScriptCache()
-  var scriptSearches = ScriptSearches()
-  var ownRequests = OwnRequests()
-  /// When this reactor's shards were told last what they may come to.
-  var boundedAt = Instant(nanoseconds: 0)
-  /// Shards that are making room just now.
-  var evicting: Set<UInt32> = []
-  private let guardedMemory: Guarded<MemoryLimit>
-  var memory: MemoryLimit {
-    _read { yield guardedMemory.value }
-    _modify {
-      defer { isRestricted = guardedMemory.value.isShort || suspended != nil }
-      yield &guardedMemory.value
-    }
-  }
-  /// What CLIENT PAUSE holds back, while it does.
-  var suspension: Suspension? { didSet { isRestricted = memory.isShort || suspended != nil } }
-  /// By the ids of the clients for which writes are held back: when that ends.
-  var holds: [UInt64: Timer] = [:] { didSet { isRestricted = memory.isShort || suspended != nil } }
-  /// Whether some commands are refused for want of memory, or held back: one look for each command.
-  private(set) var isRestricted = false
-  /// The clients served at once.
-  var maximumClients: Int
-  /// Clients that were told that there are too many, and are not gone yet.
-  private var refused: Set<ConnectionID> = []
-  /// What clients have queued and listen to, in bytes; and what it may be, a quarter of what buffers may take.
-  var keptBytes = 0
-  let keptBytesMax: Int
-  let crowd: Crowd
-  private(set) var standstill: Standstill
-  var statistics = ServerStatistics()
-  lazy var commandRate = GrowthRate(at: startedAt)
-  let times = Guarded(CommandTimes())
-  /// Of this reactor's shards.
-  let slowLog: SlowLog
-  private(set) var handovers = Handovers()
-  var tenures = Tenures()
-  var inquiries = Inquiries()
+  let access: AccessControl
+  let memory: MemoryManager
+  let pubSub: PubSub
+  let keyspaceEvents: KeyspaceEvents
+  let tracking: Tracking
+  let scripts: Scripts
+  let transactions: Transactions
+  let blocking: Blocking
+  let exports: ShardExports
 
-  /// Where replies are put together before they are sent, one at a time.
-  private var scratch = Reply()
-  let logger: Logger
-  private let startedAt: Instant
-  /// Which of the node's reactors this is.
-  let share: HostShare
-  private var listeners: [Listener] = []
-  private let endpoints = [ClientListener(.cluster), ClientListener(.plain)]
-  private let outcomes = OutcomeReceiver()
-  /// What scripts of the shards that this reactor leads have published.
-  let outbox = Outbox()
-  private var whenDrained: (() -> Void)?
-  /// The time for that is over.
-  private var isDrainOver = false
-  private var hasDrained = false
-  private var warnedOfBrowserAt: Instant?
-  /// Why the node stopped by itself, if it did.
+  private let features: [any Feature]
+  private let noticeReceivers: [NoticeKind: any Feature]
+  private let splitter: ShardSplitter?
+  private let upgrader: VersionUpgrader?
+  private let hostDelegate = HostDelegate()
+  private var shutdown: Drain?
+  /// The error that stopped the node, if any.
   private(set) var failure: ReplicationError?
 
-  /// Opens the replicas, which takes long where there is much to read; nobody listens before `start`.
+  /// A graceful shutdown in progress.
+  private struct Drain {
+    let done: () -> Void
+    var hasTimedOut = false
+    var isFinishing = false
+  }
+
+  /// Opens the replicas, which takes as long as their logs take to replay. No port is bound before `start`.
   ///
   /// - Parameters:
   ///   - share: which of the node's reactors this is.
-  ///   - makeHost: makes the replication layer, given whom its shards tell of slow commands.
+  ///   - makeHost: makes the replication layer, given the founding placement and the shards' slow log.
   init(
     _ configuration: StoreServerConfiguration, reactor: Reactor, logger: Logger,
-    share: HostShare = HostShare(),
-    makeHost: (ShardMap, SlowLog) throws -> any ShardHost
+    share: HostShare = HostShare(), makeHost: (ShardMap, SlowLog) throws -> any ShardHost
   ) throws {
-    self.configuration = configuration
-    self.share = share
-    self.reactor = reactor
-    self.logger = logger
-    startedAt = reactor.now
-    crowd = Crowd(reactor)
-    standstill = Standstill(reactor.now)
-    keptBytesMax = reactor.pool.statistics.budgetBytes / 4
-    slowLog = SlowLog(first: share.index, step: share.count)
-    audience = Audience(configuration.node, reactor: share.index, now: reactor.now)
-    eventWish = EventWish(KeyEvents.Kinds(configuration.keyspaceEvents) ?? [])
-    guardedMemory = Guarded(
-      MemoryLimit(
-        configuration.maximumMemoryBytes, policy: configuration.memoryPolicy,
-        ceiling: configuration.memoryCeiling))
-    let clientsMax = configuration.clientsMost
-    maximumClients = min(configuration.maximumClients, clientsMax)
-    clients = ClientTable(share)
-    shards = try configuration.makeShardMap()
-    table = SlotTable(foundingCount: configuration.shards)
-    users = try Users(configuration)
-    var limits = RequestLimits()
-    limits.bulkBytesMax = UInt32(configuration.maximumValueBytes)
-    parser = RequestParser(limits: limits)
-    queuedParser = RequestParser(limits: limits)
-    namingParser = RequestParser(limits: limits)
-    windowLimits = ReplyWindow.Limits(queuedMax: configuration.reactor.sendHighWatermark)
+    statistics = Statistics(share, now: reactor.now)
+    let foundingPlan = try configuration.makeShardMap()
+    let users = try Users(configuration)
+    let host = try makeHost(foundingPlan, statistics.slowLog)
+    let siblings = host as? SharedHost
+    self.siblings = siblings
 
-    host = try makeHost(shards, slowLog)
-    siblings = host as? SharedHost
-    directory = NodeDirectory(own: configuration.node, host)
-    rebalancer = (host as? any RebalancerHost).map {
-      Rebalancer(
-        configuration, $0, reactor: reactor, reactorIndex: share.index, logger: logger)
+    cluster = ClusterView(
+      configuration, host: host, foundingPlan: foundingPlan, share: share, reactor: reactor,
+      logger: logger)
+    listeners = ClientListeners(cluster, statistics: statistics)
+    clients = Clients(cluster, statistics: statistics)
+    admission = Admission(clients)
+    router = Router(clients, admission: admission)
+    databases = Databases(configuration)
+    commands = CommandRunner(cluster, siblings: siblings)
+    splitter = cluster.rebalancer == nil ? nil : ShardSplitter(cluster)
+    upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
+      VersionUpgrader(cluster, host: $0, gate: admission)
     }
-    splitter = rebalancer == nil ? nil : ShardSplitter(self, logger: logger)
-    upgrader = replicaHost.map { VersionUpgrader(self, host: $0) }
-    if share.index == 0, clientsMax < configuration.maximumClients {
-      logger.notice(
-        "fewer clients are served at once than configured: the process may not open more files",
-        metadata: ["clients": "\(clientsMax)", "configured": "\(configuration.maximumClients)"])
+
+    access = AccessControl(users, clients: clients)
+    memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
+    pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
+    keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
+    tracking = Tracking(clients, events: keyspaceEvents, siblings: Siblings(siblings) { $0.tracking })
+    let directory = ScriptDirectory(cluster, siblings: Siblings(siblings) { $0.scripts.directory })
+    scripts = Scripts(cluster, directory: directory, router: router, access: access)
+    transactions = Transactions(
+      clients, admission: admission, router: router, scripts: scripts, tracking: tracking,
+      runner: commands)
+    blocking = Blocking(clients, router: router, siblings: Siblings(siblings) { $0.blocking })
+    exports = ShardExports(
+      clients, admission: admission, router: router, siblings: Siblings(siblings) { $0.exports })
+
+    // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
+    features = [
+      cluster, clients, access, CertificateWatcher(cluster), memory, keyspaceEvents, pubSub,
+      tracking, directory, transactions, router, blocking, exports,
+    ]
+    noticeReceivers = Dictionary(
+      uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) } })
+
+    cluster.onSlotsChanged = { [features] splits in
+      for feature in features { feature.slotsChanged(splits) }
     }
-    for endpoint in endpoints { endpoint.node = self }
-    outcomes.node = self
-    host.delegate = outcomes
+    blocking.onRestored = { [self] in finishDrainIfPossible() }
+    hostDelegate.node = self
+    host.delegate = hostDelegate
   }
 
-  /// Lets go of what refers back to the node; nothing is served afterwards.
+  /// Breaks the reference cycles through the node, which serves nothing afterwards.
   func release() {
-    for endpoint in endpoints { endpoint.node = nil }
-    outcomes.node = nil
+    listeners.release()
+    hostDelegate.node = nil
     siblings?.release()
     upgrader?.stop()
-    // Connections that end in an orderly way have taken their clients along already.
-    clients = ClientTable(HostShare())
-    subscriptions = Subscriptions()
-    tracking = TrackingState()
-    blocked = BlockedPops()
-    ownRequests = OwnRequests()
-    exports = [:]
+    for feature in features { feature.release() }
   }
 
-  var id: NodeID { configuration.node }
+  /// The host of this reactor's replicas; `nil` when a test supplies another.
+  var replicaHost: ReplicaHost? { siblings?.host ?? cluster.host as? ReplicaHost }
 
-  /// The host of this reactor's replicas; `nil` where a test put another in place.
-  var replicaHost: ReplicaHost? { siblings?.host ?? host as? ReplicaHost }
+  /// The addresses of the client ports, after `start`.
+  var addresses: StoreServerAddresses { listeners.addresses }
 
-  /// This reactor's copies of the shards it holds.
-  var copies: some Sequence<StoreShard> {
-    (0..<UInt32(configuration.shardGroups)).lazy.compactMap { [host] in host.shard($0) }
-  }
-
-  /// Clients beyond the limit that may be told so at a time: until they have left, they take the places of nodes.
-  private static let refusedMax = 50
-
-  /// The nodes on which every acknowledged write is durable, at least.
-  var quorum: Int { configuration.replicas / 2 + 1 }
-
-  var uptimeSeconds: Int { startedAt.seconds(until: reactor.now) }
-
-  /// Where the listeners are bound, once the node has started.
-  var addresses: StoreServerAddresses {
-    StoreServerAddresses(cluster: listeners[0].address, plain: listeners[1].address)
-  }
-
-  private func listen(at addresses: StoreServerAddresses) throws {
-    for (endpoint, address) in zip(endpoints, [addresses.cluster, addresses.plain]) {
-      listeners.append(
-        try reactor.listen(
-          on: address, sharing: share.sharing, tls: configuration.tls, endpoint: endpoint))
-    }
-    directory.announce(
-      configuration.announcement(
-        clusterPort: listeners[0].address.port, plainPort: listeners[1].address.port))
-  }
-
-  /// Begins to listen, and to serve.
+  /// Binds the client ports and begins to serve.
   ///
-  /// - Parameter addresses: those of the node's first reactor, for the others.
+  /// - Parameter addresses: for all reactors but the first, the addresses that the first has bound.
   func start(at addresses: StoreServerAddresses? = nil) throws {
+    let configuration = cluster.configuration
     let configured = StoreServerAddresses(
       cluster: configuration.clusterListen, plain: configuration.plainListen)
-    try listen(at: addresses ?? configured)
-    // Before the host's: what is submitted when a pop is tried again then leaves in the same turn.
-    reactor.addTurnObserver(outcomes)
-    try host.start()
-    rebalancer?.start()
+    try listeners.listen(at: addresses ?? configured, for: self)
+    // Before the host's observer, so that what features submit at the end of an iteration leaves in the same one.
+    cluster.reactor.addTurnObserver(hostDelegate)
+    try cluster.host.start()
+    cluster.rebalancer?.start()
     splitter?.start()
     upgrader?.start()
-    if configuration.usersFile != nil { watchUsers() }
-    if share.index > 0 { return }
-    if configuration.tls != nil || configuration.reactor.frameTLS != nil { watchCertificates() }
-    logger.info(
+    for feature in features { feature.start() }
+    guard cluster.share.index == 0 else { return }
+    cluster.logger.info(
       "serving",
       metadata: [
-        "node": "\(id.rawValue)", "cluster.address": "\(self.addresses.cluster)",
-        "plain.address": "\(self.addresses.plain)", "shards": "\(table.shards.count)",
+        "node": "\(cluster.id.rawValue)", "cluster.address": "\(self.addresses.cluster)",
+        "plain.address": "\(self.addresses.plain)", "shards": "\(cluster.table.shards.count)",
       ])
   }
 
-  // MARK: - Clients
+  // MARK: - Connections
 
-  /// How long a client may take to log in: one that does not would keep the place of another.
-  private static let strangerPatience = Duration.seconds(30)
-
-  /// The clients of this node, on all of its reactors.
-  private var clientCount: Int { siblings?.clientCount ?? clients.count }
-
-  func opened(_ connection: ConnectionID, _ port: Client.Port) {
-    guard clientCount < maximumClients, whenDrained == nil else {
-      statistics.rejectedConnections += 1
-      guard refused.count < Self.refusedMax / configuration.reactors else {
-        return reactor.close(connection, flush: false)
-      }
-      refused.insert(connection)
-      let refusal = compose { $0.appendError("ERR max number of clients reached") }
-      reactor.send(connection, copying: refusal.rawSpan)
-      reactor.close(connection, flush: true)
+  func opened(_ connection: ConnectionID, _ port: ClientPort) {
+    guard listeners.accepts(connection, clientCount: siblings?.clientCount ?? clients.count) else {
       return
     }
-    statistics.connections += 1
-    let address = reactor.peerAddress(connection)?.description ?? "?"
-    let client = Client(
-      id: clients.nextID(), connection: connection, port: port, address: address, node: self)
-    clients.insert(client)
+    let client = clients.open(connection, port: port, node: self)
     siblings?.noteClients(clients.count)
-    if client.session.isTrusted { return }
-    _ = reactor.schedule(after: Self.strangerPatience) { [weak self, weak client] in
-      guard let self, let client, clients[connection] === client, !client.session.isTrusted else {
-        return
-      }
-      reactor.close(connection, flush: true)
-    }
+    for feature in features { feature.connectionOpened(client) }
+  }
+
+  /// RESET
+  func reset(_ client: ClientConnection) {
+    for feature in features { feature.connectionReset(client) }
+    client.session = ClientSession()
+    client.replies.isSilent = false
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard let client = clients.remove(connection) else {
-      refused.remove(connection)
-      return
+      return listeners.refusedConnectionClosed(connection)
     }
     siblings?.noteClients(clients.count)
-    client.stopListening()
-    client.transaction = ClientTransaction()
-    client.stopTracking()
-    client.stopWaiting()
-    client.stopOwing()
-    client.endExport()
-    logger.trace(
-      "client gone",
-      metadata: ["client.address": "\(client.address)", "reason": "\(reason)"])
+    for feature in features { feature.connectionClosed(client) }
+    client.closed()
+    cluster.logger.trace(
+      "client gone", metadata: ["client.address": "\(client.address)", "reason": "\(reason)"])
     finishDrainIfPossible()
   }
 
-  func warnOfDisk() {
-    logger.warning(
-      """
-      the disk is almost full: all nodes refuse commands that may need more room, for some seconds at least. Make \
-      room, or stop this node: the others can go on without it when they are most of the nodes
-      """,
-      metadata: ["folder": "\(configuration.directory)"])
+  // MARK: - Events of the host
+
+  /// Completes one command. The host may be in the middle of applying entries, so no shard may be inspected.
+  fileprivate func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
+    if router.returned.intercepts(context, reply) { return }
+    if context.isInternal {
+      cluster.complete(context, outcome, reply)
+    } else if let client = clients[ConnectionID(rawValue: context.a)] {
+      client.complete(RequestID(context), outcome, reply)
+      client.resumeOrClose()
+    } else {
+      blocking.completeOrphan(context, outcome, reply)
+    }
+    shardsMayHaveChanged()
   }
 
-  /// Notes that somebody spoke HTTP, and warns of it once a minute.
-  func refusedBrowser(at address: String) {
-    statistics.protocolErrors += 1
-    if let last = warnedOfBrowserAt, reactor.now - last < .seconds(60) { return }
-    warnedOfBrowserAt = reactor.now
-    logger.warning(
-      "closed a connection that speaks HTTP: a web page may try to run commands here",
-      metadata: ["client.address": "\(address)"])
+  /// Completes a batch of commands, and resumes each connection once for its run of consecutive ones.
+  fileprivate func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
+    var next = 0
+    var client: ClientConnection?
+    _ = SizedItems.forEach(replies) { reply in
+      let context = contexts[next]
+      next += 1
+      if router.returned.intercepts(context, reply) { return }
+      if context.isInternal { return complete(context, .done, reply) }
+      let connection = ConnectionID(rawValue: context.a)
+      if client?.connection != connection {
+        client?.resumeOrClose()
+        client = clients[connection]
+      }
+      if let client {
+        client.complete(RequestID(context), .done, reply)
+      } else {
+        blocking.completeOrphan(context, .done, reply)
+      }
+    }
+    client?.resumeOrClose()
+    shardsMayHaveChanged()
   }
 
-  /// Puts a reply together; its bytes are valid until the next one, and copied when kept longer.
-  func compose(_ write: (inout Reply) -> Void) -> [UInt8] {
-    // Taken out meanwhile: a command may answer other clients while its own reply is put together.
-    var reply = Reply()
-    swap(&reply, &scratch)
-    reply.removeAll()
-    write(&reply)
-    defer { swap(&reply, &scratch) }
-    return reply.bytes
+  /// Commands have completed, and may have written keys that blocked clients wait for.
+  func shardsMayHaveChanged() { blocking.scheduleWakeUp() }
+
+  fileprivate func iterationEnding() {
+    for feature in features { feature.iterationEnding() }
   }
 
-  // MARK: - Drain
+  fileprivate func receive(_ notice: RawSpan, from peer: NodeID) {
+    guard let kind = NoticeKind(of: notice) else { return }
+    noticeReceivers[kind]?.receive(notice, from: peer)
+  }
 
-  /// Accepts no more clients, answers what is owed, closes every connection, hands over the shards that
-  /// this node leads, then calls `done`.
+  fileprivate func leadershipChanged(_ group: UInt32) {
+    for feature in features { feature.leadershipChanged(group) }
+    let leader = cluster.host.leader(of: group)?.rawValue ?? 0
+    cluster.logger.debug("leader changed", metadata: ["shard.id": "\(group)", "leader": "\(leader)"])
+  }
+
+  func failed(_ error: ReplicationError) {
+    failure = error
+    cluster.reactor.stop()
+  }
+
+  // MARK: - Shutdown
+
+  /// Shuts down gracefully: accepts no more clients, completes the pending commands, closes every connection,
+  /// transfers the leadership of its shards, and calls `done`.
   ///
-  /// What is not answered within the configured time is given up: those clients see the connection
-  /// close, and must take the outcome for unknown.
+  /// Clients whose commands are still pending after `drainTimeout` are disconnected; their outcome is unknown.
   func drain(_ done: @escaping () -> Void) {
-    guard whenDrained == nil else { return }
-    whenDrained = done
-    for listener in listeners { listener.close() }
+    guard shutdown == nil else { return }
+    shutdown = Drain(done: done)
+    listeners.close()
     for client in clients.byAge { client.end() }
-    _ = reactor.schedule(after: configuration.drainTimeout) { [self] in
-      isDrainOver = true
-      for client in clients.byAge { reactor.close(client.connection, flush: false) }
+    cluster.reactor.schedule(after: cluster.configuration.drainTimeout) { [self] in
+      shutdown?.hasTimedOut = true
+      for client in clients.byAge { cluster.reactor.close(client.connection, flush: false) }
       finishDrainIfPossible()
     }
     finishDrainIfPossible()
   }
 
-  func finishDrainIfPossible() {
-    guard let done = whenDrained, !hasDrained, clients.count == 0,
-      isDrainOver || !blocked.owesElements
+  private func finishDrainIfPossible() {
+    guard let state = shutdown, !state.isFinishing, clients.count == 0,
+      state.hasTimedOut || !blocking.hasElementsToRestore
     else { return }
-    hasDrained = true
+    shutdown?.isFinishing = true
     let end = { [self] in
-      rebalancer?.stop()
-      splitter?.stop()
-      host.stop()
+      stopBackgroundWork()
+      cluster.host.stop()
       release()
-      done()
+      state.done()
     }
-    host.handOver { [self] in
+    cluster.host.handOver { [self] in
       if let siblings { siblings.drained(end) } else { end() }
     }
   }
+
+  /// Stops moving and splitting shards.
+  func stopBackgroundWork() {
+    cluster.rebalancer?.stop()
+    splitter?.stop()
+  }
 }
 
-/// Stands between the host, which holds its delegate, and the node, which holds the host.
-private final class OutcomeReceiver: BatchDelegate, TurnObserver {
+// The layers below the features take the same hooks.
+
+extension Clients: Feature {}
+extension Router: Feature {}
+
+extension ClusterView: Feature {
+  var noticeKinds: [NoticeKind] { [.split, .shardLoad] }
+
+  func receive(_ notice: RawSpan, from peer: NodeID) {
+    if NoticeKind(of: notice) == .split { return receive(splitNotice: notice) }
+    rebalancer?.shardLoad?.receive(notice, from: peer, now: reactor.now)
+  }
+}
+
+/// The host retains its delegate and the node retains the host; `release` breaks that cycle here.
+private final class HostDelegate: BatchDelegate, TurnObserver {
   var node: StoreNode?
 
   func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    node?.completed(context, outcome, reply)
+    node?.complete(context, outcome, reply)
   }
 
   func completed(_ contexts: [RequestContext], _ replies: RawSpan) {
-    node?.completed(contexts, replies)
+    node?.complete(contexts, replies)
   }
 
   func settled(_ context: RequestContext, _ reply: RawSpan) {
-    node?.putBack(context, .done, reply)
+    node?.blocking.completeOrphan(context, .done, reply)
   }
 
-  func turnEnding() {
-    node?.noteTurn()
-    node?.crowd.count()
-    node?.measureMemory()
-    node?.tellEvents()
-    node?.tellPublished()
-    node?.repeatAudience()
-    node?.retryPops()
-  }
+  func turnEnding() { node?.iterationEnding() }
 
-  func noticed(_ notice: RawSpan, from peer: NodeID) {
-    guard let node, !node.memory.heard(notice, from: peer, now: node.reactor.now),
-      node.rebalancer?.demand?.heard(notice, from: peer, now: node.reactor.now) != true,
-      !node.eventWish.heard(notice), !node.heardOfSplit(notice),
-      !node.heardOfAudience(notice, from: peer), !node.heardOfScripts(notice, from: peer)
-    else { return }
-    node.noticed(notice)
-  }
+  func noticed(_ notice: RawSpan, from peer: NodeID) { node?.receive(notice, from: peer) }
 
   func failed(_ error: ReplicationError) { node?.failed(error) }
 
   func leadershipChanged(_ group: UInt32) { node?.leadershipChanged(group) }
-}
-
-extension StoreNode {
-  /// The host may be in the middle of a shard's changes: no shard is looked at before the turn ends.
-  func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    if takeBack(context, reply) { return }
-    if context.a == 0 {
-      // Of the node itself; where nobody waits for the answer, `b` is 0, too.
-      if let receiver = ownRequests.receiver(of: context) {
-        receiver(outcome, [UInt8](copying: reply))
-      } else if context.b != 0 {
-        splitter?.completed(context.b, outcome, reply)
-      }
-    } else if let client = clients[ConnectionID(rawValue: context.a)] {
-      client.completed(Ticket(context), outcome, reply)
-    } else {
-      // A client that left meanwhile has no use for its replies; what it popped goes back.
-      putBack(context, outcome, reply)
-    }
-    retryPopsSoon()
-  }
-
-  /// Takes in the replies to a whole request, in which commands of one connection follow each other.
-  func completed(_ contexts: [RequestContext], _ replies: RawSpan) {
-    var next = 0
-    var client: Client?
-    _ = SizedItems.forEach(replies) { reply in
-      let context = contexts[next]
-      next += 1
-      if takeBack(context, reply) { return }
-      if context.a == 0 { return completed(context, .done, reply) }
-      let connection = ConnectionID(rawValue: context.a)
-      if client?.connection != connection {
-        client?.settle()
-        client = clients[connection]
-      }
-      if let client {
-        client.take(Ticket(context), .done, reply)
-      } else {
-        putBack(context, .done, reply)
-      }
-    }
-    client?.settle()
-    retryPopsSoon()
-  }
-
-  fileprivate func noteTurn() { standstill.turnEnding(reactor.now) }
-
-  func failed(_ error: ReplicationError) {
-    failure = error
-    reactor.stop()
-  }
-
-  func leadershipChanged(_ group: UInt32) {
-    let leader = host.leader(of: group)
-    handovers.changed(group, hasLeader: leader != nil, reactor.now)
-    tenures.changed(group, leads: leader == id, reactor.now)
-    host.shard(group)?.outbox = leader == id ? outbox : nil
-    logger.debug(
-      "leader changed",
-      metadata: [
-        "shard.id": "\(group)", "leader": "\(leader?.rawValue ?? 0)",
-      ])
-  }
-}
-
-extension Instant {
-  /// Whole seconds from here to a later instant.
-  func seconds(until later: Instant) -> Int { Int((later - self).components.seconds) }
 }

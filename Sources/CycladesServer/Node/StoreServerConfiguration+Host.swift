@@ -6,9 +6,6 @@ import CycladesTransport
 import Logging
 
 extension StoreServerConfiguration {
-  /// The first replicas of each shard: three, or as many as there were nodes.
-  var replicas: Int { min(ClusterMap.replicas, founders.count) }
-
   /// Where clients are told to go for this node: unless configured, to the host that its peers use.
   ///
   /// - Parameters: the ports that it listens at.
@@ -17,31 +14,6 @@ extension StoreServerConfiguration {
       host: announcedHost ?? peers[node]?.host ?? plainListen.host,
       clusterPort: announcedPort ?? clusterPort, plainPort: announcedPlainPort ?? plainPort)
   }
-
-  /// Files that are not for clients: of the log, of snapshots, connections to other nodes.
-  ///
-  /// Some for each reactor; and as many as a log has segments that is twice as long as all that fits into memory, for
-  /// it may grow so long, or a quarter of all files where that is less.
-  private var filesKept: Int {
-    let segments = 2 * (memoryBytes() ?? 0) / hostLimits.segmentBytes
-    return max(200 * reactors, min(100 * reactors + segments, openFileLimit() / 4))
-  }
-
-  /// How many clients the system lets the node have.
-  var clientsMost: Int { max(openFileLimit() - filesKept, 1) }
-
-  /// The reactor's limits, with room for a few of the largest values under way at a time, and files left for the
-  /// log however many connect.
-  var reactorForValues: ReactorConfiguration {
-    var reactor = reactor
-    reactor.poolBudgetBytes = max(reactor.poolBudgetBytes, 8 * maximumValueBytes)
-    let connectionsMax = max(openFileLimit() - filesKept / 2, 1) / reactors
-    reactor.connectionsMax = min(reactor.connectionsMax, max(connectionsMax, 1))
-    return reactor
-  }
-
-  /// The number of groups that are shards, spare ones included; the one behind them has the map.
-  package var shardGroups: Int { shards + (spareShards ?? (shards == 1 ? 7 : 0)) }
 
   /// Which nodes hold which shard in a new cluster: a function of the founders' numbers and the shard
   /// count alone, so that every node arrives at the same, which is the first plan of the cluster map.
@@ -95,7 +67,7 @@ extension StoreServerConfiguration {
     host.limits.expectedCommandBytesMax = maximumValueBytes + (1 << 20)
     host.limits.requestBytesPendingMax = max(
       host.limits.requestBytesPendingMax, 2 * host.limits.commandBytesMax)
-    host.limits.patienceNanoseconds = UInt64(max(patience / .nanoseconds(1), 0))
+    host.limits.patienceNanoseconds = UInt64(max(timeout / .nanoseconds(1), 0))
     return host
   }
 
@@ -120,13 +92,4 @@ extension StoreServerConfiguration {
       return machine
     }
   }
-}
-
-extension NodeID {
-  /// The node that a member of the placement ring stands for.
-  init(member: String) { self.init(rawValue: UInt32(member)!) }
-}
-
-extension ReplicaHost: ShardHost {
-  func shard(_ group: UInt32) -> StoreShard? { machine(of: group) as? StoreShard }
 }

@@ -3,13 +3,13 @@ import CycladesStore
 import CycladesTransport
 
 /// What one reactor has for another at the end of a turn: handed over as one, however much it is.
-struct Mail: Sendable {
+struct CrossReactorBatch: Sendable {
   /// Done first, in order.
   var calls: [@Sendable (StoreNode) -> Void] = []
   var commands = CommandBatch()
-  var answers = AnswerBatch()
+  var completions = CompletionBatch()
 
-  var isEmpty: Bool { calls.isEmpty && commands.isEmpty && answers.isEmpty }
+  var isEmpty: Bool { calls.isEmpty && commands.isEmpty && completions.isEmpty }
 }
 
 /// Commands for shards of another reactor, packed as they go into the log.
@@ -60,7 +60,7 @@ struct CommandBatch: Sendable {
     var start = 0
     for item in items {
       let command = bytes.extracting(start..<start + item.byteCount)
-      let context = item.context.known(elsewhere: reactor)
+      let context = item.context.qualified(by: reactor)
       if item.isWrite {
         host.write(item.group, context, command)
       } else {
@@ -72,7 +72,7 @@ struct CommandBatch: Sendable {
 }
 
 /// What became of commands that came from another reactor.
-struct AnswerBatch: Sendable {
+struct CompletionBatch: Sendable {
   /// Of commands that are done; their replies are `{ u32 size, bytes }` each.
   private(set) var contexts: [RequestContext] = []
   private(set) var replies: [UInt8] = []
@@ -84,20 +84,20 @@ struct AnswerBatch: Sendable {
   var isEmpty: Bool { contexts.isEmpty && failures.isEmpty && settled.isEmpty }
 
   mutating func append(_ contexts: ArraySlice<RequestContext>, _ replies: RawSpan) {
-    for context in contexts { self.contexts.append(context.atHome) }
+    for context in contexts { self.contexts.append(context.local) }
     unsafe replies.withUnsafeBytes { unsafe self.replies.append(contentsOf: $0) }
   }
 
   mutating func append(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    guard outcome == .done else { return failures.append((context.atHome, outcome)) }
+    guard outcome == .done else { return failures.append((context.local, outcome)) }
     var sized = Reply()
     sized.append(littleEndian: UInt32(reply.byteCount))
     sized.append(reply)
-    contexts.append(context.atHome)
+    contexts.append(context.local)
     replies += sized.bytes
   }
 
   mutating func settle(_ context: RequestContext, _ reply: RawSpan) {
-    settled.append((context.atHome, [UInt8](copying: reply)))
+    settled.append((context.local, [UInt8](copying: reply)))
   }
 }

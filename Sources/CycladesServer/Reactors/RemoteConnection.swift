@@ -7,13 +7,11 @@ import CycladesTransport
 /// the upper byte of the slot, which none of a reactor's own connections has in use: so what belongs to
 /// a client elsewhere can stand beside what belongs to one here, and finds nobody if it is taken for that.
 extension ConnectionID {
-  /// No node has more reactors.
-  static let reactorsMax = 128
   private static let reactorShift: UInt64 = 24
   private static let reactorMask: UInt64 = 0xff << reactorShift
 
   /// The id under which others know this connection of `reactor`.
-  func known(elsewhere reactor: Int) -> ConnectionID {
+  func qualified(by reactor: Int) -> ConnectionID {
     ConnectionID(rawValue: rawValue | UInt64(reactor + 1) << Self.reactorShift)
   }
 
@@ -24,16 +22,16 @@ extension ConnectionID {
   }
 
   /// The id that the connection has on its own reactor.
-  var atHome: ConnectionID { ConnectionID(rawValue: rawValue & ~Self.reactorMask) }
+  var local: ConnectionID { ConnectionID(rawValue: rawValue & ~Self.reactorMask) }
 }
 
 /// The first word is the connection that a command came from.
 extension RequestContext {
-  func known(elsewhere reactor: Int) -> RequestContext {
-    RequestContext(a: ConnectionID(rawValue: a).known(elsewhere: reactor).rawValue, b: b)
+  func qualified(by reactor: Int) -> RequestContext {
+    RequestContext(a: ConnectionID(rawValue: a).qualified(by: reactor).rawValue, b: b)
   }
 
   var reactor: Int? { ConnectionID(rawValue: a).reactor }
 
-  var atHome: RequestContext { RequestContext(a: ConnectionID(rawValue: a).atHome.rawValue, b: b) }
+  var local: RequestContext { RequestContext(a: ConnectionID(rawValue: a).local.rawValue, b: b) }
 }

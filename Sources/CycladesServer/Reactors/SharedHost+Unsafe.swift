@@ -9,7 +9,7 @@ extension SharedHost {
     if share.has(group) {
       return unsafe host.write(group, context, byteCount: byteCount, encode)
     }
-    unsafe mail[share.owner(of: group)].commands.append(
+    unsafe outgoing[share.owner(of: group)].commands.append(
       group, context, isWrite: true, byteCount: byteCount, encode)
   }
 
@@ -29,7 +29,7 @@ extension SharedHost {
     if share.has(group) {
       return unsafe host.read(group, context, byteCount: byteCount, encode)
     }
-    unsafe mail[share.owner(of: group)].commands.append(
+    unsafe outgoing[share.owner(of: group)].commands.append(
       group, context, isWrite: false, byteCount: byteCount, encode)
   }
 }

@@ -12,7 +12,7 @@ import Synchronization
 ///
 /// ```
 ///   reactor 0   client -> command ----------------+                    +--> reply, in order
-///                                        one Mail |                    | one Mail
+///                                        one CrossReactorBatch |                    | one CrossReactorBatch
 ///   reactor 1                                     +--> host -> answer -+
 /// ```
 ///
@@ -31,7 +31,7 @@ final class SharedHost {
   /// All reactors of the node, this one included.
   private let reactors: [StoreReactor]
   private var mailboxes: [Mailbox?]
-  var mail: [Mail]
+  var outgoing: [CrossReactorBatch]
 
   /// What is known of a shard beside where it is.
   struct ShardNews: Sendable, Equatable {
@@ -56,7 +56,7 @@ final class SharedHost {
     self.reactors = reactors
     share = host.configuration.share
     mailboxes = Array(repeating: nil, count: reactors.count)
-    mail = Array(repeating: Mail(), count: reactors.count)
+    outgoing = Array(repeating: CrossReactorBatch(), count: reactors.count)
     news = Array(repeating: ShardNews(), count: host.configuration.groups.count)
     host.delegate = self
     host.siblings = self
@@ -80,7 +80,7 @@ final class SharedHost {
   /// Has another reactor do something, after everything it was told before.
   func tell(_ reactor: Int, _ body: @escaping @Sendable (StoreNode) -> Void) {
     precondition(reactor != share.index, "a reactor does not write to itself")
-    mail[reactor].calls.append(body)
+    outgoing[reactor].calls.append(body)
   }
 
   func tellOthers(_ body: @escaping @Sendable (StoreNode) -> Void) {
@@ -114,20 +114,20 @@ final class SharedHost {
   }
 
   private func send() {
-    for reactor in reactors.indices where !mail[reactor].isEmpty {
-      // One that has not started yet gets its mail when it has.
+    for reactor in reactors.indices where !outgoing[reactor].isEmpty {
+      // One that has not started yet gets its batch when it has.
       guard let mailbox = mailboxes[reactor] ?? reactors[reactor].mailbox else { continue }
       mailboxes[reactor] = mailbox
-      let (letter, receiver, sender) = (mail[reactor], reactors[reactor], share.index)
-      mail[reactor] = Mail()
-      mailbox.post { receiver.node?.siblings?.received(letter, from: sender, receiver.node!) }
+      let (batch, receiver, sender) = (outgoing[reactor], reactors[reactor], share.index)
+      outgoing[reactor] = CrossReactorBatch()
+      mailbox.post { receiver.node?.siblings?.received(batch, from: sender, receiver.node!) }
     }
   }
 
-  private func received(_ letter: Mail, from sender: Int, _ node: StoreNode) {
-    for call in letter.calls { call(node) }
-    letter.commands.submit(to: host, from: sender)
-    let answers = letter.answers
+  private func received(_ batch: CrossReactorBatch, from sender: Int, _ node: StoreNode) {
+    for call in batch.calls { call(node) }
+    batch.commands.submit(to: host, from: sender)
+    let answers = batch.completions
     if !answers.contexts.isEmpty {
       batchDelegate?.completed(answers.contexts, answers.replies.rawSpan)
     }
@@ -237,12 +237,12 @@ extension SharedHost: RebalancerHost {
 
   func write(_ group: UInt32, _ context: RequestContext, _ command: RawSpan) {
     if share.has(group) { return host.write(group, context, command) }
-    mail[share.owner(of: group)].commands.append(group, context, isWrite: true, command)
+    outgoing[share.owner(of: group)].commands.append(group, context, isWrite: true, command)
   }
 
   func read(_ group: UInt32, _ context: RequestContext, _ query: RawSpan) {
     if share.has(group) { return host.read(group, context, query) }
-    mail[share.owner(of: group)].commands.append(group, context, isWrite: false, query)
+    outgoing[share.owner(of: group)].commands.append(group, context, isWrite: false, query)
   }
 
   /// To the other nodes, and to the other reactors of this one.
@@ -260,7 +260,7 @@ extension SharedHost: RebalancerHost {
 
   private func passOn(_ notice: RawSpan, from node: NodeID) {
     let bytes = [UInt8](copying: notice)
-    tellOthers { $0.host.delegate?.noticed(bytes.rawSpan, from: node) }
+    tellOthers { $0.siblings?.delegate?.noticed(bytes.rawSpan, from: node) }
   }
 
   func setPeer(_ peer: NodeID, _ address: SocketAddress) { host.setPeer(peer, address) }
@@ -304,7 +304,7 @@ extension SharedHost: BatchDelegate {
     for run in runs {
       let replies = replies.extracting(run.bytes)
       if let reactor = contexts[run.contexts.lowerBound].reactor {
-        mail[reactor].answers.append(contexts[run.contexts], replies)
+        outgoing[reactor].completions.append(contexts[run.contexts], replies)
       } else {
         batchDelegate?.completed(
           run.contexts.count == contexts.count ? contexts : Array(contexts[run.contexts]), replies)
@@ -314,7 +314,7 @@ extension SharedHost: BatchDelegate {
 
   func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     if let reactor = context.reactor {
-      mail[reactor].answers.append(context, outcome, reply)
+      outgoing[reactor].completions.append(context, outcome, reply)
     } else {
       delegate?.completed(context, outcome, reply)
     }
@@ -322,7 +322,7 @@ extension SharedHost: BatchDelegate {
 
   func settled(_ context: RequestContext, _ reply: RawSpan) {
     if let reactor = context.reactor {
-      mail[reactor].answers.settle(context, reply)
+      outgoing[reactor].completions.settle(context, reply)
     } else {
       batchDelegate?.settled(context, reply)
     }
@@ -353,8 +353,8 @@ extension SharedHost: TurnObserver {
       tellNews()
     }
     // What was written for other reactors may be what somebody waits for.
-    if mail.contains(where: { !$0.answers.isEmpty }) {
-      reactors[share.index].node?.retryPopsSoon()
+    if outgoing.contains(where: { !$0.completions.isEmpty }) {
+      reactors[share.index].node?.shardsMayHaveChanged()
     }
     send()
   }

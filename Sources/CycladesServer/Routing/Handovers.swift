@@ -6,7 +6,7 @@ import CycladesTransport
 /// known, as on the plain port, since a client should not see an error for a move; after longer, a
 /// client is told at once, so that it can ask a node that may know more.
 struct Handovers {
-  private static let patience = Duration.milliseconds(250)
+  private static let grace = Duration.milliseconds(250)
   private var since: [UInt32: Instant] = [:]
 
   /// Notes that what this node knows of a shard's leader changed.
@@ -16,6 +16,6 @@ struct Handovers {
 
   /// Whether a shard had a leader a moment ago.
   func isUnderWay(_ group: UInt32, _ now: Instant) -> Bool {
-    since[group].map { now - $0 <= Self.patience } ?? false
+    since[group].map { now - $0 <= Self.grace } ?? false
   }
 }

@@ -6,7 +6,7 @@ import CycladesTransport
 /// A node without a copy of a shard hears of no election there. What is submitted to the shard finds its way
 /// by itself, and shows who leads; but a client that is sent elsewhere submits nothing. So the node asks
 /// for nothing, on its own account.
-struct Inquiries {
+struct LeaderProbes {
   private static let interval = Duration.seconds(1)
   private var askedAt: [UInt32: Instant] = [:]
 
@@ -15,6 +15,6 @@ struct Inquiries {
     if let last = askedAt[group], now - last < Self.interval { return }
     askedAt[group] = now
     // Nobody waits for the answer.
-    host.read(group, RequestContext(a: 0, b: 0), RawSpan())
+    host.read(group, .ignored, RawSpan())
   }
 }

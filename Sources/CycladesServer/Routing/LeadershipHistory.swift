@@ -6,7 +6,7 @@ import CycladesTransport
 /// only for single keys: a client that looked at the cluster before a shard moved goes on to ask the old leader
 /// alone, and would miss the shard's keys without a word. So a node lists also what it led when the client may have
 /// looked.
-struct Tenures {
+struct LeadershipHistory {
   /// How much older than its connection to this node a client's picture of the cluster may be.
   private static let memory = Duration.seconds(600)
 

@@ -1,230 +1,250 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-extension Client {
-  /// Sends a data command to the shard or shards that hold its keys; false when it must wait.
-  func route(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    if !command.flags.isDisjoint(with: [.blocking, .script]) {
-      guard command.isBlocking else { return evaluate(command, arguments) }
-      if command.mayWait(arguments) { return pop(command, arguments) }
-    }
-    return routeToKeys(command, arguments)
+/// Submits clients' commands to the shards that own their keys, or redirects cluster clients with MOVED.
+///
+/// A method that returns `Bool` returns false when the command must wait; the connection then offers it again.
+final class Router {
+  let returned: ReturnedCommands
+  private let cluster: ClusterView
+  private let host: any ShardHost
+  private let clients: Clients
+  private let admission: Admission
+  private var handovers = Handovers()
+  private var leadership = LeadershipHistory()
+  private var probes = LeaderProbes()
+
+  init(_ clients: Clients, admission: Admission) {
+    self.clients = clients
+    self.admission = admission
+    cluster = clients.cluster
+    host = cluster.host
+    returned = ReturnedCommands(cluster, statistics: clients.statistics)
   }
 
-  func routeToKeys(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    if port == .cluster, command.keys != nil {
-      return routeInCluster(command, arguments)
-    }
-    return routeToShards(command, arguments, amongAll: port == .plain)
+  func leadershipChanged(_ group: UInt32) {
+    let leader = host.leader(of: group)
+    handovers.changed(group, hasLeader: leader != nil, cluster.reactor.now)
+    leadership.changed(group, leads: leader == cluster.id, cluster.reactor.now)
   }
 
-  /// Carries out CYCLADES ALL command [argument ...], a command that concerns all shards, as on the plain
-  /// port; false when it must wait.
-  func askAll(_ arguments: borrowing Arguments) -> Bool {
-    guard arguments.count > 2 else {
-      answer { $0.appendError("ERR wrong number of arguments for 'cyclades|all' command") }
-      return true
+  func slotsChanged(_ completedSplits: [SlotTable.Split]) {
+    if completedSplits.isEmpty { return }
+    for split in completedSplits {
+      for client in clients.byAge {
+        client.order.handOver(from: UInt32(split.source), to: UInt32(split.target))
+      }
     }
-    let request = arguments.dropFirst(2)
-    guard let command = known(request) else { return true }
-    switch command.scope {
-    case .everyShard, .scan: return routeToShards(command, request, amongAll: true)
-    default:
-      answer { $0.appendError("ERR the command '\(command.name)' does not concern all shards") }
-      return true
-    }
+    returned.resubmitWaiting()
   }
 
-  /// Sends a command to the shards that it concerns; one without keys that only reads, or scans, to those
-  /// that are this node's unless it is to be `amongAll`.
-  private func routeToShards(
-    _ command: Command, _ arguments: borrowing Arguments, amongAll: Bool
+  // MARK: - Finding the shard
+
+  /// Submits a data command to the shard or shards of its keys.
+  func route(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
+    -> Bool
+  {
+    guard client.port == .cluster, command.keys != nil else {
+      return route(command, arguments, for: client, toAllShards: client.port == .plain)
+    }
+    guard let group = clusterGroup(command, arguments, for: client) else { return true }
+    return submit(command, arguments, to: group, for: client)
+  }
+
+  /// Submits a command to the shards that it concerns.
+  ///
+  /// - Parameter toAllShards: if false, a keyless read or a scan covers only the shards that this node leads.
+  func route(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
+    toAllShards: Bool
   ) -> Bool {
-    switch command.scope == .scan && !amongAll
-      ? scanOwn(command, arguments) : node.table.route(command, arguments, session.version)
-    {
+    let version = client.session.version
+    let route =
+      command.scope == .scan && !toAllShards
+      ? cluster.table.route(command, arguments, version) { listsKeys(of: UInt32($0), to: client) }
+      : cluster.table.route(command, arguments, version)
+    switch route {
     case .shard(let shard):
-      return submit(command, arguments, to: UInt32(shard))
+      return submit(command, arguments, to: UInt32(shard), for: client)
     case .parts(let parts, let join):
-      return split(command, arguments, parts, join)
+      let keyCount = parts.reduce(0) { $0 + $1.keys.count }
+      return scatter(
+        command, parts.map { (UInt32($0.shard), $0.keys) },
+        into: ReplyJoin(join, version, keyCount: keyCount), for: client
+      ) { PackedCommand.part(command, arguments, positions: parts[$0].positions, version) }
     case .everyShard(let join):
-      return spread(command, arguments, join, amongAll: amongAll)
+      return broadcast(command, arguments, join, for: client, toAllShards: toAllShards)
     case .packed(let shard, let query):
-      return submit(.unloggedRead, to: UInt32(shard)) { inDatabase(query) } != nil
+      return submit(.unloggedRead, to: UInt32(shard), for: client) {
+        Databases.marking(query, client.database)
+      } != nil
     case .nothing:
-      answer { $0.appendScanEnd() }
+      client.respond { $0.appendScanEnd() }
       return true
     case .crossSlot:
-      reject { Refusals.crossShard(&$0) }
+      client.reject { Refusals.crossShard(&$0) }
       return true
     case .server:
       preconditionFailure("a server command is not routed")
     }
   }
 
-  private func scanOwn(_ command: Command, _ arguments: borrowing Arguments) -> Route {
-    node.table.route(command, arguments, session.version) { listsKeys(of: UInt32($0)) }
-  }
-
-  /// Whether this node lists the keys of a shard to a cluster client, which asks every node for its own: those
-  /// that it leads, or led when the client may have looked at the cluster. So keys may come from two nodes, but
-  /// none is missing.
-  private func listsKeys(of group: UInt32) -> Bool {
-    node.host.leader(of: group) == node.id
-      || node.tenures.mayCount(group, connectedAt: connectedAt)
-  }
-
-  /// As a node of a Redis cluster: all keys in one slot, and MOVED for what another node leads.
-  private func routeInCluster(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    guard let group = clusterGroup(command, arguments) else { return true }
-    return submit(command, arguments, to: group)
-  }
-
-  /// The group to which a command on the cluster port may be submitted here; when there is none, the
-  /// client is told whom to ask.
-  func clusterGroup(_ command: Command, _ arguments: borrowing Arguments) -> UInt32? {
+  /// The group to which this node may submit a cluster client's command; `nil` after CROSSSLOT or a redirect.
+  func clusterGroup(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> UInt32? {
     guard let slot = SlotTable.commonSlot(command, arguments) else {
-      reject { Refusals.crossSlot(&$0) }
+      client.reject { Refusals.crossSlot(&$0) }
       return nil
     }
-    let group = UInt32(node.table.shard(of: slot))
-    // After READONLY a client may read anywhere; the read is linearizable all the same.
-    if session.isReadOnly, command.isReadOnly { return group }
-    return isLedElsewhere(group, slot) ? nil : group
+    let group = UInt32(cluster.table.shard(of: slot))
+    // After READONLY any node serves reads; they are still linearizable.
+    if client.session.isReadOnly, command.isReadOnly { return group }
+    return redirects(client, group, slot) ? nil : group
   }
 
-  /// Whether another node, or none, leads a group; the client is told whom to ask.
+  /// Rejects a cluster client's command with MOVED or CLUSTERDOWN unless this node leads the group.
   ///
-  /// While the leader is about to change, or has not said yet where clients reach it, what is
-  /// submitted here gets to it.
-  func isLedElsewhere(_ group: UInt32, _ slot: KeySlot) -> Bool {
-    guard let leader = node.host.leader(of: group) else {
-      if node.handovers.isUnderWay(group, node.reactor.now) { return false }
-      reject { Refusals.noLeader(&$0) }
+  /// During a handover, and while the leader's client address is unknown, the command is forwarded instead.
+  func redirects(_ client: ClientConnection, _ group: UInt32, _ slot: KeySlot) -> Bool {
+    guard let leader = host.leader(of: group) else {
+      if handovers.isUnderWay(group, cluster.reactor.now) { return false }
+      client.reject { Refusals.noLeader(&$0) }
       return true
     }
-    guard leader != node.id, let address = node.directory.address(of: leader, for: .cluster) else {
-      return false
-    }
-    reject { Refusals.moved(to: address, slot: slot, &$0) }
-    node.inquiries.ask(node.host, group, node.reactor.now)
+    guard leader != cluster.id, let address = cluster.directory.address(of: leader, for: .cluster)
+    else { return false }
+    client.reject { Refusals.moved(to: address, slot: slot, &$0) }
+    probes.ask(host, group, cluster.reactor.now)
     return true
   }
 
+  /// The node that cluster clients are told to ask for a shard: its leader, or else a member that may become it.
+  func advertisedNode(for shard: Int) -> NodeID {
+    if let leader = host.leader(of: UInt32(shard)) { return leader }
+    let members = cluster.plannedMembers(of: shard)
+    // This node is preferred, because it then knows that it was advertised.
+    if members.contains(cluster.id) {
+      leadership.named(UInt32(shard), cluster.reactor.now)
+      return cluster.id
+    }
+    return members.first { cluster.directory.isConnected(to: $0) } ?? members[0]
+  }
+
+  /// Whether this node lists a shard's keys to a cluster client, which asks every node for its own.
+  ///
+  /// That includes shards which it led when the client may have read the topology. So a key may be listed by two
+  /// nodes, but none is missed.
+  private func listsKeys(of group: UInt32, to client: ClientConnection) -> Bool {
+    host.leader(of: group) == cluster.id
+      || leadership.mayCount(group, connectedAt: client.connectedAt)
+  }
+
+  // MARK: - Submitting
+
   private func submit(
-    _ command: Command, _ arguments: borrowing Arguments, to group: UInt32
+    _ command: Command, _ arguments: borrowing Arguments, to group: UInt32,
+    for client: ClientConnection
   ) -> Bool {
     let kind = ProgramOrder.Kind(command)
-    if command.flags.contains(.script), node.memory.isShort || database > 0 {
-      return submit(kind, to: group) {
-        var packed = inDatabase(PackedCommand.pack(command, arguments, session.version))
-        if node.memory.isShort { PackedCommand.noteShortage(in: &packed) }
+    let version = client.session.version
+    if command.flags.contains(.script), admission.exhausted != nil || client.database > 0 {
+      return submit(kind, to: group, for: client) {
+        var packed = Databases.marking(
+          PackedCommand.pack(command, arguments, version), client.database)
+        if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
         return packed
       } != nil
     }
-    let passage = order.passage(for: group, kind)
-    guard passage != .hold else {
-      pauseReading(.order(group: group, kind))
-      return false
-    }
-    // What it makes of a value counts as well, or a pipeline would be over before memory is looked at.
-    let duty = duty(
-      of: group, isWrite: passage == .write,
+    guard let isWrite = passage(kind, to: group, for: client) else { return false }
+    // Count the value that the command creates too, or a whole pipeline would run before memory is checked.
+    let pending = client.pendingCommand(
+      for: group, isWrite: isWrite,
       byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
-    let context = Ticket(sequence: replies.expect(duty)).context(of: connection)
-    began(duty)
-    node.host.submit(command, arguments, session.version, duty, context)
+    let context = RequestID(sequence: client.replies.expect(pending)).context(of: client.connection)
+    client.began(pending)
+    host.submit(command, arguments, version, to: group, isWrite: isWrite, context)
     return true
   }
 
-  /// Submits packed bytes; the number of the reply, or `nil` when the client must wait.
+  /// Submits a packed command. Returns its sequence, or `nil` if it must wait.
   func submit(
-    _ kind: ProgramOrder.Kind, to group: UInt32, _ packed: () -> [UInt8]
+    _ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection,
+    _ packed: () -> [UInt8]
   ) -> UInt64? {
-    let passage = order.passage(for: group, kind)
-    guard passage != .hold else {
-      pauseReading(.order(group: group, kind))
-      return nil
-    }
+    guard let isWrite = passage(kind, to: group, for: client) else { return nil }
     let bytes = packed()
-    let duty = duty(of: group, isWrite: passage == .write, byteCount: bytes.count)
-    let sequence = replies.expect(duty)
-    began(duty)
-    let context = Ticket(sequence: sequence).context(of: connection)
-    if duty.isWrite {
-      node.host.write(group, context, bytes.rawSpan)
-    } else {
-      node.host.read(group, context, bytes.rawSpan)
-    }
+    let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: bytes.count)
+    let sequence = client.replies.expect(pending)
+    submit(bytes, pending, RequestID(sequence: sequence), for: client)
     return sequence
   }
 
-  /// Sends each shard its share of a command over keys of several shards.
-  private func split(
-    _ command: Command, _ arguments: borrowing Arguments, _ shares: [Route.Part],
-    _ join: Command.Join
-  ) -> Bool {
-    let version = session.version
-    let keyCount = shares.reduce(0) { $0 + $1.keys.count }
-    return gather(
-      command, shares.map { (UInt32($0.shard), $0.keys) },
-      into: ReplyJoin(join, version, keyCount: keyCount)
-    ) { PackedCommand.part(command, arguments, positions: shares[$0].positions, version) }
+  private func submit(
+    _ bytes: [UInt8], _ pending: PendingCommand, _ id: RequestID, for client: ClientConnection
+  ) {
+    client.began(pending)
+    if pending.isWrite {
+      host.write(pending.group, id.context(of: client.connection), bytes.rawSpan)
+    } else {
+      host.read(pending.group, id.context(of: client.connection), bytes.rawSpan)
+    }
   }
 
-  /// Sends a whole command, such as FLUSHALL, to every shard.
+  /// Whether a command goes through the log; `nil` after pausing the connection to keep its program order.
+  @inline(__always)
+  func passage(_ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection) -> Bool? {
+    let passage = client.order.passage(for: group, kind)
+    guard passage == .hold else { return passage == .write }
+    client.pauseReading(.order(group: group, kind))
+    return nil
+  }
+
+  /// Submits a keyless command, such as FLUSHALL, to every shard.
   ///
-  /// A cluster client asks every node for its DBSIZE and adds the answers up: there, a node counts what it
-  /// leads, and nothing twice. With KEYS it is as with SCAN.
-  private func spread(
-    _ command: Command, _ arguments: borrowing Arguments, _ join: Command.Join, amongAll: Bool
+  /// A cluster client adds up the DBSIZE of all nodes, so each counts only the shards that it leads. KEYS covers
+  /// the same shards as SCAN.
+  private func broadcast(
+    _ command: Command, _ arguments: borrowing Arguments, _ join: Command.Join,
+    for client: ClientConnection, toAllShards: Bool
   ) -> Bool {
-    var groups = node.table.shards.map { UInt32($0) }
-    if !amongAll, command.isReadOnly {
+    var groups = cluster.table.shards.map { UInt32($0) }
+    if !toAllShards, command.isReadOnly {
       groups.removeAll {
-        join == .concatenate ? !listsKeys(of: $0) : node.host.leader(of: $0) != node.id
+        join == .concatenate ? !listsKeys(of: $0, to: client) : host.leader(of: $0) != cluster.id
       }
     }
-    let packed = inDatabase(PackedCommand.pack(command, arguments, session.version))
-    return gather(
-      command, groups.map { ($0, []) }, into: ReplyJoin(join, session.version, keyCount: 0)
-    ) { node.wide(packed, for: groups[$0]) }
+    let version = client.session.version
+    let packed = Databases.marking(PackedCommand.pack(command, arguments, version), client.database)
+    return scatter(
+      command, groups.map { ($0, []) }, into: ReplyJoin(join, version, keyCount: 0), for: client
+    ) { cluster.bounded(packed, for: groups[$0]) }
   }
 
-  /// Sends the parts of one command to their groups, or none of them when one must wait.
-  private func gather(
+  /// Submits all parts of a command to their groups, or none if one of them must wait.
+  private func scatter(
     _ command: Command, _ shares: [(group: UInt32, keys: [Int])], into join: ReplyJoin,
-    packed: (Int) -> [UInt8]
+    for client: ClientConnection, packed: (Int) -> [UInt8]
   ) -> Bool {
     var parts: [Gather.Part] = []
     var commands: [[UInt8]] = []
     let kind = ProgramOrder.Kind(command)
     for (group, keys) in shares {
-      let passage = order.passage(for: group, kind)
-      guard passage != .hold else {
-        pauseReading(.order(group: group, kind))
-        return false
-      }
+      guard let isWrite = passage(kind, to: group, for: client) else { return false }
       let command = packed(parts.count)
-      let duty = duty(of: group, isWrite: passage == .write, byteCount: command.count)
-      parts.append(Gather.Part(duty: duty, keys: keys))
+      let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: command.count)
+      parts.append(Gather.Part(pending: pending, keys: keys))
       commands.append(command)
     }
     guard !parts.isEmpty else {
-      answer { join.finish(into: &$0) }
+      client.respond { join.finish(into: &$0) }
       return true
     }
-    let sequence = replies.expect(Gather(join, parts: parts))
+    let sequence = client.replies.expect(Gather(join, parts: parts))
     for (index, part) in parts.enumerated() {
-      began(part.duty)
-      let context = Ticket(sequence: sequence, part: index).context(of: connection)
-      let bytes = commands[index]
-      if part.duty.isWrite {
-        node.host.write(part.duty.group, context, bytes.rawSpan)
-      } else {
-        node.host.read(part.duty.group, context, bytes.rawSpan)
-      }
+      submit(commands[index], part.pending, RequestID(sequence: sequence, part: index), for: client)
     }
     return true
   }

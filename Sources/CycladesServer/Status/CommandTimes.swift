@@ -39,9 +39,9 @@ struct CommandTimes: Sendable {
   mutating func rejected(_ code: UInt16) { rows[Int(code) * Self.rowLength + Self.rejections] += 1 }
 
   /// A shard has answered a command, the last one if there were several.
-  mutating func answered(_ duty: ReplyQueue.Duty, at now: Instant) {
-    let row = Int(duty.command) * Self.rowLength
-    let microseconds = (now.nanoseconds - duty.startedAt) / 1000
+  mutating func completed(_ code: UInt16, startedAt: UInt64, at now: Instant) {
+    let row = Int(code) * Self.rowLength
+    let microseconds = (now.nanoseconds - startedAt) / 1000
     if microseconds > 0 { rows[row + 1] += microseconds }
     let bucket = min(Self.scale.bucket(of: microseconds), Self.bucketCount - 1)
     rows[row + Self.buckets + bucket] += 1
@@ -109,12 +109,5 @@ struct CommandTimes: Sendable {
   /// Adds what another reactor has seen.
   mutating func add(_ other: CommandTimes) {
     for cell in rows.indices { rows[cell] += other.rows[cell] }
-  }
-}
-
-extension [NodePart] {
-  /// The times of all reactors.
-  var commandTimes: CommandTimes {
-    reduce(into: CommandTimes()) { $0.add($1.times) }
   }
 }

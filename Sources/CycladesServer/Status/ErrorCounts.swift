@@ -30,18 +30,3 @@ struct ErrorCounts: Sendable {
     for (code, count) in other.byCode { add(count, of: code) }
   }
 }
-
-extension [NodePart] {
-  /// The errors of all reactors.
-  var errors: ErrorCounts { reduce(into: ErrorCounts()) { $0.add($1.statistics.errors) } }
-}
-
-extension Client {
-  /// Counts an error that the client is answered with.
-  ///
-  /// - Parameter command: the code of the command in question, if there is one.
-  func note(error: RawSpan, of command: UInt16?) {
-    node.statistics.errors.note(error)
-    if let command { node.times.value.erred(command) }
-  }
-}

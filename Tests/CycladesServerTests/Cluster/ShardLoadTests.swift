@@ -5,12 +5,12 @@ import Testing
 
 @testable import CycladesServer
 
-@Suite struct DemandTests {
+@Suite struct ShardLoadTests {
   private let start = Instant(nanoseconds: 1_000_000_000)
 
   /// Counts for a second, on one of the nodes, and tells the others.
   private func count(
-    _ demands: inout [Demand], on index: Int, bound: Int = 0, free: Int = 0, second: Int
+    _ demands: inout [ShardLoad], on index: Int, bound: Int = 0, free: Int = 0, second: Int
   ) {
     for _ in 0..<bound { demands[index].note(3, isBound: true) }
     for _ in 0..<free { demands[index].note(3, isBound: false) }
@@ -22,8 +22,8 @@ import Testing
     }
   }
 
-  private func demands() -> [Demand] {
-    (1...3).map { Demand(NodeID($0), reactor: 0, shardCount: 8, now: start) }
+  private func demands() -> [ShardLoad] {
+    (1...3).map { ShardLoad(NodeID($0), reactor: 0, shardCount: 8, now: start) }
   }
 
   @Test("a shard's favourite is where two thirds of its commands come in, on every node alike")
@@ -42,7 +42,7 @@ import Testing
     #expect(favourites(&demands) == [nil, nil, nil])
   }
 
-  private func favourites(_ demands: inout [Demand]) -> [NodeID?] {
+  private func favourites(_ demands: inout [ShardLoad]) -> [NodeID?] {
     demands.indices.map { demands[$0].favourite(of: 3) }
   }
 

@@ -5,8 +5,8 @@ import Testing
 
 @Suite("Program order")
 struct ProgramOrderTests {
-  private func duty(_ group: UInt32, _ isWrite: Bool) -> ReplyQueue.Duty {
-    ReplyQueue.Duty(group: group, isWrite: isWrite, byteCount: 10)
+  private func pending(_ group: UInt32, _ isWrite: Bool) -> PendingCommand {
+    PendingCommand(group: group, isWrite: isWrite, byteCount: 10)
   }
 
   @Test("reads and writes of an idle group go their own ways")
@@ -19,10 +19,10 @@ struct ProgramOrderTests {
   @Test("a read behind an unfinished write is sent as a write")
   func readBehindWrite() {
     var order = ProgramOrder(groups: 2)
-    order.began(duty(0, true))
+    order.began(pending(0, true))
     #expect(order.passage(for: 0, .read) == .write)
     #expect(order.passage(for: 1, .read) == .read)
-    order.ended(duty(0, true))
+    order.ended(pending(0, true))
     #expect(order.passage(for: 0, .read) == .read)
   }
 
@@ -30,9 +30,9 @@ struct ProgramOrderTests {
   func unloggedRead() {
     var order = ProgramOrder(groups: 1)
     #expect(order.passage(for: 0, .unloggedRead) == .read)
-    order.began(duty(0, true))
+    order.began(pending(0, true))
     #expect(order.passage(for: 0, .unloggedRead) == .hold)
-    order.ended(duty(0, true))
+    order.ended(pending(0, true))
     #expect(order.passage(for: 0, .unloggedRead) == .read)
     for name in ["KEYS", "SCAN", "RANDOMKEY"] {
       #expect(ProgramOrder.Kind(Command.named(Array(name.utf8).rawSpan)!) == .unloggedRead)
@@ -42,13 +42,13 @@ struct ProgramOrderTests {
   @Test("a write behind unfinished reads waits for all of them")
   func writeBehindReads() {
     var order = ProgramOrder(groups: 2)
-    order.began(duty(0, false))
-    order.began(duty(0, false))
+    order.began(pending(0, false))
+    order.began(pending(0, false))
     #expect(order.passage(for: 0, .write) == .hold)
     #expect(order.passage(for: 0, .read) == .read)
-    order.ended(duty(0, false))
+    order.ended(pending(0, false))
     #expect(order.passage(for: 0, .write) == .hold)
-    order.ended(duty(0, false))
+    order.ended(pending(0, false))
     #expect(order.passage(for: 0, .write) == .write)
   }
 }

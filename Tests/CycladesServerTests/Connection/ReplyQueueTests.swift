@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Reply order")
 struct ReplyQueueTests {
-  private let duty = ReplyQueue.Duty(group: 0, isWrite: true, byteCount: 10)
+  private let pending = PendingCommand(group: 0, isWrite: true, byteCount: 10)
 
   /// Fulfils in a given order and returns what was emitted.
   private func emitted(
@@ -14,7 +14,7 @@ struct ReplyQueueTests {
     var out: [String] = []
     for (sequence, text) in replies {
       let bytes = [UInt8](text.utf8)
-      queue.fulfil(sequence, bytes.rawSpan) { out.append(String(decoding: $0)) }
+      queue.complete(sequence, bytes.rawSpan) { out.append(String(decoding: $0)) }
     }
     return out
   }
@@ -22,7 +22,7 @@ struct ReplyQueueTests {
   @Test("a reply for the oldest command leaves at once")
   func headLeavesAtOnce() {
     var queue = ReplyQueue()
-    let sequence = queue.expect(duty)
+    let sequence = queue.expect(pending)
     #expect(emitted(&queue, [(sequence, "+OK\r\n")]) == ["+OK\r\n"])
     #expect(queue.isEmpty)
     #expect(queue.parkedBytes == 0)
@@ -37,7 +37,7 @@ struct ReplyQueueTests {
     var open: [UInt64] = []
     for _ in 0..<300 {
       if open.isEmpty || Bool.random(using: &generator) {
-        open.append(queue.expect(duty))
+        open.append(queue.expect(pending))
         // Some fit into their cell, some do not.
         let length = Int.random(in: 0...60, using: &generator)
         expected.append("\(open.last!):" + String(repeating: "x", count: length))
@@ -57,7 +57,7 @@ struct ReplyQueueTests {
   @Test("an immediate reply waits behind what is owed")
   func immediateWaits() {
     var queue = ReplyQueue()
-    let sequence = queue.expect(duty)
+    let sequence = queue.expect(pending)
     var out: [String] = []
     queue.append([UInt8]("+PONG\r\n".utf8).rawSpan) { out.append(String(decoding: $0)) }
     #expect(out.isEmpty)
@@ -70,14 +70,14 @@ struct ReplyQueueTests {
   @Test("a cell says what it waits for, and nothing once it is answered")
   func expectation() {
     var queue = ReplyQueue()
-    let first = queue.expect(ReplyQueue.Duty(group: 7, isWrite: false, byteCount: 10))
-    let second = queue.expect(duty)
-    guard case .one(let duty) = queue.expectation(of: first) else {
+    let first = queue.expect(PendingCommand(group: 7, isWrite: false, byteCount: 10))
+    let second = queue.expect(pending)
+    guard case .one(let pending) = queue.expectation(of: first) else {
       Issue.record("the cell waits for one group")
       return
     }
-    #expect(duty.group == 7)
-    #expect(!duty.isWrite)
+    #expect(pending.group == 7)
+    #expect(!pending.isWrite)
     _ = emitted(&queue, [(second, "+OK\r\n")])
     guard case .nothing = queue.expectation(of: second) else {
       Issue.record("an answered cell waits for nothing")

@@ -1,33 +1,112 @@
 import CycladesReplication
+import CycladesStore
 import CycladesTransport
 import Logging
 
-extension StoreNode {
-  /// How often it is looked whether the file of users has changed.
-  private static let usersInterval = Duration.seconds(1)
+/// Authentication and ACLs: which user each connection is, and what that user may run.
+final class AccessControl: Feature {
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let users: Users
+  private var sessions = ConnectionTable<User>()
 
-  /// Has the users follow their file, and closes the connections of those that are no more what they were: whoever
-  /// logged in as one may have had no right to.
-  func watchUsers() {
-    _ = reactor.schedule(after: Self.usersInterval) { [weak self] in
-      guard let self else { return }
-      refreshUsers()
-      watchUsers()
+  /// How long a client may take to authenticate; until then it occupies a connection slot.
+  private static let authenticationTimeout = Duration.seconds(30)
+  /// How often the users file is checked for changes.
+  private static let reloadInterval = Duration.seconds(1)
+
+  init(_ users: Users, clients: Clients) {
+    self.users = users
+    self.clients = clients
+    cluster = clients.cluster
+  }
+
+  /// All users, by name.
+  var allUsers: [String: User] { users.all }
+
+  /// Whether a new connection must authenticate.
+  var requiresPassword: Bool { users.implicitUser == nil }
+
+  /// The name of a client's user; `default` before it has authenticated.
+  func userName(of client: ClientConnection) -> String {
+    sessions[client.connection]?.name ?? Users.defaultName
+  }
+
+  /// The user with this name and password; `nil` if either is wrong or the user is off.
+  func authenticate(_ name: String, _ password: RawSpan) -> User? { users.logIn(name, password) }
+
+  /// Makes a connection a user's, or unauthenticated.
+  func setUser(_ user: User?, of client: ClientConnection) {
+    client.flags.subtract([.authenticated, .restricted])
+    guard let user else { return _ = sessions.remove(client.connection) }
+    sessions.insert(user, for: client.connection)
+    client.flags.formUnion(user.rights == nil ? .authenticated : [.authenticated, .restricted])
+  }
+
+  /// Checks a request against the client's ACL. Returns the command to run, or `nil` after rejecting it.
+  func authorize(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Command? {
+    guard let refusal = sessions[client.connection]?.rights?.refusal(of: command, arguments) else {
+      return confined(command, for: client)
+    }
+    client.reject { $0.appendError(refusal.text) }
+    return nil
+  }
+
+  /// The variant of a script command that keeps to the client's ACL.
+  ///
+  /// With key patterns, a script may use only its declared keys and may not publish. With other limits on
+  /// publishing, it only may not publish.
+  func confined(_ command: Command, for client: ClientConnection) -> Command {
+    guard command.flags.contains(.script), let rights = sessions[client.connection]?.rights else {
+      return command
+    }
+    if rights.areAboutKeys { return command.withKeysGiven ?? command }
+    return rights.mayPublishAnywhere ? command : command.withoutPublishing ?? command
+  }
+
+  // MARK: - Feature
+
+  func start() {
+    if cluster.configuration.usersFile != nil { scheduleReload() }
+  }
+
+  func connectionOpened(_ client: ClientConnection) {
+    setUser(users.implicitUser, of: client)
+    guard requiresPassword else { return }
+    cluster.reactor.schedule(after: Self.authenticationTimeout) { [weak client] in
+      guard let client, client.isRegistered, !client.flags.contains(.authenticated) else { return }
+      client.reactor.close(client.connection, flush: true)
     }
   }
 
-  private func refreshUsers() {
-    // Each reactor has users of its own, and one of them tells.
-    let tells = share.index == 0
+  func connectionReset(_ client: ClientConnection) { setUser(users.implicitUser, of: client) }
+
+  func connectionClosed(_ client: ClientConnection) { sessions.remove(client.connection) }
+
+  // MARK: - The users file
+
+  private func scheduleReload() {
+    cluster.reactor.schedule(after: Self.reloadInterval) { [weak self] in
+      self?.reload()
+      self?.scheduleReload()
+    }
+  }
+
+  /// Reloads the users file if it has changed, and disconnects the clients of changed or removed users.
+  private func reload() {
+    // Every reactor reads the file, but only the first logs.
+    let logger = cluster.share.index == 0 ? cluster.logger : nil
     do {
       guard try users.refresh() else { return }
     } catch {
-      if tells { logger.error("users stay as they were: \(error)") }
+      logger?.error("users stay as they were: \(error)")
       return
     }
-    if tells { logger.notice("users were read again", metadata: ["users": "\(users.all.count)"]) }
-    for client in clients.byAge {
-      if let user = client.session.user, !users.has(user), !client.isCut { client.cut(by: nil) }
+    logger?.notice("users were read again", metadata: ["users": "\(users.all.count)"])
+    for client in clients.byAge where !client.isKilled {
+      if let user = sessions[client.connection], !users.has(user) { client.kill() }
     }
   }
 }

@@ -1,28 +1,42 @@
+import CycladesReplication
 import CycladesTransport
 import Logging
 
-extension StoreNode {
-  /// How often it is looked whether certificates were renewed. Within that time a certificate and its key are both
-  /// replaced, whichever is the first.
-  private static let certificatesInterval = Duration.seconds(10)
+/// Logs an error when renewed TLS certificates cannot be loaded.
+///
+/// Connections go on with the previous ones, but those will expire, and the next start would fail.
+final class CertificateWatcher: Feature {
+  private let cluster: ClusterView
+  private var lastProblem: String?
+  private var loggedProblem: String?
 
-  /// Says when certificates were renewed and cannot be used: connections go on with those from before, but the next
-  /// start would fail, or they expire.
-  ///
-  /// - Parameters:
-  ///   - seen: what was wrong when that was last looked at.
-  ///   - said: what was said of it.
-  func watchCertificates(seen: String? = nil, said: String? = nil) {
-    _ = reactor.schedule(after: Self.certificatesInterval) { [weak self] in
-      guard let self else { return }
-      let all = [configuration.tls, configuration.reactor.frameTLS]
-      let flaw = all.lazy.compactMap { $0?.refresh() }.first
-      let isNews = flaw != nil && flaw == seen && flaw != said
-      if let flaw, isNews {
-        logger.error(
-          "the certificates stay as they were; fix the renewed files before a restart: \(flaw)")
-      }
-      watchCertificates(seen: flaw, said: isNews || flaw == nil ? flaw : said)
+  /// A problem is logged when two checks in a row find it: a certificate and its key are not replaced atomically.
+  private static let interval = Duration.seconds(10)
+
+  init(_ cluster: ClusterView) { self.cluster = cluster }
+
+  private var identities: [TLS] {
+    [cluster.configuration.tls, cluster.configuration.reactor.frameTLS].compactMap(\.self)
+  }
+
+  func start() {
+    if cluster.share.index == 0, !identities.isEmpty { scheduleCheck() }
+  }
+
+  private func scheduleCheck() {
+    cluster.reactor.schedule(after: Self.interval) { [weak self] in
+      self?.check()
+      self?.scheduleCheck()
     }
+  }
+
+  private func check() {
+    let problem = identities.lazy.compactMap { $0.refresh() }.first
+    defer { lastProblem = problem }
+    guard let problem else { return loggedProblem = nil }
+    guard problem == lastProblem, problem != loggedProblem else { return }
+    loggedProblem = problem
+    cluster.logger.error(
+      "the certificates stay as they were; fix the renewed files before a restart: \(problem)")
   }
 }

@@ -21,15 +21,3 @@ struct Password: Equatable {
     return difference == 0
   }
 }
-
-extension RequestLimits {
-  /// For clients that have not said the password: enough to say it.
-  static let strangers = {
-    var limits = RequestLimits()
-    limits.argumentsMax = 10
-    limits.bulkBytesMax = 16 << 10
-    limits.requestBytesMax = 64 << 10
-    limits.inlineBytesMax = 16 << 10
-    return limits
-  }()
-}

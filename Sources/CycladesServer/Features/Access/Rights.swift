@@ -71,7 +71,7 @@ final class Rights: Sendable {
   ]
 
   /// What changes what others run, among subcommands that mostly read.
-  private static let writing = FunctionChange.subcommands.map { "function|\($0)" }
+  private static let writing = Command.functionWrites.map { "function|\($0)" }
 
   // MARK: Rules
 

@@ -87,7 +87,7 @@ final class User: Sendable {
 /// ```
 ///
 /// The file is read again when it has changed. Who is gone from it, or has other rules or passwords now, is no longer
-/// the user that its connections logged in as: see `StoreNode.watchUsers`. One that cannot be read changes nothing.
+/// the user that its connections logged in as: see `AccessControl`. One that cannot be read changes nothing.
 ///
 /// Belongs to its reactor.
 final class Users {
@@ -114,7 +114,7 @@ final class Users {
   }
 
   /// Who a connection is before it logs in; `nil` when it has to.
-  var stranger: User? {
+  var implicitUser: User? {
     all[Self.defaultName].flatMap { $0.isOn && $0.needsNoPassword ? $0 : nil }
   }
 

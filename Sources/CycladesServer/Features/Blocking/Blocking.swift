@@ -2,190 +2,377 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-extension StoreNode {
-  /// How often pops are tried whose shard this node has no copy of, and so cannot watch.
+/// Blocking commands: BLPOP and its kin, and XREAD and XREADGROUP with BLOCK.
+///
+/// It attempts a client's command, and again whenever one of its keys is written, until it succeeds or times out.
+/// ``BlockedPop`` explains how no element is lost.
+final class Blocking: Feature, BlockingHandler {
+  /// Called after an element that was popped for a departed client has been restored.
+  var onRestored: (() -> Void)?
+
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let reactor: Reactor
+  private let router: Router
+  private let siblings: Siblings<Blocking>?
+  private var queues = BlockedPops()
+  /// The command on which each blocked client waits.
+  private var current = ConnectionTable<BlockedPop>()
+
+  /// How often a command is attempted when this node has no replica of its shard to watch.
   private static let pollInterval = Duration.milliseconds(50)
-  /// How often it is looked whether the shard of a pop can still be watched.
+  /// How often to check that a command's shard can still be watched.
   private static let checkInterval = Duration.seconds(1)
+  /// The delay after an attempt that was refused for lack of a leader or of capacity.
+  private static let retryDelay = Duration.milliseconds(100)
 
-  /// Puts a pop into the queues of its keys.
-  func enqueue(_ pop: BlockedPop) {
-    blocked.add(pop)
-    watchShard(of: pop.duty.group, pop.keys)
-    poll(pop)
+  init(_ clients: Clients, router: Router, siblings: Siblings<Blocking>?) {
+    self.clients = clients
+    self.router = router
+    self.siblings = siblings
+    cluster = clients.cluster
+    reactor = cluster.reactor
   }
 
-  /// Whether some reactor of this node has a copy of a shard, and tells when a key is written to.
-  private func isWatchable(_ group: UInt32) -> Bool {
-    siblings?.isHeld(group) ?? (host.shard(group) != nil)
-  }
+  /// The number of commands that wait.
+  var count: Int { queues.count }
 
-  /// Clients of another reactor wait for keys of a shard that this one has.
-  private func watch(_ keys: [[UInt8]], of group: UInt32, for reactor: Int) {
-    for key in keys { blocked.watch(group, key, for: reactor) }
-    watchShard(of: group, keys)
-  }
+  /// Whether an element was, or may have been, popped for a client that is gone.
+  var hasElementsToRestore: Bool { queues.hasElementsToRestore }
 
-  /// Takes a pop out of the queues.
-  func dequeue(_ pop: BlockedPop) {
-    if let timer = pop.timer { reactor.cancel(timer) }
-    pop.timer = nil
-    blocked.remove(pop)
-  }
-
-  private func poll(_ pop: BlockedPop) {
-    let interval = isWatchable(pop.duty.group) ? Self.checkInterval : Self.pollInterval
-    let (connection, sequence) = (pop.connection, pop.sequence)
-    _ = reactor.schedule(after: interval) { [weak self] in
-      guard let self, case .pop(let pop) = clients[connection]?.awaited, pop.sequence == sequence
-      else { return }
-      if !isWatchable(pop.duty.group) { attempt(pop) }
-      poll(pop)
+  /// Starts a blocking command. Returns false if it must wait to be started.
+  func start(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
+    -> Bool
+  {
+    // It may block for ever, so no earlier reply may be left behind it.
+    guard client.pendingCount == 0 else {
+      client.pauseReading(.pendingReplies)
+      return false
     }
-  }
-
-  private func watchShard(of group: UInt32, _ keys: [[UInt8]]) {
-    if let siblings, !siblings.share.has(group) {
-      let index = siblings.share.index
-      return siblings.tell(siblings.share.owner(of: group)) {
-        $0.watch(keys, of: group, for: index)
+    // The client may be gone, and the element would be lost.
+    guard !client.hasInputEnded else {
+      client.end()
+      return true
+    }
+    guard let group = group(of: command, arguments, for: client) else { return true }
+    guard router.passage(.write, to: group, for: client) != nil else { return false }
+    let version = client.session.version
+    let packed = PackedCommand.pack(command, arguments, version)
+    let pending = client.pendingCommand(for: group, isWrite: true, byteCount: packed.count)
+    var keys: [[UInt8]] = []
+    for position in command.keyPositions(of: arguments) {
+      keys.append([UInt8](copying: arguments[position]))
+    }
+    // BLMOVE waits only for its source.
+    if command.name == "blmove" || command.name == "brpoplpush" { keys = Array(keys.prefix(1)) }
+    let pop = BlockedPop(
+      connection: client.connection, sequence: client.replies.expect(pending), pending: pending,
+      command: command, keys: keys, packed: packed, isFromLeft: command.isFromLeft(arguments),
+      version: version)
+    if command.group == .stream { pop.question = StreamEnds(arguments, keys) }
+    let timeout = command.timeout(arguments)
+    let mustQueue = timeout != nil && isBehindOthers(pop)
+    pop.hasWaited = mustQueue
+    // The keys are watched before the first attempt, so that no push after its outcome is missed.
+    enqueue(pop)
+    current.insert(pop, for: client.connection)
+    client.wait(for: .blocked(sequence: pop.sequence, self))
+    if let timeout, timeout > 0 {
+      pop.timer = reactor.schedule(after: .nanoseconds(Int64(timeout * 1e9))) {
+        [weak self, weak client] in
+        guard let self, let client, current[client.connection] === pop else { return }
+        unblock(client, .timeout)
       }
     }
-    guard let shard = host.shard(group) else { return }
-    let copy = ObjectIdentifier(shard)
-    let isNew = blocked.copies.updateValue(copy, forKey: group) != copy
-    for key in isNew ? blocked.keys(of: group) : keys { shard.await(key) }
+    if !mustQueue { attempt(pop) }
+    return true
   }
 
-  /// Has `retryPops` called within a moment, should nothing else happen.
-  func retryPopsSoon() {
-    guard !blocked.isEmpty, !blocked.isRetryDue else { return }
-    blocked.isRetryDue = true
-    _ = reactor.schedule(after: .zero) { [weak self] in self?.blocked.isRetryDue = false }
+  private func group(
+    of command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> UInt32? {
+    if client.port == .cluster { return router.clusterGroup(command, arguments, for: client) }
+    guard case .shard(let shard) = cluster.table.route(command, arguments, client.session.version)
+    else {
+      client.reject { Refusals.crossShard(&$0) }
+      return nil
+    }
+    return UInt32(shard)
   }
 
-  /// Tries the pops whose keys were written to, for each key the one that waits longest; at the end of
-  /// a turn.
-  func retryPops() {
-    for (group, key) in blocked.takeForgotten() { forget(key, of: group) }
-    guard !blocked.isEmpty else { return }
-    for group in blocked.groups.keys.sorted() {
-      guard let shard = host.shard(group) else {
-        blocked.copies[group] = nil
-        continue
+  /// Whether earlier clients wait for all keys of a pop, so that it need not be attempted yet.
+  private func isBehindOthers(_ pop: BlockedPop) -> Bool {
+    let (group, command) = (pop.pending.group, pop.command)
+    return !pop.keys.isEmpty && command.group != .stream
+      && pop.keys.allSatisfy { queues.hasWaiters(group, $0, like: command) }
+      // A first attempt must still report WRONGTYPE, which a waiting client ignores.
+      && !pop.keys.contains {
+        cluster.host.shard(group)?.holdsOther(than: command.group, under: $0) ?? false
       }
-      if blocked.copies[group] != ObjectIdentifier(shard) {
-        // A snapshot took the copy's place; what was written meanwhile is not known.
-        watchShard(of: group, [])
-        for key in blocked.keys(of: group) { tryNext(group, key) }
+  }
+
+  /// Ends a client's wait without an element, unless the attempt in flight finds one. False if it is not blocked.
+  @discardableResult
+  func unblock(_ client: ClientConnection, _ ending: BlockedPop.Ending) -> Bool {
+    guard let pop = current[client.connection] else { return false }
+    if pop.isInFlight {
+      pop.ending = ending
+    } else {
+      conclude(pop, ending, for: client)
+      client.resumeOrClose()
+    }
+    return true
+  }
+
+  // MARK: - BlockingHandler
+
+  func completeAttempt(of client: ClientConnection, _ outcome: Outcome, _ reply: RawSpan) {
+    let pop = current[client.connection]!
+    pop.isInFlight = false
+    if Self.isRetryable(outcome) {
+      if let ending = pop.ending { return conclude(pop, ending, for: client) }
+      reactor.schedule(after: Self.retryDelay) { [weak self] in
+        if let self, current[pop.connection] === pop { attempt(pop) }
       }
-      for key in shard.takeReady() { tryNext(group, key) }
-    }
-  }
-
-  private func forget(_ key: [UInt8], of group: UInt32) {
-    guard let siblings, !siblings.share.has(group) else {
-      return host.shard(group)?.forget(key) ?? ()
-    }
-    let index = siblings.share.index
-    siblings.tell(siblings.share.owner(of: group)) {
-      $0.blocked.forget(group, key, by: index)
-    }
-  }
-
-  /// Tries the pop that waits longest for a key, of those for lists and of those for sorted sets, unless
-  /// it is being tried; and has the other reactors do so.
-  func tryNext(_ group: UInt32, _ key: [UInt8]) {
-    for reactor in blocked.watchers(group, key) {
-      siblings?.tell(reactor) { $0.tryNext(group, key) }
-    }
-    for next in blocked.next(group, key) {
-      if next.isTrying { next.isStale = true } else { attempt(next) }
-    }
-  }
-
-  /// Has those try that waited behind a pop which has left its queues. Of a stream everybody who waits is told.
-  func tryThose(behind pop: BlockedPop) {
-    if pop.command.group == .stream { return }
-    for key in pop.keys { tryNext(pop.duty.group, key) }
-  }
-
-  /// Tries the pops that wait in a group which keys have left: where those are now.
-  func retryPops(of group: UInt32) {
-    for pop in blocked.pops(in: group) {
-      if pop.isTrying { pop.isStale = true } else { attempt(pop) }
-    }
-  }
-
-  /// Submits a pop.
-  func attempt(_ pop: BlockedPop) {
-    guard !pop.isTrying, let client = clients[pop.connection] else { return }
-    if pop.duty.group != group(of: pop) {
-      // Shards are looked at for that, one of which may be being changed just now.
-      _ = reactor.schedule(after: .zero) { [weak self] in self?.move(pop) }
       return
     }
-    pop.isTrying = true
+    if outcome == .done, let question = pop.question, !RESPReader.isError(reply) {
+      pop.begin(with: question.resolved(reply, pop.command, pop.version))
+      if let ending = pop.ending { return conclude(pop, ending, for: client) }
+      return attempt(pop)
+    }
+    if outcome == .done, RESPReader.isNull(reply) {
+      pop.hasWaited = true
+      if let ending = pop.ending { return conclude(pop, ending, for: client) }
+      if pop.isStale { attempt(pop) }
+      return
+    }
+    detach(client)
+    if outcome == .unknown {
+      // It keeps its place until it is known whether it popped an element, which is then restored.
+      pop.isInFlight = true
+      queues.orphan(pop)
+    } else if reactor.isOpen(client.connection) {
+      dequeue(pop)
+    } else {
+      return restore(pop, outcome, reply)
+    }
+    if outcome == .done {
+      client.complete(pop.sequence, reply)
+    } else {
+      client.complete(pop.sequence, failure: outcome)
+    }
+    // There may be more elements than it took.
+    wakeSuccessors(of: pop)
+  }
+
+  func endAfterAttempt(of client: ClientConnection) -> Bool {
+    guard let pop = current[client.connection], pop.isInFlight else { return false }
+    pop.ending = pop.ending ?? .timeout
+    return true
+  }
+
+  private static func isRetryable(_ outcome: Outcome) -> Bool {
+    outcome == .notDone(.noLeader) || outcome == .notDone(.overloaded)
+  }
+
+  private func conclude(_ pop: BlockedPop, _ ending: BlockedPop.Ending, for client: ClientConnection)
+  {
+    dequeue(pop)
+    detach(client)
+    let reply = clients.compose { reply in
+      switch ending {
+      case .timeout: reply.appendNullArray(pop.version)
+      case .error: reply.appendError("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+      }
+    }
+    client.complete(pop.sequence, reply.rawSpan)
+    // Elements may have arrived while it was ahead of others.
+    if pop.isStale { wakeSuccessors(of: pop) }
+  }
+
+  private func detach(_ client: ClientConnection) {
+    current.remove(client.connection)
+    client.unblock()
+  }
+
+  // MARK: - Feature
+
+  func release() {
+    queues = BlockedPops()
+    current = ConnectionTable()
+    onRestored = nil
+  }
+
+  /// Wakes the longest waiter of each key that was written.
+  func iterationEnding() {
+    for (group, key) in queues.takeForgotten() { unwatch(key, of: group) }
+    guard !queues.isEmpty else { return }
+    for group in queues.groups.keys.sorted() {
+      guard let shard = cluster.host.shard(group) else {
+        queues.replicas[group] = nil
+        continue
+      }
+      if queues.replicas[group] != ObjectIdentifier(shard) {
+        // A snapshot has replaced the replica, so any key may have been written.
+        watch([], of: group)
+        for key in queues.keys(of: group) { wake(group, key) }
+      }
+      for key in shard.takeReady() { wake(group, key) }
+    }
+  }
+
+  /// Attempts the commands that wait in a split shard, which moves them to the new owner of their keys.
+  func slotsChanged(_ completedSplits: [SlotTable.Split]) {
+    for split in completedSplits { queues.pops(in: UInt32(split.source)).forEach(wake) }
+  }
+
+  func connectionClosed(_ client: ClientConnection) {
+    guard let pop = current[client.connection] else { return }
+    detach(client)
+    if pop.isInFlight {
+      queues.orphan(pop)
+    } else {
+      dequeue(pop)
+      wakeSuccessors(of: pop)
+    }
+  }
+
+  /// Makes sure that another iteration follows soon, because a watched key may have been written.
+  func scheduleWakeUp() {
+    guard !queues.isEmpty, !queues.isRetryDue else { return }
+    queues.isRetryDue = true
+    reactor.schedule(after: .zero) { [weak self] in self?.queues.isRetryDue = false }
+  }
+
+  // MARK: - Waiting
+
+  private func enqueue(_ pop: BlockedPop) {
+    queues.add(pop)
+    watch(pop.keys, of: pop.pending.group)
+    schedulePoll(pop)
+  }
+
+  private func dequeue(_ pop: BlockedPop) {
+    if let timer = pop.timer { reactor.cancel(timer) }
+    pop.timer = nil
+    queues.remove(pop)
+  }
+
+  private func schedulePoll(_ pop: BlockedPop) {
+    let interval = cluster.host.isHeld(pop.pending.group) ? Self.checkInterval : Self.pollInterval
+    let (connection, sequence) = (pop.connection, pop.sequence)
+    reactor.schedule(after: interval) { [weak self] in
+      guard let self, let pop = current[connection], pop.sequence == sequence else { return }
+      if !cluster.host.isHeld(pop.pending.group) { attempt(pop) }
+      schedulePoll(pop)
+    }
+  }
+
+  /// Has a shard's replica report writes to keys, on whichever reactor it is.
+  private func watch(_ keys: [[UInt8]], of group: UInt32) {
+    if let siblings, !siblings.share.has(group) {
+      let index = siblings.share.index
+      return siblings.tell(siblings.share.owner(of: group)) { owner in
+        for key in keys { owner.queues.watch(group, key, for: index) }
+        owner.watch(keys, of: group)
+      }
+    }
+    guard let shard = cluster.host.shard(group) else { return }
+    let replica = ObjectIdentifier(shard)
+    let isNew = queues.replicas.updateValue(replica, forKey: group) != replica
+    for key in isNew ? queues.keys(of: group) : keys { shard.await(key) }
+  }
+
+  private func unwatch(_ key: [UInt8], of group: UInt32) {
+    guard let siblings, !siblings.share.has(group) else {
+      return cluster.host.shard(group)?.forget(key) ?? ()
+    }
+    let index = siblings.share.index
+    siblings.tell(siblings.share.owner(of: group)) { $0.queues.forget(group, key, by: index) }
+  }
+
+  /// Wakes the longest waiter of each type on a key, on every reactor that has waiters.
+  private func wake(_ group: UInt32, _ key: [UInt8]) {
+    for reactor in queues.watchers(group, key) { siblings?.tell(reactor) { $0.wake(group, key) } }
+    queues.next(group, key).forEach(wake)
+  }
+
+  private func wake(_ pop: BlockedPop) {
+    if pop.isInFlight { pop.isStale = true } else { attempt(pop) }
+  }
+
+  /// Wakes the waiters after a pop that has left its queues. Stream readers are all woken by every write.
+  private func wakeSuccessors(of pop: BlockedPop) {
+    if pop.command.group == .stream { return }
+    for key in pop.keys { wake(pop.pending.group, key) }
+  }
+
+  private func attempt(_ pop: BlockedPop) {
+    guard !pop.isInFlight, let client = clients[pop.connection] else { return }
+    if pop.pending.group != owner(of: pop) {
+      // Moving inspects shards, which is not allowed during a completion.
+      reactor.schedule(after: .zero) { [weak self] in self?.move(pop) }
+      return
+    }
+    pop.isInFlight = true
     pop.isStale = false
-    client.began(pop.duty)
+    client.began(pop.pending)
     let packed = pop.question?.packed ?? pop.packed
-    host.write(pop.duty.group, pop.context, packed.rawSpan)
+    cluster.host.write(pop.pending.group, pop.context, packed.rawSpan)
   }
 
-  private func group(of pop: BlockedPop) -> UInt32 {
-    // One without keys is in error, which its shard will say.
-    guard let key = pop.keys.first else { return pop.duty.group }
-    return UInt32(table.shard(of: key.rawSpan))
+  /// The shard that owns a pop's keys now.
+  private func owner(of pop: BlockedPop) -> UInt32 {
+    // A command without keys is malformed, which its shard will report.
+    guard let key = pop.keys.first else { return pop.pending.group }
+    return UInt32(cluster.table.shard(of: key.rawSpan))
   }
 
-  /// Has a pop wait where its keys are now.
   private func move(_ pop: BlockedPop) {
-    guard !pop.isTrying, let client = clients[pop.connection],
-      case .pop(let current) = client.awaited, current === pop, pop.duty.group != group(of: pop)
+    guard !pop.isInFlight, let client = clients[pop.connection], current[pop.connection] === pop,
+      pop.pending.group != owner(of: pop)
     else { return }
-    blocked.remove(pop)
-    pop.move(to: group(of: pop))
-    client.replies.redirect(pop.sequence, pop.duty)
+    queues.remove(pop)
+    pop.move(to: owner(of: pop))
+    client.replies.redirect(pop.sequence, pop.pending)
     enqueue(pop)
     attempt(pop)
   }
 
-  /// Takes in the outcome of a pop that nobody waits for any more: what was popped goes back.
-  func putBack(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    // One that is unknown will be known when the shard can be asked again.
-    guard outcome != .unknown, let pop = blocked.takeOrphan(context) else { return }
-    putBack(pop, outcome, reply)
-    finishDrainIfPossible()
+  // MARK: - Restoring elements
+
+  /// Completes a command whose client is gone or was told UNKNOWNOUTCOME. If it was a pop, restores its elements.
+  func completeOrphan(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
+    // An unknown outcome is reported again once the shard is reachable.
+    guard outcome != .unknown, let pop = queues.takeOrphan(context) else { return }
+    restore(pop, outcome, reply)
+    onRestored?()
   }
 
-  /// As above, for a client that is about to be gone.
-  func putBack(_ pop: BlockedPop, _ outcome: Outcome, _ reply: RawSpan) {
+  private func restore(_ pop: BlockedPop, _ outcome: Outcome, _ reply: RawSpan) {
     let requests = outcome == .done ? pop.undo(reply) : []
-    if !requests.isEmpty { statistics.popsPutBack += 1 }
-    pop.isTrying = true
-    blocked.returningCount += 1
-    submit(requests[...], of: pop)
+    if !requests.isEmpty { clients.statistics.counters.popsPutBack += 1 }
+    pop.isInFlight = true
+    queues.restoringCount += 1
+    submit(requests[...], restoring: pop)
   }
 
-  /// Has a shard take elements back, one request after the other, for they have an order. Nobody else has them, so
-  /// a refusal is not the end of it.
-  private func submit(_ requests: ArraySlice<[UInt8]>, of pop: BlockedPop) {
+  /// Submits the requests one at a time to keep their order. The elements exist nowhere else, so it retries.
+  private func submit(_ requests: ArraySlice<[UInt8]>, restoring pop: BlockedPop) {
     guard let request = requests.first else {
-      blocked.returningCount -= 1
+      queues.restoringCount -= 1
       dequeue(pop)
-      // It stood before others, and may have left something for them.
-      tryThose(behind: pop)
-      return finishDrainIfPossible()
+      wakeSuccessors(of: pop)
+      onRestored?()
+      return
     }
-    let context = ownRequests.expect { [weak self] outcome, _ in
-      guard outcome == .notDone(.noLeader) || outcome == .notDone(.overloaded) else {
-        self?.submit(requests.dropFirst(), of: pop)
-        return
-      }
-      _ = self?.reactor.schedule(after: .milliseconds(100)) { [weak self] in
-        self?.submit(requests, of: pop)
+    cluster.write(request, to: pop.pending.group) { [weak self] outcome, _ in
+      guard let self else { return }
+      guard Self.isRetryable(outcome) else { return submit(requests.dropFirst(), restoring: pop) }
+      reactor.schedule(after: Self.retryDelay) { [weak self] in
+        self?.submit(requests, restoring: pop)
       }
     }
-    host.write(pop.duty.group, context, request.rawSpan)
   }
 }

@@ -2,7 +2,7 @@
 ///
 /// Thousands may wait for the same, and leave together. So who leaves from the middle leaves a gap, and gaps
 /// go when they are as many as those who wait.
-struct WaitingLine {
+struct WaitQueue {
   private var places: [(number: UInt64, pop: BlockedPop?)] = []
   /// Gaps before it are forgotten soon.
   private var head = 0

@@ -1,164 +1,181 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// CYCLADES EXPORT shard, then CYCLADES EXPORT NEXT until it answers null: a consistent copy of one
-/// shard in parts, for a backup, while commands go on.
+/// CYCLADES EXPORT: streams a consistent copy of one shard for a backup, while commands go on.
 ///
-/// The first is answered by the shard's leader with the number of keys, as an integer, once a read of
-/// the shard has shown that it still leads: so the copy holds every write that was acknowledged
-/// before. Each part is one of the shard's snapshot. A connection has one copy at a time, which ends
-/// with it, with the next one, or after a minute without a request; and it yields to a snapshot that
-/// the node cannot put off any longer: NEXT then answers TRYAGAIN, and the shard is to be exported again.
+///     CYCLADES EXPORT shard     the number of keys; only at the shard's leader
+///     CYCLADES EXPORT NEXT      the next part of the shard's snapshot, or null after the last
+///     CYCLADES EXPORT HOLD      holds back this node's writes, for half a second at most
+///     CYCLADES EXPORT RELEASE   ends the hold; 1 if it had not timed out
 ///
-/// The copy is on the reactor that has the shard; a client of another one asks for each part there.
-///
-/// CYCLADES EXPORT HOLD has this node begin no more writes of its clients, until CYCLADES EXPORT RELEASE: copies that
-/// are begun while all nodes hold are of one moment. A hold ends by itself after half a second, and RELEASE answers 1
-/// only if it had not.
-extension Client {
-  /// Carries out CYCLADES EXPORT; false when it must wait.
-  func export(_ arguments: borrowing Arguments) -> Bool {
-    if arguments.count == 3, arguments.equals(2, "NEXT") {
-      exportNext()
-      return true
-    }
-    if arguments.count == 3, arguments.equals(2, "HOLD") {
-      onAllReactors { [id] node in
-        node.hold(for: id)
-        return true
-      }
-      return true
-    }
-    if arguments.count == 3, arguments.equals(2, "RELEASE") {
-      onAllReactors { [id] in $0.endHold(for: id) }
-      return true
-    }
-    guard arguments.count == 3, let shard = arguments.integer(2),
-      node.table.shards.contains(Int(shard))
-    else {
-      answer {
-        $0.appendError("ERR CYCLADES EXPORT takes the number of a shard, NEXT, HOLD or RELEASE")
-      }
-      return true
-    }
-    let group = UInt32(shard)
-    guard node.host.leader(of: group) == node.id else {
-      answer { node.appendNotLeader(group, &$0) }
-      return true
-    }
-    endExport()
-    guard let count = Command.named(Array("dbsize".utf8).rawSpan) else {
-      preconditionFailure("DBSIZE is a command")
-    }
-    let version = session.version
-    guard
-      let sequence = submit(
-        .read, to: group,
-        { [node] in node.wide(PackedCommand.bare(count, version), for: group) })
-    else { return false }
-    wait(for: .export(sequence: sequence, group: group))
-    return true
-  }
-
-  /// The shard has answered, so its leader leads, and holds all that was acknowledged.
-  func beginExport(_ sequence: UInt64, _ group: UInt32) {
-    guard awaited?.sequence == sequence, node.clients[connection] === self else { return }
-    exportedGroup = group
-    withExport(of: group) {
-      $0.beginExport(group, for: $1)
-    } _: { [weak self] reply in
-      self?.finish(sequence) { $1.append(contentsOf: reply) }
-    }
-  }
-
-  private func exportNext() {
-    guard let group = exportedGroup else {
-      return answer { $0.appendError("ERR no shard is being exported on this connection") }
-    }
-    let (sequence, version) = (waitForOthers(), session.version)
-    withExport(of: group) {
-      $0.nextPart(for: $1, version)
-    } _: { [weak self] reply in
-      self?.finish(sequence) { $1.append(contentsOf: reply) }
-    }
-  }
-
-  /// Lets go of the copy, if there is one.
-  func endExport() {
-    guard let group = exportedGroup else { return }
-    exportedGroup = nil
-    withExport(of: group) {
-      $0.exports[$1] = nil
-    } _: { _ in
-    }
-  }
-
-  /// Does something on all reactors of the node, and answers 1 if each of them says yes.
-  private func onAllReactors(_ body: @escaping @Sendable (StoreNode) -> Bool) {
-    let sequence = waitForOthers()
-    let finish: ([Bool]) -> Void = { [weak self, node] others in
-      let isDone = body(node) && !others.contains(false)
-      self?.finish(sequence) { $1.appendInteger(isDone ? 1 : 0) }
-    }
-    // Not in the middle of this client's commands: others may go on with theirs.
-    guard let siblings = node.siblings else {
-      return _ = reactor.schedule(after: .zero) { finish([]) }
-    }
-    siblings.askOthers(body, finish)
-  }
-
-  /// Does something on the reactor that has a shard, where this connection may have another id, and
-  /// takes in what it answers in a later turn.
-  private func withExport<Answer: Sendable>(
-    of group: UInt32, _ body: @escaping @Sendable (StoreNode, ConnectionID) -> Answer,
-    _ receive: @escaping (Answer) -> Void
-  ) {
-    guard let siblings = node.siblings, !siblings.share.has(group) else {
-      let answer = body(node, connection)
-      return _ = node.reactor.schedule(after: .zero) { receive(answer) }
-    }
-    let connection = connection.known(elsewhere: siblings.share.index)
-    siblings.ask(siblings.share.owner(of: group), { body($0, connection) }, receive)
-  }
-}
-
-extension StoreNode {
-  /// What a connection is exporting.
-  struct Export {
+/// A linearizable read first confirms the leadership, so the copy has every write acknowledged before. Copies that
+/// begin while all nodes hold are of one instant. A connection has one export at a time, which ends with the
+/// connection, with the next export, or after an idle minute. It yields to a snapshot that the node cannot postpone:
+/// NEXT then fails with TRYAGAIN, and the shard must be exported again.
+final class ShardExports: Feature {
+  private struct Export {
     let copy: ShardCopy
     var lastUse: Instant
   }
 
-  private static let partBytes = 1 << 20
-  private static let idleMax = Duration.seconds(60)
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let admission: Admission
+  private let router: Router
+  private let siblings: Siblings<ShardExports>?
+  /// The shard that each of this reactor's connections exports.
+  private var groups = ConnectionTable<UInt32>()
+  /// The exports of this reactor's shards, also for connections of other reactors.
+  private var exports: [ConnectionID: Export] = [:]
 
-  /// Copies a shard of this reactor for a connection; the reply.
-  fileprivate func beginExport(_ group: UInt32, for connection: ConnectionID) -> [UInt8] {
-    compose { reply in
-      guard host.leader(of: group) == id, let shard = host.shard(group) else {
-        return appendNotLeader(group, &reply)
+  private static let partBytes = 1 << 20
+  private static let idleTimeout = Duration.seconds(60)
+  private static let holdTimeout = Duration.milliseconds(500)
+
+  init(_ clients: Clients, admission: Admission, router: Router, siblings: Siblings<ShardExports>?)
+  {
+    self.clients = clients
+    self.admission = admission
+    self.router = router
+    self.siblings = siblings
+    cluster = clients.cluster
+  }
+
+  /// Runs CYCLADES EXPORT. Returns false if the command must wait.
+  func run(_ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
+    let (isWellFormed, id) = (arguments.count == 3, client.id)
+    if isWellFormed, arguments.equals(2, "NEXT") {
+      sendNextPart(to: client)
+    } else if isWellFormed, arguments.equals(2, "HOLD") {
+      onAllReactors(for: client) {
+        $0.admission.hold(for: id, atMost: Self.holdTimeout)
+        return true
       }
-      let end = table.slots(of: Int(group)).upperBound
+    } else if isWellFormed, arguments.equals(2, "RELEASE") {
+      onAllReactors(for: client) { $0.admission.endHold(for: id) }
+    } else if isWellFormed, let shard = arguments.integer(2),
+      cluster.table.shards.contains(Int(shard))
+    {
+      return confirmLeadership(of: UInt32(shard), for: client)
+    } else {
+      client.respond {
+        $0.appendError("ERR CYCLADES EXPORT takes the number of a shard, NEXT, HOLD or RELEASE")
+      }
+    }
+    return true
+  }
+
+  func release() { exports = [:] }
+
+  func connectionClosed(_ client: ClientConnection) { endExport(of: client) }
+
+  // MARK: - On the client's reactor
+
+  private func confirmLeadership(of group: UInt32, for client: ClientConnection) -> Bool {
+    guard cluster.host.leader(of: group) == cluster.id else {
+      client.respond { appendNotLeader(group, &$0) }
+      return true
+    }
+    endExport(of: client)
+    let read = PackedCommand.bare(Command.named(Array("dbsize".utf8).rawSpan)!, client.session.version)
+    guard
+      let sequence = router.submit(.read, to: group, for: client, { cluster.bounded(read, for: group) })
+    else { return false }
+    let onReply: (RawSpan) -> Void = { [self, unowned client] _ in
+      // Shards may not be inspected during a completion.
+      client.continueAsTask(sequence)
+      cluster.reactor.schedule(after: .zero) { [weak self, weak client] in
+        if let client { self?.beginExport(of: group, sequence, for: client) }
+      }
+    }
+    client.wait(for: .shard(sequence: sequence, onReply: onReply))
+    return true
+  }
+
+  private func beginExport(of group: UInt32, _ sequence: UInt64, for client: ClientConnection) {
+    guard client.isWaiting(for: sequence) else { return }
+    groups.insert(group, for: client.connection)
+    complete(sequence, for: client, onReactorOf: group) { $0.copy(group, for: $1) }
+  }
+
+  private func sendNextPart(to client: ClientConnection) {
+    guard let group = groups[client.connection] else {
+      return client.respond { $0.appendError("ERR no shard is being exported on this connection") }
+    }
+    let version = client.session.version
+    complete(client.waitForTask(), for: client, onReactorOf: group) { $0.nextPart(for: $1, version) }
+  }
+
+  private func endExport(of client: ClientConnection) {
+    guard let group = groups.remove(client.connection) else { return }
+    onReactor(of: group, client.connection, { $0.exports[$1] = nil }, then: { _ in })
+  }
+
+  /// Runs `body` on all reactors, and replies 1 if it returned true on each.
+  private func onAllReactors(
+    for client: ClientConnection, _ body: @escaping @Sendable (ShardExports) -> Bool
+  ) {
+    let sequence = client.waitForTask()
+    let finish: ([Bool]) -> Void = { [self, weak client] others in
+      let isDone = body(self) && !others.contains(false)
+      client?.completeBarrier(sequence) { $1.appendInteger(isDone ? 1 : 0) }
+    }
+    // Never from within this client's command, since ending a hold resumes other clients.
+    guard let siblings else { return _ = cluster.reactor.schedule(after: .zero) { finish([]) } }
+    siblings.askOthers(body, finish)
+  }
+
+  /// Completes a client's command with the reply that `body` makes on the reactor of a shard.
+  private func complete(
+    _ sequence: UInt64, for client: ClientConnection, onReactorOf group: UInt32,
+    _ body: @escaping @Sendable (ShardExports, ConnectionID) -> [UInt8]
+  ) {
+    onReactor(of: group, client.connection, body) { [weak client] reply in
+      client?.completeBarrier(sequence) { $1.append(contentsOf: reply) }
+    }
+  }
+
+  /// Runs `body` on the reactor of a shard, with the connection's ID there, and `receive` in a later iteration.
+  private func onReactor<Answer: Sendable>(
+    of group: UInt32, _ connection: ConnectionID,
+    _ body: @escaping @Sendable (ShardExports, ConnectionID) -> Answer,
+    then receive: @escaping (Answer) -> Void
+  ) {
+    guard let siblings, !siblings.share.has(group) else {
+      let answer = body(self, connection)
+      return _ = cluster.reactor.schedule(after: .zero) { receive(answer) }
+    }
+    let qualified = connection.qualified(by: siblings.share.index)
+    siblings.ask(siblings.share.owner(of: group), { body($0, qualified) }, receive)
+  }
+
+  // MARK: - On the shard's reactor
+
+  private func copy(_ group: UInt32, for connection: ConnectionID) -> [UInt8] {
+    clients.compose { reply in
+      guard cluster.host.leader(of: group) == cluster.id, let shard = cluster.host.shard(group)
+      else { return appendNotLeader(group, &reply) }
+      let end = cluster.table.slots(of: Int(group)).upperBound
       guard shard.endOfSlots ?? end == end else {
         return reply.appendError("TRYAGAIN the shard is just being split")
       }
       guard let copy = shard.copy() else {
         return reply.appendError("TRYAGAIN another snapshot of the shard is being read")
       }
-      exports[connection] = Export(copy: copy, lastUse: reactor.now)
-      endIdleExportLater(connection)
+      exports[connection] = Export(copy: copy, lastUse: cluster.reactor.now)
+      scheduleIdleCheck(connection)
       reply.appendInteger(Int64(copy.keyCount))
     }
   }
 
-  /// The reply with the next part of a connection's copy.
-  fileprivate func nextPart(for connection: ConnectionID, _ version: RESPVersion) -> [UInt8] {
-    compose { reply in
+  private func nextPart(for connection: ConnectionID, _ version: RESPVersion) -> [UInt8] {
+    clients.compose { reply in
       guard let copy = exports[connection]?.copy else {
         return reply.appendError("ERR no shard is being exported on this connection")
       }
-      exports[connection]?.lastUse = reactor.now
+      exports[connection]?.lastUse = cluster.reactor.now
       var part = Reply()
       if copy.next(into: &part, byteCountTarget: Self.partBytes) {
         return reply.appendBulk(part.bytes)
@@ -172,19 +189,19 @@ extension StoreNode {
     }
   }
 
-  private func endIdleExportLater(_ connection: ConnectionID) {
-    _ = reactor.schedule(after: Self.idleMax) { [weak self] in
+  private func scheduleIdleCheck(_ connection: ConnectionID) {
+    cluster.reactor.schedule(after: Self.idleTimeout) { [weak self] in
       guard let self, let export = exports[connection] else { return }
-      if reactor.now - export.lastUse >= Self.idleMax {
+      if cluster.reactor.now - export.lastUse >= Self.idleTimeout {
         exports[connection] = nil
       } else {
-        endIdleExportLater(connection)
+        scheduleIdleCheck(connection)
       }
     }
   }
 
-  fileprivate func appendNotLeader(_ group: UInt32, _ reply: inout Reply) {
-    guard let leader = host.leader(of: group) else { return Refusals.noLeader(&reply) }
+  private func appendNotLeader(_ group: UInt32, _ reply: inout Reply) {
+    guard let leader = cluster.host.leader(of: group) else { return Refusals.noLeader(&reply) }
     reply.appendError("TRYAGAIN node \(leader) leads shard \(group): ask it")
   }
 }

@@ -10,12 +10,12 @@ import CycladesTransport
 /// end, and gets what it missed once it is started with room.
 struct FullDisks {
   /// What a node said: for how long it has been so, and when that was last heard.
-  private struct Complaint {
+  private struct Report {
     var since: Instant
     var heardAt: Instant
   }
 
-  private var complaints: [NodeID: Complaint] = [:]
+  private var reports: [NodeID: Report] = [:]
   /// Nodes out of reach.
   private var away: Set<NodeID> = []
   /// Without how many nodes every shard has a quorum.
@@ -28,15 +28,15 @@ struct FullDisks {
   /// For how long a node is believed, which repeats itself once a second.
   private static let validity = Duration.seconds(3)
   /// For how long all nodes wait for one disk.
-  private static let patience = Duration.seconds(10)
+  private static let grace = Duration.seconds(10)
   /// A node that is started again whenever it ends is heard with pauses: it is not waited for each time.
   private static let memory = Duration.seconds(60)
 
   /// Hears whether the disk of a node is almost full.
   mutating func note(_ node: NodeID, isFull: Bool, now: Instant) {
-    if !isFull, complaints[node] == nil { return }
-    complaints[node] =
-      isFull ? Complaint(since: complaints[node]?.since ?? now, heardAt: now) : nil
+    if !isFull, reports[node] == nil { return }
+    reports[node] =
+      isFull ? Report(since: reports[node]?.since ?? now, heardAt: now) : nil
     judge(now)
   }
 
@@ -48,13 +48,13 @@ struct FullDisks {
   }
 
   private mutating func judge(_ now: Instant) {
-    if complaints.isEmpty, nodes.isEmpty { return }
-    complaints = complaints.filter { now - $0.value.heardAt < Self.memory }
-    let valid = complaints.filter { now - $0.value.heardAt < Self.validity }
+    if reports.isEmpty, nodes.isEmpty { return }
+    reports = reports.filter { now - $0.value.heardAt < Self.memory }
+    let valid = reports.filter { now - $0.value.heardAt < Self.validity }
     nodes = Set(valid.keys)
     isShort =
       !nodes.isEmpty
       && (nodes.union(away).count > spareCount
-        || valid.values.contains { now - $0.since < Self.patience })
+        || valid.values.contains { now - $0.since < Self.grace })
   }
 }

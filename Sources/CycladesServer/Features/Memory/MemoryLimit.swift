@@ -23,7 +23,7 @@ struct MemoryLimit {
   }
 
   /// What another node said, and when.
-  private struct Complaint {
+  private struct Report {
     var shortage: Shortage
     var policy: MemoryPolicy
     var time: Instant
@@ -43,7 +43,7 @@ struct MemoryLimit {
   private(set) var excess = -1
   /// The least that this was since there was no room.
   private var leastExcess = 0
-  private var others: [NodeID: Complaint] = [:]
+  private var others: [NodeID: Report] = [:]
   private var toldAt: Instant?
   private var measuredAt: Instant?
   /// Whether the disk was almost full when it was last looked at.
@@ -52,8 +52,6 @@ struct MemoryLimit {
   /// The disks of all nodes.
   private(set) var disks = FullDisks()
 
-  /// What a notice among nodes begins with that is about memory; published messages begin otherwise.
-  private static let mark: UInt8 = 0x4d
   /// How often a node that is full says so, and for how long it is believed.
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
@@ -148,106 +146,18 @@ struct MemoryLimit {
     own = isTooMuch ? .memory : isDiskFull ? .disk : excess >= 0 ? .room : nil
     guard own != before || own != nil && now - (toldAt ?? now) >= Self.interval else { return nil }
     toldAt = now
-    let notice = [Self.mark, own?.rawValue ?? 0]
+    let notice = [NoticeKind.memory.rawValue, own?.rawValue ?? 0]
     return excess >= 0 && policy != .noEviction ? notice + [policy.number] : notice
   }
 
-  /// Takes in what another node told; false when it is about something else.
-  mutating func heard(_ notice: RawSpan, from node: NodeID, now: Instant) -> Bool {
-    guard (2...3).contains(notice.byteCount), notice.byte(at: 0) == Self.mark else { return false }
+  /// Records the shortage that another node has broadcast.
+  mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
+    guard (2...3).contains(notice.byteCount) else { return }
     let policy = notice.byteCount == 3 ? MemoryPolicy(number: notice.byte(at: 2)) : nil
     let shortage = Shortage(rawValue: notice.byte(at: 1))
     others[node] = shortage.map {
-      Complaint(shortage: $0, policy: policy ?? .noEviction, time: now)
+      Report(shortage: $0, policy: policy ?? .noEviction, time: now)
     }
     disks.note(node, isFull: shortage == .disk, now: now)
-    return true
-  }
-}
-
-/// Reads a size as `redis.conf` and `CONFIG SET` have it: bytes, or with k, m, g (thousands) or kb, mb, gb (1024)
-/// behind; `nil` when it is none.
-package func parseByteCount(_ text: String) -> Int? {
-  let digits = text.prefix { $0.isASCII && $0.isNumber }
-  let units: [String: Int] = [
-    "": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1_000_000, "mb": 1 << 20,
-    "g": 1_000_000_000, "gb": 1 << 30,
-  ]
-  guard let number = Int(digits), let unit = units[text.dropFirst(digits.count).lowercased()]
-  else { return nil }
-  let (bytes, isTooLarge) = number.multipliedReportingOverflow(by: unit)
-  return isTooLarge ? nil : bytes
-}
-
-extension StoreNode {
-  /// The bytes of keys and values that this reactor holds.
-  var usedBytes: Int { copies.reduce(0) { $0 + $1.usedBytes } }
-
-  /// Counts what leaves a shard that is being split, some of it each turn.
-  private func countDeparting() {
-    for split in table.splits where host.shard(UInt32(split.source))?.countDeparting() == true {
-      _ = reactor.schedule(after: .zero) {}
-    }
-  }
-
-  private var diskReport: MemoryLimit.DiskReport {
-    let map = rebalancer?.map
-    let nodes = knownNodes.filter { map?.node($0.rawValue)?.isAway != true }
-    let voters = host.groups.compactMap { $0.membership?.members.count(where: \.kind.votes) }
-    let copies = voters.reduce(min(ClusterMap.replicas, nodes.count), min)
-    return MemoryLimit.DiskReport(
-      isFull: host.logStatus.isDiskFull,
-      away: Set(nodes.filter { !directory.isConnected(to: $0) }), spareCount: (copies - 1) / 2)
-  }
-
-  /// Looks at the memory in use, where there is a limit; once a turn.
-  ///
-  /// While a shard is being split, some keys are here twice. That passes, and no key has to go for it.
-  func measureMemory() {
-    countDeparting()
-    let wasFull = memory.isDiskFull
-    memory.lookAtDisk(of: id, now: reactor.now) { diskReport }
-    if memory.isDiskFull, !wasFull { warnOfDisk() }
-    rebalancer?.fullDisks = memory.disks.nodes
-    let isLimited = memory.limit != nil || memory.isConcerned || memory.isDiskFull
-    guard
-      isLimited && memory.isDue(configuration.shardGroups, now: reactor.now)
-        || reactor.now - boundedAt >= Self.boundInterval
-    else { return }
-    let ownBytes = copies.reduce(0) { $0 + $1.ownBytes }
-    let used = siblings?.totalBytes(own: ownBytes) ?? ownBytes
-    if let notice = memory.measure(used, now: reactor.now) { host.remind(notice.rawSpan) }
-    if let policy = memory.eviction { makeRoom(policy, of: used) }
-    let growth = memory.growth(ofEachOf: table.shards.count, used: used)
-    for copy in copies { copy.bound(growth: growth) }
-    boundedAt = reactor.now
-  }
-
-  /// How often shards are told what they may come to where no limit has to be kept.
-  private static let boundInterval = Duration.seconds(1)
-
-  /// What a shard gives up at a time for another node that has no room.
-  private static let bytesForOthers = 64 << 10
-
-  /// Removes keys from the shards that this reactor leads: of what is too much, from each its share. And a
-  /// thousandth of the limit more, so that not every write is followed by a removal.
-  private func makeRoom(_ policy: MemoryPolicy, of used: Int) {
-    let excess = Double(memory.excess + (memory.limit ?? 0) / 1024 + 1)
-    for group in 0..<UInt32(configuration.shardGroups)
-    where host.leader(of: group) == id && !evicting.contains(group) {
-      guard let copy = host.shard(group) else { continue }
-      let share = excess * Double(copy.ownBytes) / Double(max(used, 1))
-      let byteCount = memory.excess >= 0 ? Int(share.rounded(.up)) : Self.bytesForOthers
-      guard let eviction = copy.eviction(of: byteCount, policy) else { continue }
-      evicting.insert(group)
-      let context = ownRequests.expect { [self] outcome, reply in
-        evicting.remove(group)
-        // Another turn, in which it is looked whether that was enough.
-        _ = reactor.schedule(after: .zero) {}
-        guard outcome == .done, let count = RESPReader.integer(reply.rawSpan) else { return }
-        statistics.evictedKeys += UInt64(clamping: count)
-      }
-      host.write(group, context, eviction.rawSpan)
-    }
   }
 }

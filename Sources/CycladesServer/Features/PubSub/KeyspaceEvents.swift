@@ -1,106 +1,109 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Which events of keys are told: those of the configuration, or what CONFIG SET said last on any node.
-///
-/// The leader of a shard tells, and any node may lead. So a node where it was said, or which heard of it,
-/// repeats it for those that start later.
-struct EventWish {
-  private(set) var kinds: KeyEvents.Kinds
-  /// When CONFIG SET said so, in milliseconds since 1970; 0 where it did not.
-  private var saidAt: UInt64 = 0
-  private var repeatedAt: Instant?
+/// Wants to know which keys change in the replicas of a reactor.
+protocol KeyChangeObserver: AnyObject {
+  func needsChanges(at now: Instant) -> Bool
 
-  /// What a notice among nodes begins with that is about events.
-  private static let mark: UInt8 = 0x45
-  private static let interval = Duration.seconds(1)
+  /// Reports the keys that changed in this iteration; `nil` means all.
+  ///
+  /// - Parameter isSweep: whether this is one of the periodic looks at all shards.
+  func keysChanged(_ keys: [[UInt8]]?, isSweep: Bool)
 
-  init(_ kinds: KeyEvents.Kinds) { self.kinds = kinds }
-
-  mutating func say(_ kinds: KeyEvents.Kinds, at time: UInt64) {
-    self.kinds = kinds
-    saidAt = max(time, saidAt + 1)
-    repeatedAt = nil
-  }
-
-  /// What other nodes are to be told now, if anything: `{ u8 mark, u16 kinds, u64 said at }`.
-  mutating func notice(now: Instant) -> [UInt8]? {
-    guard saidAt > 0, repeatedAt.map({ now - $0 >= Self.interval }) ?? true else { return nil }
-    repeatedAt = now
-    var notice = Reply()
-    notice.append(Self.mark)
-    notice.append(littleEndian: kinds.rawValue)
-    notice.append(littleEndian: saidAt)
-    return notice.bytes
-  }
-
-  /// Takes in what another node told; false when it is about something else.
-  mutating func heard(_ notice: RawSpan) -> Bool {
-    guard notice.byteCount == 11, notice.byte(at: 0) == Self.mark else { return false }
-    let time = notice.littleEndianInteger(at: 3, as: UInt64.self)!
-    if time > saidAt {
-      kinds = KeyEvents.Kinds(rawValue: notice.littleEndianInteger(at: 1, as: UInt16.self)!)
-      saidAt = time
-    }
-    return true
-  }
+  /// Changes are not being reported, because `needsChanges` was false.
+  func changesNotReported()
 }
 
-extension StoreNode {
-  /// How often all shards are looked at, and not only those with something to tell: there may be new copies, and
-  /// lost leaders.
-  private static let lookInterval = Duration.milliseconds(50)
+/// Collects key events from this reactor's replicas. A shard's leader publishes them as keyspace notifications,
+/// and every replica reports them to the observer.
+///
+/// As in Redis, delivery is best-effort: around a failover an event may be published twice or not at all.
+final class KeyspaceEvents: Feature {
+  var config: KeyspaceEventConfig {
+    didSet { if config.kinds != oldValue.kinds { sweptAt = nil } }
+  }
+  var observer: (any KeyChangeObserver)?
+  /// Whether the replicas record events.
+  private(set) var isRecording = false
 
-  /// Tells what happened to the keys of the shards that this reactor has, once a turn: as the leader to those who
-  /// listen for it, and with any copy to those who keep what they read.
-  ///
-  /// As in Redis nobody waits for that. When a leader changes, what was done just then may be published twice, or
-  /// not at all.
-  func tellEvents() {
-    let now = reactor.now
-    let isDue = eventsSeenAt.map { now - $0 >= Self.lookInterval } ?? true
-    guard isDue || !eventSignal.shards.isEmpty else { return }
-    let noted = eventSignal.take()
-    if isDue { eventsSeenAt = now }
-    if share.index == 0, let notice = eventWish.notice(now: now) {
-      host.remind(notice.rawSpan)
-    }
-    let isTracked = tracking.isNeeded(at: now)
-    let kinds = eventWish.kinds.union(isTracked ? .changes : [])
-    guard kinds.areNoted || areEventsNoted else { return }
-    areEventsNoted = kinds.areNoted
-    var changed: [[UInt8]]? = []
-    for shard in isDue ? Array(0..<UInt32(configuration.shardGroups)) : noted {
-      guard let copy = host.shard(shard) else { continue }
-      let isLed = host.leader(of: shard) == id
-      if isDue, isLed, let deadline = copy.nextDeadline, deadline <= host.time {
-        // Where nobody writes, a key ends when somebody asks, or a good while later.
-        host.read(shard, RequestContext(a: 0, b: 0), RawSpan())
-      }
-      // Followers note, too: who becomes the leader tells what the last one had no time for.
-      let events = copy.takeEvents()
-      copy.noteEvents(kinds, eventSignal, of: shard)
-      guard !events.isEmpty else { continue }
-      for event in events {
-        if event.kind == .changes { changed = nil } else { changed?.append(event.key) }
-        if isLed, eventWish.kinds.contains(event.kind) { tell(event, eventWish.kinds) }
-      }
-    }
-    guard isTracked else { return endTracking() }
-    tellTrackers(of: changed)
-    if isDue { keepTracking() }
+  private let cluster: ClusterView
+  private let pubSub: PubSub
+  private let signal = KeyEvents.Signal()
+  private var sweptAt: Instant?
+
+  /// How often all shards are visited, not only those with events: replicas may be new, and leaders lost.
+  private static let sweepInterval = Duration.milliseconds(50)
+
+  init(_ cluster: ClusterView, pubSub: PubSub) {
+    self.cluster = cluster
+    self.pubSub = pubSub
+    config = KeyspaceEventConfig(KeyEvents.Kinds(cluster.configuration.keyspaceEvents) ?? [])
   }
 
-  private func tell(_ event: KeyEvents.Event, _ kinds: KeyEvents.Kinds) {
+  /// Has the replicas record every change from now on, without waiting for the next sweep.
+  func recordChanges() {
+    isRecording = true
+    for shard in 0..<UInt32(cluster.configuration.shardGroups) {
+      cluster.host.shard(shard)?.noteEvents(config.kinds.union(.changes), signal, of: shard)
+    }
+  }
+
+  // MARK: - Feature
+
+  var noticeKinds: [NoticeKind] { [.keyspaceEventConfig] }
+
+  func receive(_ notice: RawSpan, from peer: NodeID) { config.receive(notice) }
+
+  func release() { observer = nil }
+
+  func iterationEnding() {
+    let now = cluster.reactor.now
+    let isSweep = sweptAt.map { now - $0 >= Self.sweepInterval } ?? true
+    guard isSweep || !signal.shards.isEmpty else { return }
+    let host = cluster.host
+    let signalled = signal.take()
+    if isSweep { sweptAt = now }
+    if cluster.share.index == 0, let notice = config.notice(now: now) {
+      host.remind(notice.rawSpan)
+    }
+    let isObserved = observer?.needsChanges(at: now) ?? false
+    let kinds = config.kinds.union(isObserved ? .changes : [])
+    guard kinds.areNoted || isRecording else { return }
+    isRecording = kinds.areNoted
+    var changed: [[UInt8]]? = []
+    for group in isSweep ? Array(0..<UInt32(cluster.configuration.shardGroups)) : signalled {
+      guard let shard = host.shard(group) else { continue }
+      let isLeader = host.leader(of: group) == cluster.id
+      if isSweep, isLeader, let deadline = shard.nextDeadline, deadline <= host.time {
+        // In an idle shard a key would otherwise expire only when it is read, or much later.
+        host.read(group, .ignored, RawSpan())
+      }
+      // Followers record too, so that a new leader publishes what the old one did not get to.
+      let events = shard.takeEvents()
+      shard.noteEvents(kinds, signal, of: group)
+      for event in events {
+        if event.kind == .changes { changed = nil } else { changed?.append(event.key) }
+        if isLeader, config.kinds.contains(event.kind) { publish(event) }
+      }
+    }
+    if isObserved {
+      observer?.keysChanged(changed, isSweep: isSweep)
+    } else {
+      observer?.changesNotReported()
+    }
+  }
+
+  private func publish(_ event: KeyEvents.Event) {
     let (database, key) = (KeyName.database(of: event.key), KeyName.own(event.key))
     let name = Array("\(event.name)".utf8)
-    if kinds.contains(.byKey) {
-      spread(
+    if config.kinds.contains(.byKey) {
+      pubSub.broadcast(
         PublishedMessage(.channel, channel: "__keyspace@\(database)__:".utf8 + key, payload: name))
     }
-    if kinds.contains(.byName) {
-      spread(
+    if config.kinds.contains(.byName) {
+      pubSub.broadcast(
         PublishedMessage(.channel, channel: "__keyevent@\(database)__:".utf8 + name, payload: key))
     }
   }

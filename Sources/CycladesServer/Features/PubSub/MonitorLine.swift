@@ -1,36 +1,13 @@
 import CycladesStore
-import CycladesTransport
 
-extension ServerCommands {
-  /// MONITOR: from now on the client is shown what all clients of this node ask for.
-  static func monitor(_ client: Client, _ arguments: borrowing Arguments) -> Bool {
-    client.answer { $0.appendOK() }
-    if client.listening.add(.commands, []) { client.node.listen(.commands, [], client.connection) }
-    return true
-  }
-}
-
-extension StoreNode {
-  /// The longest argument that is shown whole, in bytes, and the length of a line at which it ends.
+/// Formats a command as MONITOR shows it.
+enum MonitorLine {
+  /// Arguments and lines are truncated at these lengths, in bytes.
   private static let shownWordMax = 1024
   private static let shownLineMax = 64 << 10
 
-  /// Whether somebody watches what clients ask for.
-  var isMonitored: Bool { subscriptions.count(.commands) > 0 }
-
-  /// Shows a command to those who watch, on whichever reactor of the node they are; but not those that
-  /// clients log in with, nor MONITOR itself.
-  func show(_ command: Command, _ arguments: borrowing Arguments, of client: Client) {
-    guard !command.flags.contains(.noAuth), command.name != "monitor" else { return }
-    let line = Self.line(arguments, from: client)
-    subscriptions.forEach(.commands, []) { connection in
-      guard let reactor = connection.reactor else { return clients[connection]?.push(line) ?? () }
-      siblings?.tell(reactor) { $0.clients[connection.atHome]?.push(line) }
-    }
-  }
-
   /// `+1766471493.000412 [0 127.0.0.1:40234] "set" "k" "a\nb"`
-  private static func line(_ arguments: borrowing Arguments, from client: Client) -> [UInt8] {
+  static func make(_ arguments: borrowing Arguments, from client: ClientConnection) -> [UInt8] {
     let (seconds, rest) = microsecondsSinceEpoch().quotientAndRemainder(dividingBy: 1_000_000)
     let fraction = String(rest + 1_000_000).dropFirst()
     var line = Array("+\(seconds).\(fraction) [\(client.session.database) \(client.address)]".utf8)

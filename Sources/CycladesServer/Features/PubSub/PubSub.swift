@@ -3,82 +3,187 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-extension StoreNode {
-  /// Notes that a client of this reactor listens. All reactors of all nodes know, to say how many do.
-  func listen(_ kind: Subscriptions.Kind, _ name: [UInt8], _ client: ConnectionID) {
-    subscriptions.add(kind, name, client)
-    tellAudience(kind, name, begins: true)
-    guard let siblings else { return }
-    let client = client.known(elsewhere: siblings.share.index)
-    siblings.tellOthers { $0.subscriptions.add(kind, name, client) }
+/// Publish/subscribe and MONITOR.
+///
+/// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a client may subscribe
+/// and publish at any node.
+final class PubSub: Feature {
+  /// Whether any client of this node runs MONITOR.
+  private(set) var isMonitored = false
+
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let siblings: Siblings<PubSub>?
+  /// The subscribers of this node, on all its reactors.
+  private var subscriptions = Subscriptions()
+  private var remote: RemoteSubscriptions
+  private var subscribers = ConnectionTable<ClientSubscriptions>()
+  /// Messages that scripts have published on the shards that this reactor leads.
+  private let outbox = Outbox()
+
+  init(_ clients: Clients, siblings: Siblings<PubSub>?) {
+    self.clients = clients
+    self.siblings = siblings
+    cluster = clients.cluster
+    remote = RemoteSubscriptions(cluster.id, reactor: cluster.share.index, now: cluster.reactor.now)
   }
 
-  func stopListening(_ kind: Subscriptions.Kind, _ name: [UInt8], _ client: ConnectionID) {
-    subscriptions.remove(kind, name, client)
-    tellAudience(kind, name, begins: false)
-    guard let siblings else { return }
-    let client = client.known(elsewhere: siblings.share.index)
-    siblings.tellOthers { $0.subscriptions.remove(kind, name, client) }
-  }
+  // MARK: - Introspection
 
-  private func tellAudience(_ kind: Subscriptions.Kind, _ name: [UInt8], begins: Bool) {
-    guard kind != .commands else { return }
-    host.remind(audience.change(kind, name, begins: begins).rawSpan)
-  }
-
-  /// Says now and then how far this reactor has come with telling who listens.
-  func repeatAudience() {
-    if let notice = audience.tick(now: reactor.now) { host.remind(notice.rawSpan) }
-  }
-
-  /// Takes in what another node told of listeners; false when it is about something else.
-  func heardOfAudience(_ notice: RawSpan, from peer: NodeID) -> Bool {
-    audience.heard(notice, from: peer, now: reactor.now, subscriptions) { notice, peer in
-      if let peer { host.notify(notice.rawSpan, to: peer) } else { host.remind(notice.rawSpan) }
-    }
-  }
-
-  /// Delivers a message to this node's clients, and has the other nodes do so.
-  ///
-  /// - Returns: how many times it is delivered, as far as this node knows who listens through others.
-  func publish(_ message: PublishedMessage) -> Int {
-    // A script of the same client may have published before.
-    tellPublished()
-    return tell(message)
-  }
-
-  private func tell(_ message: PublishedMessage) -> Int {
-    statistics.messages += 1
-    return spread(message) + audience.count(of: message)
-  }
-
-  /// The names of a kind that have listeners on any node, in order.
-  func listenedNames(_ kind: Subscriptions.Kind) -> [[UInt8]] {
-    let elsewhere = audience.names(kind)
+  /// The names of a kind that have subscribers on any node, sorted.
+  func activeNames(_ kind: Subscriptions.Kind) -> [[UInt8]] {
+    let elsewhere = remote.names(kind)
     if elsewhere.isEmpty { return subscriptions.names(kind) }
     return Set(subscriptions.names(kind) + elsewhere).sorted { $0.lexicographicallyPrecedes($1) }
   }
 
-  /// Delivers a message here, and has the other nodes do so.
+  /// The number of names of a kind that have subscribers on this node.
+  func localNameCount(_ kind: Subscriptions.Kind) -> Int { subscriptions.count(kind) }
+
+  /// The number of subscribers of a name, on all nodes.
+  func subscriberCount(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Int {
+    subscriptions.count(kind, name) + remote.count(kind, name)
+  }
+
+  /// The number of a client's subscriptions of a kind.
+  func subscriptionCount(_ kind: Subscriptions.Kind, of client: ClientConnection) -> Int {
+    subscribers[client.connection]?[kind].count ?? 0
+  }
+
+  // MARK: - Subscribing
+
+  /// Subscribes a client to the names in a request, and confirms each. Returns false if it must wait.
+  func subscribe(
+    _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
+  ) -> Bool {
+    if client.pausesForDeferredCommands() { return false }
+    for index in 1..<arguments.count {
+      if kind == .pattern, GlobPattern.isTooLong(arguments[index]) {
+        client.respond { $0.appendError("ERR the pattern is longer than 1 KiB") }
+        continue
+      }
+      let most = cluster.configuration.listenerBytesMax
+      let retained = subscribers[client.connection]?.byteCount ?? 0
+      guard retained + arguments[index].byteCount <= most else {
+        client.respond {
+          $0.appendError("ERR what a client listens to may have \(most) bytes of names")
+        }
+        continue
+      }
+      guard client.mayRetain(arguments[index].byteCount, besides: retained) else { continue }
+      let name = [UInt8](copying: arguments[index])
+      add(kind, name, for: client)
+      confirm(kind, "subscribe", name, to: client)
+    }
+    return true
+  }
+
+  /// Unsubscribes a client from the names in a request, or from all of a kind. Returns false if it must wait.
+  func unsubscribe(
+    _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
+  ) -> Bool {
+    if client.pausesForDeferredCommands() { return false }
+    var names: [[UInt8]] = []
+    for index in 1..<max(arguments.count, 1) { names.append([UInt8](copying: arguments[index])) }
+    if arguments.count == 1 {
+      names = subscribers[client.connection]?[kind].sorted { $0.lexicographicallyPrecedes($1) } ?? []
+      if names.isEmpty { confirm(kind, "unsubscribe", nil, to: client) }
+    }
+    for name in names {
+      remove(kind, name, for: client)
+      confirm(kind, "unsubscribe", name, to: client)
+    }
+    return true
+  }
+
+  private func confirm(
+    _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?, to client: ClientConnection
+  ) {
+    let version = client.session.version
+    let count = subscribers[client.connection]?.count(kind) ?? 0
+    // A confirmation is a push, which CLIENT REPLY does not suppress.
+    client.enqueue(
+      clients.compose { reply in
+        reply.appendPush(3, version)
+        reply.appendBulk((kind == .pattern ? "p" : kind == .shardChannel ? "s" : "") + verb)
+        if let name { reply.appendBulk(name) } else { reply.appendNull(version) }
+        reply.appendInteger(Int64(count))
+      })
+  }
+
+  private func add(_ kind: Subscriptions.Kind, _ name: [UInt8], for client: ClientConnection) {
+    let own = subscribers[client.connection] ?? ClientSubscriptions()
+    let bytesBefore = own.memoryBytes
+    guard own.add(kind, name) else { return }
+    subscribers.insert(own, for: client.connection)
+    client.flags.insert(.subscribed)
+    clients.retainedBytes += own.memoryBytes - bytesBefore
+    broadcast(kind, name, of: client.connection, isSubscribed: true)
+  }
+
+  private func remove(_ kind: Subscriptions.Kind, _ name: [UInt8], for client: ClientConnection) {
+    guard let own = subscribers[client.connection] else { return }
+    let bytesBefore = own.memoryBytes
+    guard own.remove(kind, name) else { return }
+    if own.isEmpty {
+      subscribers.remove(client.connection)
+      client.flags.remove(.subscribed)
+    }
+    clients.retainedBytes += own.memoryBytes - bytesBefore
+    broadcast(kind, name, of: client.connection, isSubscribed: false)
+  }
+
+  /// Records a change on all reactors of this node, and tells the other nodes, which count subscribers.
+  private func broadcast(
+    _ kind: Subscriptions.Kind, _ name: [UInt8], of connection: ConnectionID, isSubscribed: Bool
+  ) {
+    record(kind, name, of: connection, isSubscribed: isSubscribed)
+    if kind != .monitor {
+      cluster.host.remind(remote.change(kind, name, begins: isSubscribed).rawSpan)
+    }
+    let qualified = connection.qualified(by: cluster.share.index)
+    siblings?.tellOthers { $0.record(kind, name, of: qualified, isSubscribed: isSubscribed) }
+  }
+
+  private func record(
+    _ kind: Subscriptions.Kind, _ name: [UInt8], of connection: ConnectionID, isSubscribed: Bool
+  ) {
+    if isSubscribed {
+      subscriptions.add(kind, name, connection)
+    } else {
+      subscriptions.remove(kind, name, connection)
+    }
+    isMonitored = subscriptions.count(.monitor) > 0
+  }
+
+  // MARK: - Publishing
+
+  /// Publishes a client's message on all nodes, and returns the number of receivers known here.
+  func publish(_ message: PublishedMessage) -> Int {
+    // An earlier script of the same client may have published.
+    flushScriptMessages()
+    return publishCounted(message)
+  }
+
+  /// Delivers a message here and broadcasts it to the other nodes. Returns the number of local receivers.
   @discardableResult
-  func spread(_ message: PublishedMessage) -> Int {
-    host.notify(message.bytes.rawSpan)
+  func broadcast(_ message: PublishedMessage) -> Int {
+    cluster.host.notify(message.bytes.rawSpan)
     return deliver(message)
   }
 
-  /// Delivers what scripts have published: once a turn, and before other messages.
-  func tellPublished() {
+  private func publishCounted(_ message: PublishedMessage) -> Int {
+    clients.statistics.counters.messages += 1
+    return broadcast(message) + remote.count(of: message)
+  }
+
+  private func flushScriptMessages() {
     for message in outbox.take() {
-      _ = tell(
+      _ = publishCounted(
         PublishedMessage(
           message.isSharded ? .shardChannel : .channel, channel: message.channel,
           payload: message.payload))
     }
-  }
-
-  /// Another node's client published a message.
-  func noticed(_ notice: RawSpan) {
-    if let message = PublishedMessage(notice) { _ = deliver(message) }
   }
 
   private func deliver(_ message: PublishedMessage) -> Int {
@@ -108,15 +213,61 @@ extension StoreNode {
   }
 
   private func deliver(_ push: inout Push, to connection: ConnectionID) -> Int {
-    // Its reactor hears of the message as other nodes do.
+    // Its own reactor receives the notice and delivers it.
     if connection.reactor != nil { return 1 }
     guard let client = clients[connection] else { return 0 }
     client.push(push.bytes(client.session.version))
     return 1
   }
+
+  // MARK: - MONITOR
+
+  func startMonitoring(_ client: ClientConnection) { add(.monitor, [], for: client) }
+
+  /// Shows a command to this node's monitors, unless it may carry a password or is MONITOR itself.
+  func showToMonitors(
+    _ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection
+  ) {
+    guard !command.flags.contains(.noAuth), command.name != "monitor" else { return }
+    let line = MonitorLine.make(arguments, from: client)
+    subscriptions.forEach(.monitor, []) { connection in
+      guard let reactor = connection.reactor else { return clients[connection]?.push(line) ?? () }
+      siblings?.tell(reactor) { $0.clients[connection.local]?.push(line) }
+    }
+  }
+
+  // MARK: - Feature
+
+  var noticeKinds: [NoticeKind] { [.message, .shardMessage, .subscriptions] }
+
+  func receive(_ notice: RawSpan, from peer: NodeID) {
+    if let message = PublishedMessage(notice) { return _ = deliver(message) }
+    guard NoticeKind(of: notice) == .subscriptions else { return }
+    let host = cluster.host
+    remote.receive(notice, from: peer, now: cluster.reactor.now, subscriptions) { notice, peer in
+      if let peer { host.notify(notice.rawSpan, to: peer) } else { host.remind(notice.rawSpan) }
+    }
+  }
+
+  func iterationEnding() {
+    flushScriptMessages()
+    if let notice = remote.tick(now: cluster.reactor.now) { cluster.host.remind(notice.rawSpan) }
+  }
+
+  /// Every replica runs a script, but only the leader publishes its messages.
+  func leadershipChanged(_ group: UInt32) {
+    cluster.host.shard(group)?.outbox = cluster.host.leader(of: group) == cluster.id ? outbox : nil
+  }
+
+  func connectionReset(_ client: ClientConnection) {
+    guard let own = subscribers[client.connection] else { return }
+    for kind in Subscriptions.Kind.allCases {
+      for name in own[kind] { remove(kind, name, for: client) }
+    }
+  }
 }
 
-/// A message in the protocol versions that its listeners speak, each put together once.
+/// A message that is encoded once for each protocol version among its subscribers.
 private struct Push {
   private let write: (inout Reply, RESPVersion) -> Void
   private var forms: [RESPVersion: [UInt8]] = [:]

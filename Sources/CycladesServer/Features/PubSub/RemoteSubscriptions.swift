@@ -18,7 +18,7 @@ import CycladesTransport
 /// | mark u8 | 2 | reactor u8 | number u64 | { kind u8, clients u32, length u32, name } … | all there is
 /// | mark u8 | 3 | reactor u8 | node u32 |                                                 asks one for that
 /// ```
-struct Audience {
+struct RemoteSubscriptions {
   private struct Name: Hashable {
     var kind: Subscriptions.Kind
     var bytes: [UInt8]
@@ -59,8 +59,6 @@ struct Audience {
   private var counts: [Name: Int] = [:]
   private var patterns: [[UInt8]: GlobPattern] = [:]
 
-  /// What a notice among nodes begins with that is about listeners.
-  private static let mark: UInt8 = 0x4c
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
 
@@ -117,7 +115,7 @@ struct Audience {
 
   private func head(_ form: Form) -> Reply {
     var notice = Reply()
-    for byte in [Self.mark, form.rawValue, own.reactor] { notice.append(byte) }
+    for byte in [NoticeKind.subscriptions.rawValue, form.rawValue, own.reactor] { notice.append(byte) }
     notice.append(littleEndian: number)
     return notice
   }
@@ -136,30 +134,29 @@ struct Audience {
 
   // MARK: Hearing
 
-  /// Takes in what another reactor told; false when it is about something else.
+  /// Takes in what another reactor told.
   ///
   /// - Parameters:
   ///   - subscriptions: of this reactor, for those who ask.
   ///   - tell: tells a node something in turn; `nil` is all, and this node's other reactors.
-  mutating func heard(
+  mutating func receive(
     _ notice: RawSpan, from node: NodeID, now: Instant, _ subscriptions: Subscriptions,
     tell: ([UInt8], NodeID?) -> Void
-  ) -> Bool {
-    guard notice.byteCount >= 7, notice.byte(at: 0) == Self.mark,
-      let form = Form(rawValue: notice.byte(at: 1))
-    else { return false }
+  ) {
+    guard notice.byteCount >= 7, let form = Form(rawValue: notice.byte(at: 1))
+    else { return }
     if form == .question {
       let asked = notice.littleEndianInteger(at: 3, as: UInt32.self)
       let source = Source(node: NodeID(asked ?? 0), reactor: notice.byte(at: 2))
       if source == own { tell(all(subscriptions), node) }
       // What another reactor of this node asks for, all of them get.
       if node == own.node { askedAt[source] = now }
-      return true
+      return
     }
     // Reactors of one node know of each other's clients.
-    if node == own.node { return true }
+    if node == own.node { return }
     let source = Source(node: node, reactor: notice.byte(at: 2))
-    guard let number = notice.littleEndianInteger(at: 3, as: UInt64.self) else { return true }
+    guard let number = notice.littleEndianInteger(at: 3, as: UInt64.self) else { return }
     let rest = notice.extracting(11..<notice.byteCount)
     switch form {
     case .all: settle(source, Account(number: number, counts: Self.counts(rest), heardAt: now))
@@ -169,14 +166,13 @@ struct Audience {
       take(rest, of: source)
     case .number where accounts[source]?.number == number: accounts[source]!.heardAt = now
     default:
-      if let last = askedAt[source], now - last < Self.interval / 2 { return true }
+      if let last = askedAt[source], now - last < Self.interval / 2 { return }
       askedAt[source] = now
       var question = Reply()
-      for byte in [Self.mark, Form.question.rawValue, source.reactor] { question.append(byte) }
+      for byte in [NoticeKind.subscriptions.rawValue, Form.question.rawValue, source.reactor] { question.append(byte) }
       question.append(littleEndian: node.rawValue)
       tell(question.bytes, nil)
     }
-    return true
   }
 
   /// Takes in a change, from its `begins` on.

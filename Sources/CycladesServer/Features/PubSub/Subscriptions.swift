@@ -5,13 +5,13 @@ import CycladesTransport
 /// Which clients of this node listen to what, those of its other reactors included.
 ///
 /// Every node is told of every message and delivers it to its own clients, so a client may listen through any
-/// node. How many listen elsewhere is in ``Audience``.
+/// node. How many listen elsewhere is in ``RemoteSubscriptions``.
 struct Subscriptions {
   /// What a client can listen to; each has names of its own.
   enum Kind: UInt8, CaseIterable {
     case channel, pattern, shardChannel
     /// What clients of this node ask for, which MONITOR shows. It has one name, the empty one.
-    case commands
+    case monitor
   }
 
   private var byName: [[[UInt8]: Set<ConnectionID>]] = Kind.allCases.map { _ in [:] }
@@ -45,7 +45,7 @@ struct Subscriptions {
 
   /// Visits what clients of this reactor listen to, in no particular order, with how many do.
   func forEachOwn(_ body: (Kind, [UInt8], Int) -> Void) {
-    for kind in Kind.allCases where kind != .commands {
+    for kind in Kind.allCases where kind != .monitor {
       for (name, clients) in byName[Int(kind.rawValue)] {
         let count = clients.count { $0.reactor == nil }
         if count > 0 { body(kind, name, count) }
@@ -67,7 +67,7 @@ struct Subscriptions {
 }
 
 /// What one connection listens to.
-struct Listening {
+final class ClientSubscriptions {
   private var names: [Set<[UInt8]>] = []
   /// Of all names.
   private(set) var byteCount = 0
@@ -91,53 +91,16 @@ struct Listening {
     kind == .shardChannel ? shardChannels.count : channels.count + patterns.count
   }
 
-  mutating func add(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Bool {
+  func add(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Bool {
     if names.isEmpty { names = Subscriptions.Kind.allCases.map { _ in [] } }
     let isNew = names[Int(kind.rawValue)].insert(name).inserted
     if isNew { byteCount += name.count }
     return isNew
   }
 
-  mutating func remove(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Bool {
+  func remove(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Bool {
     guard !names.isEmpty, names[Int(kind.rawValue)].remove(name) != nil else { return false }
     byteCount -= name.count
     return true
-  }
-}
-
-/// A published message as nodes pass it on:
-///
-/// ```
-/// | kind u8 | length of the channel's name u32 LE | name | payload |
-/// ```
-struct PublishedMessage {
-  var kind: Subscriptions.Kind
-  var channel: [UInt8]
-  var payload: [UInt8]
-
-  init(_ kind: Subscriptions.Kind, channel: [UInt8], payload: [UInt8]) {
-    self.kind = kind
-    self.channel = channel
-    self.payload = payload
-  }
-
-  /// Reads what a peer passed on; `nil` when it is none.
-  init?(_ notice: RawSpan) {
-    guard notice.byteCount >= 5, let kind = Subscriptions.Kind(rawValue: notice.byte(at: 0)),
-      kind == .channel || kind == .shardChannel
-    else { return nil }
-    let length = (0..<4).reduce(0) { $0 | Int(notice.byte(at: 1 + $1)) << (8 * $1) }
-    guard length <= notice.byteCount - 5 else { return nil }
-    self.kind = kind
-    channel = [UInt8](copying: notice.extracting(5..<5 + length))
-    payload = [UInt8](copying: notice.extracting(5 + length..<notice.byteCount))
-  }
-
-  var byteCount: Int { 5 + channel.count + payload.count }
-
-  var bytes: [UInt8] {
-    var bytes = [kind.rawValue]
-    for byte in 0..<4 { bytes.append(UInt8(truncatingIfNeeded: channel.count >> (8 * byte))) }
-    return bytes + channel + payload
   }
 }

@@ -4,7 +4,7 @@ import CycladesStore
 /// The scripts that a node has seen, for clients that call them by name.
 ///
 /// Shards know nothing of it: they get every script as a text. A name that a node does not know it asks the others
-/// for; see ``ScriptSearches``.
+/// for; see ``ScriptDirectory``.
 struct ScriptCache {
   private var texts: [String: [UInt8]] = [:]
   private var byteCount = 0

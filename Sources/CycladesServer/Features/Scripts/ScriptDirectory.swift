@@ -3,134 +3,140 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What a reactor asks the other nodes for: scripts that clients call by name, and this node does not know.
+/// Finds scripts by their SHA-1, in this node's cache or at other nodes.
 ///
-/// Many load their scripts once, by way of some node, and call them by way of any. So before a node says that there
-/// is no such script it asks those that it is connected to:
+/// Applications load a script through one node and call it through any. So before a node replies NOSCRIPT, it asks
+/// the nodes that it is connected to, with these notices:
 ///
 /// ```
-/// | mark u8 | 0 | reactor u8 | number u64 | name [40] ... |   who knows these?
-/// | mark u8 | 1 | text |                                      one of them
-/// | mark u8 | 2 | reactor u8 | number u64 |                   that was all
-/// | mark u8 | 3 |                                             SCRIPT FLUSH
+/// | NoticeKind u8 | 0 | reactor u8 | number u64 | SHA-1 [40] ... |   a lookup
+/// | NoticeKind u8 | 1 | source |                                     one script that was asked for
+/// | NoticeKind u8 | 2 | reactor u8 | number u64 |                    the end of the answer
+/// | NoticeKind u8 | 3 |                                              SCRIPT FLUSH
 /// ```
-struct ScriptSearches {
-  fileprivate enum Form: UInt8 {
-    case question, text, end, flush
+final class ScriptDirectory: Feature {
+  private enum Form: UInt8 {
+    case lookup, source, end, flush
   }
 
-  fileprivate struct Search {
-    /// Those who have not said yet that this was all.
-    var asked: Set<NodeID>
+  private struct Lookup {
+    /// The nodes that have not finished their answer.
+    var waitingFor: Set<NodeID>
     let done: () -> Void
   }
 
-  /// What a notice among nodes begins with that is about scripts.
-  fileprivate static let mark: UInt8 = 0x54
-  /// How long a node that says nothing is waited for.
-  fileprivate static let patience = Duration.milliseconds(500)
-  fileprivate static let nameLength = 40
+  private let cluster: ClusterView
+  private let siblings: Siblings<ScriptDirectory>?
+  private var cache = ScriptCache()
+  private var lookups: [UInt64: Lookup] = [:]
+  private var lastNumber: UInt64 = 0
 
-  fileprivate var underWay: [UInt64: Search] = [:]
-  fileprivate var lastNumber: UInt64 = 0
+  private static let lookupTimeout = Duration.milliseconds(500)
+  private static let digestLength = 40
+  private static let headerLength = 11
 
-  fileprivate static func notice(_ form: Form) -> Reply {
+  init(_ cluster: ClusterView, siblings: Siblings<ScriptDirectory>?) {
+    self.cluster = cluster
+    self.siblings = siblings
+  }
+
+  /// The source of a cached script.
+  subscript(digest: String) -> [UInt8]? { cache[digest] }
+
+  /// Caches a script on all reactors.
+  func add(_ source: RawSpan) {
+    guard cache.note(source).isNew, let siblings else { return }
+    let source = [UInt8](copying: source)
+    siblings.tellOthers { $0.addLocally(source.rawSpan) }
+  }
+
+  /// Caches a script on this reactor, and returns its SHA-1.
+  @discardableResult
+  func addLocally(_ source: RawSpan) -> String { cache.note(source).name }
+
+  /// Empties the cache of this reactor.
+  func flushLocally() { cache.removeAll() }
+
+  /// Empties the cache of this reactor and those of the other nodes.
+  func flush() {
+    flushLocally()
+    cluster.host.notify(Self.notice(.flush).bytes.rawSpan)
+  }
+
+  /// Pauses a client's command while other nodes are asked for the scripts whose digests are at `positions`.
+  /// Returns whether it paused.
+  func pausesForLookup(
+    _ client: ClientConnection, _ arguments: borrowing Arguments, positions: Range<Int>
+  ) -> Bool {
+    var missing: [String] = []
+    for position in positions where arguments[position].byteCount == Self.digestLength {
+      let digest = arguments.string(position)
+      if cache[digest] == nil { missing.append(digest) }
+    }
+    return client.pausesForLookup(unless: missing.isEmpty) { lookUp(missing, $0) }
+  }
+
+  private var reactorIndex: UInt8 { UInt8(truncatingIfNeeded: cluster.share.index) }
+
+  private static func notice(_ form: Form) -> Reply {
     var notice = Reply()
-    notice.append(mark)
+    notice.append(NoticeKind.scripts.rawValue)
     notice.append(form.rawValue)
     return notice
   }
-}
 
-extension Client {
-  /// Whether EVALSHA is left unparsed until other nodes were asked for its script.
-  func waitsForScript(_ arguments: borrowing Arguments) -> Bool {
-    guard arguments.equals(0, "EVALSHA") || arguments.equals(0, "EVALSHA_RO") else { return false }
-    return waitsForScripts(arguments, named: 1..<2)
-  }
-
-  /// The same for several scripts, whose names are among the arguments.
-  func waitsForScripts(_ arguments: borrowing Arguments, named places: Range<Int>) -> Bool {
-    var missing: [String] = []
-    for place in places where arguments[place].byteCount == ScriptSearches.nameLength {
-      let name = arguments.string(place)
-      if node.scripts[name] == nil { missing.append(name) }
-    }
-    return waitsForNews(unless: missing.isEmpty) { node.findScripts(missing, $0) }
-  }
-}
-
-extension StoreNode {
-  /// Remembers a script, on all reactors.
-  func noteScript(_ text: RawSpan) {
-    guard scripts.note(text).isNew, let siblings else { return }
-    let text = [UInt8](copying: text)
-    siblings.tellOthers { $0.scripts.note(text.rawSpan) }
-  }
-
-  /// Forgets all scripts, on all nodes; the node's other reactors do so by themselves.
-  func forgetScripts() {
-    scripts.removeAll()
-    host.notify(ScriptSearches.notice(.flush).bytes.rawSpan)
-  }
-
-  private var reactorIndex: UInt8 { UInt8(truncatingIfNeeded: share.index) }
-
-  /// Asks the other nodes for scripts; calls `done` when all have said what they know, or should have.
-  fileprivate func findScripts(_ names: [String], _ done: @escaping () -> Void) {
-    scriptSearches.lastNumber += 1
-    let number = scriptSearches.lastNumber
-    let asked = Set(host.peers.filter(\.isConnected).map(\.node))
-    scriptSearches.underWay[number] = .init(asked: asked, done: done)
-    var question = ScriptSearches.notice(.question)
-    question.append(reactorIndex)
-    question.append(littleEndian: number)
-    for name in names { question.append(contentsOf: name.utf8) }
-    host.notify(question.bytes.rawSpan)
-    let patience = asked.isEmpty ? .zero : ScriptSearches.patience
-    _ = reactor.schedule(after: patience) { [weak self] in
-      self?.scriptSearches.underWay.removeValue(forKey: number)?.done()
+  /// Calls `done` when all connected nodes have answered, or after a timeout.
+  private func lookUp(_ digests: [String], _ done: @escaping () -> Void) {
+    lastNumber += 1
+    let number = lastNumber
+    let peers = Set(cluster.host.peers.filter(\.isConnected).map(\.node))
+    lookups[number] = Lookup(waitingFor: peers, done: done)
+    var notice = Self.notice(.lookup)
+    notice.append(reactorIndex)
+    notice.append(littleEndian: number)
+    for digest in digests { notice.append(contentsOf: digest.utf8) }
+    cluster.host.notify(notice.bytes.rawSpan)
+    cluster.reactor.schedule(after: peers.isEmpty ? .zero : Self.lookupTimeout) { [weak self] in
+      self?.lookups.removeValue(forKey: number)?.done()
     }
   }
 
-  /// Takes in what another node asked or told of scripts; false when it is about something else.
-  func heardOfScripts(_ notice: RawSpan, from peer: NodeID) -> Bool {
-    guard notice.byteCount >= 2, notice.byte(at: 0) == ScriptSearches.mark,
-      let form = ScriptSearches.Form(rawValue: notice.byte(at: 1))
-    else { return false }
-    // What reactors of one node know, they tell each other.
-    if peer == id { return true }
-    switch form {
-    case .question: answerSearch(notice, of: peer)
-    case .text: scripts.note(notice.extracting(2..<notice.byteCount))
-    case .end: endSearch(notice, at: peer)
-    case .flush: scripts.removeAll()
-    }
-    return true
-  }
+  // MARK: - Feature
 
-  /// All reactors hear the question, and know the same.
-  private func answerSearch(_ question: RawSpan, of peer: NodeID) {
-    let head = 11
-    guard share.index == 0, question.byteCount >= head else { return }
-    for start in stride(from: head, to: question.byteCount, by: ScriptSearches.nameLength) {
-      let end = min(start + ScriptSearches.nameLength, question.byteCount)
-      guard let text = scripts[String(decoding: question.extracting(start..<end))] else { continue }
-      var answer = ScriptSearches.notice(.text)
-      answer.append(contentsOf: text)
-      host.notify(answer.bytes.rawSpan, to: peer)
-    }
-    var answer = ScriptSearches.notice(.end)
-    answer.append(contentsOf: [UInt8](copying: question.extracting(2..<head)))
-    host.notify(answer.bytes.rawSpan, to: peer)
-  }
+  var noticeKinds: [NoticeKind] { [.scripts] }
 
-  private func endSearch(_ notice: RawSpan, at peer: NodeID) {
-    guard notice.byteCount == 11, notice.byte(at: 2) == reactorIndex,
-      let number = notice.littleEndianInteger(at: 3, as: UInt64.self),
-      scriptSearches.underWay[number]?.asked.remove(peer) != nil,
-      scriptSearches.underWay[number]?.asked.isEmpty == true
+  func receive(_ notice: RawSpan, from peer: NodeID) {
+    // The reactors of one node keep their caches equal by direct calls.
+    guard peer != cluster.id, notice.byteCount >= 2, let form = Form(rawValue: notice.byte(at: 1))
     else { return }
-    scriptSearches.underWay.removeValue(forKey: number)?.done()
+    switch form {
+    case .lookup: answer(notice, of: peer)
+    case .source: addLocally(notice.extracting(2..<notice.byteCount))
+    case .end: endLookup(notice, at: peer)
+    case .flush: flushLocally()
+    }
+  }
+
+  /// All reactors receive a lookup and have the same scripts, so the first answers.
+  private func answer(_ lookup: RawSpan, of peer: NodeID) {
+    guard cluster.share.index == 0, lookup.byteCount >= Self.headerLength else { return }
+    for start in stride(from: Self.headerLength, to: lookup.byteCount, by: Self.digestLength) {
+      let end = min(start + Self.digestLength, lookup.byteCount)
+      guard let source = cache[String(decoding: lookup.extracting(start..<end))] else { continue }
+      var notice = Self.notice(.source)
+      notice.append(contentsOf: source)
+      cluster.host.notify(notice.bytes.rawSpan, to: peer)
+    }
+    var notice = Self.notice(.end)
+    notice.append(contentsOf: [UInt8](copying: lookup.extracting(2..<Self.headerLength)))
+    cluster.host.notify(notice.bytes.rawSpan, to: peer)
+  }
+
+  private func endLookup(_ notice: RawSpan, at peer: NodeID) {
+    guard notice.byteCount == Self.headerLength, notice.byte(at: 2) == reactorIndex,
+      let number = notice.littleEndianInteger(at: 3, as: UInt64.self),
+      lookups[number]?.waitingFor.remove(peer) != nil, lookups[number]?.waitingFor.isEmpty == true
+    else { return }
+    lookups.removeValue(forKey: number)?.done()
   }
 }

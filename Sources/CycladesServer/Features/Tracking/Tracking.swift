@@ -3,242 +3,251 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What a reactor knows of those who keep what they read, in caches of their own.
+/// Client-side caching (CLIENT TRACKING): sends invalidations for the keys that clients may have cached.
 ///
-/// A client is told of a change by the node that it asked, whose copies of shards apply it. Its reads are
-/// linearizable, so what was changed before one was asked for cannot come back with the answer; and what is
-/// changed later finds the key noted. A node that does not lead the shard applies it within a heartbeat. The word
-/// of it leaves behind the answers that the client is owed, or it would keep an old value for ever.
+/// The node that a client reads from invalidates, when its own replica applies a change; a follower does so within
+/// a heartbeat. Reads are linearizable, so a change before a read is in its reply, and a later one finds the key
+/// tracked. An invalidation is queued after the pending replies, or the client would cache a stale value for ever.
 ///
-/// Where a node may miss changes, clients are told to forget: one key at once when the node has no copy of its
-/// shard, and who is to hear of all keys once a second then; and all when a copy was replaced, when slots change hands, and when a shard has had no leader for a
-/// while, as seen from here: then the others may have one.
-struct TrackingState {
-  /// Clients of this reactor that track.
-  var clients: Set<ConnectionID> = []
-  var keys = TrackedKeys()
-  /// Until when clients of the node's other reactors count as tracking.
-  fileprivate var othersUntil: Instant?
-  fileprivate var othersToldAt: Instant?
-  /// When those who are to hear of all keys last forgot them, for want of a copy.
-  fileprivate var forgottenAt: Instant?
-  /// Of each shard, the copy that is here, and when it was last seen to have a leader.
-  fileprivate var sources: [Source] = []
-
-  fileprivate struct Source {
-    var copy: ObjectIdentifier?
+/// Where the node could miss changes, it invalidates in advance:
+///  - For a shard of which it has no replica: a key as soon as it is read, and all keys of BCAST clients once a
+///    second.
+///  - All keys when a replica is replaced, when slots move, and when a shard has had no known leader for a while,
+///    because the other nodes may have elected one.
+final class Tracking: Feature, KeyChangeObserver {
+  /// A shard as the source of invalidations.
+  private struct Source {
+    var replica: ObjectIdentifier?
+    /// When it last had a known leader.
     var ledAt: Instant
-    var isLost = false
+    var isLeaderless = false
   }
 
-  /// How long a shard may be without a leader before clients forget what they read of it.
-  fileprivate static let patience = Duration.milliseconds(500)
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let events: KeyspaceEvents
+  private let siblings: Siblings<Tracking>?
+  /// The options of this reactor's tracking clients.
+  private var trackers: [ConnectionID: TrackingOptions] = [:]
+  private var keys = TrackedKeys()
+  private var sources: [Source] = []
+  /// Until when other reactors are assumed to have tracking clients.
+  private var siblingsTrackUntil: Instant?
+  private var siblingsToldAt: Instant?
+  /// When BCAST clients were last flushed for lack of a replica.
+  private var flushedAt: Instant?
 
-  /// How often the other reactors are told that clients track, and for how long they believe it.
-  fileprivate static let interval = Duration.seconds(1)
-  fileprivate static let validity = Duration.seconds(3)
+  /// How long a shard may be without a known leader before everything is invalidated.
+  private static let leaderTimeout = Duration.milliseconds(500)
+  /// How often other reactors are told that this one has tracking clients, and how long that holds.
+  private static let interval = Duration.seconds(1)
+  private static let validity = Duration.seconds(3)
 
-  /// Whether changes of keys are to be noted.
-  func isNeeded(at now: Instant) -> Bool {
-    !clients.isEmpty || othersUntil.map { now < $0 } == true
-  }
-}
-
-extension StoreNode {
-  /// A client of another reactor tracks, or is about to.
-  func trackForOthers() {
-    tracking.othersUntil = reactor.now + TrackingState.validity
-    noteChanges()
-  }
-
-  /// Has copies of shards note all changes, from now on.
-  func noteChanges() {
-    if areEventsNoted, !tracking.sources.isEmpty { return }
-    areEventsNoted = true
-    tracking.sources = (0..<UInt32(configuration.shardGroups)).map { shard in
-      TrackingState.Source(copy: host.shard(shard).map { ObjectIdentifier($0) }, ledAt: reactor.now)
-    }
-    for shard in 0..<UInt32(configuration.shardGroups) {
-      host.shard(shard)?.noteEvents(eventWish.kinds.union(.changes), eventSignal, of: shard)
-    }
+  init(_ clients: Clients, events: KeyspaceEvents, siblings: Siblings<Tracking>?) {
+    self.clients = clients
+    self.events = events
+    self.siblings = siblings
+    cluster = clients.cluster
+    events.observer = self
   }
 
-  /// Tells who tracks what has changed in this turn; `nil` is all.
-  func tellTrackers(of keys: [[UInt8]]?) {
-    guard keys?.isEmpty != true else { return }
-    forget(keys)
-    siblings?.tellOthers { $0.forget(keys) }
-  }
+  private var now: Instant { cluster.reactor.now }
 
-  /// Looks for reasons why changes may have been missed; now and then, while there is somebody who tracks.
-  func keepTracking() {
-    if let siblings, !tracking.clients.isEmpty,
-      tracking.othersToldAt.map({ reactor.now - $0 >= TrackingState.interval }) ?? true
+  // MARK: - Clients
+
+  /// The number of tracking clients on this reactor.
+  var clientCount: Int { trackers.count }
+
+  /// The options of a client; `nil` if it does not track.
+  func options(of client: ClientConnection) -> TrackingOptions? { trackers[client.connection] }
+
+  /// CLIENT TRACKING ON
+  func enable(_ options: TrackingOptions, for client: ClientConnection) throws(CommandError) {
+    // A missing client of another reactor shows at the first invalidation.
+    if let id = options.redirection,
+      id == 0 || clients.reactor(ofClient: id) == nil && clients.client(id: id) == nil
     {
-      tracking.othersToldAt = reactor.now
-      siblings.tellOthers { $0.trackForOthers() }
+      throw .other("ERR The client ID you want redirect to does not exist")
     }
-    var isMissing = false
-    for shard in tracking.sources.indices {
-      var source = tracking.sources[shard]
-      let copy = host.shard(UInt32(shard)).map { ObjectIdentifier($0) }
-      if host.leader(of: UInt32(shard)) != nil {
-        (source.ledAt, source.isLost) = (reactor.now, false)
-      }
-      let isLost = reactor.now - source.ledAt > TrackingState.patience
-      isMissing = isMissing || source.copy != copy || isLost && !source.isLost
-      (source.copy, source.isLost) = (copy, isLost)
-      tracking.sources[shard] = source
+    trackers[client.connection] = options
+    client.flags.insert(.tracking)
+    observeChanges()
+  }
+
+  /// CLIENT TRACKING OFF
+  func disable(for client: ClientConnection) {
+    guard client.flags.remove(.tracking) != nil else { return }
+    trackers[client.connection] = nil
+  }
+
+  /// CLIENT CACHING
+  func setCaching(_ isCaching: Bool, for client: ClientConnection) {
+    trackers[client.connection]?.caching = isCaching
+  }
+
+  /// Reports changes here on behalf of another reactor, which has or is about to have a tracking client.
+  func observeChangesForSibling() {
+    siblingsTrackUntil = now + Self.validity
+    observeChanges()
+  }
+
+  /// Visits the keys of a command that has started, if the client may cache what it reads.
+  func forEachCachedKey(
+    _ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection,
+    _ body: (RawSpan) -> Void
+  ) {
+    guard let options = trackers[client.connection] else { return }
+    if options.countsReads, command.isReadOnly || command.flags.contains(.script) {
+      for position in command.keyPositions(of: arguments) { body(arguments[position]) }
     }
-    if isMissing { tellTrackers(of: nil) }
-    forgetUnheard()
-  }
-
-  /// Has those who are to hear of all keys forget them now and then, while changes of some are not heard of here.
-  private func forgetUnheard() {
-    let now = reactor.now
-    guard tracking.forgottenAt.map({ now - $0 >= TrackingState.interval }) ?? true,
-      table.shards.contains(where: { !hasCopy(of: UInt32($0)) })
-    else { return }
-    tracking.forgottenAt = now
-    for client in broadcasts { clients[client]?.forget(nil) }
-  }
-
-  /// The clients that are to hear of all keys, or of those with some prefix.
-  private var broadcasts: Set<ConnectionID> {
-    tracking.clients.filter { clients[$0]?.session.tracking?.prefixes != nil }
-  }
-
-  /// Nobody tracks any more.
-  func endTracking() { tracking.sources = [] }
-
-  /// Has clients of this reactor forget keys; `nil` is all.
-  private func forget(_ keys: [[UInt8]]?) {
-    if tracking.clients.isEmpty { return }
-    let broadcasts = broadcasts
-    guard let keys else {
-      // Once, though each shard says by itself that it was emptied.
-      let told = tracking.keys.clients.union(broadcasts)
-      tracking.keys = TrackedKeys()
-      for client in told { clients[client]?.forget(nil) }
-      return
-    }
-    var told: [ConnectionID: [[UInt8]]] = [:]
-    var known: Set<[UInt8]> = []
-    for key in keys where known.insert(key).inserted {
-      // Who has read it before it began to hear of all keys is told once.
-      for client in tracking.keys.take(key) where !broadcasts.contains(client) {
-        told[client, default: []].append(key)
-      }
-      for client in broadcasts
-      where clients[client]?.session.tracking?.covers(KeyName.own(key)) == true {
-        told[client, default: []].append(key)
-      }
-    }
-    for (client, keys) in told { clients[client]?.forget(keys) }
-  }
-
-  /// Whether this node has a copy of the shard that has a key, so that it hears of changes.
-  func hears(of key: RawSpan) -> Bool {
-    hasCopy(of: UInt32(table.shard(of: key)))
-  }
-
-  private func hasCopy(of shard: UInt32) -> Bool {
-    siblings?.isHeld(shard) ?? (host.shard(shard) != nil)
-  }
-
-  /// Whether there may be a client of that number: of another reactor it shows when it is told something.
-  func mayKnow(_ id: UInt64) -> Bool {
-    id > 0 && (reactor(of: id) != nil || clients.numbered(id) != nil)
-  }
-
-  /// The reactor that has a client, where it is another one; they number theirs in turn.
-  private func reactor(of client: UInt64) -> Int? {
-    guard let share = siblings?.share else { return nil }
-    let index = Int((client - 1) % UInt64(share.count))
-    return index == share.index ? nil : index
-  }
-
-  /// Tells a client what another one is to forget.
-  fileprivate func redirect(_ keys: [[UInt8]]?, from client: Client, to id: UInt64) {
-    if let reactor = reactor(of: id), let siblings {
-      let (connection, own) = (client.connection, siblings.share.index)
-      siblings.tell(reactor) { node in
-        if let other = node.clients.numbered(id) {
-          return other.pushForgotten(keys, isForAnother: true)
-        }
-        node.siblings?.tell(own) { $0.clients[connection]?.noteBrokenRedirection() }
-      }
-    } else if let other = clients.numbered(id) {
-      other.pushForgotten(keys, isForAnother: true)
-    } else {
-      client.noteBrokenRedirection()
-    }
-  }
-}
-
-extension Client {
-  func startTracking(_ tracking: Tracking) {
-    session.tracking = tracking
-    node.tracking.clients.insert(connection)
-    node.noteChanges()
-  }
-
-  func stopTracking() {
-    if session.tracking == nil { return }
-    session.tracking = nil
-    node.tracking.clients.remove(connection)
-  }
-
-  /// Notes the keys of a command that was begun, when the client may keep what it reads.
-  func track(_ command: Command, _ arguments: borrowing Arguments) {
-    guard let tracking = session.tracking else { return }
+    // CLIENT CACHING holds for one command or one transaction.
     let isCaching = command.name == "client" && arguments.equals(1, "CACHING")
-    defer {
-      if tracking.caching != nil, !isCaching, !transaction.isQueueing {
-        session.tracking?.caching = nil
-      }
+    if options.caching != nil, !isCaching, !client.flags.contains(.multi) {
+      trackers[client.connection]?.caching = nil
     }
-    guard tracking.countsReads, command.isReadOnly || command.flags.contains(.script) else {
+  }
+
+  /// Records that a client reads a key.
+  func track(_ key: RawSpan, for client: ClientConnection) {
+    let copy = [UInt8](copying: key)
+    if !cluster.host.isHeld(UInt32(cluster.table.shard(of: key))) {
+      invalidate([copy], for: client.connection)
+    } else if !keys.note(copy, client.connection) {
+      // The table is full: invalidate everything and start over.
+      invalidateOnAllReactors(nil)
+      _ = keys.note(copy, client.connection)
+    }
+  }
+
+  // MARK: - Feature
+
+  func slotsChanged(_ completedSplits: [SlotTable.Split]) {
+    if events.isRecording { invalidateOnAllReactors(nil) }
+  }
+
+  func connectionReset(_ client: ClientConnection) { disable(for: client) }
+
+  // MARK: - Changes
+
+  func needsChanges(at now: Instant) -> Bool {
+    !trackers.isEmpty || siblingsTrackUntil.map { now < $0 } == true
+  }
+
+  func keysChanged(_ keys: [[UInt8]]?, isSweep: Bool) {
+    invalidateOnAllReactors(keys)
+    guard isSweep else { return }
+    remindSiblings()
+    checkSources()
+    flushBroadcastClients()
+  }
+
+  func changesNotReported() { sources = [] }
+
+  private func observeChanges() {
+    if events.isRecording, !sources.isEmpty { return }
+    sources = (0..<UInt32(cluster.configuration.shardGroups)).map {
+      Source(replica: cluster.host.shard($0).map { ObjectIdentifier($0) }, ledAt: now)
+    }
+    events.recordChanges()
+  }
+
+  private func remindSiblings() {
+    guard let siblings, !trackers.isEmpty,
+      siblingsToldAt.map({ now - $0 >= Self.interval }) ?? true
+    else { return }
+    siblingsToldAt = now
+    siblings.tellOthers { $0.observeChangesForSibling() }
+  }
+
+  /// Invalidates everything if a replica was replaced or a shard has lost its leader.
+  private func checkSources() {
+    var mayHaveMissed = false
+    for shard in sources.indices {
+      var source = sources[shard]
+      let replica = cluster.host.shard(UInt32(shard)).map { ObjectIdentifier($0) }
+      if cluster.host.leader(of: UInt32(shard)) != nil { source.ledAt = now }
+      let isLeaderless = now - source.ledAt > Self.leaderTimeout
+      if source.replica != replica || isLeaderless && !source.isLeaderless { mayHaveMissed = true }
+      (source.replica, source.isLeaderless) = (replica, isLeaderless)
+      sources[shard] = source
+    }
+    if mayHaveMissed { invalidateOnAllReactors(nil) }
+  }
+
+  /// Invalidates all keys of BCAST clients periodically while this node lacks a replica of some shard.
+  private func flushBroadcastClients() {
+    guard flushedAt.map({ now - $0 >= Self.interval }) ?? true,
+      cluster.table.shards.contains(where: { !cluster.host.isHeld(UInt32($0)) })
+    else { return }
+    flushedAt = now
+    for connection in broadcastClients.keys { invalidate(nil, for: connection) }
+  }
+
+  private var broadcastClients: [ConnectionID: TrackingOptions] {
+    trackers.filter { $0.value.prefixes != nil }
+  }
+
+  // MARK: - Invalidating
+
+  /// In this and the following methods, `nil` means all keys.
+  private func invalidateOnAllReactors(_ changed: [[UInt8]]?) {
+    guard changed?.isEmpty != true else { return }
+    invalidate(changed)
+    siblings?.tellOthers { $0.invalidate(changed) }
+  }
+
+  private func invalidate(_ changed: [[UInt8]]?) {
+    if trackers.isEmpty { return }
+    let broadcastClients = broadcastClients
+    guard let changed else {
+      // Each shard reports a flush by itself; clearing the table tells a reader only once.
+      let connections = keys.clients.union(broadcastClients.keys)
+      keys = TrackedKeys()
+      for connection in connections { invalidate(nil, for: connection) }
       return
     }
-    for position in command.keyPositions(of: arguments) {
-      if transaction.isQueueing {
-        transaction.note(read: arguments[position])
-      } else {
-        track(arguments[position])
+    var keysByClient: [ConnectionID: [[UInt8]]] = [:]
+    var seen: Set<[UInt8]> = []
+    for key in changed where seen.insert(key).inserted {
+      // A client that read the key before it switched to BCAST is told only once.
+      for connection in keys.take(key) where broadcastClients[connection] == nil {
+        keysByClient[connection, default: []].append(key)
+      }
+      for (connection, options) in broadcastClients where options.covers(KeyName.own(key)) {
+        keysByClient[connection, default: []].append(key)
       }
     }
+    for (connection, keys) in keysByClient { invalidate(keys, for: connection) }
   }
 
-  /// Notes a key that is being read.
-  func track(_ key: RawSpan) {
-    let copy = [UInt8](copying: key)
-    if !node.hears(of: key) {
-      forget([copy])
-    } else if !node.tracking.keys.note(copy, connection) {
-      // Too many keys: all begin anew, this one as the first.
-      node.tellTrackers(of: nil)
-      _ = node.tracking.keys.note(copy, connection)
+  /// Sends an invalidation to a tracking client, or to the client that it redirects to.
+  private func invalidate(_ keys: [[UInt8]]?, for connection: ConnectionID) {
+    guard let options = trackers[connection], let client = clients[connection] else { return }
+    guard let id = options.redirection else { return push(keys, to: client, isRedirected: false) }
+    guard let reactor = clients.reactor(ofClient: id), let siblings else {
+      if !push(keys, toClient: id) { redirectionBroke(for: connection) }
+      return
+    }
+    let own = siblings.share.index
+    siblings.tell(reactor) { other in
+      if other.push(keys, toClient: id) { return }
+      other.siblings?.tell(own) { $0.redirectionBroke(for: connection) }
     }
   }
 
-  /// Tells the client, or who listens in its place, to forget what it kept of keys; `nil` is of all.
-  fileprivate func forget(_ keys: [[UInt8]]?) {
-    guard let tracking = session.tracking else { return }
-    if let id = tracking.redirection {
-      node.redirect(keys, from: self, to: id)
-    } else {
-      pushForgotten(keys, isForAnother: false)
-    }
+  /// Returns false if this reactor has no such client.
+  private func push(_ keys: [[UInt8]]?, toClient id: UInt64) -> Bool {
+    guard let client = clients.client(id: id) else { return false }
+    push(keys, to: client, isRedirected: true)
+    return true
   }
 
-  /// In RESP2 only those can be told that listen to channels, and only for others.
-  fileprivate func pushForgotten(_ keys: [[UInt8]]?, isForAnother: Bool) {
-    let version = session.version
-    guard version == .v3 || isForAnother && !listening.isEmpty else { return }
-    push(
-      node.compose { reply in
+  private func push(_ keys: [[UInt8]]?, to client: ClientConnection, isRedirected: Bool) {
+    let version = client.session.version
+    // RESP2 can carry an invalidation only as a message to a subscribed connection.
+    guard version == .v3 || isRedirected && client.flags.contains(.subscribed) else { return }
+    client.push(
+      clients.compose { reply in
         reply.appendPush(version == .v3 ? 2 : 3, version)
         reply.appendBulk(version == .v3 ? "invalidate" : "message")
         if version == .v2 { reply.appendBulk("__redis__:invalidate") }
@@ -248,12 +257,14 @@ extension Client {
       })
   }
 
-  fileprivate func noteBrokenRedirection() {
-    guard let tracking = session.tracking, let id = tracking.redirection else { return }
-    session.tracking?.isBroken = true
-    guard session.version == .v3 else { return }
-    push(
-      node.compose { reply in
+  private func redirectionBroke(for connection: ConnectionID) {
+    guard let id = trackers[connection]?.redirection, let client = clients[connection] else {
+      return
+    }
+    trackers[connection]?.isBroken = true
+    guard client.session.version == .v3 else { return }
+    client.push(
+      clients.compose { reply in
         reply.appendPush(2, .v3)
         reply.appendBulk("tracking-redir-broken")
         reply.appendInteger(Int64(id))

@@ -3,7 +3,7 @@ import CycladesStore
 import CycladesTransport
 
 /// What a client asked for with CLIENT TRACKING: to be told when keys change whose values it may have kept.
-struct Tracking {
+struct TrackingOptions {
   /// Which reads count.
   enum Choice {
     case all
@@ -27,7 +27,7 @@ struct Tracking {
   var caching: Bool?
 
   /// Reads the options of CLIENT TRACKING ON, which go on from what was asked for `before`.
-  init(_ arguments: borrowing Arguments, before: Tracking?) throws(Misuse) {
+  init(_ arguments: borrowing Arguments, before: TrackingOptions?) throws(CommandError) {
     var isBroadcast = false
     var given: [[UInt8]] = []
     var choices: [Choice] = []
@@ -90,13 +90,13 @@ struct Tracking {
     a.starts(with: b) || b.starts(with: a)
   }
 
-  private static func refusal(_ mode: String) -> Misuse {
+  private static func refusal(_ mode: String) -> CommandError {
     .other(
       "ERR You can't switch \(mode) before disabling tracking for this client, and then re-enabling it "
         + "with a different mode.")
   }
 
-  private static func refusal(_ prefix: [UInt8], _ kind: String, _ other: [UInt8]) -> Misuse {
+  private static func refusal(_ prefix: [UInt8], _ kind: String, _ other: [UInt8]) -> CommandError {
     .other(
       "ERR Prefix '\(String(decoding: prefix.prefix(128), as: UTF8.self))' overlaps with \(kind) prefix "
         + "'\(String(decoding: other.prefix(128), as: UTF8.self))'. Prefixes for a single client must not "
@@ -126,38 +126,5 @@ struct Tracking {
     if isLoopless { flags.append("noloop") }
     if isBroken { flags.append("broken_redirect") }
     return flags
-  }
-}
-
-/// Which clients of a reactor read which keys, and are to be told when they change.
-struct TrackedKeys {
-  private var readers: [[UInt8]: Set<ConnectionID>] = [:]
-  /// Everybody who read something.
-  private(set) var clients: Set<ConnectionID> = []
-  private var byteCount = 0
-  private static let overhead = 128
-  private static let readerBytes = 16
-  /// More than the longest key has.
-  private static let bytesMax = 64 << 20
-
-  /// Notes that a client may keep what a key holds; false when there are too many keys and readers. Those who
-  /// have left are among these until the key changes.
-  mutating func note(_ key: [UInt8], _ client: ConnectionID) -> Bool {
-    clients.insert(client)
-    if let place = readers.index(forKey: key) {
-      guard readers.values[place].insert(client).inserted else { return true }
-      byteCount += Self.readerBytes
-    } else {
-      byteCount += key.count + Self.overhead
-      readers[key] = [client]
-    }
-    return byteCount <= Self.bytesMax
-  }
-
-  /// Who may have kept what the key held; they are told once, until they read it again.
-  mutating func take(_ key: [UInt8]) -> Set<ConnectionID> {
-    guard let clients = readers.removeValue(forKey: key) else { return [] }
-    byteCount -= key.count + Self.overhead + (clients.count - 1) * Self.readerBytes
-    return clients
   }
 }

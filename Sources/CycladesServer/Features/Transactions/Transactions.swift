@@ -1,237 +1,317 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-extension ServerCommands {
-  static func multi(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    guard !client.transaction.isQueueing else {
-      throw .other("ERR MULTI calls can not be nested")
-    }
-    client.transaction.begin()
-    reply.appendOK()
-  }
+/// Runs the server commands, such as INFO or PUBLISH, that a transaction has queued.
+protocol ServerCommandRunner: AnyObject {
+  /// Runs a prepared command and appends its reply.
+  typealias Prepared = (ClientConnection, inout Reply) -> Void
 
-  static func discard(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    guard client.transaction.isQueueing else { throw .other("ERR DISCARD without MULTI") }
-    client.transaction = ClientTransaction()
-    reply.appendOK()
-  }
+  func isQueueable(_ command: Command) -> Bool
 
-  static func unwatch(
-    _ client: Client, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(Misuse) {
-    client.transaction = ClientTransaction()
-    reply.appendOK()
-  }
+  /// Runs a request at once; only on a node with one reactor.
+  func run(_ request: [UInt8], for client: ClientConnection, _ reply: inout Reply)
 
-  static func watch(_ client: Client, _ arguments: borrowing Arguments) -> Bool {
-    client.watch(arguments)
-  }
-
-  static func exec(_ client: Client, _ arguments: borrowing Arguments) -> Bool {
-    client.execute()
-  }
+  /// Has the other reactors do their parts of some requests, and calls `done` in a later iteration.
+  func prepare(_ requests: [[UInt8]], _ done: @escaping ([Prepared]) -> Void)
 }
 
-extension Client {
-  /// Keeps a command for EXEC, or says why not, which makes EXEC refuse the whole.
-  func queue(_ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan) {
-    guard fits(request.byteCount) else { return }
-    if command.flags.contains(.script), !mayQueueScript(command, arguments, request) { return }
+/// WATCH, MULTI and EXEC.
+///
+/// A method that returns `Bool` returns false when the command must wait.
+final class Transactions: Feature {
+  private let clients: Clients
+  private let cluster: ClusterView
+  private let admission: Admission
+  private let router: Router
+  private let scripts: Scripts
+  private let tracking: Tracking
+  private let runner: any ServerCommandRunner
+  private var transactions = ConnectionTable<ClientTransaction>()
+
+  init(
+    _ clients: Clients, admission: Admission, router: Router, scripts: Scripts, tracking: Tracking,
+    runner: any ServerCommandRunner
+  ) {
+    self.clients = clients
+    self.admission = admission
+    self.router = router
+    self.scripts = scripts
+    self.tracking = tracking
+    self.runner = runner
+    cluster = clients.cluster
+  }
+
+  /// The number of commands that a client has queued, and of keys that it watches.
+  func counts(of client: ClientConnection) -> (queued: Int, watched: Int) {
+    transactions[client.connection].map { ($0.steps.count, $0.watchedCount) } ?? (0, 0)
+  }
+
+  /// Whether CLIENT PAUSE WRITE holds the client's EXEC back.
+  func mayWrite(_ client: ClientConnection) -> Bool {
+    transactions[client.connection]?.mayWrite ?? false
+  }
+
+  /// MULTI
+  func begin(for client: ClientConnection) { client.flags.insert(.multi) }
+
+  /// Drops the client's queued commands and watched keys.
+  func discard(for client: ClientConnection) {
+    client.flags.remove(.multi)
+    client.queuedDatabase = nil
+    clients.retainedBytes -= transactions.remove(client.connection)?.byteCount ?? 0
+  }
+
+  /// Makes the client's EXEC fail with EXECABORT.
+  func abort(for client: ClientConnection) { update(client) { $0.abort() } }
+
+  /// Records a key that a queued command reads; it is tracked when EXEC runs.
+  func trackAtExec(_ key: RawSpan, for client: ClientConnection) {
+    update(client) { $0.note(read: key) }
+  }
+
+  func connectionReset(_ client: ClientConnection) { discard(for: client) }
+
+  private func transaction(of client: ClientConnection) -> ClientTransaction {
+    if let transaction = transactions[client.connection] { return transaction }
+    let transaction = ClientTransaction()
+    transactions.insert(transaction, for: client.connection)
+    clients.retainedBytes += transaction.byteCount
+    return transaction
+  }
+
+  /// Changes the size of a client's transaction, and accounts for it.
+  private func update(_ client: ClientConnection, _ change: (ClientTransaction) -> Void) {
+    let transaction = transaction(of: client)
+    let bytesBefore = transaction.byteCount
+    change(transaction)
+    clients.retainedBytes += transaction.byteCount - bytesBefore
+  }
+
+  /// The shard of a transaction's keys so far. A split can change it.
+  private func group(of transaction: ClientTransaction) -> UInt32? {
+    transaction.slot.map { UInt32(cluster.table.shard(of: $0)) }
+  }
+
+  // MARK: - Queueing
+
+  /// Queues a command, or rejects it and thereby aborts the transaction.
+  func queue(
+    _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
+    for client: ClientConnection
+  ) -> Bool {
+    if command.flags.contains(.script), scripts.pausesForLookup(client, arguments) { return false }
+    guard fits(request.byteCount, for: client) else { return true }
+    if command.flags.contains(.script) {
+      // A script that is called by name is queued with its source.
+      if command.scope == .server {
+        return scripts.withSource(arguments, for: client) { queue($0, $1, request, for: client) }
+          ?? true
+      }
+      guard admitsScript(arguments[1], for: client) else { return true }
+    }
     if command.scope == .server {
-      guard node.commands.isQueueable(command) else {
-        reject { $0.appendError("ERR Command not allowed inside a transaction") }
-        return
-      }
-      if arguments.equals(0, "SCRIPT"), arguments.count == 3, arguments.equals(1, "LOAD"),
-        Script.areKnown, Script.flaw(in: arguments[2]) == nil
-      {
-        node.noteScript(arguments[2])
-      }
-      if command.name == "select" {
-        transaction.database = (try? ServerCommands.database(self, arguments)) ?? database
-      }
-      transaction.queue(server: request)
+      guard admitsServerCommand(command, arguments, for: client) else { return true }
+      update(client) { $0.queue(server: request) }
     } else {
-      guard mayQueue(command, arguments) else { return }
-      transaction.queue(command, arguments, session.version, database: database)
+      guard isInShard(command, arguments, for: client) else { return true }
+      update(client) {
+        $0.queue(command, arguments, client.session.version, database: client.database)
+      }
     }
-    if !transaction.mayChange { transaction.mayChange = mayChange(command, arguments) }
-    answer { $0.appendSimple("QUEUED") }
+    let transaction = transaction(of: client)
+    if !transaction.mayWrite { transaction.mayWrite = scripts.mayWrite(command, arguments) }
+    client.respond { $0.appendSimple("QUEUED") }
+    return true
   }
 
-  /// Whether a transaction still fits into an entry of the log, and into memory, when it grows; says so when not.
-  private func fits(_ byteCount: Int) -> Bool {
-    guard transaction.byteCount + byteCount <= node.configuration.maximumValueBytes else {
-      return reject { $0.appendError("ERR the transaction is larger than a log entry may be") }
+  /// Whether the transaction can grow and still fit a log entry and memory; if not, rejects the command.
+  private func fits(_ byteCount: Int, for client: ClientConnection) -> Bool {
+    let retained = transaction(of: client).byteCount
+    guard retained + byteCount <= cluster.configuration.maximumValueBytes else {
+      return client.reject {
+        $0.appendError("ERR the transaction is larger than a log entry may be")
+      }
     }
-    return mayKeep(byteCount, besides: transaction.byteCount)
+    return client.mayRetain(byteCount, besides: retained)
   }
 
-  /// Whether a command can be part of the transaction; when not, the client was told so.
-  private func mayQueue(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-    var group: UInt32?
-    if port == .cluster, command.keys != nil {
-      group = clusterGroup(command, arguments)
-      if group == nil { return false }
+  private func admitsScript(_ source: RawSpan, for client: ClientConnection) -> Bool {
+    if let refusal = Scripts.refusal(of: source) {
+      abort(for: client)
+      client.respond { $0.appendError(refusal) }
+      return false
+    }
+    if admission.exhausted != nil { return admission.rejectForSpace(client) }
+    // A later command of the transaction may call it by its SHA-1.
+    scripts.directory.add(source)
+    return true
+  }
+
+  /// Also applies now what later commands of the transaction depend on: SCRIPT LOAD and SELECT.
+  private func admitsServerCommand(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Bool {
+    guard runner.isQueueable(command) else {
+      return client.reject { $0.appendError("ERR Command not allowed inside a transaction") }
+    }
+    if arguments.equals(0, "SCRIPT"), arguments.count == 3, arguments.equals(1, "LOAD"),
+      Script.areKnown, Script.flaw(in: arguments[2]) == nil
+    {
+      scripts.directory.add(arguments[2])
+    }
+    if command.name == "select" {
+      client.queuedDatabase =
+        (try? Databases.selected(by: arguments, on: client.port)) ?? client.database
+    }
+    return true
+  }
+
+  /// Whether a command's keys are in the transaction's shard; if not, rejects it.
+  private func isInShard(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Bool {
+    let transaction = transaction(of: client)
+    var own: UInt32?
+    if client.port == .cluster, command.keys != nil {
+      own = router.clusterGroup(command, arguments, for: client)
+      if own == nil { return false }
       if command.hasKeys { transaction.note(command.slot(of: arguments)) }
       if transaction.crossesSlots { return true }
     } else if command.isTransactional {
-      switch node.table.route(command, arguments, session.version) {
-      case .shard(let shard): group = UInt32(shard)
-      case .everyShard where node.table.shards.count == 1: group = UInt32(node.table.shards[0])
-      case .packed(let shard, _) where node.table.shards.count == 1: group = UInt32(shard)
+      let shards = cluster.table.shards
+      switch cluster.table.route(command, arguments, client.session.version) {
+      case .shard(let shard): own = UInt32(shard)
+      case .everyShard where shards.count == 1: own = UInt32(shards[0])
+      case .packed(let shard, _) where shards.count == 1: own = UInt32(shard)
       default: break
       }
     }
-    if let group, group == transactionGroup ?? group { return true }
-    return reject {
+    if let own, own == group(of: transaction) ?? own { return true }
+    return client.reject {
       command.keys == nil ? Refusals.everyShard(command, &$0) : Refusals.crossShard(&$0)
     }
   }
 
-  /// The shard of the transaction's keys so far; it changes when it is split.
-  private var transactionGroup: UInt32? {
-    transaction.slot.map { UInt32(node.table.shard(of: $0)) }
-  }
+  // MARK: - WATCH
 
-  /// WATCH key [key ...]: asks the keys' shard for their versions.
-  func watch(_ arguments: borrowing Arguments) -> Bool {
-    guard !transaction.isQueueing else {
-      answer { $0.appendError("ERR WATCH inside MULTI is not allowed") }
+  /// Asks the keys' shard for their versions.
+  func watch(_ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
+    guard !client.flags.contains(.multi) else {
+      client.respond { $0.appendError("ERR WATCH inside MULTI is not allowed") }
       return true
     }
     let command = Command.named(arguments[0])!
-    let group: UInt32
-    if port == .cluster {
-      guard let found = clusterGroup(command, arguments) else {
-        // Who is sent to another node does the rest there.
-        let group = UInt32(node.table.shard(of: arguments[1]))
-        if node.host.leader(of: group) == nil { transaction.missWatch() }
-        return true
-      }
-      group = found
-    } else {
-      group = UInt32(node.table.shard(of: arguments[1]))
+    let transaction = transaction(of: client)
+    let own = UInt32(cluster.table.shard(of: arguments[1]))
+    if client.port == .cluster, router.clusterGroup(command, arguments, for: client) == nil {
+      // After MOVED the client repeats its WATCH at the other node.
+      if cluster.host.leader(of: own) == nil { transaction.missWatch() }
+      return true
     }
     var keys: [[UInt8]] = []
     for position in command.keyPositions(of: arguments) {
-      guard node.table.shard(of: arguments[position]) == Int(group),
-        group == transactionGroup ?? group
+      guard cluster.table.shard(of: arguments[position]) == Int(own),
+        own == group(of: transaction) ?? own
       else {
-        reject { Refusals.crossShard(&$0) }
+        client.reject { Refusals.crossShard(&$0) }
         return true
       }
       keys.append([UInt8](copying: arguments[position]))
     }
-    guard fits(keys.reduce(0) { $0 + $1.count + ClientTransaction.itemBytes }) else { return true }
-    guard
-      let sequence = submit(.write, to: group, { PackedCommand.watch(keys) })
+    let byteCount = keys.reduce(0) { $0 + $1.count + ClientTransaction.itemBytes }
+    guard fits(byteCount, for: client) else { return true }
+    guard let sequence = router.submit(.write, to: own, for: client, { PackedCommand.watch(keys) })
     else { return false }
-    // What is read next must not be older than what is watched: nothing overtakes a WATCH.
-    wait(for: .watch(sequence: sequence, keys: keys))
+    // A later read must not be older than the watched versions, so nothing overtakes a WATCH.
+    client.wait(
+      for: .shard(
+        sequence: sequence,
+        onReply: { [self, unowned client] in completeWatch(sequence, keys, $0, for: client) },
+        onFailure: transaction.missWatch))
     return true
   }
 
-  /// EXEC
-  func execute() -> Bool {
-    guard transaction.isQueueing else {
-      answer { $0.appendError("ERR EXEC without MULTI") }
+  private func completeWatch(
+    _ sequence: UInt64, _ keys: [[UInt8]], _ reply: RawSpan, for client: ClientConnection
+  ) {
+    guard let versions = RESPReader.integers(reply), versions.count == keys.count else {
+      transaction(of: client).missWatch()
+      return client.complete(sequence, reply)
+    }
+    update(client) {
+      for (key, version) in zip(keys, versions) { $0.watch(key, version: version) }
+    }
+    let ok = clients.compose { $0.appendOK() }
+    client.complete(sequence, ok.rawSpan)
+  }
+
+  // MARK: - EXEC
+
+  func execute(for client: ClientConnection) -> Bool {
+    guard client.flags.contains(.multi) else {
+      client.respond { $0.appendError("ERR EXEC without MULTI") }
       return true
     }
-    if transaction.isDoomed {
-      transaction = ClientTransaction()
-      answer { $0.appendError("EXECABORT Transaction discarded because of previous errors.") }
+    let transaction = transaction(of: client)
+    let version = client.session.version
+    if transaction.isAborted || transaction.crossesSlots || transaction.hasMissedWatch {
+      discard(for: client)
+      client.respond {
+        if transaction.isAborted {
+          $0.appendError("EXECABORT Transaction discarded because of previous errors.")
+        } else if transaction.crossesSlots {
+          Refusals.crossSlot(&$0)
+        } else {
+          $0.appendNullArray(version)
+        }
+      }
       return true
     }
-    if transaction.crossesSlots {
-      transaction = ClientTransaction()
-      answer { Refusals.crossSlot(&$0) }
-      return true
-    }
-    if transaction.hasMissedWatch {
-      transaction = ClientTransaction()
-      answer { $0.appendNullArray(session.version) }
-      return true
-    }
-    guard hasPublished() else { return false }
+    if client.pausesForDeferredCommands() { return false }
     let pending = PendingTransaction(steps: transaction.steps)
-    let reads = transaction.reads
-    if let group = transactionGroup {
-      let builder = transaction.builder
-      let version = session.version
-      guard
-        let sequence = submit(
-          .write, to: group, { builder.finish(version) })
-      else { return false }
-      if !pending.isOfShardAlone { wait(for: .transaction(sequence: sequence, pending)) }
-      for key in reads { track(key.rawSpan) }
-      transaction = ClientTransaction()
-    } else if node.siblings != nil {
-      transaction = ClientTransaction()
-      finish(waitForOthers(), pending, Array("*0\r\n".utf8))
-    } else {
-      transaction = ClientTransaction()
-      answer { reply in
-        reply.appendArray(pending.steps.count)
-        for request in pending.requests { serve(request, [], &reply) }
-      }
+    guard let group = group(of: transaction) else {
+      discard(for: client)
+      runWithoutShard(pending, for: client)
+      return true
     }
+    guard
+      let sequence = router.submit(.write, to: group, for: client, { transaction.builder.finish(version) })
+    else { return false }
+    if !pending.isOfShardAlone {
+      client.wait(
+        for: .shard(sequence: sequence, onReply: { [self, unowned client] reply in
+          // Server commands may inspect shards, which is not allowed during a completion.
+          client.continueAsTask(sequence)
+          complete(sequence, pending, [UInt8](copying: reply), for: client)
+        }))
+    }
+    for key in transaction.reads { tracking.track(key.rawSpan, for: client) }
+    discard(for: client)
     return true
   }
 
-  /// Carries out a command of the server's that was kept, for which other reactors did their parts.
-  func serve(_ request: [UInt8], _ otherParts: [NodePart], _ reply: inout Reply) {
-    guard case .request = node.queuedParser.parse(request.rawSpan) else {
-      preconditionFailure("what was queued was parsed before")
+  private func runWithoutShard(_ pending: PendingTransaction, for client: ClientConnection) {
+    guard cluster.share.count == 1 else {
+      return complete(client.waitForTask(), pending, Array("*0\r\n".utf8), for: client)
     }
-    let arguments = node.queuedParser.arguments(of: request.rawSpan)
-    guard let command = Command.named(arguments[0]) else {
-      preconditionFailure("what was queued was a command")
-    }
-    node.otherParts = otherParts
-    defer { node.otherParts = [] }
-    node.commands.answer(command, arguments, for: self, &reply)
-  }
-
-  /// Answers EXEC, in a later turn, with what the shard replied and what the server's commands do.
-  private func finish(_ sequence: UInt64, _ pending: PendingTransaction, _ reply: [UInt8]) {
-    node.gatherParts(of: pending.requests) { [weak self] parts in
-      self?.finish(sequence) { client, whole in
-        var parts = parts[...]
-        pending.append(reply.rawSpan, to: &whole) { client.serve($0, parts.removeFirst(), &$1) }
-      }
+    client.respond { reply in
+      reply.appendArray(pending.steps.count)
+      for request in pending.requests { runner.run(request, for: client, &reply) }
     }
   }
 
-  /// Takes in the shard's reply to a command that the client awaits.
-  func finish(_ command: Awaited, _ reply: RawSpan) {
-    switch command {
-    case .watch(let sequence, let keys):
-      guard let versions = RESPReader.integers(reply), versions.count == keys.count else {
-        transaction.missWatch()
-        return fulfil(sequence, reply)
+  /// Completes EXEC in a later iteration, by merging the shard's replies with those of the server commands.
+  private func complete(
+    _ sequence: UInt64, _ pending: PendingTransaction, _ shardReply: [UInt8],
+    for client: ClientConnection
+  ) {
+    runner.prepare(pending.requests) { [weak client] commands in
+      client?.completeBarrier(sequence) { client, whole in
+        var commands = commands.makeIterator()
+        pending.append(shardReply.rawSpan, to: &whole) { commands.next()?(client, &$0) }
       }
-      for (key, version) in zip(keys, versions) {
-        transaction.watch(key, version: version)
-      }
-      let answer = node.compose { $0.appendOK() }
-      fulfil(sequence, answer.rawSpan)
-    case .transaction(let sequence, let pending):
-      // The server's commands may look at shards, one of which may be being changed just now.
-      awaited = command
-      finish(sequence, pending, [UInt8](copying: reply))
-    case .export(let sequence, let group):
-      // Not from inside of the shard's changes.
-      awaited = command
-      _ = node.reactor.schedule(after: .zero) { [weak self] in
-        self?.beginExport(sequence, group)
-      }
-    case .pop, .others: preconditionFailure("this takes its answers by itself")
     }
   }
 }

@@ -7,11 +7,11 @@ import Testing
 
 extension ServerTests {
   @Suite("Who waits for a key")
-  struct WaitingLineTests {
+  struct WaitQueueTests {
     private func pop(_ number: Int, _ keys: String...) -> BlockedPop {
       BlockedPop(
         connection: ConnectionID(rawValue: UInt64(number + 1)), sequence: 0,
-        duty: ReplyQueue.Duty(group: 0, isWrite: true, byteCount: 0),
+        pending: PendingCommand(group: 0, isWrite: true, byteCount: 0),
         command: Command.named(Array("BLPOP".utf8).rawSpan)!, keys: keys.map { Array($0.utf8) },
         packed: [], isFromLeft: true, version: .v2)
     }

@@ -7,10 +7,10 @@ import Testing
 
 extension ServerTests {
   @Suite("Who listens through other nodes")
-  struct AudienceTests {
+  struct RemoteSubscriptionsTests {
     /// Nodes that tell each other who listens, over links that may lose what they say.
     private struct Nodes {
-      var audiences: [Audience]
+      var audiences: [RemoteSubscriptions]
       var subscriptions: [Subscriptions]
       var now = Instant(nanoseconds: 1)
       var random: SplitMix
@@ -24,7 +24,7 @@ extension ServerTests {
       init(_ count: Int, _ random: SplitMix) {
         self.random = random
         audiences = (0..<count).map {
-          Audience(NodeID(UInt32($0 + 1)), reactor: 0, now: Instant(nanoseconds: 1))
+          RemoteSubscriptions(NodeID(UInt32($0 + 1)), reactor: 0, now: Instant(nanoseconds: 1))
         }
         subscriptions = audiences.map { _ in Subscriptions() }
       }
@@ -70,7 +70,7 @@ extension ServerTests {
 
     @Test("a peer that has come to the last number there is does no harm")
     func lastNumber() {
-      var audience = Audience(NodeID(1), reactor: 0, now: Instant(nanoseconds: 1))
+      var audience = RemoteSubscriptions(NodeID(1), reactor: 0, now: Instant(nanoseconds: 1))
       let number = [UInt8](repeating: 0xff, count: 8)
       for notice in [[0x4c, 2, 0] + number, [0x4c, 0, 0] + number + [1, 0, 65]] {
         let isOurs = audience.heard(
@@ -90,7 +90,7 @@ extension ServerTests {
       nodes.pass(seconds: 1)
       #expect(Set(nodes.informed) == [1, 2])
       nodes.informed = []
-      nodes.audiences[1] = Audience(NodeID(2), reactor: 0, now: nodes.now)
+      nodes.audiences[1] = RemoteSubscriptions(NodeID(2), reactor: 0, now: nodes.now)
       nodes.pass(seconds: 2)
       #expect(nodes.informed == [1])
       for name in 0..<100 as Range<UInt8> {

@@ -5,19 +5,19 @@ import CycladesTransport
 /// What CLIENT LIST, KILL, UNBLOCK, PAUSE and UNPAUSE do with the clients of a node, on each of its reactors.
 enum ClientAction {
   /// CLIENT LIST [TYPE type] [ID id ...]
-  case list(ids: Set<Int64>?, KillFilter?)
+  case list(ids: Set<Int64>?, ClientFilter?)
   /// CLIENT KILL ip:port, or CLIENT KILL with filters that all must hold. Closes connections at once: what
   /// they asked for and was not answered yet may or may not be carried out, as after any lost connection.
-  case kill(KillFilter)
+  case kill(ClientFilter)
   /// CLIENT UNBLOCK id [TIMEOUT|ERROR]
   case unblock(id: Int64, BlockedPop.Ending)
   /// CLIENT PAUSE milliseconds [WRITE|ALL]
-  case pause(Suspension.Extent, Duration)
+  case pause(Admission.Scope, Duration)
   /// CLIENT UNPAUSE
   case unpause
 
   /// Other reactors of the node carry it out before the client's own looks at the command.
-  init(_ arguments: borrowing Arguments) throws(Misuse) {
+  init(_ arguments: borrowing Arguments) throws(CommandError) {
     let name = arguments.string(1).uppercased()
     let counts =
       switch name {
@@ -29,9 +29,9 @@ enum ClientAction {
     guard counts.contains(arguments.count) else { throw .badSubcommand }
     switch name {
     case "LIST" where arguments.count == 4 && arguments.equals(2, "TYPE"):
-      self = .list(ids: nil, try KillFilter(arguments))
+      self = .list(ids: nil, try ClientFilter(arguments))
     case "LIST": self = .list(ids: try Self.ids(arguments), nil)
-    case "KILL": self = .kill(try KillFilter(arguments))
+    case "KILL": self = .kill(try ClientFilter(arguments))
     case "PAUSE":
       let isForWrites = arguments.count == 4 && arguments.equals(3, "WRITE")
       guard arguments.count < 4 || isForWrites || arguments.equals(3, "ALL") else {
@@ -53,7 +53,7 @@ enum ClientAction {
     }
   }
 
-  private static func ids(_ arguments: borrowing Arguments) throws(Misuse) -> Set<Int64>? {
+  private static func ids(_ arguments: borrowing Arguments) throws(CommandError) -> Set<Int64>? {
     if arguments.count == 2 { return nil }
     guard arguments.count > 3, arguments.equals(2, "ID") else { throw .syntax }
     var ids: Set<Int64> = []
@@ -75,56 +75,53 @@ struct ClientPart: Sendable {
   var count = 0
 }
 
-extension StoreNode {
-  /// Does something with clients here; the other reactors have done so already.
-  func carryOutEverywhere(_ action: ClientAction, for caller: Client) -> [ClientPart] {
-    [carryOut(action, for: caller)] + otherParts.map(\.clients)
+extension ClientAction {
+  /// Performs the action on the caller's reactor, and adds the results of the others, which have done so already.
+  func performOnAllReactors(for caller: ClientConnection) -> [ClientPart] {
+    [perform(on: caller.node, for: caller)] + caller.node.commands.siblingReports.map(\.clients)
   }
 
-  /// Does something with the clients of this reactor.
+  /// Performs the action on the clients of one reactor.
   ///
-  /// - Parameter caller: who asks for it; `nil` when it is a client of another reactor.
-  func carryOut(_ action: ClientAction, for caller: Client?) -> ClientPart {
+  /// - Parameter caller: the client that sent the command; `nil` if it is on another reactor.
+  func perform(on node: StoreNode, for caller: ClientConnection?) -> ClientPart {
     var part = ClientPart()
-    switch action {
+    switch self {
     case .list(let ids, let filter):
-      for client in clients.byAge
+      for client in node.clients.byAge
       where ids?.contains(Int64(client.id)) ?? true && filter?.matches(client) ?? true {
-        part.lines.append((client.id, client.listing))
+        part.lines.append((client.id, ClientListing(client).line))
       }
     case .kill(let filter):
-      for client in clients.byAge
-      where filter.matches(client) && !client.isCut && (client !== caller || !filter.skipsCaller) {
-        client.cut(by: caller)
+      for client in node.clients.byAge
+      where filter.matches(client) && !client.isKilled && (client !== caller || !filter.skipsCaller) {
+        // The caller still gets its reply.
+        if client === caller { client.end(isResponding: true) } else { client.kill() }
         part.count += 1
       }
     case .unblock(let id, let reason):
-      guard let client = clients.byAge.first(where: { Int64($0.id) == id }),
-        case .pop(let pop) = client.awaited
-      else { break }
-      // It waits no longer, even if the try under way should find something.
-      client.unblock(pop, reason)
-      part.count = 1
-    case .pause(let extent, let duration): suspend(extent, for: duration)
-    case .unpause: endSuspension()
+      guard id > 0, let client = node.clients.client(id: UInt64(id)) else { break }
+      part.count = node.blocking.unblock(client, reason) ? 1 : 0
+    case .pause(let scope, let duration): node.admission.pause(scope, for: duration)
+    case .unpause: node.admission.unpause()
     }
     return part
   }
 }
 
 /// Which connections CLIENT KILL is to close, or CLIENT LIST to show.
-struct KillFilter {
+struct ClientFilter {
   private var id: UInt64?
   private var address: String?
   private var localAddress: String?
-  private var listens: Bool?
+  private var isSubscriber: Bool?
   private(set) var user: String?
   /// A kind of connection that there is none of here, such as replicas.
   private var matchesNone = false
   /// As in Redis, filters spare the connection that asks, unless told otherwise.
   private(set) var skipsCaller = true
 
-  init(_ arguments: borrowing Arguments) throws(Misuse) {
+  init(_ arguments: borrowing Arguments) throws(CommandError) {
     if arguments.count == 3 {
       address = arguments.string(2)
       skipsCaller = false
@@ -136,7 +133,7 @@ struct KillFilter {
 
   private mutating func add(
     _ arguments: borrowing Arguments, at index: Int
-  ) throws(Misuse) {
+  ) throws(CommandError) {
     let value = arguments.string(index + 1)
     switch arguments.string(index).uppercased() {
     case "ID":
@@ -149,8 +146,8 @@ struct KillFilter {
     case "USER": user = value
     case "TYPE":
       switch value.lowercased() {
-      case "normal": listens = false
-      case "pubsub": listens = true
+      case "normal": isSubscriber = false
+      case "pubsub": isSubscriber = true
       case "master", "replica", "slave": matchesNone = true
       default: throw .other("ERR Unknown client type '\(value.prefix(128))'")
       }
@@ -164,25 +161,11 @@ struct KillFilter {
     }
   }
 
-  func matches(_ client: Client) -> Bool {
+  func matches(_ client: ClientConnection) -> Bool {
     guard !matchesNone else { return false }
     return (id ?? client.id) == client.id && (address ?? client.address) == client.address
-      && (user ?? client.userName) == client.userName
-      && (localAddress.map { $0 == client.localAddress } ?? true)
-      && (listens.map { $0 != client.listening.isEmpty } ?? true)
-  }
-}
-
-extension Client {
-  /// Where the client connected to.
-  var localAddress: String {
-    node.directory.address(of: node.id, for: port)?.description ?? ""
-  }
-
-  /// Closes the connection for another client or for none, or after the reply for this one.
-  func cut(by client: Client?) {
-    guard self !== client else { return end(isAnswering: true) }
-    isCut = true
-    node.reactor.close(connection, flush: false)
+      && (user.map { $0 == client.node.access.userName(of: client) } ?? true)
+      && (localAddress.map { $0 == ClientListing(client).localAddress } ?? true)
+      && (isSubscriber.map { $0 == client.flags.contains(.subscribed) } ?? true)
   }
 }

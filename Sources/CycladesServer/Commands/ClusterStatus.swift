@@ -1,0 +1,123 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesStore
+import CycladesTransport
+
+/// Builds the reply to CYCLADES STATUS from the reports of a node's reactors.
+struct ClusterStatus {
+  private let store: StoreNode
+  private let cluster: ClusterView
+  private let parts: [ReactorReport]
+
+  init(_ node: StoreNode) {
+    store = node
+    cluster = node.cluster
+    parts = node.commands.reports(of: node)
+  }
+
+  /// Whether a node is a member of any shard, or votes on the map, as far as this node knows.
+  func isMember(_ node: NodeID) -> Bool {
+    return shardGroups().contains { $0.membership != nil && $0.holders.contains(node) }
+      || mapVoters().contains(node)
+  }
+
+  /// The nodes that vote on the map of the cluster, or are about to.
+  private func mapVoters() -> [NodeID] { mapGroup()?.voters ?? [] }
+
+  private func mapGroup() -> GroupStatus? {
+    parts.flatMap(\.groups).first { $0.id == UInt32(cluster.configuration.shardGroups) }
+  }
+
+  /// The groups of all shards, spare ones included, as the reactors see them that have them.
+  private func shardGroups() -> [GroupStatus] {
+    parts.flatMap(\.groups).filter { $0.id < UInt32(cluster.configuration.shardGroups) }
+      .sorted { $0.id < $1.id }
+  }
+
+  /// The nodes that should hold a shard; `nil` while this node has no map.
+  private func planned(_ shard: UInt32) -> [UInt32]? {
+    cluster.map?.plan.members(of: Int(shard)).compactMap { UInt32($0) }
+  }
+
+  private func status(
+    of group: GroupStatus, _ keyCounts: [UInt32: Int]
+  ) -> StatusReport.Shard {
+    let slots = cluster.table.slots(of: Int(group.id))
+    let split = cluster.table.split(of: Int(group.id))
+    return StatusReport.Shard(
+      id: group.id, firstSlot: slots.lowerBound, lastSlot: slots.upperBound - 1,
+      members: group.membership == nil
+        ? planned(group.id) ?? group.members.map(\.rawValue) : group.holders.map(\.rawValue),
+      learners: group.learners.isEmpty ? nil : group.learners.map(\.rawValue),
+      planned: planned(group.id), leader: group.leader?.rawValue,
+      role: group.role.map { "\($0)" } ?? "none",
+      ballot: "\(group.ballot.round).\(group.ballot.node.rawValue)",
+      commit: group.commit, applied: group.applied, lag: group.commit - group.applied,
+      keys: keyCounts[group.id] ?? 0, splitsAt: split?.slot,
+      splitsInto: split.map { UInt32($0.target) },
+      secondsAhead: group.secondsAhead > 0 ? group.secondsAhead : nil)
+  }
+
+  /// What this node knows about the cluster.
+  var report: StatusReport {
+    let keyCounts = parts.reduce(into: [:]) { $0.merge($1.keyCounts) { $1 } }
+    let groups = shardGroups()
+    let used = Set(cluster.table.shards.map(UInt32.init))
+    let clockErrors = cluster.host.clockErrors
+    return StatusReport(
+      cluster: cluster.configuration.cluster,
+      origin: cluster.map?.origin.map { String($0, radix: 16) }, epoch: cluster.map?.epoch,
+      ring: cluster.map?.ringDigest,
+      node: cluster.id.rawValue,
+      version: ServerVersion.cyclades, clusterVersion: cluster.map?.version.rawValue,
+      uptimeSeconds: store.statistics.startedAt.seconds(until: cluster.reactor.now), clients: parts.total(\.clientCount),
+      founders: cluster.configuration.founders.map(\.rawValue).sorted(),
+      nodes: cluster.knownNodes.map { node in
+        StatusReport.Node(
+          id: node.rawValue, peerAddress: cluster.peerAddress(of: node)?.description ?? "",
+          weight: cluster.map?.node(node.rawValue)?.weight ?? 100,
+          isDraining: cluster.map?.node(node.rawValue)?.isDraining ?? false,
+          isAway: cluster.map?.node(node.rawValue)?.isAway,
+          zone: cluster.map?.node(node.rawValue)?.zone,
+          clusterAddress: cluster.directory.address(of: node, for: .cluster)?.description,
+          plainAddress: cluster.directory.address(of: node, for: .plain)?.description,
+          isConnected: cluster.directory.isConnected(to: node),
+          isDiskFull: store.memory.fullDisks.contains(node) ? true : nil,
+          clockError: clockErrors[node],
+          supportedVersion: store.replicaHost?.compatibility(of: node)?.supportedVersion)
+      },
+      foundingShards: cluster.configuration.shards,
+      shards: groups.filter { used.contains($0.id) }.map { status(of: $0, keyCounts) },
+      spares: groups.filter { !used.contains($0.id) }.map { status(of: $0, keyCounts) },
+      mapVoters: mapVoters().map(\.rawValue),
+      mapLearners: mapGroup()?.learners.map(\.rawValue),
+      mapLeader: mapGroup()?.leader?.rawValue ?? 0,
+      log: StatusReport.Log(
+        bytes: parts.total(\.log.byteCount), segments: parts.total(\.log.segmentCount),
+        syncs: parts.total(\.log.writes)),
+      memory: StatusReport.Memory(
+        usedBytes: parts.total(\.usedBytes), limitBytes: store.memory.limit,
+        residentBytes: residentBytes()))
+  }
+}
+
+extension GroupStatus {
+  /// The members, and behind them those who will be none when the newest change is in force: until then
+  /// the group may need their votes.
+  fileprivate var holders: [NodeID] {
+    members + (membership?.members.map(\.id) ?? []).filter { !members.contains($0) }
+  }
+
+  /// Those without whom the group has to do for now: a promoted one until its vote is in force, and one that lost
+  /// its data folder from the moment in which it is back.
+  var learners: [NodeID] {
+    let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
+    return Set(members.filter { $0.kind == .learner }.map(\.id) + forgetful).sorted()
+  }
+
+  /// Those of them who vote now or will, be it when they have caught up.
+  fileprivate var voters: [NodeID] {
+    let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
+    return Set(members.filter { $0.kind != .observer }.map(\.id)).sorted()
+  }
+}

@@ -1,0 +1,157 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesStore
+import CycladesTransport
+
+/// The cluster as its clients see it: a node is the master of the slots that it leads, and one that leads none is a
+/// replica of another.
+///
+/// Clients that know nobody but the leaders would have nowhere to turn when one leads all and fails. But nobody is
+/// filed as both: as each node leads some shards and follows in others, clients that keep one role for a node
+/// (redis-py does) would ask too few of them for DBSIZE.
+struct ClusterTopology {
+  private let cluster: ClusterView
+  private let router: Router
+
+  init(_ node: StoreNode) {
+    cluster = node.cluster
+    router = node.router
+  }
+
+  /// The nodes that lead nothing, each with the one whose replica it counts as: the leader of a shard that it holds,
+  /// or of any.
+  private var followers: [NodeID: NodeID] {
+    let servers = cluster.table.shards.map { ($0, router.advertisedNode(for: $0)) }
+    var followers: [NodeID: NodeID] = [:]
+    for node in Set(cluster.knownNodes).subtracting(servers.map(\.1)) {
+      followers[node] = (servers.first { cluster.plannedMembers(of: $0.0).contains(node) } ?? servers[0]).1
+    }
+    return followers
+  }
+
+  func appendSlots(for client: ClientConnection, _ reply: inout Reply) {
+    let nodes = addresses(for: client.port)
+    let followers = followers.filter { cluster.directory.isConnected(to: $0.key) }
+    let ranges = cluster.table.shards.compactMap { shard in
+      let server = router.advertisedNode(for: shard)
+      let master = nodes.first { $0.0 == server }
+      return master.map { (shard, [$0] + nodes.filter { followers[$0.0] == server }) }
+    }
+    reply.appendArray(ranges.count)
+    for (shard, nodes) in ranges {
+      let slots = cluster.table.slots(of: shard)
+      reply.appendArray(2 + nodes.count)
+      reply.appendInteger(Int64(slots.lowerBound))
+      reply.appendInteger(Int64(slots.upperBound - 1))
+      for (node, address) in nodes {
+        reply.appendArray(4)
+        reply.appendBulk(address.host)
+        reply.appendInteger(Int64(address.port))
+        reply.appendBulk(cluster.directory.clusterID(of: node))
+        reply.appendArray(0)
+      }
+    }
+  }
+
+  func appendShards(for client: ClientConnection, _ reply: inout Reply) {
+    let version = client.session.version
+    let (nodes, followers) = (addresses(for: client.port), followers)
+    let masters = nodes.filter { followers[$0.0] == nil }
+    reply.appendArray(masters.count)
+    for master in masters {
+      let ranges = slotRanges(servedBy: master.0)
+      reply.appendMap(2, version)
+      reply.appendBulk("slots")
+      reply.appendArray(2 * ranges.count)
+      for range in ranges {
+        reply.appendInteger(Int64(range.lowerBound))
+        reply.appendInteger(Int64(range.upperBound - 1))
+      }
+      let replicas = nodes.filter { followers[$0.0] == master.0 }
+      reply.appendBulk("nodes")
+      reply.appendArray(1 + replicas.count)
+      for (node, address) in [master] + replicas {
+        reply.appendMap(7, version)
+        reply.appendBulk("id")
+        reply.appendBulk(cluster.directory.clusterID(of: node))
+        reply.appendBulk("port")
+        reply.appendInteger(Int64(address.port))
+        reply.appendBulk("ip")
+        reply.appendBulk(address.host)
+        reply.appendBulk("endpoint")
+        reply.appendBulk(address.host)
+        reply.appendBulk("role")
+        reply.appendBulk(node == master.0 ? "master" : "replica")
+        reply.appendBulk("replication-offset")
+        reply.appendInteger(0)
+        reply.appendBulk("health")
+        reply.appendBulk(cluster.directory.isConnected(to: node) ? "online" : "failed")
+      }
+    }
+  }
+
+  /// One line a node.
+  func nodesText(for port: ClientPort) -> String {
+    var text = ""
+    let followers = followers
+    for (node, address) in addresses(for: port) {
+      let (isConnected, master) = (cluster.directory.isConnected(to: node), followers[node])
+      let flags = [
+        node == cluster.id ? "myself" : nil, master == nil ? "master" : "slave", isConnected ? nil : "fail",
+      ]
+      let peerPort = cluster.peerAddress(of: node)?.port ?? 0
+      // Redis writes IPv6 hosts without brackets here; clients split at the last colon.
+      var fields = [
+        cluster.directory.clusterID(of: node), "\(address.host):\(address.port)@\(peerPort)",
+        flags.compactMap(\.self).joined(separator: ","),
+        master.map(cluster.directory.clusterID) ?? "-",
+      ]
+      // When it was last pinged and heard, and its configuration epoch: not kept.
+      fields += ["0", "0", "0", isConnected ? "connected" : "disconnected"]
+      fields += slotRanges(servedBy: node).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
+      text += fields.joined(separator: " ") + "\n"
+    }
+    return text
+  }
+
+  /// The nodes whose client addresses are known, by number.
+  private func addresses(for port: ClientPort) -> [(NodeID, ClientAddress)] {
+    cluster.knownNodes.compactMap { node in
+      cluster.directory.address(of: node, for: port).map { (node, $0) }
+    }
+  }
+
+  /// The slots to ask a node for, neighbouring shards merged.
+  private func slotRanges(servedBy node: NodeID) -> [Range<Int>] {
+    var ranges: [Range<Int>] = []
+    for shard in cluster.table.shards where router.advertisedNode(for: shard) == node {
+      let slots = cluster.table.slots(of: shard)
+      if let last = ranges.last, last.upperBound == slots.lowerBound {
+        ranges[ranges.count - 1] = last.lowerBound..<slots.upperBound
+      } else {
+        ranges.append(slots)
+      }
+    }
+    return ranges
+  }
+
+  var clusterInfoText: String {
+    var led = 0
+    var leaders: Set<NodeID> = []
+    for shard in cluster.table.shards {
+      guard let leader = cluster.host.leader(of: UInt32(shard)) else { continue }
+      led += cluster.table.slots(of: shard).count
+      leaders.insert(leader)
+    }
+    let epoch = String(cluster.map?.epoch ?? 0)
+    let fields = [
+      ("cluster_enabled", "1"), ("cluster_state", cluster.isServing ? "ok" : "fail"),
+      ("cluster_slots_assigned", String(KeySlot.count)), ("cluster_slots_ok", String(led)),
+      ("cluster_slots_pfail", "0"), ("cluster_slots_fail", String(KeySlot.count - led)),
+      ("cluster_known_nodes", String(cluster.knownNodes.count)),
+      ("cluster_size", String(leaders.count)), ("cluster_current_epoch", epoch),
+      ("cluster_my_epoch", epoch),
+    ]
+    return fields.map { "\($0):\($1)\r\n" }.joined()
+  }
+}

@@ -1,0 +1,75 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesStore
+
+/// CYCLADES NODES: an operator's changes of the cluster map.
+struct MapChanges {
+  private let node: StoreNode
+  private let cluster: ClusterView
+
+  init(_ node: StoreNode) {
+    self.node = node
+    cluster = node.cluster
+  }
+
+  /// Submits a change of the cluster map that the map, as this node has it, would accept.
+  func submit(_ words: [String], _ reply: inout Reply) {
+    guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
+      return reply.appendError("ERR this node has no map of the cluster yet, ask another")
+    }
+    if words[0] == "remove", let id = UInt32(words[1]), ClusterStatus(node).isMember(NodeID(rawValue: id)) {
+      return reply.appendError(
+        "ERR node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
+    }
+    guard words.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
+      return reply.appendError("ERR syntax error")
+    }
+    guard !["join", "away", "back", "moved", "kept", "origin", "version"].contains(words[0]) else {
+      return reply.appendError("ERR nodes see to that by themselves")
+    }
+    var change = words.joined(separator: " ")
+    if words[0] == "split" {
+      do {
+        change = try split(words, map)
+      } catch {
+        return reply.appendError("ERR \(error.message)")
+      }
+    }
+    var verdict = Reply()
+    map.apply(
+      Array(change.utf8).rawSpan,
+      ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &verdict)
+    if verdict.bytes.first == UInt8(ascii: "+") { rebalancer.submit(change) }
+    reply.append(contentsOf: verdict.bytes)
+  }
+
+  /// Tells where the shards should be if the cluster map were changed.
+  func plan(_ changes: [String], _ reply: inout Reply) {
+    guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
+      return reply.appendError("ERR this node has no map of the cluster yet, ask another")
+    }
+    for change in changes {
+      var verdict = Reply()
+      map.apply(
+        Array(change.utf8).rawSpan,
+        ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &verdict)
+      if verdict.bytes.first != UInt8(ascii: "+") {
+        return reply.append(contentsOf: verdict.bytes)
+      }
+    }
+    var report = ClusterStatus(node).report
+    for index in report.shards.indices {
+      let members = map.plan.members(of: Int(report.shards[index].id))
+      report.shards[index].planned = members.compactMap { UInt32($0) }
+    }
+    reply.appendBulk(report.json())
+  }
+
+  /// The change of the map that halves the slots of a shard.
+  private func split(_ words: [String], _ map: ClusterMap) throws(StoreError) -> String {
+    let table = SlotTable(foundingCount: cluster.table.foundingCount, splits: map.splits)
+    let spares = cluster.configuration.shards..<cluster.configuration.shardGroups
+    let split = try table.halving(words.count == 2 ? Int(words[1]) ?? -1 : -1, spares: spares)
+    return "split \(split.source) \(split.target) \(split.slot)"
+  }
+}

@@ -1,0 +1,13 @@
+/// A command, or one shard's part of it, that was submitted and has not completed.
+struct PendingCommand {
+  /// The Paxos group to which it was submitted.
+  var group: UInt32
+  /// Whether it goes through the log.
+  var isWrite: Bool
+  /// The code of the client's command.
+  var command: UInt16 = 0
+  /// The size of the packed command, plus that of any zero padding that it creates.
+  var byteCount: Int
+  /// The start of the event loop iteration in which it arrived, in nanoseconds.
+  var startedAt: UInt64 = 0
+}

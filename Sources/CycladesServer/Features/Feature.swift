@@ -1,0 +1,49 @@
+import CycladesPaxos
+import CycladesStore
+
+/// A part of the server that keeps its own state on each reactor and follows the node's events.
+///
+/// ``StoreNode`` calls these hooks on all features in the order of its list. Each has an empty default.
+protocol Feature: AnyObject {
+  /// The kinds of notices that `receive` takes. A kind belongs to one feature.
+  var noticeKinds: [NoticeKind] { get }
+
+  /// The node has begun to serve.
+  func start()
+
+  /// The node serves no more: drop everything that refers back to it.
+  func release()
+
+  /// An event loop iteration is ending. Shards may be inspected now, but not during a completion.
+  func iterationEnding()
+
+  /// Another node, or another reactor of this node, has broadcast a notice.
+  func receive(_ notice: RawSpan, from peer: NodeID)
+
+  /// This node has learned of a new leader of a group, or that it has none.
+  func leadershipChanged(_ group: UInt32)
+
+  /// The slot table has changed.
+  func slotsChanged(_ completedSplits: [SlotTable.Split])
+
+  func connectionOpened(_ client: ClientConnection)
+
+  /// The client has sent RESET.
+  func connectionReset(_ client: ClientConnection)
+
+  /// By default the same as `connectionReset`.
+  func connectionClosed(_ client: ClientConnection)
+}
+
+extension Feature {
+  var noticeKinds: [NoticeKind] { [] }
+  func start() {}
+  func release() {}
+  func iterationEnding() {}
+  func receive(_ notice: RawSpan, from peer: NodeID) {}
+  func leadershipChanged(_ group: UInt32) {}
+  func slotsChanged(_ completedSplits: [SlotTable.Split]) {}
+  func connectionOpened(_ client: ClientConnection) {}
+  func connectionReset(_ client: ClientConnection) {}
+  func connectionClosed(_ client: ClientConnection) { connectionReset(client) }
+}

@@ -1,4 +1,0 @@
-extension StoreServerConfiguration {
-  /// Validates the settings without starting a server, for the command line.
-  package func check() throws(ServerError) { try validate() }
-}

@@ -1,0 +1,27 @@
+/// The first byte of a notice: a best-effort broadcast between nodes, outside the log.
+///
+/// The raw values are part of the wire format. A node ignores kinds that it does not know.
+enum NoticeKind: UInt8 {
+  /// A message of PUBLISH.
+  case message = 0
+  /// A message of SPUBLISH.
+  case shardMessage = 2
+  /// Commands per second for each shard.
+  case shardLoad = 0x44
+  /// The value of `notify-keyspace-events`.
+  case keyspaceEventConfig = 0x45
+  /// Subscriber counts.
+  case subscriptions = 0x4c
+  /// A node is short of memory or disk space, or no longer is.
+  case memory = 0x4d
+  /// A shard split is complete.
+  case split = 0x53
+  /// Script lookups and SCRIPT FLUSH.
+  case scripts = 0x54
+
+  /// The kind of a notice; `nil` if it is empty or of an unknown kind.
+  init?(of notice: RawSpan) {
+    guard notice.byteCount > 0 else { return nil }
+    self.init(rawValue: notice.byte(at: 0))
+  }
+}
