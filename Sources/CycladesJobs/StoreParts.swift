@@ -1,3 +1,4 @@
+import CycladesReplication
 internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesStore

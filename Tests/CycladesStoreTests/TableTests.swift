@@ -1,3 +1,4 @@
+import CycladesReplication
 import Testing
 
 @testable import CycladesStore

@@ -214,13 +214,3 @@ extension RawSpan {
     return unsafe unsafeLoad(fromByteOffset: offset, as: UInt8.self)
   }
 }
-
-extension [UInt8] {
-  /// The array's bytes, valid while it is not mutated.
-  var rawSpan: RawSpan {
-    @_lifetime(borrow self) get {
-      let bytes = unsafe span.bytes
-      return unsafe _overrideLifetime(bytes, borrowing: self)
-    }
-  }
-}

@@ -1,3 +1,5 @@
+import CycladesReplication
+
 /// Finds the lines that contain a fixed string, and counts how often each of them occurs.
 ///
 /// It finds the lines that `grep -F -h PATTERN` prints, and writes each distinct line once with its

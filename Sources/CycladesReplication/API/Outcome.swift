@@ -64,7 +64,7 @@ public protocol ReplicaHostDelegate: AnyObject {
 }
 
 /// A delegate that accepts the replies to all commands of a request at once.
-package protocol BatchDelegate: ReplicaHostDelegate, RenamedBatchDelegate {
+package protocol BatchDelegate: ReplicaHostDelegate {
   /// Replaces the calls of `completed(_:_:_:)` when all commands of a request are done. `replies`
   /// holds `{ u32 size, bytes }` per context, in order.
   func complete(_ contexts: [RequestContext], _ replies: RawSpan)

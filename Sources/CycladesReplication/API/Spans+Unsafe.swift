@@ -8,7 +8,7 @@ extension [UInt8] {
   }
 
   /// The elements as raw bytes, readable while the array is not changed.
-  var rawSpan: RawSpan {
+  @inlinable package var rawSpan: RawSpan {
     @_lifetime(borrow self) get {
       let bytes = unsafe span.bytes
       return unsafe _overrideLifetime(bytes, borrowing: self)

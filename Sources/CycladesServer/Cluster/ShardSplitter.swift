@@ -94,7 +94,9 @@ final class ShardSplitter {
     // What an earlier split left behind would go along with the next one.
     if run?.move.isBeginning ?? true, clear() { return }
     if run == nil { begin() }
-    guard let split = run?.split, let shard = cluster.host.shard(UInt32(split.source)) else { return }
+    guard let split = run?.split, let shard = cluster.host.shard(UInt32(split.source)) else {
+      return
+    }
     if wanted(split)?.isCancelled == true { run!.move.cancel(end: run!.end) }
     let mayFreeze = cluster.reactor.now - run!.startedAt >= Self.noticePeriod
     switch run!.move.next(shard, mayFreeze: mayFreeze) {
@@ -159,13 +161,13 @@ final class ShardSplitter {
   private func clear() -> Bool {
     for shard in cluster.table.shards where cluster.table.isCut(shard) && leads(shard) {
       // Where the shard's slots end before those that the table gives it, another split is on its way.
-      guard let store = cluster.host.shard(UInt32(shard)), let end = store.endBeforeRemains,
+      guard let store = cluster.host.shard(UInt32(shard)), let end = store.endWithLeftoverKeys,
         end == cluster.table.cut(of: shard)
       else { continue }
       if clearing?.shard != shard { clearing = (shard, 0) }
       var keys: [[UInt8]] = []
       if let position = clearing?.position {
-        let found = store.remains(from: position, count: Self.keysPerLook)
+        let found = store.leftoverKeys(from: position, count: Self.keysPerLook)
         clearing?.position = found.next == 0 ? nil : found.next
         keys = found.keys
         if keys.isEmpty {

@@ -114,7 +114,8 @@ final class VersionUpgrader {
     guard version > .v1 else { return }
     for group in 0..<mapGroup {
       let isBehind =
-        host.leader(of: group) == cluster.id && host.shard(group)?.clusterVersion ?? version < version
+        host.leader(of: group) == cluster.id
+        && host.shard(group)?.clusterVersion ?? version < version
       if includingOthers || isBehind { submit(PackedCommand.upgrade(to: version), to: group) }
     }
   }

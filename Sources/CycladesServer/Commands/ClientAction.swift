@@ -94,7 +94,8 @@ extension ClientAction {
       }
     case .kill(let filter):
       for client in node.clients.byAge
-      where filter.matches(client) && !client.isKilled && (client !== caller || !filter.skipsCaller) {
+      where filter.matches(client) && !client.isKilled && (client !== caller || !filter.skipsCaller)
+      {
         // The caller still gets its reply.
         if client === caller { client.end(isResponding: true) } else { client.kill() }
         part.count += 1

@@ -77,7 +77,8 @@ extension ServerCommands {
     case "GETREDIR" where count == 2: reply.appendInteger(redirection(of: client))
     case "KILL":
       let action = try ClientAction(arguments)
-      if case .kill(let filter) = action, let user = filter.user, client.node.access.allUsers[user] == nil
+      if case .kill(let filter) = action, let user = filter.user,
+        client.node.access.allUsers[user] == nil
       {
         throw .other("ERR No such user '\(user.prefix(128))'")
       }

@@ -70,7 +70,8 @@ struct ClusterStatus {
       ring: cluster.map?.ringDigest,
       node: cluster.id.rawValue,
       version: ServerVersion.cyclades, clusterVersion: cluster.map?.version.rawValue,
-      uptimeSeconds: store.statistics.startedAt.seconds(until: cluster.reactor.now), clients: parts.total(\.clientCount),
+      uptimeSeconds: store.statistics.startedAt.seconds(until: cluster.reactor.now),
+      clients: parts.total(\.clientCount),
       founders: cluster.configuration.founders.map(\.rawValue).sorted(),
       nodes: cluster.knownNodes.map { node in
         StatusReport.Node(

@@ -24,7 +24,8 @@ struct ClusterTopology {
     let servers = cluster.table.shards.map { ($0, router.advertisedNode(for: $0)) }
     var followers: [NodeID: NodeID] = [:]
     for node in Set(cluster.knownNodes).subtracting(servers.map(\.1)) {
-      followers[node] = (servers.first { cluster.plannedMembers(of: $0.0).contains(node) } ?? servers[0]).1
+      followers[node] =
+        (servers.first { cluster.plannedMembers(of: $0.0).contains(node) } ?? servers[0]).1
     }
     return followers
   }
@@ -97,7 +98,8 @@ struct ClusterTopology {
     for (node, address) in addresses(for: port) {
       let (isConnected, master) = (cluster.directory.isConnected(to: node), followers[node])
       let flags = [
-        node == cluster.id ? "myself" : nil, master == nil ? "master" : "slave", isConnected ? nil : "fail",
+        node == cluster.id ? "myself" : nil, master == nil ? "master" : "slave",
+        isConnected ? nil : "fail",
       ]
       let peerPort = cluster.peerAddress(of: node)?.port ?? 0
       // Redis writes IPv6 hosts without brackets here; clients split at the last colon.

@@ -19,7 +19,9 @@ final class CommandRunner: ServerCommandRunner {
     parser = cluster.configuration.makeParser()
   }
 
-  func isAllowedWhileSubscribed(_ command: Command) -> Bool { table.isAllowedWhileSubscribed(command) }
+  func isAllowedWhileSubscribed(_ command: Command) -> Bool {
+    table.isAllowedWhileSubscribed(command)
+  }
 
   func isImmediate(_ command: Command) -> Bool { table.isImmediate(command) }
 
@@ -61,7 +63,9 @@ final class CommandRunner: ServerCommandRunner {
       zip(requests, concerned).map { $1 ? node.commands.runPart(of: $0, on: node) : nil }
     }
     siblings.askOthers(question) { [self] answers in
-      done(requests.indices.map { index in prepared(requests[index], answers.compactMap { $0[index] }) })
+      done(
+        requests.indices.map { index in prepared(requests[index], answers.compactMap { $0[index] })
+        })
     }
   }
 

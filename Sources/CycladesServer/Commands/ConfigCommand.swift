@@ -106,7 +106,7 @@ extension ServerCommands {
 
   private static func resetStatistics(of node: StoreNode) {
     node.statistics.reset()
-    for shard in node.cluster.localShards { shard.keyUse = KeyUse() }
+    for shard in node.cluster.localShards { shard.keyspaceStats = KeyspaceStats() }
   }
 
   private static func failure(_ name: String, _ reason: String) -> CommandError {

@@ -5,7 +5,9 @@ import CycladesTransport
 
 extension ServerCommands {
   /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL. Returns `nil` for any other.
-  static func answeredByShards(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+  static func answeredByShards(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool?
+  {
     if arguments.equals(1, "SESSION") { return Sessions(client).open(arguments) }
     if arguments.equals(1, "ONCE") { return Sessions(client).runOnce(arguments) }
     if arguments.equals(1, "EXPORT") { return client.node.exports.run(arguments, for: client) }
@@ -14,7 +16,9 @@ extension ServerCommands {
   }
 
   /// CYCLADES ALL command [argument ...]: runs a keyless command on all shards, as the plain port does.
-  private static func runOnAllShards(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  private static func runOnAllShards(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool
+  {
     guard arguments.count > 2 else {
       client.respond { $0.appendError("ERR wrong number of arguments for 'cyclades|all' command") }
       return true
@@ -33,7 +37,9 @@ extension ServerCommands {
   }
 
   /// Validates and authorizes a request within a request. Returns `nil` after responding with an error.
-  static func nestedCommand(_ arguments: borrowing Arguments, of client: ClientConnection) -> Command? {
+  static func nestedCommand(_ arguments: borrowing Arguments, of client: ClientConnection)
+    -> Command?
+  {
     guard let command = Command.named(arguments[0]) else {
       client.respond { $0.appendUnknownCommand(arguments) }
       return nil
@@ -61,7 +67,8 @@ extension ServerCommands {
     case "NODES" where arguments.count > 3 && arguments.equals(2, "PLAN"):
       MapChanges(client.node).plan((3..<arguments.count).map { arguments.string($0) }, &reply)
     case "NODES" where (4...5).contains(arguments.count):
-      MapChanges(client.node).submit((2..<arguments.count).map { arguments.string($0).lowercased() }, &reply)
+      MapChanges(client.node).submit(
+        (2..<arguments.count).map { arguments.string($0).lowercased() }, &reply)
     case "SESSION", "ONCE", "EXPORT", "ALL":
       throw .other("ERR CYCLADES \(arguments.string(1)) cannot be part of a transaction")
     default:

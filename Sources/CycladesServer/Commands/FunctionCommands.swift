@@ -4,7 +4,8 @@ import CycladesStore
 /// FUNCTION and its subcommands.
 extension ServerCommands {
   /// What changes the libraries, and is answered when the cluster has decided on it; `nil` for any other.
-  static func changeFunctions(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+  static func changeFunctions(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool?
+  {
     guard Command.functionWrites.contains(arguments.string(1).lowercased()) else { return nil }
     let change: FunctionChange
     do throws(CommandError) {
@@ -147,7 +148,7 @@ struct FunctionChange {
   /// Reads a command with one of these subcommands.
   init(_ arguments: borrowing Arguments) throws(CommandError) {
     let (subcommand, count) = (arguments.string(1).uppercased(), arguments.count)
-    guard Script.areKnown else { throw .other(Refusals.withoutScripts) }
+    guard Script.isSupported else { throw .other(Refusals.withoutScripts) }
     let last = [UInt8](copying: arguments[count - 1])
     switch subcommand {
     case "LOAD" where count > 2:

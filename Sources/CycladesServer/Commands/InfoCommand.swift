@@ -113,7 +113,8 @@ struct Info {
       fields: [
         ("used_memory", String(used)), ("used_memory_human", Self.humanBytes(used)),
         ("used_memory_rss", String(residentBytes())), ("maxmemory", String(limit)),
-        ("maxmemory_human", Self.humanBytes(limit)), ("maxmemory_policy", node.memory.policy.rawValue),
+        ("maxmemory_human", Self.humanBytes(limit)),
+        ("maxmemory_policy", node.memory.policy.rawValue),
       ])
   }
 
@@ -138,12 +139,15 @@ struct Info {
       fields: [
         ("total_connections_received", String(parts.total(\.statistics.connections))),
         ("total_commands_processed", String(calls)),
-        ("instantaneous_ops_per_sec", String(node.statistics.commandRate.perSecond(calls, at: cluster.reactor.now))),
+        (
+          "instantaneous_ops_per_sec",
+          String(node.statistics.commandRate.perSecond(calls, at: cluster.reactor.now))
+        ),
         ("total_net_input_bytes", String(parts.total(\.receivedBytes))),
         ("total_net_output_bytes", String(parts.total(\.sentBytes))),
-        ("keyspace_hits", String(parts.total(\.keyUse.hits))),
-        ("keyspace_misses", String(parts.total(\.keyUse.misses))),
-        ("expired_keys", String(parts.total(\.keyUse.expired))),
+        ("keyspace_hits", String(parts.total(\.keyspaceStats.hits))),
+        ("keyspace_misses", String(parts.total(\.keyspaceStats.misses))),
+        ("expired_keys", String(parts.total(\.keyspaceStats.expired))),
         ("rejected_connections", String(parts.total(\.statistics.rejectedConnections))),
         ("protocol_errors", String(parts.total(\.statistics.protocolErrors))),
         ("total_error_replies", String(parts.errors.total)),
@@ -194,7 +198,7 @@ struct Info {
     return Section(
       name: "Keyspace",
       fields: counts.filter { $0.1.keys > 0 }.map {
-        ("db\($0.0)", "keys=\($0.1.keys),expires=\($0.1.ending),avg_ttl=0")
+        ("db\($0.0)", "keys=\($0.1.keys),expires=\($0.1.expiring),avg_ttl=0")
       })
   }
 

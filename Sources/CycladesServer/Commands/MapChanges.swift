@@ -17,7 +17,9 @@ struct MapChanges {
     guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
       return reply.appendError("ERR this node has no map of the cluster yet, ask another")
     }
-    if words[0] == "remove", let id = UInt32(words[1]), ClusterStatus(node).isMember(NodeID(rawValue: id)) {
+    if words[0] == "remove", let id = UInt32(words[1]),
+      ClusterStatus(node).isMember(NodeID(rawValue: id))
+    {
       return reply.appendError(
         "ERR node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
     }

@@ -24,11 +24,14 @@ extension ServerCommands {
   }
 
   /// Publishes behind the commands that are not answered yet: who hears of it may look for what they wrote.
-  static func publishInOrder(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+  static func publishInOrder(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool?
+  {
     publishInOrder(.channel, client, arguments)
   }
 
-  static func publishToShardInOrder(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+  static func publishToShardInOrder(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool?
+  {
     publishInOrder(.shardChannel, client, arguments)
   }
 
@@ -55,11 +58,14 @@ extension ServerCommands {
     client.node.pubSub.subscribe(client, .channel, arguments)
   }
 
-  static func subscribeToPatterns(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  static func subscribeToPatterns(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool
+  {
     client.node.pubSub.subscribe(client, .pattern, arguments)
   }
 
-  static func subscribeToShard(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  static func subscribeToShard(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool
+  {
     if client.port == .cluster {
       for index in 2..<max(2, arguments.count)
       where KeySlot(arguments[index]) != KeySlot(arguments[1]) {
@@ -74,11 +80,15 @@ extension ServerCommands {
     client.node.pubSub.unsubscribe(client, .channel, arguments)
   }
 
-  static func unsubscribeFromPatterns(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  static func unsubscribeFromPatterns(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool
+  {
     client.node.pubSub.unsubscribe(client, .pattern, arguments)
   }
 
-  static func unsubscribeFromShard(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  static func unsubscribeFromShard(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    -> Bool
+  {
     client.node.pubSub.unsubscribe(client, .shardChannel, arguments)
   }
 

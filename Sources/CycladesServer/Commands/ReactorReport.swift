@@ -13,7 +13,7 @@ struct ReactorReport: Sendable {
   var databases = [KeyCounts](repeating: KeyCounts(), count: KeyName.databaseCount)
   /// Keys in the reactor's copies of shards.
   var keyCounts: [UInt32: Int] = [:]
-  var keyUse = KeyUse()
+  var keyspaceStats = KeyspaceStats()
   var usedBytes = 0
   /// What came in and went out on all connections, those to other nodes included.
   var receivedBytes: UInt64 = 0
@@ -52,7 +52,7 @@ extension ReactorReport {
       statistics: node.statistics.counters, times: node.statistics.times.value)
     for group in groups { keyCounts[group.id] = host.shard(group.id)?.keyCount }
     for shard in cluster.localShards {
-      keyUse += shard.keyUse
+      keyspaceStats += shard.keyspaceStats
       usedBytes += shard.usedBytes
       for (database, counts) in shard.keyCounts.enumerated() { databases[database] += counts }
     }

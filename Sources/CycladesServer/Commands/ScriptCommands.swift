@@ -6,11 +6,11 @@ extension ServerCommands {
   static func script(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
-    guard Script.areKnown else { throw .other(Refusals.withoutScripts) }
+    guard Script.isSupported else { throw .other(Refusals.withoutScripts) }
     let count = arguments.count
     if arguments.equals(1, "LOAD") {
       guard count == 3 else { throw .badSubcommand }
-      if let flaw = Scripts.refusal(of: arguments[2]) ?? Script.flaw(in: arguments[2]) {
+      if let flaw = Scripts.refusal(of: arguments[2]) ?? Script.compileError(in: arguments[2]) {
         throw .other(flaw)
       }
       reply.appendBulk(client.node.scripts.directory.addLocally(arguments[2]))
@@ -54,6 +54,7 @@ extension ServerCommands {
   static func findScripts(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
     guard arguments.equals(1, "EXISTS") else { return nil }
     let positions = 2..<max(arguments.count, 2)
-    return client.node.scripts.directory.pausesForLookup(client, arguments, positions: positions) ? false : nil
+    return client.node.scripts.directory.pausesForLookup(client, arguments, positions: positions)
+      ? false : nil
   }
 }

@@ -7,7 +7,8 @@ import CycladesStore
 /// what they do. A command of the table that is missing here answers an error that says so.
 struct ServerCommands {
   /// Appends the reply, or throws before it appended anything.
-  typealias Handler = @Sendable (ClientConnection, borrowing Arguments, inout Reply) throws(CommandError) -> Void
+  typealias Handler =
+    @Sendable (ClientConnection, borrowing Arguments, inout Reply) throws(CommandError) -> Void
   /// Answers by itself, now or later; false when it must wait for what the client is owed.
   typealias Actor = @Sendable (ClientConnection, borrowing Arguments) -> Bool
 
@@ -37,7 +38,9 @@ struct ServerCommands {
     var isImmediate = [Bool](repeating: false, count: count)
     for name in Self.immediate { isImmediate[Self.index(of: name)] = true }
     var isAllowedWhileSubscribed = [Bool](repeating: false, count: count)
-    for name in Self.allowedWhileSubscribed { isAllowedWhileSubscribed[Self.index(of: name)] = true }
+    for name in Self.allowedWhileSubscribed {
+      isAllowedWhileSubscribed[Self.index(of: name)] = true
+    }
     self.actions = actions
     self.isAllowedWhileSubscribed = isAllowedWhileSubscribed
     self.isImmediate = isImmediate
@@ -85,7 +88,9 @@ struct ServerCommands {
   ]
 
   /// Whether a RESP2 connection that listens to channels may ask for a command.
-  func isAllowedWhileSubscribed(_ command: Command) -> Bool { isAllowedWhileSubscribed[Int(command.code)] }
+  func isAllowedWhileSubscribed(_ command: Command) -> Bool {
+    isAllowedWhileSubscribed[Int(command.code)]
+  }
 
   /// Whether a command is carried out at once even after MULTI.
   func isImmediate(_ command: Command) -> Bool { isImmediate[Int(command.code)] }
@@ -97,7 +102,9 @@ struct ServerCommands {
 
   /// Carries out one command; replies leave in the order of the client's commands. False when it must
   /// wait.
-  func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
+  func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
+    -> Bool
+  {
     switch actions[Int(command.code)] {
     case .act(let actor): return actor(client, arguments)
     case .actOrAnswer(let actor, _):
@@ -110,7 +117,8 @@ struct ServerCommands {
 
   /// Appends the reply to a command that is answered at once.
   func answer(
-    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection, _ reply: inout Reply
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
+    _ reply: inout Reply
   ) {
     let handler: Handler
     switch actions[Int(command.code)] {

@@ -37,7 +37,9 @@ struct Sessions {
     guard (3...4).contains(arguments.count), let first = slot(2),
       let last = slot(arguments.count - 1), first <= last
     else {
-      client.respond { $0.appendError("ERR a session begins in the shard of slots from 0 to 16383") }
+      client.respond {
+        $0.appendError("ERR a session begins in the shard of slots from 0 to 16383")
+      }
       return true
     }
     let group = UInt32(node.cluster.table.shard(of: first))
@@ -120,7 +122,9 @@ struct Sessions {
       return nil
     }
     guard command.isTransactional, !command.isBlocking, command.keys != nil else {
-      client.respond { $0.appendError("ERR the command '\(command.name)' cannot be part of a session") }
+      client.respond {
+        $0.appendError("ERR the command '\(command.name)' cannot be part of a session")
+      }
       return nil
     }
     return command
@@ -129,7 +133,9 @@ struct Sessions {
   /// The one shard of a command's keys, if the client may ask for it here; else it was told.
   private func group(of command: Command, _ arguments: borrowing Arguments) -> UInt32? {
     if client.port == .cluster { return node.router.clusterGroup(command, arguments, for: client) }
-    guard case .shard(let shard) = node.cluster.table.route(command, arguments, client.session.version) else {
+    guard
+      case .shard(let shard) = node.cluster.table.route(command, arguments, client.session.version)
+    else {
       client.respond { Refusals.crossShard(&$0) }
       return nil
     }

@@ -44,11 +44,12 @@ extension ServerCommands {
 
   /// The slow commands of all reactors, newest first.
   private static func slowCommands(of node: StoreNode) -> ArraySlice<SlowLog.Entry> {
-    node.commands.reports(of: node).flatMap(\.slowest).sorted { ($0.time, $0.id) > ($1.time, $1.id) }
-      .prefix(node.statistics.slowLog.limits.count)
+    node.commands.reports(of: node).flatMap(\.slowest).sorted {
+      ($0.time, $0.id) > ($1.time, $1.id)
+    }
+    .prefix(node.statistics.slowLog.limits.count)
   }
 }
-
 
 extension Reply {
   fileprivate mutating func append(_ entry: SlowLog.Entry) {

@@ -3,7 +3,9 @@ import CycladesStore
 
 extension ServerCommands {
   /// CLIENT TRACKING (ON | OFF) and its options.
-  static func track(_ client: ClientConnection, _ arguments: borrowing Arguments) throws(CommandError) {
+  static func track(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    throws(CommandError)
+  {
     if arguments.equals(2, "OFF") { return client.node.tracking.disable(for: client) }
     guard arguments.equals(2, "ON") else { throw .syntax }
     let options = try TrackingOptions(arguments, before: client.node.tracking.options(of: client))
@@ -11,7 +13,9 @@ extension ServerCommands {
   }
 
   /// CLIENT CACHING (YES | NO)
-  static func cache(_ client: ClientConnection, _ arguments: borrowing Arguments) throws(CommandError) {
+  static func cache(_ client: ClientConnection, _ arguments: borrowing Arguments)
+    throws(CommandError)
+  {
     guard let choice = client.node.tracking.options(of: client)?.choice else {
       throw .other(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT "

@@ -176,7 +176,8 @@ final class ClientConnection {
     }
     if lastCommand !== command { lastCommand = command }
     if !command.subcommands.isEmpty {
-      lastSubcommand = arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
+      lastSubcommand =
+        arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
     }
     return node.dispatch(command, arguments, request, from: self)
   }

@@ -82,7 +82,8 @@ struct ReplyWindow {
     // At the mark itself no `drained` would follow.
     if isFull(load.queuedBytes) { return false }
     guard load.pendingCount > 0 else { return true }
-    return load.pendingCount < limits.countMax / share && requestBytes < limits.requestBytesMax / share
+    return load.pendingCount < limits.countMax / share
+      && requestBytes < limits.requestBytesMax / share
       && load.pendingCount * charge + load.parkedBytes < limits.bytesMax / share
   }
 }

@@ -24,7 +24,9 @@ final class ClientListeners {
   init(_ cluster: ClusterView, statistics: Statistics) {
     self.cluster = cluster
     self.statistics = statistics
-    let (configured, possible) = (cluster.configuration.maximumClients, cluster.configuration.clientsMost)
+    let (configured, possible) = (
+      cluster.configuration.maximumClients, cluster.configuration.clientsMost
+    )
     maximumClients = min(configured, possible)
     if cluster.share.index == 0, possible < configured {
       cluster.logger.notice(

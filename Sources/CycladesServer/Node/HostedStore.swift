@@ -51,7 +51,7 @@ package final class HostedStore {
     return table.splits == splits && splits.allSatisfy(\.isDone)
       && table.shards.allSatisfy { number in
         guard let shard = node.cluster.host.shard(UInt32(number)) else { return true }
-        return shard.endBeforeRemains == nil
+        return shard.endWithLeftoverKeys == nil
           && shard.endOfSlots == table.cut(of: number)
       }
   }
@@ -66,7 +66,9 @@ package final class HostedStore {
   package func corrupt(shard: UInt32) { node.cluster.host.shard(shard)?.plantKey() }
 
   /// Whether this node's copy of a shard has that key.
-  package func isCorrupt(shard: UInt32) -> Bool { node.cluster.host.shard(shard)?.hasPlantedKey ?? false }
+  package func isCorrupt(shard: UInt32) -> Bool {
+    node.cluster.host.shard(shard)?.hasPlantedKey ?? false
+  }
 
   /// Lets go of everything, when the host under it has crashed: nothing is sent or written any more.
   package func abandon() {

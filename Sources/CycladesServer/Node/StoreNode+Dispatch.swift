@@ -107,8 +107,9 @@ extension StoreNode {
     return isStarted
   }
 
-  private func track(_ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection)
-  {
+  private func track(
+    _ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection
+  ) {
     tracking.forEachCachedKey(command, arguments, of: client) { key in
       if client.flags.contains(.multi) {
         transactions.trackAtExec(key, for: client)

@@ -81,7 +81,8 @@ final class StoreNode {
     memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
     pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
-    tracking = Tracking(clients, events: keyspaceEvents, siblings: Siblings(siblings) { $0.tracking })
+    tracking = Tracking(
+      clients, events: keyspaceEvents, siblings: Siblings(siblings) { $0.tracking })
     let directory = ScriptDirectory(cluster, siblings: Siblings(siblings) { $0.scripts.directory })
     scripts = Scripts(cluster, directory: directory, router: router, access: access)
     transactions = Transactions(
@@ -97,7 +98,8 @@ final class StoreNode {
       tracking, directory, transactions, router, blocking, exports,
     ]
     noticeReceivers = Dictionary(
-      uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) } })
+      uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }
+      })
 
     cluster.onSlotsChanged = { [features] splits in
       for feature in features { feature.slotsChanged(splits) }
@@ -231,7 +233,8 @@ final class StoreNode {
   fileprivate func leadershipChanged(_ group: UInt32) {
     for feature in features { feature.leadershipChanged(group) }
     let leader = cluster.host.leader(of: group)?.rawValue ?? 0
-    cluster.logger.debug("leader changed", metadata: ["shard.id": "\(group)", "leader": "\(leader)"])
+    cluster.logger.debug(
+      "leader changed", metadata: ["shard.id": "\(group)", "leader": "\(leader)"])
   }
 
   func failed(_ error: ReplicationError) {
@@ -303,11 +306,11 @@ private final class HostDelegate: BatchDelegate, TurnObserver {
     node?.complete(context, outcome, reply)
   }
 
-  func completed(_ contexts: [RequestContext], _ replies: RawSpan) {
+  func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
     node?.complete(contexts, replies)
   }
 
-  func settled(_ context: RequestContext, _ reply: RawSpan) {
+  func completeLate(_ context: RequestContext, _ reply: RawSpan) {
     node?.blocking.completeOrphan(context, .done, reply)
   }
 

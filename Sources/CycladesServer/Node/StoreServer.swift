@@ -160,10 +160,10 @@ public final class StoreServer: Sendable {
     return thread.call { reactor in
       let share = HostShare(index: index, count: reactors.count)
       let node = try StoreNode(configuration, reactor: reactor, logger: logger, share: share) {
-        let life = reactors[0].life.withLock { $0 }
+        let bootID = reactors[0].bootID.withLock { $0 }
         let host = try configuration.makeHost(
-          $0, $1, share, life, reactor: reactor, logger: logger)
-        reactors[index].life.withLock { $0 = host.life }
+          $0, $1, share, bootID, reactor: reactor, logger: logger)
+        reactors[index].bootID.withLock { $0 = host.bootID }
         return share.count == 1 ? host : SharedHost(host, reactors)
       }
       reactors[index].node = node

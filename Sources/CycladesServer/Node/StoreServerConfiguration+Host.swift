@@ -67,7 +67,7 @@ extension StoreServerConfiguration {
     host.limits.expectedCommandBytesMax = maximumValueBytes + (1 << 20)
     host.limits.requestBytesPendingMax = max(
       host.limits.requestBytesPendingMax, 2 * host.limits.commandBytesMax)
-    host.limits.patienceNanoseconds = UInt64(max(timeout / .nanoseconds(1), 0))
+    host.limits.timeoutNanoseconds = UInt64(max(timeout / .nanoseconds(1), 0))
     return host
   }
 
@@ -82,10 +82,10 @@ extension StoreServerConfiguration {
   /// the first has begun a life of the node.
   func makeHost(
     _ shards: ShardMap, _ slowLog: SlowLog,
-    _ share: HostShare = HostShare(), _ life: Life? = nil, reactor: Reactor, logger: Logger
+    _ share: HostShare = HostShare(), _ bootID: BootID? = nil, reactor: Reactor, logger: Logger
   ) throws -> ReplicaHost {
     var host = makeHostConfiguration(shards, share)
-    host.life = life
+    host.bootID = bootID
     return try ReplicaHost(host, reactor: reactor, logger: logger) { group in
       let machine = makeMachine(group)
       (machine as? StoreShard)?.slowLog = slowLog

@@ -129,12 +129,12 @@ final class SharedHost {
     batch.commands.submit(to: host, from: sender)
     let answers = batch.completions
     if !answers.contexts.isEmpty {
-      batchDelegate?.completed(answers.contexts, answers.replies.rawSpan)
+      batchDelegate?.complete(answers.contexts, answers.replies.rawSpan)
     }
     for (context, outcome) in answers.failures {
       delegate?.completed(context, outcome, RawSpan())
     }
-    for (context, reply) in answers.settled { batchDelegate?.settled(context, reply.rawSpan) }
+    for (context, reply) in answers.settled { batchDelegate?.completeLate(context, reply.rawSpan) }
   }
 
   // MARK: - News
@@ -286,7 +286,7 @@ extension SharedHost: RebalancerHost {
 
 extension SharedHost: BatchDelegate {
   /// Of one request, runs of commands belong to the clients of one reactor each.
-  func completed(_ contexts: [RequestContext], _ replies: RawSpan) {
+  func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
     var runs: [(contexts: Range<Int>, bytes: Range<Int>)] = []
     var (index, offset) = (0, 0)
     _ = SizedItems.forEach(replies) { reply in
@@ -306,7 +306,7 @@ extension SharedHost: BatchDelegate {
       if let reactor = contexts[run.contexts.lowerBound].reactor {
         outgoing[reactor].completions.append(contexts[run.contexts], replies)
       } else {
-        batchDelegate?.completed(
+        batchDelegate?.complete(
           run.contexts.count == contexts.count ? contexts : Array(contexts[run.contexts]), replies)
       }
     }
@@ -320,11 +320,11 @@ extension SharedHost: BatchDelegate {
     }
   }
 
-  func settled(_ context: RequestContext, _ reply: RawSpan) {
+  func completeLate(_ context: RequestContext, _ reply: RawSpan) {
     if let reactor = context.reactor {
       outgoing[reactor].completions.settle(context, reply)
     } else {
-      batchDelegate?.settled(context, reply)
+      batchDelegate?.completeLate(context, reply)
     }
   }
 

@@ -18,7 +18,7 @@ final class StoreReactor: @unchecked Sendable {
   let clientCount = Atomic(0)
 
   /// That of the node, once the reactor's part of the data is opened.
-  let life = Mutex<Life?>(nil)
+  let bootID = Mutex<BootID?>(nil)
 
   private let way = Mutex<Mailbox?>(nil)
 

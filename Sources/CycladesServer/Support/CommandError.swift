@@ -14,7 +14,8 @@ enum CommandError: Error {
 
 extension Reply {
   /// Appends the error for a command that was given wrongly.
-  mutating func append(_ error: CommandError, _ command: Command, _ arguments: borrowing Arguments) {
+  mutating func append(_ error: CommandError, _ command: Command, _ arguments: borrowing Arguments)
+  {
     switch error {
     case .syntax: appendError("ERR syntax error")
     case .notAnInteger: appendError("ERR value is not an integer or out of range")

@@ -145,11 +145,3 @@ extension RawSpan {
     }
   }
 }
-
-extension [UInt8] {
-  /// The array's bytes.
-  package var rawSpan: RawSpan {
-    @_lifetime(borrow self)
-    get { unsafe _overrideLifetime(span.bytes, borrowing: self) }
-  }
-}

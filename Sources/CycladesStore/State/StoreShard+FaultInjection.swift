@@ -1,3 +1,5 @@
+import CycladesReplication
+
 // For the simulator: a change that bypasses the log, as a fault in memory would.
 extension StoreShard {
   private static let plantedKey = Array("planted".utf8)

@@ -188,7 +188,7 @@ struct RebalancerTests {
     for node in 1...2 { stage.apply("drain \(node)") }
     stage.rebalancer.fullDisks = [4]
     for _ in 0..<5 {
-      for _ in 0..<1000 { stage.rebalancer.demand?.note(0, isBound: true) }
+      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isBound: true) }
       try stage.run(for: .seconds(1))
     }
     #expect(stage.host.favourite == NodeID(3))
@@ -205,7 +205,7 @@ struct RebalancerTests {
     // Only a node that should hold the shard can be its favourite.
     for node in 1...2 { stage.apply("drain \(node)") }
     for _ in 0..<5 {
-      for _ in 0..<1000 { stage.rebalancer.demand?.note(0, isBound: true) }
+      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isBound: true) }
       try stage.run(for: .seconds(1))
     }
     #expect(stage.host.favourite == NodeID(4))
@@ -215,7 +215,7 @@ struct RebalancerTests {
     stage.apply("moved 1")
     try stage.run(for: .seconds(1))
     #expect(stage.host.favourite == nil)
-    #expect(stage.rebalancer.demand == nil)
+    #expect(stage.rebalancer.shardLoad == nil)
     try stage.end()
   }
 }

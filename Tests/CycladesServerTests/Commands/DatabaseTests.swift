@@ -58,7 +58,7 @@ extension ServerTests {
         #expect(try first.ask("GET", "k3") == .bulk("3"), "SELECT holds behind EXEC")
         #expect(try first.ask("SELECT", "7") == .ok)
         #expect(try first.ask("GET", "k3") == .bulk("2"))
-        if Script.areKnown {
+        if Script.isSupported {
           let text = "redis.call('SET', KEYS[1], KEYS[1]); return redis.call('GET', KEYS[1])"
           #expect(try first.ask("EVAL", text, "1", "name") == .bulk("name"))
           #expect(try second.ask("EXISTS", "name") == .integer(0))

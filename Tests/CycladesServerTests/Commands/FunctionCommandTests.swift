@@ -5,7 +5,7 @@ import Testing
 @testable import CycladesServer
 
 extension ServerTests {
-  @Suite("Functions", .enabled(if: Script.areKnown))
+  @Suite("Functions", .enabled(if: Script.isSupported))
   struct FunctionCommandTests {
     private func library(_ name: String, adding step: Int) -> String {
       """

@@ -18,7 +18,7 @@ struct GatherTests {
     let gather = Gather(ReplyJoin(join, .v2, keyCount: count), parts: parts)
     for (part, answer) in answers.enumerated() {
       let bytes = [UInt8](answer.1.utf8)
-      let isLast = gather.receive(part: part, answer.0, bytes.rawSpan)
+      let isLast = gather.complete(part: part, answer.0, bytes.rawSpan)
       #expect(isLast == (part == answers.count - 1))
     }
     var reply = Reply()

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesStore
 import Testing
 

@@ -10,7 +10,7 @@ struct ReplyWindowTests {
   @Test("a connection that owes nothing may always start a command")
   func idle() {
     var window = ReplyWindow(limits)
-    window.answered(512 << 20)
+    window.recordReply(512 << 20)
     #expect(window.isOpen(Load(pendingCount: 0, parkedBytes: 0, queuedBytes: 0)))
     #expect(window.mayReopen(Load(pendingCount: 0, parkedBytes: 0, queuedBytes: 0)))
   }
@@ -18,7 +18,7 @@ struct ReplyWindowTests {
   @Test("small replies let a pipeline run as deep as the count allows")
   func small() {
     var window = ReplyWindow(limits)
-    for _ in 0..<100 { window.answered(5) }
+    for _ in 0..<100 { window.recordReply(5) }
     #expect(window.isOpen(Load(pendingCount: 1023, parkedBytes: 0, queuedBytes: 0)))
     #expect(!window.isOpen(Load(pendingCount: 1024, parkedBytes: 0, queuedBytes: 0)))
     #expect(!window.mayReopen(Load(pendingCount: 513, parkedBytes: 0, queuedBytes: 0)))
@@ -31,15 +31,15 @@ struct ReplyWindowTests {
     #expect(window.isOpen(Load(pendingCount: 60, parkedBytes: 0, queuedBytes: 0)))
     #expect(window.isOpen(Load(pendingCount: 3, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
     #expect(!window.isOpen(Load(pendingCount: 4, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
-    for _ in 0..<100 { window.answered(5) }
+    for _ in 0..<100 { window.recordReply(5) }
     #expect(window.isOpen(Load(pendingCount: 60, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
   }
 
   @Test("one large reply makes the window small at once")
   func large() {
     var window = ReplyWindow(limits)
-    for _ in 0..<100 { window.answered(5) }
-    window.answered(400_000)
+    for _ in 0..<100 { window.recordReply(5) }
+    window.recordReply(400_000)
     #expect(window.isOpen(Load(pendingCount: 2, parkedBytes: 0, queuedBytes: 0)))
     #expect(!window.isOpen(Load(pendingCount: 3, parkedBytes: 0, queuedBytes: 0)))
   }
@@ -56,7 +56,7 @@ struct ReplyWindowTests {
   @Test("large requests are bounded whatever their replies weigh")
   func largeRequests() {
     var window = ReplyWindow(limits)
-    for _ in 0..<100 { window.answered(5) }
+    for _ in 0..<100 { window.recordReply(5) }
     let pending = PendingCommand(group: 0, isWrite: true, byteCount: 3 << 20)
     window.began(pending)
     #expect(window.isOpen(Load(pendingCount: 1, parkedBytes: 0, queuedBytes: 0)))
@@ -71,7 +71,7 @@ struct ReplyWindowTests {
   @Test("parked replies count")
   func parked() {
     var window = ReplyWindow(limits)
-    for _ in 0..<100 { window.answered(5) }
+    for _ in 0..<100 { window.recordReply(5) }
     #expect(!window.isOpen(Load(pendingCount: 10, parkedBytes: 1 << 20, queuedBytes: 0)))
   }
 }

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesPaxos
 import CycladesStore
 import CycladesTransport
@@ -123,7 +124,7 @@ extension ServerTests {
         let notice = limit.measure(used << 20, now: now) ?? []
         #expect(notice == [0x4d, shortage.rawValue, policy])
         #expect(limit.eviction == .volatileTTL && limit.isShort == (shortage == .memory))
-        _ = other.heard(notice.rawSpan, from: 1, now: now)
+        other.receive(notice.rawSpan, from: 1, now: now)
         #expect(other.eviction == .volatileTTL && other.isShort == limit.isShort)
       }
       // With a lower limit there is much to go at first.
@@ -133,7 +134,7 @@ extension ServerTests {
       _ = limit.measure(60 << 20, now: now)
       _ = limit.measure(77 << 20, now: now)
       #expect(limit.own == .memory)
-      _ = other.heard([0x4d, 3, 99].rawSpan, from: 1, now: now)
+      other.receive([0x4d, 3, 99].rawSpan, from: 1, now: now)
       #expect(other.eviction == nil)
       let notice = limit.measure(0, now: now)
       #expect(notice == [0x4d, 0] && limit.eviction == nil)
@@ -188,12 +189,12 @@ extension ServerTests {
       let notice = look(2)
       #expect(limit.shortage == .disk && limit.isShort)
       #expect(notice == [0x4d, 2])
-      _ = other.heard([0x4d, 2].rawSpan, from: 1, now: start + .seconds(2))
+      other.receive([0x4d, 2].rawSpan, from: 1, now: start + .seconds(2))
       #expect(other.shortage == .disk)
       #expect(limit.disks.nodes == [1] && other.disks.nodes == [1])
       isFull = false
       #expect(look(4) == [0x4d, 0])
-      _ = other.heard([0x4d, 0].rawSpan, from: 1, now: start + .seconds(4))
+      other.receive([0x4d, 0].rawSpan, from: 1, now: start + .seconds(4))
       #expect(!limit.isShort && !other.isShort)
     }
 

@@ -11,10 +11,9 @@ struct CommandTimesTests {
   /// Times as if SET had taken so many microseconds each time.
   private func times(_ microseconds: some Sequence<UInt64>) -> CommandTimes {
     var times = CommandTimes()
-    let pending = PendingCommand(
-      group: 0, isWrite: true, command: Self.set.code, byteCount: 1, startedAt: 5000)
     for time in microseconds {
-      times.answered(pending, at: Instant(nanoseconds: 5000 + time * 1000 + 999))
+      times.completed(
+        Self.set.code, startedAt: 5000, at: Instant(nanoseconds: 5000 + time * 1000 + 999))
     }
     return times
   }

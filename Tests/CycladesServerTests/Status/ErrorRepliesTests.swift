@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesPaxos
 import CycladesStore
 import Testing

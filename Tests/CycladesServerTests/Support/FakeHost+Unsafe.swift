@@ -159,7 +159,7 @@ class FakeHost: ShardHost {
         }
         if !isLate { delegate?.completed(submission.context, outcome, reply.bytes.rawSpan) }
         if outcome == .unknown {
-          (delegate as? any BatchDelegate)?.settled(submission.context, reply.bytes.rawSpan)
+          (delegate as? any BatchDelegate)?.completeLate(submission.context, reply.bytes.rawSpan)
         }
       }
     }

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesClient
 import CycladesServer
 import CycladesStore

@@ -68,7 +68,7 @@ final class HistoryWorkload: Sendable {
         // A non-numeric value maps to a number that no history explains.
         output = try await client.getString(name).map { Int($0) ?? .min } ?? 0
       case .write(let number): try await client.set(name, number)
-      case .add(let number) where Script.areKnown && number.isMultiple(of: 2):
+      case .add(let number) where Script.isSupported && number.isMultiple(of: 2):
         output = try await client.send("EVAL", Self.script, 1, name, number).integer
       case .add(let number): output = try await client.increment(name, by: number)
       }

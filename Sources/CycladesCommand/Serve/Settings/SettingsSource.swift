@@ -66,7 +66,7 @@ struct SettingsSource {
       "--data", "data",
     ]
     do {
-      try ServeSettings.parse(valid + setting.arguments).serverConfiguration().check()
+      try ServeSettings.parse(valid + setting.arguments).serverConfiguration().validate()
       return nil
     } catch {
       return "\(error)"

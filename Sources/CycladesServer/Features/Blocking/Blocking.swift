@@ -176,8 +176,9 @@ final class Blocking: Feature, BlockingHandler {
     outcome == .notDone(.noLeader) || outcome == .notDone(.overloaded)
   }
 
-  private func conclude(_ pop: BlockedPop, _ ending: BlockedPop.Ending, for client: ClientConnection)
-  {
+  private func conclude(
+    _ pop: BlockedPop, _ ending: BlockedPop.Ending, for client: ClientConnection
+  ) {
     dequeue(pop)
     detach(client)
     let reply = clients.compose { reply in

@@ -79,9 +79,11 @@ final class ShardExports: Feature {
       return true
     }
     endExport(of: client)
-    let read = PackedCommand.bare(Command.named(Array("dbsize".utf8).rawSpan)!, client.session.version)
+    let read = PackedCommand.bare(
+      Command.named(Array("dbsize".utf8).rawSpan)!, client.session.version)
     guard
-      let sequence = router.submit(.read, to: group, for: client, { cluster.bounded(read, for: group) })
+      let sequence = router.submit(
+        .read, to: group, for: client, { cluster.bounded(read, for: group) })
     else { return false }
     let onReply: (RawSpan) -> Void = { [self, unowned client] _ in
       // Shards may not be inspected during a completion.
@@ -105,7 +107,9 @@ final class ShardExports: Feature {
       return client.respond { $0.appendError("ERR no shard is being exported on this connection") }
     }
     let version = client.session.version
-    complete(client.waitForTask(), for: client, onReactorOf: group) { $0.nextPart(for: $1, version) }
+    complete(client.waitForTask(), for: client, onReactorOf: group) {
+      $0.nextPart(for: $1, version)
+    }
   }
 
   private func endExport(of client: ClientConnection) {

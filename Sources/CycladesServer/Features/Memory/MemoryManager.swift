@@ -115,7 +115,9 @@ final class MemoryManager: Feature {
   private var diskReport: MemoryLimit.DiskReport {
     let map = cluster.map
     let nodes = cluster.knownNodes.filter { map?.node($0.rawValue)?.isAway != true }
-    let voters = cluster.host.groups.compactMap { $0.membership?.members.count(where: \.kind.votes) }
+    let voters = cluster.host.groups.compactMap {
+      $0.membership?.members.count(where: \.kind.votes)
+    }
     let replicas = voters.reduce(min(ClusterMap.replicas, nodes.count), min)
     return MemoryLimit.DiskReport(
       isFull: cluster.host.logStatus.isDiskFull,

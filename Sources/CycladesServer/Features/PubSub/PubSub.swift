@@ -86,7 +86,8 @@ final class PubSub: Feature {
     var names: [[UInt8]] = []
     for index in 1..<max(arguments.count, 1) { names.append([UInt8](copying: arguments[index])) }
     if arguments.count == 1 {
-      names = subscribers[client.connection]?[kind].sorted { $0.lexicographicallyPrecedes($1) } ?? []
+      names =
+        subscribers[client.connection]?[kind].sorted { $0.lexicographicallyPrecedes($1) } ?? []
       if names.isEmpty { confirm(kind, "unsubscribe", nil, to: client) }
     }
     for name in names {

@@ -26,7 +26,8 @@ struct PublishedMessage {
 
   /// Decodes a notice; `nil` if it is not a well-formed message.
   init?(_ notice: RawSpan) {
-    guard let noticeKind = NoticeKind(of: notice), noticeKind == .message || noticeKind == .shardMessage,
+    guard let noticeKind = NoticeKind(of: notice),
+      noticeKind == .message || noticeKind == .shardMessage,
       let length = notice.littleEndianInteger(at: 1, as: UInt32.self).map(Int.init),
       length <= notice.byteCount - 5
     else { return nil }

@@ -115,7 +115,9 @@ struct RemoteSubscriptions {
 
   private func head(_ form: Form) -> Reply {
     var notice = Reply()
-    for byte in [NoticeKind.subscriptions.rawValue, form.rawValue, own.reactor] { notice.append(byte) }
+    for byte in [NoticeKind.subscriptions.rawValue, form.rawValue, own.reactor] {
+      notice.append(byte)
+    }
     notice.append(littleEndian: number)
     return notice
   }
@@ -169,7 +171,9 @@ struct RemoteSubscriptions {
       if let last = askedAt[source], now - last < Self.interval / 2 { return }
       askedAt[source] = now
       var question = Reply()
-      for byte in [NoticeKind.subscriptions.rawValue, Form.question.rawValue, source.reactor] { question.append(byte) }
+      for byte in [NoticeKind.subscriptions.rawValue, Form.question.rawValue, source.reactor] {
+        question.append(byte)
+      }
       question.append(littleEndian: node.rawValue)
       tell(question.bytes, nil)
     }

@@ -26,8 +26,9 @@ final class Scripts {
   /// The error for a script that is refused whatever it does. A long one could take minutes to compile, on every
   /// replica.
   static func refusal(of source: RawSpan) -> String? {
-    if !Script.areKnown { return Refusals.withoutScripts }
-    return source.byteCount > 256 << 10 ? "ERR a script may have 256 KiB, and this one has more" : nil
+    if !Script.isSupported { return Refusals.withoutScripts }
+    return source.byteCount > 256 << 10
+      ? "ERR a script may have 256 KiB, and this one has more" : nil
   }
 
   /// EVAL and EVAL_RO. Returns false if the command must wait.

@@ -157,7 +157,7 @@ final class Transactions: Feature {
       return client.reject { $0.appendError("ERR Command not allowed inside a transaction") }
     }
     if arguments.equals(0, "SCRIPT"), arguments.count == 3, arguments.equals(1, "LOAD"),
-      Script.areKnown, Script.flaw(in: arguments[2]) == nil
+      Script.isSupported, Script.compileError(in: arguments[2]) == nil
     {
       scripts.directory.add(arguments[2])
     }
@@ -277,15 +277,18 @@ final class Transactions: Feature {
       return true
     }
     guard
-      let sequence = router.submit(.write, to: group, for: client, { transaction.builder.finish(version) })
+      let sequence = router.submit(
+        .write, to: group, for: client, { transaction.builder.finish(version) })
     else { return false }
     if !pending.isOfShardAlone {
       client.wait(
-        for: .shard(sequence: sequence, onReply: { [self, unowned client] reply in
-          // Server commands may inspect shards, which is not allowed during a completion.
-          client.continueAsTask(sequence)
-          complete(sequence, pending, [UInt8](copying: reply), for: client)
-        }))
+        for: .shard(
+          sequence: sequence,
+          onReply: { [self, unowned client] reply in
+            // Server commands may inspect shards, which is not allowed during a completion.
+            client.continueAsTask(sequence)
+            complete(sequence, pending, [UInt8](copying: reply), for: client)
+          }))
     }
     for key in transaction.reads { tracking.track(key.rawSpan, for: client) }
     discard(for: client)

@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesTransport
 
 /// Builds the commands that recreate one key in another store. The first creates it, and the others

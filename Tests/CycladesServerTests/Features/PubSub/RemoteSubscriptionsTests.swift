@@ -1,3 +1,4 @@
+import CycladesReplication
 import CycladesPaxos
 import CycladesStore
 import CycladesTransport
@@ -10,7 +11,7 @@ extension ServerTests {
   struct RemoteSubscriptionsTests {
     /// Nodes that tell each other who listens, over links that may lose what they say.
     private struct Nodes {
-      var audiences: [RemoteSubscriptions]
+      var remotes: [RemoteSubscriptions]
       var subscriptions: [Subscriptions]
       var now = Instant(nanoseconds: 1)
       var random: SplitMix
@@ -23,24 +24,23 @@ extension ServerTests {
 
       init(_ count: Int, _ random: SplitMix) {
         self.random = random
-        audiences = (0..<count).map {
+        remotes = (0..<count).map {
           RemoteSubscriptions(NodeID(UInt32($0 + 1)), reactor: 0, now: Instant(nanoseconds: 1))
         }
-        subscriptions = audiences.map { _ in Subscriptions() }
+        subscriptions = remotes.map { _ in Subscriptions() }
       }
 
       mutating func tell(_ notice: [UInt8], from sender: Int, to receiver: NodeID? = nil) {
         var answers: [(Int, [UInt8], NodeID?)] = []
-        for node in audiences.indices
+        for node in remotes.indices
         where node != sender && node != stopped
           && NodeID(UInt32(node + 1)) == receiver ?? NodeID(UInt32(node + 1))
         {
           if Int.random(in: 0..<10, using: &random) < loss { continue }
           if notice[1] == 2 { informed.append(node) }
-          let isOurs = audiences[node].heard(
+          remotes[node].receive(
             notice.rawSpan, from: NodeID(UInt32(sender + 1)), now: now, subscriptions[node]
           ) { answers.append((node, $0, $1)) }
-          #expect(isOurs)
         }
         for (node, answer, receiver) in answers { tell(answer, from: node, to: receiver) }
       }
@@ -51,34 +51,33 @@ extension ServerTests {
         } else {
           subscriptions[node].remove(.channel, name, client)
         }
-        tell(audiences[node].change(.channel, name, begins: begins), from: node)
+        tell(remotes[node].change(.channel, name, begins: begins), from: node)
       }
 
       mutating func pass(seconds: Int) {
         for _ in 0..<seconds {
           now = now + .seconds(1)
-          for node in audiences.indices where node != stopped {
-            if let notice = audiences[node].tick(now: now) { tell(notice, from: node) }
+          for node in remotes.indices where node != stopped {
+            if let notice = remotes[node].tick(now: now) { tell(notice, from: node) }
           }
         }
       }
 
       func total(_ node: Int, _ name: [UInt8]) -> Int {
-        subscriptions[node].count(.channel, name) + audiences[node].count(.channel, name)
+        subscriptions[node].count(.channel, name) + remotes[node].count(.channel, name)
       }
     }
 
     @Test("a peer that has come to the last number there is does no harm")
     func lastNumber() {
-      var audience = RemoteSubscriptions(NodeID(1), reactor: 0, now: Instant(nanoseconds: 1))
+      var remote = RemoteSubscriptions(NodeID(1), reactor: 0, now: Instant(nanoseconds: 1))
       let number = [UInt8](repeating: 0xff, count: 8)
       for notice in [[0x4c, 2, 0] + number, [0x4c, 0, 0] + number + [1, 0, 65]] {
-        let isOurs = audience.heard(
+        remote.receive(
           notice.rawSpan, from: NodeID(2), now: Instant(nanoseconds: 2), Subscriptions()
         ) { _, _ in }
-        #expect(isOurs)
       }
-      #expect(audience.count(.channel, [65]) == 0)
+      #expect(remote.count(.channel, [65]) == 0)
     }
 
     @Test("only who has missed something is told all")
@@ -90,7 +89,7 @@ extension ServerTests {
       nodes.pass(seconds: 1)
       #expect(Set(nodes.informed) == [1, 2])
       nodes.informed = []
-      nodes.audiences[1] = RemoteSubscriptions(NodeID(2), reactor: 0, now: nodes.now)
+      nodes.remotes[1] = RemoteSubscriptions(NodeID(2), reactor: 0, now: nodes.now)
       nodes.pass(seconds: 2)
       #expect(nodes.informed == [1])
       for name in 0..<100 as Range<UInt8> {
