@@ -44,6 +44,13 @@ let deque = Target.Dependency.product(name: "DequeModule", package: "swift-colle
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
+let lifecycle = Target.Dependency.product(
+  name: "ServiceLifecycle", package: "swift-service-lifecycle",
+  condition: .when(traits: ["ServiceLifecycle"]))
+let metrics = Target.Dependency.product(
+  name: "Metrics", package: "swift-metrics", condition: .when(traits: ["Metrics"]))
+let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
+let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
 
 let package = Package(
   name: "cyclades",
@@ -72,9 +79,9 @@ let package = Package(
     .trait(
       name: "Scripts",
       description:
-        "The store carries out EVAL; needs liblua5.1-0-dev, lua-cjson-dev, lua-bitop-dev "
+        "The store runs Lua scripts; needs liblua5.1-0-dev, lua-cjson-dev, lua-bitop-dev "
         + "and libssl-dev."),
-    .trait(name: "Metrics", description: "Exports what reactors count to swift-metrics."),
+    .trait(name: "Metrics", description: "Exports reactor counters to swift-metrics."),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
@@ -103,7 +110,7 @@ let package = Package(
       name: "CZstd", path: "CSources/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
 
-    // The C core: bytes, no decisions.
+    // The C core, which handles bytes and leaves decisions to Swift.
     core("Buffer"),
     core(
       "Reactor",
@@ -125,78 +132,53 @@ let package = Package(
         .target(name: "COpenSSL", condition: .when(traits: ["Scripts"])),
       ],
       [.define("CYCLADES_SCRIPTS", .when(traits: ["Scripts"]))],
-      // As archives: files of ours take the place of some of theirs.
+      // Linked statically, because files in CSources/Script replace some members of these archives.
       linked: ["lua5.1-cjson", "lua5.1-bitop", "lua5.1"].map {
         .linkedLibrary(":lib\($0).a", .when(traits: ["Scripts"]))
       }),
-    // For tests alone.
+    // Used only by tests.
     core("Testing"),
 
-    // The Swift libraries, lowest first.
+    // The Swift libraries, lowest layer first. `make lint` checks these lists against the imports.
     library("CycladesRing", ["CCycladesRing"]),
     library(
       "CycladesTransport",
-      [
-        "CCycladesBuffer", "CCycladesReactor", logging, deque,
-        .product(
-          name: "ServiceLifecycle", package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycle"])),
-        .product(
-          name: "Metrics", package: "swift-metrics", condition: .when(traits: ["Metrics"])),
-      ]),
+      ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
     library("CycladesPaxos", ["CCycladesWire"]),
     library(
       "CycladesReplication",
-      [
-        "CycladesPaxos", "CycladesTransport", "CCycladesWire", logging, deque,
-        .product(
-          name: "ServiceLifecycle", package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycle"])),
-      ]),
+      ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging, deque, lifecycle]),
     library(
       "CycladesStore",
       [
-        "CycladesReplication", "CycladesTransport", "CycladesRing", "CCycladesRESP",
-        "CCycladesTable", "CCycladesScript",
+        "CycladesRing", "CycladesTransport", "CycladesReplication", "CCycladesRESP",
+        "CCycladesScript", "CCycladesTable", deque,
       ]),
     library(
       "CycladesServer",
       [
-        "CycladesStore", "CycladesReplication", "CycladesTransport", "CycladesRing",
-        "CycladesPaxos", logging, deque,
-        .product(
-          name: "ServiceLifecycle", package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycle"])),
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
+        "CycladesStore", logging, deque, lifecycle,
       ]),
-    library(
-      "CycladesClient",
-      [
-        "CycladesTransport", "CCycladesRESP", logging, deque,
-        .product(
-          name: "ServiceLifecycle", package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycle"])),
-      ]),
+    library("CycladesClient", ["CycladesTransport", "CCycladesRESP", logging, deque, lifecycle]),
     library(
       "CycladesMapReduce",
       [
-        "CycladesReplication", "CycladesTransport", "CycladesPaxos", "CCycladesShuffle", logging,
-        deque,
-        .target(name: "CZlib", condition: .when(traits: ["Compression"])),
-        .target(name: "CZstd", condition: .when(traits: ["Compression"])),
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CCycladesShuffle", zlib, zstd,
+        logging, deque,
       ]),
-    // What only a program of jobs needs: its command line, and the store on both sides of a job, so
-    // that neither knows the other.
+    // Connects MapReduce to the store, so that neither has to import the other.
     library(
       "CycladesJobs",
       [
-        "CycladesMapReduce", "CycladesServer", "CycladesClient", "CycladesStore",
-        "CycladesReplication", "CycladesPaxos", "CycladesTransport", "CycladesRing", logging,
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
+        "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", logging,
       ]),
     library(
       "CycladesSimulator",
       [
-        "CycladesPaxos", "CycladesReplication", "CycladesServer", "CycladesStore",
-        "CycladesTransport", logging, deque, heap,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
+        "CycladesServer", logging, heap,
       ]),
     library(
       "Cyclades",
@@ -209,40 +191,51 @@ let package = Package(
       dependencies: [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSimulator", arguments, deque,
-        logging,
-      ],
-      swiftSettings: swiftSettings),
+        "CycladesSimulator", logging, deque, arguments,
+      ], swiftSettings: swiftSettings),
 
     tests("CycladesRing"),
-    tests("CycladesTransport", ["CCycladesTesting"]),
+    tests("CycladesTransport", ["CCycladesTesting", logging]),
     tests("CycladesPaxos", ["CycladesSimulator"]),
-    tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos"]),
-    tests("CycladesSimulator", ["CycladesTransport"]),
-    tests("CycladesStore"),
-    tests("CycladesServer", ["CycladesStore", "CycladesTransport", "CycladesClient"]),
+    tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
+    tests("CycladesSimulator", ["CycladesTransport", logging]),
+    tests("CycladesStore", ["CycladesRing", "CycladesReplication"]),
+    tests(
+      "CycladesServer",
+      [
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
+        "CycladesClient", logging,
+      ]),
     tests("CycladesClient"),
     tests(
       "CycladesMapReduce",
-      ["CycladesReplication", "CycladesTransport", "CycladesPaxos", "CCycladesTesting"]),
+      [
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CCycladesShuffle",
+        "CCycladesTesting", logging,
+      ]),
     tests(
       "CycladesJobs",
       [
-        "CycladesServer", "CycladesClient", "CycladesTransport", "CycladesReplication",
-        "CycladesPaxos",
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesServer",
+        "CycladesClient", "CycladesMapReduce", logging,
       ]),
-    tests("CycladesCommand", [arguments]),
+    tests(
+      "CycladesCommand",
+      [
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesStore", "CycladesServer",
+        logging, arguments,
+      ]),
   ],
   cLanguageStandard: .gnu17
 )
 
-// A sanitizer's build leaves out the test targets that it does not run: CYCLADES_TEST_TARGETS names the others.
+// Sanitizer builds compile only the test targets that CYCLADES_TEST_TARGETS names.
 if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " ") {
   package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
 }
 
-// CI builds the examples with the tests, and so the libraries once. For everybody else they are a package
-// of their own, whose manifest says what each of them needs.
+// CI builds the examples together with the tests, so that it compiles the libraries only once.
+// Otherwise they are a separate package, and Examples/Package.swift has their exact dependencies.
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
     "Chat", "Echo", "EchoHandler", "Join", "LockService", "ReplicatedCounter", "Ring", "TicketShop",
