@@ -30,9 +30,11 @@ public struct RingBuilder: Sendable {
 
   /// Creates a builder without members.
   ///
-  /// - Parameter pointsPerUnit: virtual nodes per unit of weight. The heaviest of `n` equal
-  ///   members is to be expected below `1 + sqrt(ln n / pointsPerUnit)` of the average, which is
-  ///   1.09 for 10 members of 256 points and 1.16 for 1000; ``Ring/statistics`` says where it is.
+  /// - Parameters:
+  ///   - epoch: the version number of the ring that is built.
+  ///   - pointsPerUnit: virtual nodes per unit of weight. Expect the heaviest of `n` equal members
+  ///     below `1 + sqrt(ln n / pointsPerUnit)` of the average, which is 1.09 for 10 members of 256
+  ///     points and 1.16 for 1000. ``Ring/statistics`` has the exact figure.
   public init(epoch: UInt64 = 0, pointsPerUnit: Int = 256) throws(RingError) {
     guard (1...65536).contains(pointsPerUnit) else {
       throw RingError(

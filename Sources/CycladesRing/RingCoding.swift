@@ -137,8 +137,10 @@ extension RingCoding {
 extension Ring {
   /// Reads a ring from its canonical bytes, checking all of them.
   ///
-  /// - Parameter maximumPoints: the most virtual nodes to build. A few bytes may stand for
-  ///   ``maximumPoints``, which take 450 MB and a second: whoever reads from strangers sets a bound.
+  /// - Parameters:
+  ///   - bytes: the canonical bytes of a ring.
+  ///   - maximumPoints: the most virtual nodes to build. A few bytes can describe
+  ///     ``maximumPoints``, which take 450 MB and a second, so set a limit for untrusted input.
   /// - Complexity: O(points): the ring is built from the members in the bytes.
   /// - Throws: ``RingError`` of code ``RingError/Code/damagedBytes`` for bytes that no ring has;
   ///   ``RingError/Code/tooManyPoints`` for more than `maximumPoints`;

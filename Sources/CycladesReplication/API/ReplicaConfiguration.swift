@@ -31,7 +31,7 @@ public struct ReplicaConfiguration: Sendable {
   /// Leader leases for reads; see ``HostConfiguration/lease``.
   public var lease: Lease?
   /// Mutual TLS between replicas: this one's certificate and the trusted roots, which must be the
-  /// same on all. ``TLS/Server/any`` certificate from those roots is accepted as a server. `nil`,
+  /// same on all. Any certificate from those roots is accepted as a server. `nil`,
   /// the default, disables TLS.
   public var tls: TLS?
 

@@ -13,8 +13,10 @@ public struct MaglevTable: Placement {
 
   /// Creates the table.
   ///
-  /// - Parameter size: of the table, a prime from 2 to 2^24. Shares are even to within
-  ///   `members / size`; a hundred times as many entries as members make that one percent.
+  /// - Parameters:
+  ///   - members: the members to place keys on.
+  ///   - size: the number of entries, a prime from 2 to 2^24. Shares are even to within
+  ///     `members / size`; a hundred times as many entries as members make that one percent.
   /// - Throws: ``RingError`` for members that a ``RingBuilder`` would refuse as well, of code
   ///   ``RingError/Code/emptyRing`` when none has a weight, and of code
   ///   ``RingError/Code/badTableSize``.

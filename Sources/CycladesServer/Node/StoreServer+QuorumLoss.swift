@@ -4,7 +4,7 @@ public import Logging
 
 extension StoreServer {
   /// Reads the data folder of a node that does not run, for when `lost` nodes will not come back and
-  /// took the quorum with them; ``CycladesReplication/QuorumLoss`` has what can be done then, and what
+  /// took the quorum with them; `QuorumLoss` has what can be done then, and what
   /// that may cost.
   /// One for the folder of each reactor: recover them together.
   public static func quorumLoss(

@@ -8,9 +8,13 @@ import Synchronization
 public enum NodeRequest {
   /// Sends a node one command that is answered with a simple or a bulk string, and returns that.
   ///
-  /// - Parameter password: for a server that wants one; `nil` takes that of the environment variable
-  ///   `CYCLADES_PASSWORD`, if it is set. It is that of the user in `CYCLADES_USER`, or of `default`.
-  /// - Parameter tls: for a server that speaks it; `nil` takes the roots of `CYCLADES_TLS_ROOTS`.
+  /// - Parameters:
+  ///   - words: the command's name and arguments.
+  ///   - address: a client port of the node.
+  ///   - password: the password, if the server requires one; `nil` uses `CYCLADES_PASSWORD`, if it
+  ///     is set. The user is that of `CYCLADES_USER`, or `default`.
+  ///   - tls: the TLS settings, if the server uses TLS; `nil` uses the roots in `CYCLADES_TLS_ROOTS`.
+  ///   - timeout: how long to wait for the reply.
   /// - Throws: `ServerError` with code `unreachable` when no answer came in time, or `refused` with
   ///   the server's words when the answer is an error.
   public static func send(

@@ -4,9 +4,11 @@ extension StatusReport {
   /// Asks a node for its report, at either of its client ports.
   ///
   /// - Parameters:
-  ///   - password: for a server that wants one; `nil` takes that of the environment variable
-  ///     `CYCLADES_PASSWORD`, if it is set.
-  ///   - tls: for a server that speaks it; `nil` takes the roots of `CYCLADES_TLS_ROOTS`.
+  ///   - address: a client port of the node.
+  ///   - password: the password, if the server requires one; `nil` uses `CYCLADES_PASSWORD`, if it
+  ///     is set.
+  ///   - tls: the TLS settings, if the server uses TLS; `nil` uses the roots in `CYCLADES_TLS_ROOTS`.
+  ///   - timeout: how long to wait for the report.
   /// - Throws: `ServerError` with code `unreachable` when no answer came in time, `refused` when it
   ///   is an error, or `badStatus` when it is not a report.
   public static func fetch(

@@ -4,7 +4,7 @@ internal import CycladesTransport
 /// The replicated state machine of one shard: keys, values and expiry times, changed by packed
 /// commands.
 ///
-/// It is deterministic, as ``CycladesReplication/StateMachine`` requires: a TTL counts from the log
+/// It is deterministic, as `StateMachine` requires: a TTL counts from the log
 /// time of the entry that sets it, and keys expire by log time, never by a node's clock. Commands
 /// follow Redis 7, error messages included. Not thread-safe.
 public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
