@@ -415,8 +415,8 @@ struct SlotMoveTests {
       ].map { Int(text($0).dropFirst().dropLast(4))! }
       #expect(counts.reduce(0, +) == world.whole.keyCount)
       #expect(world.sources[0].keyCounts[0].keys == counts[0])
-      let ending = [world.sources[1], world.target].map(\.keyCounts[0].ending)
-      #expect(ending.reduce(0, +) == world.whole.keyCounts[0].ending)
+      let expiring = [world.sources[1], world.target].map(\.keyCounts[0].expiring)
+      #expect(expiring.reduce(0, +) == world.whole.keyCounts[0].expiring)
     }
     for _ in 0..<100 { change(100) }
     world.movers = [.init(replica: 0)]
