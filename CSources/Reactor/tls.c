@@ -72,7 +72,7 @@ static void explain(char *error, size_t capacity, const char *what, const char *
   // Of a file that is not there, OpenSSL only says "system lib".
   const char *why = access(path, R_OK) < 0 ? strerror(errno)
                                            : ERR_reason_error_string(ERR_peek_last_error());
-  snprintf(error, capacity, "%s %s: %s", what, path, why ? why : "not a PEM file of that");
+  snprintf(error, capacity, "%s %s: %s", what, path, why ? why : "not a PEM file of the expected kind");
   ERR_clear_error();
 }
 
@@ -260,11 +260,11 @@ void cyc_tls_describe(int64_t result, char *out, size_t capacity) {
   } else if (result & VERDICT) {
     words = X509_verify_cert_error_string((long)(result & ~VERDICT));
   } else if (result == SSL_R_WRONG_VERSION_NUMBER) {
-    words = "the other side does not speak it";
+    words = "the peer is not using TLS";
   } else if (result > 0) {
     words = ERR_reason_error_string(ERR_PACK(ERR_LIB_SSL, 0, (unsigned long)result));
   }
-  snprintf(out, capacity, "%s", words ? words : "the peer gave up");
+  snprintf(out, capacity, "%s", words ? words : "the peer aborted the handshake");
 }
 
 // ------------------------------------------------------------------------------------- the BIO

@@ -62,9 +62,10 @@ struct CommandTable {
       entry.last = fields[4].integer ?? 0
       entry.step = fields[5].integer ?? 0
       if flags.contains("blocking") {
-        entry.unsupportedReason = "it may wait, and everything behind it with it"
+        entry.unsupportedReason = "it may block the shared connection; use a Redis client for it"
       } else if Self.connectionCommands.contains(name) {
-        entry.unsupportedReason = "it concerns a connection, which here is shared"
+        entry.unsupportedReason =
+          "it changes the state of the shared connection; use a Redis client for it"
       }
       let tips = fields.count > 7 ? (fields[7].array ?? []).compactMap(\.string) : []
       entry.concernsAllShards = !Self.policiesForAll.isDisjoint(with: tips)

@@ -83,11 +83,11 @@ package struct ReplyParser {
       advance(to: end + 2)
       try add(.error(StoreServerError(text(line))), &items)
     case UInt8(ascii: ":"):
-      guard let number = Int64(text(line)) else { throw Violation(description: "no integer") }
+      guard let number = Int64(text(line)) else { throw Violation(description: "invalid integer") }
       advance(to: end + 2)
       try add(.integer(number), &items)
     case UInt8(ascii: ","):
-      guard let number = Double(text(line)) else { throw Violation(description: "no double") }
+      guard let number = Double(text(line)) else { throw Violation(description: "invalid double") }
       advance(to: end + 2)
       try add(.double(number), &items)
     case UInt8(ascii: "("):
@@ -95,7 +95,7 @@ package struct ReplyParser {
       try add(.bytes(Array(text(line).utf8)), &items)
     case UInt8(ascii: "#"):
       let value = text(line)
-      guard value == "t" || value == "f" else { throw Violation(description: "no boolean") }
+      guard value == "t" || value == "f" else { throw Violation(description: "invalid boolean") }
       advance(to: end + 2)
       try add(.boolean(value == "t"), &items)
     case UInt8(ascii: "_"):
@@ -106,7 +106,7 @@ package struct ReplyParser {
     case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: "%"), UInt8(ascii: ">"),
       UInt8(ascii: "|"):
       try begin(mark, line, &items)
-    default: throw Violation(description: "byte \(mark) begins no reply")
+    default: throw Violation(description: "unknown type byte \(mark)")
     }
     return true
   }
@@ -115,7 +115,7 @@ package struct ReplyParser {
     _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
   ) throws(Violation) -> Bool {
     guard let length = Int(text(line)), (-1...Self.bulkBytesMax).contains(length) else {
-      throw Violation(description: "a string without a valid length")
+      throw Violation(description: "invalid string length")
     }
     let start = line.upperBound + 2
     guard length >= 0 else {
@@ -128,7 +128,7 @@ package struct ReplyParser {
       return false
     }
     guard pending[start + length] == 13, pending[start + length + 1] == 10 else {
-      throw Violation(description: "a string longer than it says")
+      throw Violation(description: "string is longer than its declared length")
     }
     var bytes = Array(pending[start..<start + length])
     advance(to: start + length + 2)
@@ -146,11 +146,11 @@ package struct ReplyParser {
     _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
   ) throws(Violation) {
     guard let count = Int(text(line)), (-1...Self.elementsMax).contains(count) else {
-      throw Violation(description: "an array without a valid length")
+      throw Violation(description: "invalid array length")
     }
     advance(to: line.upperBound + 2)
     guard count >= 0 else { return try add(.null, &items) }
-    guard open.count < Self.depthMax else { throw Violation(description: "nested too deep") }
+    guard open.count < Self.depthMax else { throw Violation(description: "nesting is too deep") }
     let kind: Kind =
       switch mark {
       case UInt8(ascii: "%"): .map
@@ -187,7 +187,7 @@ package struct ReplyParser {
       }
       try add(.map(pairs), &items)
     case .push:
-      guard open.isEmpty else { throw Violation(description: "a push inside of a reply") }
+      guard open.isEmpty else { throw Violation(description: "push message inside a reply") }
       items.append(.push(.array(ended.elements)))
     // Attributes annotate the next value, and are dropped.
     case .attribute: return
@@ -204,11 +204,11 @@ package struct ReplyParser {
     var index = position + searched
     while index + 1 < pending.count {
       if pending[index] == 13 {
-        guard pending[index + 1] == 10 else { throw Violation(description: "a broken line") }
+        guard pending[index + 1] == 10 else { throw Violation(description: "CR without LF") }
         return index
       }
       index += 1
-      if index - position > Self.lineBytesMax { throw Violation(description: "an endless line") }
+      if index - position > Self.lineBytesMax { throw Violation(description: "line is too long") }
     }
     searched = index - position
     needed = pending.count - position + 1

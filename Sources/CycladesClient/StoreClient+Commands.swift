@@ -73,7 +73,7 @@ extension StoreClient {
     _ reply: StoreReply, _ value: T?, _ command: String
   ) throws(StoreClientError) -> T {
     guard let value else {
-      throw StoreClientError(.badReply, .done, "the reply to \(command) is \(reply)")
+      throw StoreClientError(.badReply, .done, "unexpected reply to \(command): \(reply)")
     }
     return value
   }

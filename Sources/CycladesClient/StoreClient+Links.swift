@@ -37,9 +37,9 @@ extension StoreClient {
         while let bytes = try await connection.next() {
           try await self?.received(bytes, from: address)
         }
-        logger.debug("a server closed the connection", metadata: ["server": "\(address)"])
+        logger.debug("server closed the connection", metadata: ["server": "\(address)"])
       } catch {
-        logger.debug("a connection ended", metadata: ["server": "\(address)", "error": "\(error)"])
+        logger.debug("connection failed", metadata: ["server": "\(address)", "error": "\(error)"])
       }
       await self?.ended(address)
     }
@@ -90,7 +90,8 @@ extension StoreClient {
     ) { [logger] result in
       guard case .failure(let error) = result else { return }
       logger.warning(
-        "a server refuses the greeting", metadata: ["server": "\(address)", "error": "\(error)"])
+        "server rejected HELLO; check the user, password and name",
+        metadata: ["server": "\(address)", "error": "\(error)"])
     }
     link.send(greeting) { bytes in
       RequestEncoding.appendHead(hello.count, to: &bytes)

@@ -64,7 +64,8 @@ extension StoreClient {
   /// Retries a call after a delay, or fails it if a retry is not safe.
   func retryLater(_ call: Call) {
     guard call.mayRetry else {
-      return fail(call, .timedOut, "the connection was lost before the answer")
+      return fail(
+        call, .timedOut, "no definite reply arrived, and the command is not safe to retry")
     }
     call.retryAt = .now + Self.retryDelay
   }
@@ -88,7 +89,7 @@ extension StoreClient {
           return
         }
         shard.waiting = []
-        for call in waiting { self.fail(call, .badReply, "the shard gave out no session") }
+        for call in waiting { self.fail(call, .badReply, "the shard did not return a session ID") }
       case .failure(let error):
         shard.waiting = []
         for call in waiting where !call.isComplete {
@@ -122,7 +123,8 @@ extension StoreClient {
   func received(_ item: ReplyParser.Item, on link: NodeLink) {
     if case .push = item { return }
     guard let call = link.takeOldest() else {
-      logger.warning("a reply nobody waits for", metadata: ["server": "\(link.address)"])
+      logger.warning(
+        "received a reply without a pending command", metadata: ["server": "\(link.address)"])
       return
     }
     call.link = nil
@@ -164,7 +166,7 @@ extension StoreClient {
       number.shard.waiting = []
       for call in waiting where !call.isComplete { retryLater(call) }
       if call.mayHaveRun {
-        return fail(call, .timedOut, "the shard has given up the session")
+        return fail(call, .timedOut, "the session expired before the reply arrived")
       }
       call.number = nil
       // The shard may also have been split before the session began, so that another shard owns the

@@ -91,7 +91,8 @@ public actor StoreClient {
       seeds.append(address)
     }
     guard !seeds.isEmpty else {
-      throw StoreClientError(.unreachable, .notDone, "no server was named")
+      throw StoreClientError(
+        .unreachable, .notDone, "no server address was given; pass at least one host:port")
     }
     var thread: ReactorGroup?
     if executor == nil {
@@ -118,12 +119,12 @@ public actor StoreClient {
     let slots = try await ask([Array("CLUSTER".utf8), Array("SLOTS".utf8)], by: deadline)
     guard topology.update(slots) else {
       throw StoreClientError(
-        .badReply, .notDone, "the server's reply to CLUSTER SLOTS is no list of shards")
+        .badReply, .notDone, "the server's reply to CLUSTER SLOTS is not a list of shards")
     }
     commands = CommandTable(try await ask([Array("COMMAND".utf8)], by: deadline))
     guard !commands.isEmpty else {
       throw StoreClientError(
-        .badReply, .notDone, "the server's reply to COMMAND is no list of commands")
+        .badReply, .notDone, "the server's reply to COMMAND is not a list of commands")
     }
   }
 
@@ -135,7 +136,9 @@ public actor StoreClient {
     } catch {
       guard error.code == .timedOut else { throw error }
       let names = seeds.map(\.description).joined(separator: ", ")
-      throw StoreClientError(.unreachable, .notDone, "no server answers; tried \(names)")
+      throw StoreClientError(
+        .unreachable, .notDone,
+        "no server answered within \(configuration.timeout); check that one is running at \(names)")
     }
   }
 
@@ -212,7 +215,8 @@ public actor StoreClient {
     for command in commands {
       guard let slot = try route(command).slot else {
         throw StoreClientError(
-          .unsupported, .notDone, "\(command.name) has no key, and cannot be in a transaction")
+          .unsupported, .notDone,
+          "\(command.name) has no key, so it cannot be part of a transaction")
       }
       guard common == nil || common == slot else { throw Self.crossSlot(command) }
       common = slot
@@ -223,7 +227,7 @@ public actor StoreClient {
     let deadline = ContinuousClock.now + configuration.timeout
     let reply = try await perform(words, slot: common, .numbered, by: deadline).get()
     guard let replies = reply.array, replies.count == commands.count else {
-      throw StoreClientError(.badReply, .done, "the reply to a transaction is \(reply)")
+      throw StoreClientError(.badReply, .done, "unexpected reply to a transaction: \(reply)")
     }
     return replies
   }
@@ -335,7 +339,10 @@ public actor StoreClient {
       completion(
         .failure(
           StoreClientError(
-            .overloaded, .notDone, "\(calls.count) commands wait for their replies already")))
+            .overloaded, .notDone,
+            "\(calls.count) commands are already waiting for replies; "
+              + "send fewer at once or raise commandsMax"
+          )))
       return nil
     }
     lastID += 1
@@ -390,7 +397,7 @@ public actor StoreClient {
     let now = ContinuousClock.now
     for call in calls.values {
       if call.deadline <= now {
-        fail(call, .timedOut, "no answer within \(configuration.timeout)")
+        fail(call, .timedOut, "no reply within \(configuration.timeout)")
       } else if let due = call.retryAt, due <= now {
         call.retryAt = nil
         dispatch(call)
@@ -400,7 +407,8 @@ public actor StoreClient {
       guard let since = link.stalledSince(now), now - since > configuration.replyTimeout else {
         continue
       }
-      logger.debug("a server does not answer", metadata: ["server": "\(link.address)"])
+      logger.debug(
+        "closing a connection to an unresponsive server", metadata: ["server": "\(link.address)"])
       link.task?.cancel()
       connectionLost(link)
     }

@@ -57,13 +57,15 @@ public struct Configuration: Sendable {
   /// Checks everything that can be checked without the peers.
   func validate() throws(PaxosError) {
     guard node.rawValue != 0 else {
-      throw PaxosError(.invalidConfiguration, "node 0 names no node")
+      throw PaxosError(.invalidConfiguration, "node ID 0 is reserved; use IDs from 1")
     }
     if let validationError = membership.validationError {
       throw PaxosError(.invalidConfiguration, validationError)
     }
     guard (1...4096).contains(window), windowBytes > 0, maximumReads > 0 else {
-      throw PaxosError(.invalidConfiguration, "window, windowBytes or maximumReads out of range")
+      throw PaxosError(
+        .invalidConfiguration,
+        "window must be in 1...4096, and windowBytes and maximumReads must be positive")
     }
     if let lease {
       guard lease.duration > timing.heartbeat, lease.duration <= Timing.limit,
@@ -71,7 +73,9 @@ public struct Configuration: Sendable {
       else {
         throw PaxosError(
           .invalidConfiguration,
-          "a lease lasts longer than a heartbeat, and clocks drift by less than a half")
+          "the lease must be longer than a heartbeat and at most a day, "
+            + "with a maximumDrift below 500"
+        )
       }
     }
     guard timing.heartbeat > 0, timing.electionTimeout > timing.heartbeat,
@@ -81,7 +85,9 @@ public struct Configuration: Sendable {
     else {
       throw PaxosError(
         .invalidConfiguration,
-        "the election timeout must be longer than a heartbeat, and no time longer than a day")
+        "the heartbeat must be positive and shorter than the election timeout, "
+          + "and no time may exceed a day"
+      )
     }
   }
 }

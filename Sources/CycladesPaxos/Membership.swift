@@ -83,15 +83,21 @@ public struct Membership: Hashable, Sendable, CustomStringConvertible {
 
   /// Why the membership is invalid; nil if it is valid.
   var validationError: String? {
-    if members.count > Membership.limit { return "a group has at most \(Membership.limit) members" }
-    if !members.contains(where: { $0.kind == .voter }) { return "nobody could lead" }
+    if members.count > Membership.limit {
+      return "a group can have at most \(Membership.limit) members, not \(members.count)"
+    }
+    if !members.contains(where: { $0.kind == .voter }) {
+      return "the membership has no voter that could lead; add one"
+    }
     if let acceptances, !(1...voterCount).contains(acceptances) {
-      return "no decision can take \(acceptances) acceptances of \(voterCount) voters"
+      return
+        "acceptances is \(acceptances), but must be between 1 "
+        + "and the number of voters, \(voterCount)"
     }
     for (rank, member) in members.enumerated() {
-      if member.id.rawValue == 0 { return "node 0 names no node" }
+      if member.id.rawValue == 0 { return "node ID 0 is reserved; use IDs from 1" }
       if members[..<rank].contains(where: { $0.id == member.id }) {
-        return "node \(member.id) is a member twice"
+        return "node \(member.id) is listed twice in the membership"
       }
     }
     return nil

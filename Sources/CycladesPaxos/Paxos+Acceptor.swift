@@ -51,7 +51,7 @@ extension Paxos {
   }
 
   mutating func persisted(_ durableNow: UInt64) {
-    precondition(durableNow <= token, "the shell reports a token that was never given out")
+    precondition(durableNow <= token, "the shell reported a token that was never issued")
     guard durableNow > durableToken else { return }
     durableToken = durableNow
     diskProgressAt = now
@@ -171,7 +171,7 @@ extension Paxos {
       return false
     }
     if ballot > promised { promise(ballot) }
-    precondition(role == .follower, "two nodes act in one ballot")
+    precondition(role == .follower, "two nodes are leading the same ballot")
     leader = ballot.node
     leaderHeardAt = now
     resetElectionTimer(timeout: configuration.timing.electionTimeout)

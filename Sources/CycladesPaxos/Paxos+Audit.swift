@@ -70,7 +70,7 @@ extension Paxos {
   /// - Complexity: O(1).
   public mutating func noteState(_ digest: UInt64, behind slot: Slot, into effects: inout [Effect])
   {
-    precondition(slot <= commit, "a state of a slot that is not decided")
+    precondition(slot <= commit, "noteState was called for a slot that is not decided")
     guard let checkpoint = audit.digests.record(digest, after: slot) else { return }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }

@@ -262,7 +262,7 @@ extension Paxos {
   /// followed by a no-op. Once the no-op is decided, so is everything that an earlier leader
   /// acknowledged.
   private mutating func becomeLeader(horizon: Slot) {
-    precondition(promiseToken <= durableToken, "leading in a ballot that may be forgotten")
+    precondition(promiseToken <= durableToken, "the leader's own promise is not durable")
     releaseSlots()
     role = .leader
     leader = configuration.node

@@ -159,12 +159,16 @@ extension Paxos {
   public mutating func propose(
     membership members: [Member], acceptances: Int? = nil, into effects: inout [Effect]
   ) throws(PaxosError) -> Slot {
-    guard role == .leader else { throw PaxosError(.notLeader, "this node does not lead") }
+    guard role == .leader else {
+      throw PaxosError(.notLeader, "node \(configuration.node) is not the leader")
+    }
     guard makeMembership != nil else {
-      throw PaxosError(.invalidMembership, "this replica was made without makeMembership")
+      throw PaxosError(
+        .invalidMembership, "cannot change the membership: pass makeMembership to Paxos.init")
     }
     guard !isChanging else {
-      throw PaxosError(.changePending, "another change of the membership is under way")
+      throw PaxosError(
+        .changePending, "another membership change is in progress; retry when it has finished")
     }
     let membership = Membership(
       number: schedule.current.number + 1, members: members,
@@ -176,13 +180,14 @@ extension Paxos {
     guard living.count >= membership.quorum, living.contains(where: { $0.kind == .voter }) else {
       throw PaxosError(
         .noLiveQuorum,
-        "of the new members \(living.count) vote and keep up, \(membership.quorum) must, "
-          + "and one of them must be able to lead")
+        "the new membership needs \(membership.quorum) up-to-date voting members, "
+          + "including one that can lead, and has \(living.count); "
+          + "add new nodes as learners first")
     }
     guard canProposeMembership else {
       // The caller may never try again, so the only slot of a window is not reserved.
       if configuration.window > 1 { reserveSlot(for: 2 * configuration.timing.electionTimeout) }
-      throw PaxosError(.busy, "the window is full, or the ballot not open")
+      throw PaxosError(.busy, "the window is full or the leader is not ready yet; retry later")
     }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }

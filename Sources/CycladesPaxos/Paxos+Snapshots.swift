@@ -15,7 +15,8 @@ extension Paxos {
   }
 
   mutating func compacted(through slot: Slot) {
-    precondition(slot <= min(commit, durable), "the log lost entries that somebody may need")
+    precondition(
+      slot <= min(commit, durable), "the log was compacted beyond the decided, durable slots")
     compacted = max(compacted, slot)
   }
 

@@ -21,18 +21,24 @@ extension Paxos {
   public mutating func transferLeadership(
     to target: NodeID, into effects: inout [Effect]
   ) throws(PaxosError) {
-    guard role == .leader else { throw PaxosError(.notLeader, "this node does not lead") }
+    guard role == .leader else {
+      throw PaxosError(.notLeader, "node \(configuration.node) is not the leader")
+    }
     guard proposer.transfer == nil, proposer.unprepared == nil else {
-      throw PaxosError(.busy, "the leadership or the membership is changing")
+      throw PaxosError(
+        .busy, "a leadership transfer or membership change is in progress; retry later")
     }
     guard target != configuration.node,
       let index = peers.firstIndex(where: { $0.member.id == target && $0.member.kind == .voter })
     else { throw PaxosError(.invalidTarget, "node \(target) is not another voter of this group") }
     guard isAlive(index) else {
-      throw PaxosError(.invalidTarget, "node \(target) was not heard of lately")
+      throw PaxosError(
+        .invalidTarget, "node \(target) has not responded recently; choose another voter")
     }
     guard !peers[index].audited.differs else {
-      throw PaxosError(.invalidTarget, "the state of node \(target) differs from the leader's")
+      throw PaxosError(
+        .invalidTarget,
+        "the state of node \(target) differs from the leader's; choose another voter")
     }
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }

@@ -171,7 +171,7 @@ public struct Paxos {
 
   /// Starts the clock and applies the decided entries of the log. Call it once, before any step.
   public mutating func start(now: UInt64, into effects: inout [Effect]) {
-    precondition(!hasStarted, "a replica starts once")
+    precondition(!hasStarted, "start was called twice")
     hasStarted = true
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
@@ -197,7 +197,7 @@ public struct Paxos {
   /// - Complexity: O(1) for the events of normal operation, besides the entries that become
   ///   decided.
   public mutating func step(_ event: Event, into effects: inout [Effect]) {
-    precondition(hasStarted, "a replica must be started first")
+    precondition(hasStarted, "call start before step")
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
     if isQuiet, event.needsTick { wake() }

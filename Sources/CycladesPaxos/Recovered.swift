@@ -54,7 +54,10 @@ public struct Recovered {
   func validate() throws(PaxosError) {
     guard applied <= commit, commit <= last else {
       throw PaxosError(
-        .invalidRecovery, "applied \(applied), commit \(commit) and last slot \(last) disagree")
+        .invalidRecovery,
+        "the recovered log is inconsistent: "
+          + "expected applied \(applied) <= commit \(commit) <= last slot \(last)"
+      )
     }
     var expected = applied
     var holes = damaged[...]
@@ -65,13 +68,17 @@ public struct Recovered {
         expected += 1
       }
       guard entry.slot == expected else {
-        throw PaxosError(.invalidRecovery, "slot \(entry.slot) stands where \(expected) belongs")
+        throw PaxosError(
+          .invalidRecovery,
+          "the recovered log has slot \(entry.slot) where slot \(expected) was expected")
       }
     }
     for hole in holes {
       expected += 1
       guard hole == expected else {
-        throw PaxosError(.invalidRecovery, "slot \(hole) is damaged where \(expected) belongs")
+        throw PaxosError(
+          .invalidRecovery,
+          "the recovered log has damaged slot \(hole) where slot \(expected) was expected")
       }
     }
   }

@@ -51,7 +51,8 @@ extension WireHeader {
       self = header(.stand)
       self.ballot = ballot
     case .accept:
-      preconditionFailure("the frame of an accept is the entry itself")
+      preconditionFailure(
+        "an accept has no separate header; use init(entry:cluster:group:bodyByteCount:)")
     case .accepted(let ballot, let through):
       self = header(.accepted)
       self.ballot = ballot

@@ -98,9 +98,9 @@ public struct WireHeader: Sendable {
     /// A description of the fault.
     public var description: String {
       switch self {
-      case .short: "shorter than a header"
-      case .size: "impossible size"
-      case .cluster: "of another cluster"
+      case .short: "frame is shorter than a header"
+      case .size: "invalid frame size"
+      case .cluster: "frame belongs to another cluster"
       case .header: "header checksum does not match"
       case .format: "unknown version or kind"
       default: "body checksum does not match"

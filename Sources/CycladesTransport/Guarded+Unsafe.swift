@@ -38,13 +38,15 @@
   /// The value, read or modified in place.
   @inlinable public var value: Value {
     _read {
-      unsafe precondition(memory.pointee.users >= 0, "a value is not read while it is changed")
+      unsafe precondition(
+        memory.pointee.users >= 0, "a Guarded value was read during a modification")
       unsafe memory.pointee.users += 1
       defer { unsafe memory.pointee.users -= 1 }
       yield unsafe memory.pointee.value
     }
     nonmutating _modify {
-      unsafe precondition(memory.pointee.users == 0, "a value is not changed while it is used")
+      unsafe precondition(
+        memory.pointee.users == 0, "a Guarded value was modified during another access")
       unsafe memory.pointee.users = -1
       defer { unsafe memory.pointee.users = 0 }
       yield unsafe &memory.pointee.value

@@ -56,7 +56,8 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
   public init(path: String) throws(TransportError) {
     guard (1..<CYC_PATH_BYTES).contains(path.utf8.count), !path.utf8.contains(0) else {
       throw TransportError(
-        .addressMalformed, "the path of a Unix socket has 1 to 107 bytes, not \"\(path)\"")
+        .addressMalformed,
+        "invalid Unix socket path \"\(path)\": it must have 1 to 107 bytes, none of them NUL")
     }
     self.init(kind: .local(path: path), port: 0)
   }

@@ -53,7 +53,8 @@ internal import CCycladesReactor
     certificate: String? = nil, key: String? = nil, roots: String? = nil, server: Server = .host
   ) throws(TransportError) {
     guard (certificate == nil) == (key == nil) else {
-      throw TransportError(.invalidConfiguration, "a certificate and its key are given together")
+      throw TransportError(
+        .invalidConfiguration, "TLS needs both a certificate and its key, or neither")
     }
     var created: OpaquePointer?
     let error = unsafe text { room, size in

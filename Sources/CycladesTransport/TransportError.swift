@@ -109,6 +109,6 @@ extension TransportError {
   /// Makes the error for a local timeout.
   static func timedOut(_ what: String, peer: SocketAddress?) -> TransportError {
     let place = peer.map { " with \($0)" } ?? ""
-    return TransportError(.timedOut, "\(what)\(place) took too long", address: peer)
+    return TransportError(.timedOut, "\(what)\(place) timed out", address: peer)
   }
 }

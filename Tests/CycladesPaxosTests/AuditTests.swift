@@ -12,7 +12,7 @@ import Testing
     _ = node.note(10, behind: 1)
     let asked = node.wait(Driver.heartbeat)
     #expect(
-      asked.contains("to 2: audit 1.1 behind 1") && asked.contains("to 3: audit 1.1 behind 1"))
+      asked.contains("to 2: audit 1.1 slot 1") && asked.contains("to 3: audit 1.1 slot 1"))
     return node
   }
 
@@ -24,10 +24,10 @@ import Testing
   func verdict() throws {
     var node = try leader()
     #expect(node.receive(reply(10), from: 2) == [])
-    #expect(node.receive(reply(66), from: 3) == ["to 3: verdict 1.1 behind 1"])
+    #expect(node.receive(reply(66), from: 3) == ["to 3: verdict 1.1 slot 1"])
     for _ in 0..<3 {
       let said = node.wait(Driver.heartbeat)
-      #expect(said.contains("to 3: verdict 1.1 behind 1"))
+      #expect(said.contains("to 3: verdict 1.1 slot 1"))
       #expect(!said.contains { $0.hasPrefix("to 2: audit") || $0.hasPrefix("to 2: verdict") })
       _ = node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: 0), from: 2)
     }
@@ -42,8 +42,8 @@ import Testing
     #expect(
       node.receive(reply(66), from: 3)
         == [
-          "to 2: verdict 1.1 behind 1", "to 3: verdict 1.1 behind 1", "to 2: stand after 1.1",
-          "state behind 1 outvoted", "follower in 1.1, leader unknown",
+          "to 2: verdict 1.1 slot 1", "to 3: verdict 1.1 slot 1", "to 2: timeout-now 1.1",
+          "state after 1 outvoted", "follower in 1.1, leader unknown",
         ])
     _ = node.wait(Driver.aeon)
     let token: UInt64 = 1 << 63 | 2
@@ -64,9 +64,9 @@ import Testing
       said += node.wait(Driver.heartbeat)
       _ = node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: 0), from: 2)
     }
-    #expect(said.count { $0 == "state behind 1 differs" } == 1)
+    #expect(said.count { $0 == "state after 1 differs" } == 1)
     let verdicts = said.filter { $0.contains("verdict") }
-    #expect(verdicts == (haveAllAnswered ? ["to 2: verdict 1.1 behind 1"] : []))
+    #expect(verdicts == (haveAllAnswered ? ["to 2: verdict 1.1 slot 1"] : []))
     #expect(!said.contains { $0.contains("outvoted") })
     #expect(node.core.role == .leader)
   }
@@ -80,13 +80,13 @@ import Testing
     #expect(
       node.receive(.audit(ballot(1, 1), slot: 1, digest: 10, isVerdict: false), from: 1) == [])
     _ = node.receive(.heartbeat(ballot(1, 1), commit: 1, last: 1, round: 1), from: 1)
-    #expect(node.note(66, behind: 1) == ["to 1: audit reply 1.1 behind 1"])
+    #expect(node.note(66, behind: 1) == ["to 1: audit reply 1.1 slot 1"])
     #expect(
       node.receive(.audit(ballot(1, 1), slot: 1, digest: 66, isVerdict: true), from: 1)
-        == ["to 1: audit reply 1.1 behind 1"])
+        == ["to 1: audit reply 1.1 slot 1"])
     #expect(
       node.receive(.audit(ballot(1, 1), slot: 1, digest: 10, isVerdict: true), from: 1)
-        .contains("state behind 1 outvoted"))
+        .contains("state after 1 outvoted"))
     #expect(
       node.receive(.audit(ballot(1, 1), slot: 2, digest: 10, isVerdict: true), from: 3) == [],
       "only the leader's word counts")

@@ -24,7 +24,7 @@ import Testing
     var node = try Driver()
     node.lead()
     decide(1, on: &node, digest: digest)
-    #expect(node.wait(Driver.heartbeat).contains("to 3: audit 1.1 behind 2"))
+    #expect(node.wait(Driver.heartbeat).contains("to 3: audit 1.1 slot 2"))
     return node
   }
 
@@ -45,7 +45,7 @@ import Testing
     var node = try Driver(node: 2)
     _ = node.start()
     apply(through: 1, on: &node, digest: digest)
-    #expect(node.receive(request(1), from: 1).contains("to 1: audit reply 1.1 behind 1"))
+    #expect(node.receive(request(1), from: 1).contains("to 1: audit reply 1.1 slot 1"))
     return node
   }
 
@@ -64,7 +64,7 @@ import Testing
     var node = try leader()
     decide(100, on: &node)
     #expect(node.receive(reply(Self.wrong), from: 3) == [])
-    #expect(node.receive(reply(Self.right), from: 2) == ["to 3: verdict 1.1 behind 2"])
+    #expect(node.receive(reply(Self.right), from: 2) == ["to 3: verdict 1.1 slot 2"])
   }
 
   @Test("a slow follower is judged although later audits have begun")
@@ -76,7 +76,7 @@ import Testing
       _ = node.wait(Driver.heartbeat)
       _ = node.receive(.auditReply(first, slot: node.core.commit, digest: Self.right), from: 2)
     }
-    #expect(node.receive(reply(Self.wrong), from: 3) == ["to 3: verdict 1.1 behind 2"])
+    #expect(node.receive(reply(Self.wrong), from: 3) == ["to 3: verdict 1.1 slot 2"])
   }
 
   @Test("a lost reply or verdict is made up for by the next heartbeat")
@@ -84,15 +84,15 @@ import Testing
     var node = try leader()
     _ = node.receive(reply(Self.right), from: 2)
     decide(100, on: &node)
-    let said = node.wait(Driver.heartbeat).filter { $0.hasPrefix("to 3") && $0.contains("behind") }
-    #expect(said == ["to 3: verdict 1.1 behind 2", "to 3: audit 1.1 behind 102"])
+    let said = node.wait(Driver.heartbeat).filter { $0.hasPrefix("to 3") && $0.contains(" slot ") }
+    #expect(said == ["to 3: verdict 1.1 slot 2", "to 3: audit 1.1 slot 102"])
   }
 
   @Test("a lost request does not hold up the next audit")
   func lostRequest() throws {
     var node = try leader()
     decide(100, on: &node)
-    #expect(node.wait(Driver.heartbeat).contains("to 2: audit 1.1 behind 102"))
+    #expect(node.wait(Driver.heartbeat).contains("to 2: audit 1.1 slot 102"))
   }
 
   @Test("a leader is outvoted however far it has gone on")
@@ -100,7 +100,7 @@ import Testing
     var node = try leader(digest: Self.wrong)
     decide(100, on: &node, digest: Self.wrong)
     _ = node.receive(reply(Self.right), from: 3)
-    #expect(node.receive(reply(Self.right), from: 2).contains("state behind 2 outvoted"))
+    #expect(node.receive(reply(Self.right), from: 2).contains("state after 2 outvoted"))
     #expect(node.core.role == .follower)
   }
 
@@ -108,7 +108,7 @@ import Testing
   func lateVerdict() throws {
     var node = try follower(digest: Self.wrong)
     apply(through: 200, on: &node, digest: Self.wrong)
-    #expect(node.receive(verdict(1), from: 1).contains("state behind 1 outvoted"))
+    #expect(node.receive(verdict(1), from: 1).contains("state after 1 outvoted"))
   }
 
   @Test("a lagging follower replies to the oldest audit, although newer ones keep coming")
@@ -118,7 +118,7 @@ import Testing
       _ = node.receive(request(slot), from: 1)
     }
     #expect(
-      apply(through: 5, on: &node, digest: Self.right).contains("to 1: audit reply 1.1 behind 5"))
+      apply(through: 5, on: &node, digest: Self.right).contains("to 1: audit reply 1.1 slot 5"))
   }
 
   @Test("an outvoted replica refuses reads that wait, takes no new slots and offers no snapshot")
@@ -152,13 +152,13 @@ import Testing
     var effects: [Effect] = []
     candidate.core.step(.tick(now: candidate.now + Driver.aeon), into: &effects)
     guard case .send(let canvass, _, _) = try #require(effects.first) else {
-      Issue.record("no canvass in \(effects)")
+      Issue.record("no pre-vote in \(effects)")
       return
     }
     var voter = try follower(digest: isVoterRight ? Self.right : Self.wrong)
     _ = voter.wait(Driver.aeon)
     let answer = isVoterRight ? "no" : "yes"
-    #expect(voter.receive(canvass, from: 3) == ["to 3: canvass \(answer) promised 1.1 commit 1"])
+    #expect(voter.receive(canvass, from: 3) == ["to 3: pre-vote \(answer) promised 1.1 commit 1"])
   }
 
   @Test("the leadership is not handed to a member whose state differs")

@@ -137,7 +137,7 @@ private func text(_ effect: Effect) -> String {
   case .membershipChanged(let membership, let from): "members \(membership) from \(from)"
   case .provideSnapshot(let node): "provide a snapshot to \(node)"
   case .stateDiffers(let slot, let isOutvoted):
-    "state behind \(slot) \(isOutvoted ? "outvoted" : "differs")"
+    "state after \(slot) \(isOutvoted ? "outvoted" : "differs")"
   case .readReady(let id): "read \(id) ready"
   case .readRefused(let id): "read \(id) refused"
   case .roleChanged(let role, let leader, let ballot):

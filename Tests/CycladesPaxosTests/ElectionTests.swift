@@ -19,7 +19,7 @@ import Testing
       #expect(
         follower.receive(.canvass(commit: 0, token: 2), from: other).description.contains(" yes "))
       #expect(follower.wait((patience - 1) * 1_000_000) == [])
-      #expect(follower.wait(1_000_000).contains("to \(other): canvass commit 0"))
+      #expect(follower.wait(1_000_000).contains("to \(other): pre-vote commit 0"))
     }
   }
 
@@ -27,7 +27,7 @@ import Testing
   func canvassAgain() throws {
     var node = try Driver(node: 2, members: [1, 2, 3, 4, 5])
     _ = node.start()
-    #expect(node.wait(Driver.aeon).contains("to 3: canvass commit 0"))
+    #expect(node.wait(Driver.aeon).contains("to 3: pre-vote commit 0"))
     func refuse(_ commit: Slot, _ token: UInt64) -> [String] {
       node.receive(
         .canvassReply(granted: false, promised: ballot(1, 1), commit: commit, token: token),
@@ -35,7 +35,7 @@ import Testing
     }
     func asksAgain(_ slot: Slot) -> Bool {
       node.receive(.learn([entry(slot, ballot(1, 1))]), from: 3).contains(
-        "to 3: canvass commit \(slot)")
+        "to 3: pre-vote commit \(slot)")
     }
     #expect(refuse(2, 1) == ["to 3: fetch from 1"])
     // Another who knows more, and votes for it all the same, changes nothing.
@@ -59,12 +59,13 @@ import Testing
     #expect(follower.wait(400_000_000) == [])
   }
 
-  @Test("a candidate canvasses, promises itself, prepares, and opens its ballot with a no-op")
+  @Test(
+    "a candidate starts a pre-vote, promises itself, prepares, and opens its ballot with a no-op")
   func wholeElection() throws {
     var node = try Driver()
     #expect(node.start() == [])
     #expect(
-      node.wait(Driver.aeon) == ["to 2: canvass commit 0", "to 3: canvass commit 0"])
+      node.wait(Driver.aeon) == ["to 2: pre-vote commit 0", "to 3: pre-vote commit 0"])
     #expect(
       node.receive(
         .canvassReply(granted: true, promised: ballot(4, 3), commit: 0, token: 1), from: 3)
@@ -88,18 +89,18 @@ import Testing
       ])
   }
 
-  @Test("a node that still hears the leader denies a canvass")
+  @Test("a node that still hears the leader denies a pre-vote")
   func liveLeaderIsKept() throws {
     var node = try Driver(node: 2)
     _ = node.start()
     _ = node.receive(.heartbeat(ballot(1, 1), commit: 0, last: 0, round: 1), from: 1)
     #expect(
       node.receive(.canvass(commit: 9, token: 4), from: 3)
-        == ["to 3: canvass no promised 1.1 commit 0"])
+        == ["to 3: pre-vote no promised 1.1 commit 0"])
     _ = node.wait(600_000_000)
     #expect(
       node.receive(.canvass(commit: 9, token: 5), from: 3)
-        == ["to 3: canvass yes promised 1.1 commit 0"])
+        == ["to 3: pre-vote yes promised 1.1 commit 0"])
   }
 
   @Test(
@@ -122,7 +123,7 @@ import Testing
     #expect(node.receive(prepare, from: 3) == [promise])
   }
 
-  @Test("who has forgotten what it accepted has no vote until a canvasser has given it as much")
+  @Test("a node that lost entries grants no pre-vote until it has caught up from the sender")
   func forgotten() throws {
     var node = try Driver(
       node: 2,
@@ -147,7 +148,7 @@ import Testing
     #expect(node.core.role == .follower)
   }
 
-  @Test("an answer to an earlier canvass does not count")
+  @Test("an answer to an earlier pre-vote does not count")
   func staleCanvassReply() throws {
     var node = try Driver()
     _ = node.start()

@@ -97,7 +97,7 @@ import Testing
   func handover() throws {
     var node = try leader()
     _ = node.sync()
-    #expect(try node.transfer(to: 2).contains("to 2: stand after 1.1"))
+    #expect(try node.transfer(to: 2).contains("to 2: timeout-now 1.1"))
     #expect(!node.step(.read(id: 1, now: node.now)).contains("read 1 ready"))
     var follower = try Driver(node: 3, lease: Self.lease)
     _ = follower.start()

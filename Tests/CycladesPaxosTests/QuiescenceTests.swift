@@ -69,7 +69,7 @@ import Testing
     var node = try idleLeader()
     _ = node.step(.idle(present: nodes(2, 3)))
     #expect(node.core.isQuiet)
-    #expect(node.abdicate().first == "to 2: stand after 1.1")
+    #expect(node.abdicate().first == "to 2: timeout-now 1.1")
     #expect(node.core.role == .follower && !node.core.isQuiet)
   }
 
@@ -100,7 +100,7 @@ import Testing
     #expect(node.wait(3_600_000_000_000) == ["to 1: accepted 1.1 through 1"])
     #expect(
       node.receive(.canvass(commit: 1, token: 1), from: 3)
-        == ["to 3: canvass no promised 1.1 commit 1"])
+        == ["to 3: pre-vote no promised 1.1 commit 1"])
   }
 
   @Test(
@@ -115,7 +115,7 @@ import Testing
         "follower in 1.1, leader unknown"))
     _ = node.wait(Driver.aeon)
     // By rank and chance, after 150 to 300 ms.
-    #expect(node.wait(300_000_000).contains("to 3: canvass commit 1"))
+    #expect(node.wait(300_000_000).contains("to 3: pre-vote commit 1"))
   }
 
   @Test("a node is gone after an election timeout, unless the watcher slept itself")

@@ -31,7 +31,9 @@ import Testing
       Issue.record("a group of three was made that decides by \(acceptances)")
     } catch {
       #expect(error.code == .invalidConfiguration)
-      #expect(error.message == "no decision can take \(acceptances) acceptances of 3 voters")
+      #expect(
+        error.message
+          == "acceptances is \(acceptances), but must be between 1 and the number of voters, 3")
     }
   }
 
@@ -42,7 +44,7 @@ import Testing
     /// How long after now a node asks for votes.
     func patience(_ node: inout Driver) -> UInt64 {
       let start = node.now
-      while !node.wait(1_000_000).contains(where: { $0.contains("canvass") }) {}
+      while !node.wait(1_000_000).contains(where: { $0.contains("pre-vote") }) {}
       return node.now - start
     }
     var last = try Driver(node: 5, members: members, acceptances: 4)

@@ -15,7 +15,7 @@ import Testing
     #expect(
       node.receive(.accepted(ballot(1, 1), through: 2), from: 2).suffix(3) == [
         "to 2: heartbeat 1.1 commit 2 last 2 round 1",
-        "to 3: heartbeat 1.1 commit 2 last 2 round 1", "to 2: stand after 1.1",
+        "to 3: heartbeat 1.1 commit 2 last 2 round 1", "to 2: timeout-now 1.1",
       ])
     #expect(
       node.receive(.prepare(ballot(2, 2), from: 3), from: 2).contains(
@@ -31,7 +31,7 @@ import Testing
       try node.transfer(to: 3) == [
         "to 2: heartbeat 1.1 commit 1 last 1 round 1",
         "to 3: heartbeat 1.1 commit 1 last 1 round 1",
-        "to 4: heartbeat 1.1 commit 1 last 1 round 1", "to 3: stand after 1.1",
+        "to 4: heartbeat 1.1 commit 1 last 1 round 1", "to 3: timeout-now 1.1",
       ])
   }
 
@@ -73,7 +73,7 @@ import Testing
           effects += node.receive(
             .accepted(node.core.ballot, through: node.core.last), from: peer)
         }
-        if effects.contains(where: { $0.hasPrefix("to 2: stand") }) { return beats }
+        if effects.contains(where: { $0.hasPrefix("to 2: timeout-now") }) { return beats }
       }
       return .max
     }
@@ -145,10 +145,10 @@ import Testing
       effects += node.wait(Driver.heartbeat)
       effects += node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: round), from: 2)
       effects += node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: round), from: 3)
-      if effects.last?.contains("stand") == true { break }
+      if effects.last?.contains("timeout-now") == true { break }
     }
-    #expect(effects.contains("to 3: stand after 1.1"))
-    #expect(!effects.contains("to 2: stand after 1.1"))
+    #expect(effects.contains("to 3: timeout-now 1.1"))
+    #expect(!effects.contains("to 2: timeout-now 1.1"))
   }
 
   @Test("a leader that is the favourite keeps the office from those who are preferred")
@@ -163,9 +163,9 @@ import Testing
           + node.receive(.heartbeatReply(ballot(1, 1), through: 1, round: round), from: 2)
       }
     }
-    #expect(!effects(of: 2..<100).contains("to 2: stand after 1.1"))
+    #expect(!effects(of: 2..<100).contains("to 2: timeout-now 1.1"))
     node.core.favourite = nil
-    #expect(effects(of: 100..<200).contains("to 2: stand after 1.1"))
+    #expect(effects(of: 100..<200).contains("to 2: timeout-now 1.1"))
   }
 
   @Test("a leader whose disk stalls hands over to whoever has the most")
@@ -180,7 +180,7 @@ import Testing
       _ = node.receive(.heartbeatReply(ballot(1, 1), through: 2, round: round), from: 3)
       effects += node.wait(Driver.heartbeat)
     }
-    #expect(effects.contains("to 3: stand after 1.1"))
+    #expect(effects.contains("to 3: timeout-now 1.1"))
     #expect(node.core.role == .follower)
   }
 }

@@ -203,7 +203,7 @@ extension TransportTests {
             _ = try await Connection.connect(
               to: [address], on: group.next(), tls: try certificates.tls())
           }
-          #expect("\(refusal, default: "")".contains("the other side does not speak it"))
+          #expect("\(refusal, default: "")".contains("the peer is not using TLS"))
         }
       }
     }

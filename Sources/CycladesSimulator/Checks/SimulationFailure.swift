@@ -29,6 +29,6 @@ public struct SimulationFailure: Error, Sendable, CustomStringConvertible {
 
   /// The failure in one line.
   public var description: String {
-    "\(kind.rawValue) broken at \(time / 1000) us: \(message)"
+    "\(kind.rawValue) violated at \(time / 1000) us: \(message)"
   }
 }

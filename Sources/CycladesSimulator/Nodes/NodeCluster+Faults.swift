@@ -29,7 +29,7 @@ extension NodeCluster {
       breakDisk(index, random.chance(500) ? .full : .failing, outage)
     case 11:
       if options.isSteady { return }
-      note("the clients rest for \(outage)")
+      note("the clients are idle for \(outage)")
       clientsIdleUntil = world.now + outage
     default:
       // Only one node's clock goes wrong: cluster time needs most clocks to be right, and of two
@@ -99,7 +99,7 @@ extension NodeCluster {
   private func cutOneWay(_ index: Int, _ outage: Duration) {
     statistics.partitions += 1
     let other = someNode()
-    note("nothing goes from node \(index + 1) to node \(other + 1) for \(outage)")
+    note("the link from node \(index + 1) to node \(other + 1) is cut for \(outage)")
     set([(index, other)], for: outage)
   }
 

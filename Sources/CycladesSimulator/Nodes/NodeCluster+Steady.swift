@@ -6,7 +6,7 @@ import CycladesTransport
 /// What a healed cluster must do while its clients never pause.
 extension NodeCluster {
   func checkUnderLoad() {
-    expectEventually("under load the shards do not move to where the plan wants them", isPlaced)
+    expectEventually("under load the shards do not move to their planned nodes", isPlaced)
     expectCatchUp()
     expectCompaction()
     plantDivergence()
@@ -55,7 +55,8 @@ extension NodeCluster {
     let isFound = { victim.audits.begunAnew > 0 }
     drive(until: plantedAt + .nanoseconds(SteadyLoad.detectionLimit), isFound)
     guard isFound() else {
-      return fail(.agreement, "the divergence of node \(index + 1) is not found in five heartbeats")
+      return fail(
+        .agreement, "the divergence of node \(index + 1) is not detected within five heartbeats")
     }
     statistics.detection = world.now.nanoseconds - plantedAt.nanoseconds
     expectEventually("under load an outvoted replica is not rebuilt") {

@@ -230,7 +230,9 @@ final class NodeCluster {
         isIdle = false
       }
       turns += 1
-      if turns == Self.turnsMax { return fail(.liveness, "nodes are busy without time going by") }
+      if turns == Self.turnsMax {
+        return fail(.liveness, "livelock: nodes stay busy while virtual time stands still")
+      }
     }
   }
 
@@ -264,7 +266,7 @@ final class NodeCluster {
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
       if store.audits.undecided > 0 || store.audits.begunAnew > (index == corrupted ? 1 : 0) {
-        return fail(.agreement, "node \(index + 1) found that states differ: \(store.audits)")
+        return fail(.agreement, "node \(index + 1) detected diverged states: \(store.audits)")
       }
       guard let error = store.failure else { continue }
       statistics.stopped += 1
@@ -291,7 +293,7 @@ final class NodeCluster {
     clientsIdleUntil = start
     actions = []
     healAll()
-    note("everything is healed")
+    note("all faults are healed")
     let healedAt = world.now
     simulatedOperator?.finish()
     let goals = clients.map { $0.answered + 5 }
@@ -300,13 +302,13 @@ final class NodeCluster {
     }
     guard failure == nil else { return }
     for (index, goal) in goals.enumerated() where clients[index].answered < goal {
-      return fail(.liveness, "client \(index) is not answered: \(state())")
+      return fail(.liveness, "client \(index) gets no replies: \(state())")
     }
-    expectEventually("a node does not come or go in time") { simulatedOperator?.isDone ?? true }
+    expectEventually("a node does not join or leave in time") { simulatedOperator?.isDone ?? true }
     expectEventually("a shard is not split in time", areSplitsOver)
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
-    expectEventually("the nodes do not become what the plan says, and equal", hasConverged)
+    expectEventually("the replicas do not reach their planned nodes and converge", hasConverged)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
   }
 
@@ -361,7 +363,7 @@ final class NodeCluster {
       let report = store.status
       let plan = (report.shards + (report.spares ?? [])).map { "\($0.id) on \($0.planned ?? [])" }
       let groups = store.groups.filter { $0.role != nil }.map {
-        "\n    group \($0.id), led by \($0.leader.map(String.init(describing:)) ?? "nobody"), "
+        "\n    group \($0.id), led by \($0.leader.map(String.init(describing:)) ?? "no node"), "
           + "at \($0.applied)/\($0.commit)/\($0.last): "
           + [$0.membership, $0.nextMembership].compactMap { $0.map { "\($0)" } }
           .joined(separator: " then ")
@@ -377,7 +379,7 @@ final class NodeCluster {
       statistics.isUndecided = true
     } else {
       brokenKey = key
-      fail(.linearizability, "the answers about key \(key) fit no order")
+      fail(.linearizability, "the history of key \(key) is not linearizable")
     }
   }
 

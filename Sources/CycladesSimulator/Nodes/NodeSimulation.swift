@@ -123,12 +123,14 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
   public var description: String {
     let s = statistics
     let counts =
-      "\(virtualTime / 1_000_000) ms, \(s.events) events, \(s.turns) turns, "
+      "\(virtualTime / 1_000_000) ms, \(s.events) events, \(s.turns) event loop iterations, "
       + "\(s.acknowledged) acknowledged, \(s.refused) refused, \(s.unknown) unknown, "
       + "\(s.crashes) crashes, \(s.pauses) pauses, \(s.partitions) partitions, \(s.resets) resets, "
       + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
-      + "\(s.splits) splits, \(s.thawed) thawed, \(s.diskFaults) disk and \(s.clockFaults) clock faults, "
-      + "\(s.tornWrites) torn writes, recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
+      + "\(s.splits) splits, \(s.thawed) cancelled splits, "
+      + "\(s.diskFaults) disk and \(s.clockFaults) clock faults, "
+      + "\(s.tornWrites) torn writes, "
+      + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
     guard let failure else { return "seed \(seed): \(counts)" }
     return "seed \(seed): FAILED, \(failure)\n  \(counts)\n" + trace.joined(separator: "\n")
   }

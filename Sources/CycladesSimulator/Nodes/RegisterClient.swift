@@ -93,13 +93,13 @@ final class RegisterClient: Endpoint {
       finish(current, found: isNull ? 0 : Int(lines[1]) ?? -1)
     case "_": finish(current, found: 0)
     case "-": refuse(current, String(first.dropFirst()))
-    default: cluster.fail(.order, "a client got \(text.debugDescription)")
+    default: cluster.fail(.order, "a client got an unexpected reply: \(text.debugDescription)")
     }
     return Progress(consumed: bytes.byteCount)
   }
 
   private func finish(_ current: Int, found: Int) {
-    note("finds \(found)")
+    note("gets \(found)")
     cluster.history.finish(current, found: found)
     answered += 1
     next()
@@ -107,7 +107,7 @@ final class RegisterClient: Endpoint {
 
   private func refuse(_ current: Int, _ error: String) {
     let code = error.prefix { $0 != " " }
-    note("is told \(code)")
+    note("gets the error \(code)")
     switch code {
     case "CLUSTERDOWN", "TRYAGAIN":
       cluster.statistics.refused += 1
@@ -115,7 +115,7 @@ final class RegisterClient: Endpoint {
     case "UNKNOWNOUTCOME":
       cluster.statistics.unknown += 1
     default:
-      cluster.fail(.order, "a client was told: \(error)")
+      cluster.fail(.order, "a client got an unexpected error: \(error)")
     }
     next()
   }

@@ -93,7 +93,7 @@ final class SimulatedOperator {
 
   private func lose(_ index: Int) {
     intents[index] = .leaving
-    cluster.note("node \(index + 1) is lost for good")
+    cluster.note("node \(index + 1) is lost permanently")
     cluster.decommission(index)
   }
 
@@ -149,7 +149,7 @@ final class SimulatedOperator {
     }
     if cluster.nodes[index].exists {
       cluster.statistics.leaves += 1
-      cluster.note("node \(index + 1) is said to hold nothing, and is switched off")
+      cluster.note("node \(index + 1) is reported empty and is switched off")
       cluster.decommission(index)
     }
     cluster.ask("REMOVE \(index + 1)", of: asked)

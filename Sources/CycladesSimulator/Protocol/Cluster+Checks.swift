@@ -23,7 +23,7 @@ extension Cluster {
     let command = entry.payload as! Command
     if entry.slot <= Slot(decided.count) {
       if decided[Int(entry.slot) - 1] !== command {
-        fail(.agreement, "node \(node.id) applies another value in slot \(entry.slot)")
+        fail(.agreement, "node \(node.id) applies a different value in slot \(entry.slot)")
       }
     } else {
       decided.append(command)
@@ -34,7 +34,7 @@ extension Cluster {
       schedules.append(schedule)
       statistics.decided += 1
       if let attempt = command.attempt, refused.contains(attempt.number) {
-        fail(.honesty, "slot \(entry.slot) holds an operation that was called not done")
+        fail(.honesty, "slot \(entry.slot) holds an operation that was reported as not done")
       }
     }
     let found = node.machine.apply(command)
@@ -49,7 +49,9 @@ extension Cluster {
       guard holders >= governingMembership(of: entry.slot).decisionQuorum else {
         fail(
           .durability,
-          "node \(nodes[index].id) applies slot \(entry.slot), which \(holders) disks hold")
+          "node \(nodes[index].id) applies slot \(entry.slot), "
+            + "which is durable on only \(holders) disks"
+        )
         return
       }
     }
@@ -66,7 +68,9 @@ extension Cluster {
   func checkSingleLeader(_ ballot: Ballot, of index: Int) {
     let id = nodes[index].id
     statistics.leaders += 1
-    if nodes[index].outvotedAt != nil { fail(.leadership, "node \(id) is outvoted and leads") }
+    if nodes[index].outvotedAt != nil {
+      fail(.leadership, "node \(id) became leader although it is outvoted")
+    }
     guard leaders.updateValue(id, forKey: ballot) == nil, ballot.node == id else {
       fail(.leadership, "ballot \(ballot) has a second leader, \(id)")
       return
@@ -82,7 +86,8 @@ extension Cluster {
       let highestPromise = nodes[index].disk.highestPromise
       guard ballot < highestPromise else { return }
       fail(
-        .promise, "node \(nodes[index].id) says \(describe(message)) and promised \(highestPromise)"
+        .promise,
+        "node \(nodes[index].id) sends \(describe(message)) after promising \(highestPromise)"
       )
     default: break
     }
@@ -95,13 +100,15 @@ extension Cluster {
       guard disk.promised < ballot else { return }
       fail(
         .durability,
-        "node \(nodes[index].id) says \(describe(message)) with \(disk.promised) on disk")
+        "node \(nodes[index].id) sends \(describe(message)) "
+          + "with only ballot \(disk.promised) on disk"
+      )
     }
     func require(_ through: Slot) {
       guard disk.last < through else { return }
       fail(
         .durability,
-        "node \(nodes[index].id) says \(describe(message)) with \(disk.last) slots on disk"
+        "node \(nodes[index].id) sends \(describe(message)) with only \(disk.last) slots on disk"
       )
     }
     switch message {
@@ -116,7 +123,9 @@ extension Cluster {
     case .heartbeat(let ballot, _, _, _), .quiesce(let ballot, _): require(ballot)
     case .learn(let entries):
       for entry in entries where decided[Int(entry.slot) - 1] !== entry.payload {
-        fail(.agreement, "node \(nodes[index].id) teaches another value for slot \(entry.slot)")
+        fail(
+          .agreement,
+          "node \(nodes[index].id) sends a different decided value for slot \(entry.slot)")
       }
     case .canvass, .canvassReply, .reject, .fetch, .stand, .readIndex, .readIndexReply, .audit,
       .auditReply:
@@ -138,7 +147,7 @@ extension Cluster {
   package func checkEnd() {
     for a in nodes where a.isUp {
       for b in nodes where b.isUp && b.applied == a.applied && b.machine != a.machine {
-        fail(.agreement, "nodes \(a.id) and \(b.id) applied the same and differ")
+        fail(.agreement, "nodes \(a.id) and \(b.id) applied the same slots but their states differ")
       }
     }
     checkHistory()
@@ -150,7 +159,7 @@ extension Cluster {
     isHistoryClosed = true
     if let (key, verdict) = history.check(keys: swarm.keys) {
       if verdict == .violation {
-        fail(.linearizability, "no order of the operations explains the answers for key \(key)")
+        fail(.linearizability, "the history of key \(key) is not linearizable")
       } else {
         statistics.undecided += 1
       }

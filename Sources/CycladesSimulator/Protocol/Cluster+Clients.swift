@@ -125,7 +125,7 @@ extension Cluster {
   func readReady(_ id: UInt64, on index: Int) {
     let node = nodes[index]
     guard let place = node.readers.firstIndex(where: { $0.number == id }) else {
-      fail(.order, "node \(node.id) answers a read that nobody asked")
+      fail(.order, "node \(node.id) serves a read that is not pending")
       return
     }
     let attempt = node.readers.remove(at: place)
@@ -136,7 +136,7 @@ extension Cluster {
   func readRefused(_ id: UInt64, on index: Int) {
     let node = nodes[index]
     guard let place = node.readers.firstIndex(where: { $0.number == id }) else {
-      fail(.order, "node \(node.id) refuses a read that nobody asked")
+      fail(.order, "node \(node.id) refuses a read that is not pending")
       return
     }
     answer(node.readers.remove(at: place), .notDone(leader: node.core?.leader))

@@ -20,7 +20,7 @@ extension Cluster {
     node.machine.corrupt(on: index)
     node.isCorrupt = true
     statistics.diverged += 1
-    trace.note(at: now, "the state of \(node.id) goes wrong")
+    trace.note(at: now, "the state of \(node.id) is corrupted")
   }
 
   /// The number of replicas that were rebuilt.
@@ -40,15 +40,15 @@ extension Cluster {
 
   func stateDiffers(after slot: Slot, isOutvoted: Bool, on index: Int) {
     let node = nodes[index]
-    let how = isOutvoted ? "is outvoted over its state" : "finds no quorum for a state"
-    trace.note(at: now, "\(node.id) \(how) behind \(slot)")
+    let how = isOutvoted ? "is outvoted on its state" : "finds no quorum for any state"
+    trace.note(at: now, "\(node.id) \(how) after slot \(slot)")
     guard swarm.divergeWeight > 0 || statistics.diverged > 0 else {
-      fail(.agreement, "node \(node.id) \(how) behind slot \(slot)")
+      fail(.agreement, "node \(node.id) \(how) after slot \(slot)")
       return
     }
     guard isOutvoted else { return }
     if options.isSteady, !node.isCorrupt, node.outvotedAt == nil {
-      fail(.agreement, "node \(node.id) is outvoted after slot \(slot), but its state is right")
+      fail(.agreement, "node \(node.id) is outvoted after slot \(slot), but its state is correct")
     }
     node.outvotedAt = now
   }
@@ -64,7 +64,7 @@ extension Cluster {
   /// Rebuilds a replica: drops its state and log, but keeps its promises.
   func rebuild(_ index: Int) {
     let node = nodes[index]
-    trace.note(at: now, "\(node.id) begins anew")
+    trace.note(at: now, "\(node.id) drops its state and log to rebuild")
     statistics.begunAnew += 1
     node.forgotten = max(node.forgotten, node.core!.last)
     let promised = node.core!.ballot

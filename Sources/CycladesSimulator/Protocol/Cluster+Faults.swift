@@ -82,7 +82,8 @@ extension Cluster {
       network.setCut(true, from: other, to: index)
       if !isHeard { network.setCut(true, from: index, to: other) }
     }
-    trace.note(at: now, "\(nodes[index].id) \(isHeard ? "hears nobody" : "is alone")")
+    trace.note(
+      at: now, "\(nodes[index].id) \(isHeard ? "can send but not receive" : "is isolated")")
   }
 
   /// Partitions the network: the leader and the membership's voters on one side, all other nodes on
@@ -121,7 +122,7 @@ extension Cluster {
         open += " \(nodes[from].id)>\(nodes[to].id)"
       }
     }
-    trace.note(at: now, "links left:\(open)")
+    trace.note(at: now, "open links:\(open)")
   }
 
   /// Opens all links between these nodes.

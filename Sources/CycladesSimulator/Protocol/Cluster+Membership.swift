@@ -81,7 +81,7 @@ extension Cluster {
     let target = nodes[random.index(below: nodes.count)].id
     do {
       try node.core!.transferLeadership(to: target, into: &node.effects)
-      trace.note(at: now, "\(node.id) hands over to \(target)")
+      trace.note(at: now, "\(node.id) transfers the leadership to \(target)")
       statistics.transfers += 1
     } catch {
       return
@@ -214,6 +214,6 @@ extension Cluster {
     }
     nodes[index].disk.damage = Set(from...end)
     statistics.damaged += Int(end - from) + 1
-    trace.note(at: now, "\(nodes[index].id) slots \(from)...\(end) rot")
+    trace.note(at: now, "\(nodes[index].id) slots \(from)...\(end) are corrupted")
   }
 }

@@ -12,7 +12,7 @@ extension Cluster {
       return
     }
     step(index, .idle(present: node.failureDetector.present))
-    if node.core?.isQuiet == true { trace.note(at: now, "\(node.id) has nothing to do") }
+    if node.core?.isQuiet == true { trace.note(at: now, "\(node.id) quiesces") }
   }
 
   /// Wakes a quiescent core before it gets an event. The node may crash while doing so.

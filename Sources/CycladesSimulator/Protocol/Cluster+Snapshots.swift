@@ -201,7 +201,11 @@ extension Cluster {
       hashes[Int(snapshot.slot) - 1] == Snapshot.hash(machine.words),
       schedules[Int(snapshot.slot)] == snapshot.schedule
     else {
-      fail(.agreement, "node \(node.id) restores another state than that of slot \(snapshot.slot)")
+      fail(
+        .agreement,
+        "node \(node.id) restores a state that differs from "
+          + "the agreed one after slot \(snapshot.slot)"
+      )
       return
     }
     node.machine = machine

@@ -262,7 +262,9 @@ package final class Cluster {
     guard node.disk.base <= base else {
       fail(
         .durability,
-        "node \(node.id) has a log from \(node.disk.base + 1) and a snapshot of \(base)")
+        "node \(node.id) has a gap between its snapshot of slot \(base) "
+          + "and its log from slot \(node.disk.base + 1)"
+      )
       return
     }
     guard failure == nil else { return }

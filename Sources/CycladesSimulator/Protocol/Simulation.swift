@@ -57,7 +57,8 @@ public struct Simulation {
     guard cluster.history.acknowledged >= goal else {
       cluster.fail(
         .liveness,
-        "\(cluster.history.acknowledged + 10 - goal) of 10 operations done \(timeout / 1_000_000) ms "
+        "\(cluster.history.acknowledged + 10 - goal) of 10 operations completed "
+          + "\(timeout / 1_000_000) ms "
           + "after a quorum was healed")
       return
     }
@@ -80,6 +81,9 @@ public struct Simulation {
     }
     guard cluster.failure == nil, !cluster.haveConverged(cluster.members(of: core)) else { return }
     cluster.fail(
-      .liveness, "the healed quorum applied \(core.map { cluster.nodes[$0].applied }) slots")
+      .liveness,
+      "the healed quorum did not converge: "
+        + "its nodes applied \(core.map { cluster.nodes[$0].applied }) slots"
+    )
   }
 }

@@ -58,7 +58,7 @@ struct SteadyChecks {
     defer { cluster.steady?.isSaturating = false }
     cluster.run(until: cluster.now + Cluster.tick)
     let before = cluster.schedule.newest
-    expectEventually("the members cannot be changed") {
+    expectEventually("the membership cannot be changed") {
       guard cluster.schedule.newest.number == before.number else {
         return cluster.schedule.next == nil
       }
@@ -92,7 +92,7 @@ struct SteadyChecks {
     guard isFound() else {
       let node = cluster.nodes[victim].id
       return cluster.fail(
-        .agreement, "the divergence of node \(node) is not found in five heartbeats")
+        .agreement, "the divergence of node \(node) is not detected within five heartbeats")
     }
     cluster.statistics.detection = cluster.now - plantedAt
     expectEventually("the outvoted replica is not dropped") {

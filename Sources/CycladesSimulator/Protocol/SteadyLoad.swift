@@ -57,7 +57,9 @@ extension Cluster {
       steady?.ballot = ballot
     }
     guard let since = steady?.inReachSince, now - since > SteadyLoad.detectionLimit else { return }
-    fail(.agreement, "the divergence of node \(nodes[wrong].id) is not found in five heartbeats")
+    fail(
+      .agreement, "the divergence of node \(nodes[wrong].id) is not detected within five heartbeats"
+    )
   }
 
   /// Whether writes are decided, and both the diverged replica and a quorum of others keep up with

@@ -76,9 +76,9 @@ package func describe(_ message: Message) -> String {
     entries.map { "\($0.slot)@\($0.ballot)" }.joined(separator: " ")
   }
   switch message {
-  case .canvass(let commit, _): return "canvass commit \(commit)"
+  case .canvass(let commit, _): return "pre-vote commit \(commit)"
   case .canvassReply(let granted, let promised, let commit, _):
-    return "canvass \(granted ? "yes" : "no") promised \(promised) commit \(commit)"
+    return "pre-vote \(granted ? "yes" : "no") promised \(promised) commit \(commit)"
   case .prepare(let ballot, let from, let handover, let holding):
     return "prepare \(ballot) from \(from)\(handover.map { " after \($0)" } ?? "")"
       + (holding.map { " holding \($0.ballot) through \($0.through)" } ?? "")
@@ -87,7 +87,7 @@ package func describe(_ message: Message) -> String {
   case .promise(let ballot, _, let commit, let entries, let unknown):
     let damage = unknown.map { " unknown \($0.lowerBound)...\($0.upperBound)" } ?? ""
     return "promise \(ballot) commit \(commit) [\(list(entries))]\(damage)"
-  case .stand(let ballot): return "stand after \(ballot)"
+  case .stand(let ballot): return "timeout-now \(ballot)"
   case .reject(let round, let promised, let commit):
     return "reject round \(round) promised \(promised) commit \(commit)"
   case .accept(let entry): return "accept \(entry.slot)@\(entry.ballot) commit \(entry.commit)"
@@ -98,8 +98,8 @@ package func describe(_ message: Message) -> String {
     return "heartbeat reply \(ballot) through \(through) round \(round)"
   case .quiesce(let ballot, let commit): return "quiesce \(ballot) commit \(commit)"
   case .audit(let ballot, let slot, _, let isVerdict):
-    return "\(isVerdict ? "verdict" : "audit") \(ballot) behind \(slot)"
-  case .auditReply(let ballot, let slot, _): return "audit reply \(ballot) behind \(slot)"
+    return "\(isVerdict ? "verdict" : "audit") \(ballot) slot \(slot)"
+  case .auditReply(let ballot, let slot, _): return "audit reply \(ballot) slot \(slot)"
   case .fetch(let from, _): return "fetch from \(from)"
   case .learn(let entries): return "learn [\(list(entries))]"
   }

@@ -191,7 +191,7 @@ final class Channel: @unchecked Sendable {
     guard ticket != cancelledRead else {
       return continuation.resume(.failed(.cancelled))
     }
-    precondition(reader == nil, "two tasks read one connection")
+    precondition(reader == nil, "two tasks are reading the same connection")
     var waiter = Waiter(ticket: ticket, continuation: continuation)
     waiter.timer = limit.map { limit in
       reactor.schedule(after: limit) { [unowned reactor] in
@@ -234,7 +234,7 @@ final class Channel: @unchecked Sendable {
   func writeError(_ reactor: Reactor) -> TransportError? {
     if let failure { return failure }
     if hasFinished {
-      return TransportError(.closed, "writing after finishWriting", address: peer)
+      return TransportError(.closed, "cannot write after finishWriting", address: peer)
     }
     // The connection may be closing before the reactor reports it, for example while it flushes.
     return reactor.isOpen(connection)

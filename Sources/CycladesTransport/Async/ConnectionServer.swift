@@ -82,7 +82,7 @@ public final class ConnectionServer: Sendable {
       phase = .running
       return true
     }
-    precondition(isFirst, "a server runs once")
+    precondition(isFirst, "ConnectionServer.run was called twice")
     await withTaskCancellationHandler {
       await withDiscardingTaskGroup { group in
         for acceptor in acceptors {
@@ -252,7 +252,7 @@ private func serveOne(
     await connection.close()
   } catch {
     logger.debug(
-      "a connection's handler failed",
+      "connection handler failed",
       metadata: [
         "peer": "\(channel.peerDescription)", "error": "\(error)",
       ])

@@ -10,7 +10,7 @@ internal import CCycladesBuffer
 
   /// Makes a pool that never holds more than `budgetBytes` of memory, free blocks included.
   public init(budgetBytes: Int) {
-    precondition(budgetBytes >= 0, "a budget is not negative")
+    precondition(budgetBytes >= 0, "budgetBytes must not be negative")
     guard let raw = unsafe cyc_pool_create(UInt64(budgetBytes)) else {
       fatalError("out of memory for the header of a buffer pool")
     }
@@ -65,7 +65,10 @@ internal import CCycladesBuffer
     guard let block = unsafe cyc_block_take_sparing(raw, minimumCapacity, spared) else {
       let budget = statistics.budgetBytes
       throw TransportError(
-        .outOfBuffers, "no block of \(minimumCapacity) bytes within a budget of \(budget) bytes")
+        .outOfBuffers,
+        "cannot allocate a buffer of \(minimumCapacity) bytes "
+          + "within the pool's budget of \(budget) bytes"
+      )
     }
     return unsafe block
   }

@@ -92,13 +92,13 @@ internal import CCycladesBuffer
   }
 
   mutating func removeFirst(_ count: Int) {
-    precondition(count >= 0 && count <= byteCount, "more than there is")
+    precondition(count >= 0 && count <= byteCount, "count out of bounds")
     unsafe raw.offset += UInt32(count)
     unsafe raw.length -= UInt32(count)
   }
 
   mutating func removeLast(_ count: Int) {
-    precondition(count >= 0 && count <= byteCount, "more than there is")
+    precondition(count >= 0 && count <= byteCount, "count out of bounds")
     unsafe raw.length -= UInt32(count)
   }
 

@@ -163,7 +163,10 @@ public actor ConnectionPool {
   private func waitForGrant() async throws -> Grant {
     guard waiters.count < configuration.waitersMax else {
       throw TransportError(
-        .limitExceeded, "\(waiters.count) users wait for a connection already")
+        .limitExceeded,
+        "\(waiters.count) callers are already waiting for a connection; "
+          + "raise waitersMax or connectionsMax"
+      )
     }
     tickets += 1
     let ticket = tickets

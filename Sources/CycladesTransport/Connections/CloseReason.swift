@@ -57,14 +57,14 @@ public struct CloseReason: Hashable, Sendable, CustomStringConvertible {
   public var description: String {
     let words =
       switch self {
-      case .local: "closed here"
+      case .local: "closed locally"
       case .endOfInput: "end of input"
       case .reset: "reset by peer"
       case .refused: "connection refused"
       case .timedOut: "timed out"
       case .protocolViolation: "protocol violation"
       case .sendOverflow: "peer reads too slowly"
-      case .inputOverflow: "input limit passed"
+      case .inputOverflow: "input limit exceeded"
       case .outOfBuffers: "out of buffers"
       case .tlsFailed: "TLS failed: \(tlsFailureText(Int(number)))"
       default: "failed"

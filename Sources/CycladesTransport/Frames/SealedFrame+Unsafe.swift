@@ -29,8 +29,8 @@ public enum SealedFrame {
     public var description: String {
       switch self {
       case .size: "frame size out of range"
-      case .version: "frame of unknown version"
-      case .checksum: "frame with a wrong checksum"
+      case .version: "unknown frame version"
+      case .checksum: "frame checksum mismatch"
       }
     }
   }

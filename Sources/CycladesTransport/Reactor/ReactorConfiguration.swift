@@ -88,7 +88,7 @@ public struct ReactorConfiguration: Sendable {
     try check((1...1 << 20).contains(connectionsMax), "connectionsMax must be in 1...1048576")
     try check((1...1 << 30).contains(inputLimit), "inputLimit must be in 1...1 GiB")
     for bytes in [socketSendBufferBytes, socketReceiveBufferBytes].compactMap({ $0 }) {
-      try check((1...1 << 30).contains(bytes), "a socket's buffers must be in 1...1 GiB")
+      try check((1...1 << 30).contains(bytes), "socket buffer sizes must be in 1...1 GiB")
     }
     if let keepalive {
       try check(

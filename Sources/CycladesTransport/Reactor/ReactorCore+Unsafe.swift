@@ -82,7 +82,7 @@ internal import CCycladesReactor
     var first: UnsafePointer<cyc_event>?
     let count = unsafe cyc_reactor_turn(raw, park, &first)
     guard count >= 0 else {
-      throw TransportError(.ringFailed, "the ring failed while waiting", errno: -count)
+      throw TransportError(.ringFailed, "waiting for I/O events failed", errno: -count)
     }
     return unsafe Events(first: first, count: Int(count))
   }
@@ -134,7 +134,7 @@ internal import CCycladesReactor
     let progress = endpoint.received(event.connection, span)
     precondition(
       progress.consumed >= 0 && progress.consumed <= Int(length) && progress.needs >= 0,
-      "an endpoint consumed more than it was shown")
+      "an endpoint returned a Progress outside its input")
     unsafe cyc_stream_end(
       raw, event.raw, UInt32(progress.consumed), UInt32(clamping: progress.needs))
   }
@@ -203,7 +203,7 @@ internal import CCycladesReactor
   func writeUnsafe(
     _ connection: ConnectionID, atMost limit: Int, _ body: (UnsafeMutableRawPointer) -> Int
   ) {
-    precondition(limit >= 0, "a limit is not negative")
+    precondition(limit >= 0, "limit must not be negative")
     guard let room = unsafe cyc_send_reserve(raw, connection.rawValue, limit) else { return }
     let used = unsafe body(room)
     precondition(used >= 0 && used <= limit, "an encoder wrote past its limit")

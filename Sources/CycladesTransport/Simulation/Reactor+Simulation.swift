@@ -5,7 +5,7 @@ extension Reactor {
 
   /// Prepares the reactor for calls of `turn()`.
   package func begin() throws(TransportError) {
-    precondition(isSimulated, "only a world's reactors are run turn by turn")
+    precondition(isSimulated, "only a simulated reactor can be single-stepped")
     try prepare()
   }
 

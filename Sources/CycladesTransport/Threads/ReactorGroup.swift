@@ -19,7 +19,7 @@ public final class ReactorGroup: Sendable {
     count: Int = 1, name: String = "reactor",
     configuration: ReactorConfiguration = ReactorConfiguration(), logger: Logger
   ) throws {
-    precondition(count > 0, "a group has at least one reactor")
+    precondition(count > 0, "count must be at least 1")
     var threads: [ReactorThread] = []
     do {
       for number in 0..<count {
