@@ -167,7 +167,7 @@ struct DataFolderTests {
     try remember(3, in: data)
     data.close()
     try Files.write(other, to: descriptor, file, at: 0)
-    #expect(try failure(configuration(path))?.message.contains("two pasts") == true)
+    #expect(try failure(configuration(path))?.message.contains("forked history") == true)
   }
 
   @Test("what the superblock was said to hold it holds, wherever the next write is cut off")

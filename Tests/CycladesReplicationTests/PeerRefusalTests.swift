@@ -49,7 +49,7 @@ struct PeerRefusalTests {
     // Where nobody listens, there is nothing to be said.
     trio.hosts[0].setPeer(10, World.address(of: 1, port: 6380))
     try trio.run(for: .seconds(20))
-    let lines = notes.lines.filter { $0.contains("there is no talking to a peer") }
+    let lines = notes.lines.filter { $0.contains("cannot complete the handshake with a peer") }
     #expect(lines.count == 1 && lines[0].contains("\(address)"))
     try trio.stop()
   }

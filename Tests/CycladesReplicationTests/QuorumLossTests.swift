@@ -149,7 +149,7 @@ import Testing
       #expect(trio.hosts[1].peerDirectory.link(to: 1)?.isReady == false)
     }
     #expect(trio.hosts[1].leader(of: 0) == nil)
-    #expect(notes.lines.contains { $0.contains("node 1 goes on without this one") })
+    #expect(notes.lines.contains { $0.contains("node 1 declared this node lost") })
     trio.hosts[2].stop()
     try trio.stop()
   }

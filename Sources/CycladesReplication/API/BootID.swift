@@ -17,12 +17,12 @@ package struct BootID: Sendable, Equatable {
 
   /// The advice in every message about a node that is refused as a copy.
   static let advice =
-    "it was started from an older or a second copy of its data folder; start it with an empty one, and it gets "
-    + "everything from the others"
+    "it was started from a stale or duplicate copy of its data folder; start it with an "
+    + "empty folder to resync it from the other nodes"
 
   /// The error with which such a node stops, and refuses to start again.
   static func refusal(of node: NodeID) -> ReplicationError {
-    ReplicationError(.foreignFolder, "the others refuse node \(node): \(advice)")
+    ReplicationError(.foreignFolder, "the cluster refuses node \(node): \(advice)")
   }
 }
 

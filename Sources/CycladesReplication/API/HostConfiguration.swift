@@ -151,26 +151,29 @@ public struct HostConfiguration: Sendable {
       throw ReplicationError(.badConfiguration, message)
     }
     if cluster.isEmpty || cluster.utf8.count > 255 {
-      try refuse("cluster name must have 1 to 255 bytes")
+      try refuse("the cluster name must be 1 to 255 bytes long")
     }
     if peers[node] == nil { try refuse("node \(node) is not in the list of peers") }
     if !(4096...1 << 30).contains(limits.segmentBytes)
       || limits.logBytesTarget < limits.segmentBytes
     {
-      try refuse("limits: a segment has 4 KiB to 1 GiB, and the log at least one segment")
+      try refuse(
+        "limits.segmentBytes must be between 4 KiB and 1 GiB, and at most "
+          + "limits.logBytesTarget")
     }
-    if announcement.count > 1024 { try refuse("announcement exceeds 1024 bytes") }
+    if announcement.count > 1024 { try refuse("the announcement exceeds 1024 bytes") }
     if groups.isEmpty { try refuse("no groups configured") }
     var ids = Set<UInt32>()
     for group in groups {
       if !ids.insert(group.id).inserted { try refuse("group \(group.id) is configured twice") }
       if group.members.isEmpty { try refuse("group \(group.id) has no members") }
       if Set(group.members).count != group.members.count {
-        try refuse("group \(group.id) names a member twice")
+        try refuse("group \(group.id) lists a member twice")
       }
       if let acceptances = group.acceptances, !(1...group.members.count).contains(acceptances) {
         try refuse(
-          "group \(group.id) cannot decide by \(acceptances) of \(group.members.count) members")
+          "group \(group.id) has a write quorum (acceptances) of \(acceptances): it must be "
+            + "between 1 and \(group.members.count), the number of members")
       }
     }
   }

@@ -44,7 +44,7 @@ final class EntryProvider: FileCompletion {
   func completed(_ token: UInt64, result: Int) {
     guard let reading = readings.removeValue(forKey: token) else { return }
     host.logger.warning(
-      "cannot serve entries to a peer",
+      "cannot read log entries for a peer",
       metadata: ["group": "\(group)", "peer": "\(reading.peer)", "errno": "\(-result)"])
   }
 

@@ -9,7 +9,7 @@ extension Group {
     do {
       return try payload.frame(of: entry, cluster: host.cluster, group: id, pool: host.pool)
     } catch {
-      fatalError("out of memory for an entry that is already promised: \(error)")
+      fatalError("out of memory for a log entry that is already accepted: \(error)")
     }
   }
 

@@ -47,17 +47,19 @@ struct RecoveredState {
       } catch let error as ReplicationError {
         throw error
       } catch {
-        throw ReplicationError(.ioFailed, "no memory to read the log back: \(error)")
+        throw ReplicationError(.ioFailed, "out of memory while replaying the log: \(error)")
       }
       // This is a second read, and the disk may have lost the frame since it was verified.
       guard let header = try? WireHeader(verifying: frame.span, cluster: cluster) else {
         throw ReplicationError(
-          .damagedLog, "\(segment.path) changed while it was read: start the node again")
+          .damagedLog,
+          "\(segment.path) changed during recovery: check the disk and restart the node")
       }
       guard let payload = EntryPayload(frame, header) else {
         throw ReplicationError(
           .damagedLog,
-          "\(segment.path): slot \(slot) of group \(configuration.id) is of another version")
+          "\(segment.path): slot \(slot) of group \(configuration.id) has an unknown format; "
+            + "run the version of Cyclades that wrote it")
       }
       lastBallot = header.ballot
       if slot > applicable {

@@ -182,10 +182,12 @@ public final class Replica: Sendable {
     }
     while true {
       guard let membership = await status()?.membership else {
-        throw unknown("the replica has stopped, or left the group")
+        throw unknown("the replica has stopped or left the group")
       }
       if isDone(membership) { return }
-      if ContinuousClock.now > deadline { throw unknown("not in force in time") }
+      if ContinuousClock.now > deadline {
+        throw unknown("timed out waiting for the membership change")
+      }
       do {
         try await Task.sleep(for: .milliseconds(10))
       } catch {

@@ -56,7 +56,7 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
     case .here: host.readHere(0, remember(completion), query.rawSpan)
     case .hereStale:
       guard let replica = host.member(0) else {
-        let error = ReplicationError(.notDone, "this replica is no member of the group")
+        let error = ReplicationError(.notDone, "this replica is not a member of the group")
         return completion(.failure(error))
       }
       guard !replica.core.isOutvoted else {
@@ -130,10 +130,13 @@ final class ReplicaCore: ReplicaOperations, ReplicaHostDelegate {
     switch outcome {
     case .done: completion(.success([UInt8](copying: reply)))
     case .notDone(let refusal):
-      completion(.failure(ReplicationError(.notDone, "not executed: \(refusal)")))
+      completion(.failure(ReplicationError(.notDone, "not executed: \(refusal.explanation)")))
     case .unknown:
       completion(
-        .failure(ReplicationError(.unknown, "no answer in time: it may or may not be executed")))
+        .failure(
+          ReplicationError(
+            .unknown,
+            "no reply before the timeout or shutdown: the command may or may not be executed")))
     }
   }
 }
@@ -142,5 +145,17 @@ extension ReplicationError {
   /// The error for calls to a replica that has stopped.
   static func stopped(by failure: ReplicationError?) -> ReplicationError {
     ReplicationError(.notDone, "the replica has stopped" + (failure.map { ": \($0)" } ?? ""))
+  }
+}
+
+extension Refusal {
+  fileprivate var explanation: String {
+    switch self {
+    case .noLeader: "no leader was reachable before the timeout"
+    case .overloaded: "too many commands are pending; retry later"
+    case .tooLarge: "the command exceeds limits.commandBytesMax"
+    case .stopping: "the replica is stopping"
+    case .noSuchGroup: "the group does not exist"
+    }
   }
 }

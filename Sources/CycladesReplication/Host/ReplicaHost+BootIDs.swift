@@ -74,7 +74,9 @@ extension ReplicaHost {
     if isStopping || folder.identity.isCopy { return }
     storage.rememberBeingCopy { [self] in
       reactor.schedule(after: .zero) { [self] in
-        if !isStopping { fail(BootID.refusal(of: node), "this node stops") }
+        if !isStopping {
+          fail(BootID.refusal(of: node), "stopping: the data folder is a stale copy")
+        }
       }
     }
   }

@@ -87,27 +87,36 @@ extension ReplicaHost {
     do {
       header = try WireHeader(verifying: frame.span, cluster: cluster)
     } catch {
-      return refuse("not a frame of cluster \"\(configuration.cluster)\": \(error)")
+      return refuse(
+        "the handshake is not from cluster \"\(configuration.cluster)\" (\(error)): check "
+          + "the cluster name and the peer address")
     }
     let peer = header.sender
     guard header.kind == .hello, peer.rawValue != 0, header.bodyByteCount <= 2048,
       let (address, announcement) = decodeHello(
         frame.span.extracting(WireHeader.byteCount..<frame.byteCount))
-    else { return refuse("no introduction") }
-    guard peer != node else { return refuse("another node says that it is node \(peer), too") }
+    else { return refuse("the first frame is not a valid handshake") }
+    guard peer != node else {
+      return refuse("another node also has ID \(peer): give each node its own ID")
+    }
     guard !folder.identity.declaredLost.contains(peer) else {
       return refuse(
-        "node \(peer) was given up when a quorum was lost: it can come back with an empty folder, "
-          + "under another number", .declaredLost)
+        "node \(peer) was declared lost in a quorum recovery: it can rejoin with an empty "
+          + "data folder and a new ID", .declaredLost)
     }
     guard header.extra == folder.identity.placement,
       configuration.mayShareState(with: header.chain)
     else {
-      return refuse("node \(peer) was started with other shards or first members than this node")
+      return refuse(
+        "node \(peer) has different shards or founding members from this node: start both "
+          + "with the same settings")
     }
     guard header.time == configuration.lease?.duration ?? 0,
       header.slot == configuration.lease?.maximumDrift ?? 0
-    else { return refuse("node \(peer) was started with another lease than this node") }
+    else {
+      return refuse(
+        "node \(peer) has a different lease from this node: use the same lease on all nodes")
+    }
     if let reason = refusal(ofOrigin: header.commit, peer, header.token) {
       // Close the outbound link too, unless the sender merely claims that peer's node ID.
       if peerDirectory.incarnation(of: peer) == header.token {
@@ -133,26 +142,26 @@ extension ReplicaHost {
       if conflict == nil, header.group == BootConflict.rolledBack.rawValue { stopAsCopy() }
       guard header.group != BootConflict.declaredLost.rawValue else {
         return refuse(
-          "node \(peer) goes on without this one, which was given up when a quorum was lost: start it with "
-            + "an empty folder, under another number")
+          "node \(peer) declared this node lost in a quorum recovery: rejoin with an empty "
+            + "data folder and a new ID")
       }
-      return refuse("node \(peer) does not take this one for node \(node): \(BootID.advice)")
+      return refuse("node \(peer) refuses this node (\(node)): \(BootID.advice)")
     }
     switch conflict {
     case nil: break
     case .overlapping:
-      return refuse("node \(peer) seems to be there already, since an earlier start")
+      return refuse("an earlier process of node \(peer) still seems to be running")
     case let conflict?:
-      return refuse("this is not the node \(peer) that was there: \(BootID.advice)", conflict)
+      return refuse("node \(peer) is refused: \(BootID.advice)", conflict)
     }
     let isKnown = peerDirectory.link(to: peer) != nil && folder.identity.peers[peer] != nil
     guard isKnown || max(peerDirectory.count, folder.identity.peers.count) < Self.peersMax else {
-      return refuse("there are \(Self.peersMax) peers already")
+      return refuse("the limit of \(Self.peersMax) peers is reached")
     }
     if let known = folder.identity.peers[peer] {
       if known != header.token, peerDirectory.incarnation(of: peer) != header.token {
         logger.notice(
-          "a peer came back with another data folder, its votes do not count yet",
+          "peer has a new data folder; its votes do not count until it is re-added",
           metadata: ["peer": "\(peer)"])
       }
     } else {
@@ -166,7 +175,7 @@ extension ReplicaHost {
     peerDirectory[addressesOf: peer].advertised = address
     let hasMoved = before != nil && before != address
     if hasMoved {
-      logger.notice("a peer has moved", metadata: ["peer": "\(peer)", "to": "\(address)"])
+      logger.notice("peer changed its address", metadata: ["peer": "\(peer)", "to": "\(address)"])
     }
     let isNewFolder = peerDirectory.incarnation(of: peer) != header.token
     if isNewFolder { peerDirectory.forgetOrigin(of: peer) }

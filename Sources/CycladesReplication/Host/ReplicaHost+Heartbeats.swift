@@ -47,18 +47,18 @@ extension ReplicaHost {
     guard case .returned(let wasReportedMissing) = peerDirectory.noteSignOfLife(of: peer, now: now)
     else { return }
     if wasReportedMissing, configuration.share.index == 0 {
-      logger.notice("a peer is back", metadata: ["peer": "\(peer)"])
+      logger.notice("peer is reachable again", metadata: ["peer": "\(peer)"])
     }
     for index in replicas.indices { member(index)?.wake() }
   }
 
   private func logPeerAndClockProblems() {
     for peer in peerDirectory.missingToReport(now: now) {
-      logger.notice("a peer is not heard of", metadata: ["peer": "\(peer)"])
+      logger.notice("peer is unreachable", metadata: ["peer": "\(peer)"])
     }
     guard let seconds = clock.errorToReport(at: reactor.now) else { return }
     logger.warning(
-      "this node's clock is wrong, others' count instead: set it",
+      "this node's clock is wrong, so the cluster's time is used instead; synchronize the clock",
       metadata: ["seconds.ahead": "\(seconds)"])
   }
 }

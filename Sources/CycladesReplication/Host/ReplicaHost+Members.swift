@@ -78,7 +78,7 @@ extension ReplicaHost {
 
   func membershipChanged(_ group: Int, _ membership: Membership) {
     logger.info(
-      "members decided", metadata: ["group": "\(group)", "members": "\(membership)"])
+      "membership change decided", metadata: ["group": "\(group)", "members": "\(membership)"])
     for member in membership.members
     where member.id != node && member.incarnation != 0
       && folder.identity.peers[member.id] != member.incarnation
@@ -112,7 +112,7 @@ extension ReplicaHost {
     do {
       replicas[group] = try makeReplica(group, nil, found, segments: [])
     } catch {
-      logger.error("cannot hold a group", metadata: ["group": "\(group)", "error": "\(error)"])
+      logger.error("cannot create a replica", metadata: ["group": "\(group)", "error": "\(error)"])
       return nil
     }
     logger.info("joining a group", metadata: ["group": "\(group)"])
@@ -136,18 +136,18 @@ extension ReplicaHost {
     if isOutvoted {
       counters.audits.begunAnew += 1
       logger.critical(
-        "the state of a replica is not what a quorum has, it is begun anew", metadata: metadata)
+        "replica has diverged from the quorum; rebuilding it from a peer", metadata: metadata)
       do {
         try OutvotedMarker(group: group, in: folder).create()
       } catch {
         logger.error(
-          "cannot record that a replica is outvoted; it is dropped all the same",
+          "cannot write the marker file of a diverged replica; dropping the replica anyway",
           metadata: ["group": "\(group)", "error": "\(error)"])
       }
     } else {
       counters.audits.undecided += 1
       logger.critical(
-        "the states of a group's replicas differ, and no quorum has the same", metadata: metadata)
+        "replicas have diverged, and no quorum agrees on one state", metadata: metadata)
     }
   }
 
@@ -208,12 +208,12 @@ extension ReplicaHost {
           // Logged once for all groups.
           if folderReplacements.noteProposed(members[index].id, incarnation: incarnation) {
             logger.notice(
-              "a peer lost its data folder, it is made a member anew",
+              "peer lost its data folder; re-adding it to its groups",
               metadata: ["peer": "\(members[index].id)"])
           }
         } catch {
           // Another change is in progress, or too few members are up. The next check retries.
-          logger.debug("member not replaced", metadata: ["error": "\(error)"])
+          logger.debug("cannot re-add a member yet; will retry", metadata: ["error": "\(error)"])
         }
         break
       }

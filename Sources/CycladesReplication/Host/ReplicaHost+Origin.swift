@@ -58,15 +58,16 @@ extension ReplicaHost {
   func refusal(ofOrigin other: UInt64, _ peer: NodeID, _ incarnation: UInt64) -> String? {
     guard other > Origin.none, other != origin else { return nil }
     let hint =
-      "two clusters were founded as \"\(configuration.cluster)\", perhaps the second one when data folders "
-      + "were lost or not mounted: nodes whose data is not needed can join the other cluster with an empty folder"
-    if origin != nil { return "node \(peer) is of another cluster: \(hint)" }
+      "two clusters were founded under the name \"\(configuration.cluster)\", perhaps "
+      + "because data folders were lost or not mounted; nodes whose data is not needed "
+      + "can join the other cluster with an empty folder"
+    if origin != nil { return "node \(peer) belongs to another cluster: \(hint)" }
     // A known peer with the same origin vouches for it.
     guard folder.identity.peers[peer] != incarnation,
       !peerDirectory.allOrigins.values.contains(other),
       replicas.contains(where: { $0.map { $0.core.commit > 0 } ?? false })
     else { return nil }
-    return "node \(peer) is of a cluster that this node does not know: \(hint)"
+    return "node \(peer) belongs to an unknown cluster: \(hint)"
   }
 
   /// Records the origin of an accepted peer.
@@ -91,7 +92,7 @@ extension ReplicaHost {
         && replica.core.commit == 0 && replica.core.last == 0
     }
     if founded.isEmpty { return }
-    logger.notice("the cluster runs already: waiting for its state")
+    logger.notice("the cluster already exists; waiting to receive its state")
     for index in founded { leave(index) }
   }
 }

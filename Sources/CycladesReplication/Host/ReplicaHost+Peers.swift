@@ -84,7 +84,8 @@ extension ReplicaHost: PeerHost {
     guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
       header.group < UInt32(replicas.count)
     else {
-      logger.warning("damaged frame", metadata: ["peer": "\(peer)"])
+      logger.warning(
+        "corrupt frame from a peer; closing the connection", metadata: ["peer": "\(peer)"])
       return false
     }
     if peerDirectory.isForeign(peer), !Origin.isAllowedFromForeignNode(header.kind) {

@@ -56,7 +56,9 @@ extension ReplicaHost {
   func stopAsTooOld(_ reason: String) {
     // Not from within the handshake, whose connection the stop closes.
     reactor.schedule(after: .zero) { [self] in
-      if !isStopping { fail(ReplicationError(.incompatibleVersion, reason), "this node stops") }
+      if !isStopping {
+        fail(ReplicationError(.incompatibleVersion, reason), "stopping: this build is too old")
+      }
     }
   }
 

@@ -102,7 +102,7 @@ public final class ReplicaHost {
     let byteCount = try folder.byteCount()
     if byteCount > Self.quickBytes {
       logger.notice(
-        "reading the data, nobody is served before that is done",
+        "loading the data folder; clients are served when this has finished",
         metadata: ["bytes": "\(byteCount)"])
     }
     var files = try SnapshotRecovery(folder, cluster: cluster, logger: logger)
@@ -130,9 +130,9 @@ public final class ReplicaHost {
         guard group.members != [configuration.node] else {
           throw ReplicationError(
             .damagedLog,
-            "\(configuration.directory): the snapshot of group \(index) is damaged or missing; if other "
-              + "nodes have joined this one since, they have its state: start it with an empty folder as "
-              + "one that joins; if none has, restore the folder from a backup")
+            "\(configuration.directory): the snapshot of group \(index) is corrupt or missing. "
+              + "If other nodes have joined the cluster, they have its state: rejoin with an "
+              + "empty data folder. Otherwise restore from a backup")
         }
         storage.append(dropOf: index, through: found.forgotten)
       }
@@ -179,7 +179,7 @@ public final class ReplicaHost {
       counters.recovery.add(found.counts)
       if found.counts.isClean && found.damaged.isEmpty { return }
       logger.warning(
-        "damage in the log",
+        "the scrubber found corruption in the log",
         metadata: ["found": "\(found.counts)", "beyond.repair": "\(found.damaged)"])
       for segment in found.damaged { snapshots.replace(segmentsThrough: segment) }
     } catch {
@@ -190,14 +190,15 @@ public final class ReplicaHost {
   private func noteRecovery(_ counts: RecoveryCounts) {
     counters.recovery.add(counts)
     if counters.recovery.isClean { return }
-    logger.warning("damage in the data folder", metadata: ["found": "\(counters.recovery)"])
+    logger.warning(
+      "recovery found damage in the data folder", metadata: ["found": "\(counters.recovery)"])
     let stuck = replicas.indices.filter { group in
       let members = replicas[group]?.core.schedule.newest.members.filter(\.kind.votes) ?? []
       return members.map(\.id) == [node] && !storage.index[group].holes.isEmpty
     }
     if stuck.isEmpty { return }
     logger.error(
-      "no other node has what is damaged: stop this one, and let it go on without by the command",
+      "the log is corrupt and no other replica exists; stop the node and run this command",
       metadata: [
         "command": "cyclades recover --accept-loss \(configuration.cluster)", "groups": "\(stuck)",
       ])
@@ -378,7 +379,9 @@ extension ReplicaHost: LogOwner {
     }
   }
 
-  func logFailed(_ error: ReplicationError) { fail(error, "the log failed, this node stops") }
+  func logFailed(_ error: ReplicationError) {
+    fail(error, "stopping: the log has failed")
+  }
 
   func fail(_ error: ReplicationError, _ message: Logger.Message) {
     failure = error

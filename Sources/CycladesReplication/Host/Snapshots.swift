@@ -124,7 +124,7 @@ final class Snapshots: SnapshotWriterOwner {
     do {
       try Files.removeSoon(snapshot.path)
     } catch {
-      host.logger.warning("old snapshot stays", metadata: ["error": "\(error)"])
+      host.logger.warning("cannot delete an old snapshot", metadata: ["error": "\(error)"])
     }
   }
 
@@ -212,7 +212,7 @@ final class Snapshots: SnapshotWriterOwner {
       group: UInt32(group), slot: replica.core.applied, number: max(1, host.reactor.random()))
     let byteCount = bytesToWrite(group)
     guard space.fits(byteCount) else {
-      let error = "it takes about \(byteCount) bytes, and the disk has room for \(space.free)"
+      let error = "it needs about \(byteCount) bytes, but the disk has only \(space.free) free"
       return notWritten(id, ReplicationError(.ioFailed, error))
     }
     waiting = []
@@ -254,7 +254,7 @@ final class Snapshots: SnapshotWriterOwner {
     counters.failed += 1
     writeAgainAt = host.reactor.now.nanoseconds + Self.retryInterval
     host.logger.error(
-      "cannot write a snapshot, the log keeps growing",
+      "cannot write a snapshot; the log grows until a retry succeeds",
       metadata: ["group": "\(id.group)", "error": "\(error)"])
   }
 
@@ -356,7 +356,7 @@ final class Snapshots: SnapshotWriterOwner {
     case .failed(let reason):
       counters.failed += 1
       host.logger.warning(
-        "snapshot not received", metadata: ["group": "\(group)", "reason": "\(reason)"])
+        "snapshot transfer failed", metadata: ["group": "\(group)", "reason": "\(reason)"])
     case .complete(let state, let snapshot):
       guard let replica = host.replica(group), replica.core.canInstall(through: snapshot.slot)
       else {

@@ -237,7 +237,8 @@ final class DataFolder {
     else {
       throw ReplicationError(
         .foreignFolder,
-        "\(path) was made for other groups or members: start with the shards and peers it had")
+        "\(path) was created with different shards or founding members: start the node with "
+          + "its original shards and peers")
     }
   }
 

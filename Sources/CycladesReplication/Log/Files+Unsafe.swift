@@ -28,7 +28,7 @@ package enum Files {
 
   static func size(_ descriptor: Int32, _ path: String) throws(ReplicationError) -> Int {
     var status = stat()
-    if unsafe fstat(descriptor, &status) != 0 { throw failure("examine", path) }
+    if unsafe fstat(descriptor, &status) != 0 { throw failure("stat", path) }
     return Int(status.st_size)
   }
 
@@ -57,7 +57,7 @@ package enum Files {
       code = unsafe mkdir(path, mode) == 0 ? 0 : errno
     }
     if code == 0 { return try syncParent(of: path) }
-    guard code == EEXIST else { throw failure("make folder", path, code) }
+    guard code == EEXIST else { throw failure("create folder", path, code) }
     // An empty folder may be just as new. Its parent need not be ours to sync, as above a mount
     // point.
     if (try? names(in: path))?.isEmpty == true { try? syncParent(of: path) }
@@ -133,7 +133,8 @@ package enum Files {
       close(descriptor)
       throw ReplicationError(
         .folderBusy,
-        "another process, or another replica of this one, works in the data folder (\(path))")
+        "the data folder is locked by another process, or by another replica in this one "
+          + "(\(path)): stop that one or choose another folder")
     }
     return descriptor
   }

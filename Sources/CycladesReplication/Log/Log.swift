@@ -140,7 +140,7 @@ final class Log: FileCompletion {
       buffer.appendZeros(Log.zeroChunk)
       zeros = buffer.freeze()
     } catch {
-      throw ReplicationError(.ioFailed, "no memory for the log: \(error)")
+      throw ReplicationError(.ioFailed, "out of memory while opening the log: \(error)")
     }
     if let last = segments.last {
       writer = HeadWriter(last, reactor: reactor)
@@ -224,7 +224,7 @@ final class Log: FileCompletion {
         try writer!.write(
           slices, byteCount: byteCount, at: head, completion: self, token: Token.write))
     } catch {
-      return fail(ReplicationError(.ioFailed, "no memory for a log write: \(error)"))
+      return fail(ReplicationError(.ioFailed, "out of memory for a log write: \(error)"))
     }
     head += byteCount
     preparedThrough = max(preparedThrough, head)

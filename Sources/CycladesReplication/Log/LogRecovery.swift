@@ -199,7 +199,7 @@ struct LogRecovery {
       if record.kind == UInt16(CYC_LOG_END) { break }
       if record.kind == UInt16(CYC_LOG_ENTRY) {
         guard let header = file.header(write, at: offset, image) else {
-          throw damaged("\(file.path): a record that is no entry", write.start + offset)
+          throw damaged("\(file.path) has a malformed entry record", write.start + offset)
         }
         try take(header, record, position)
       } else {
@@ -283,7 +283,7 @@ struct LogRecovery {
     let group = try group(record, result.segments[position].path)
     guard header.kind == .accept, header.group == record.group, header.slot >= 1 else {
       throw damaged(
-        "\(result.segments[position].path): a record that is no entry of its group",
+        "\(result.segments[position].path) has an entry that does not match its record",
         Int(record.offset))
     }
     note(header, group)
@@ -302,7 +302,7 @@ struct LogRecovery {
   ) throws(ReplicationError) {
     let group = try group(record, path)
     guard header.kind == .accept, header.group == record.group, header.slot >= 1 else {
-      throw damaged("\(path): a record that is no entry of its group", Int(record.offset))
+      throw damaged("\(path) has an entry that does not match its record", Int(record.offset))
     }
     note(header, group)
     result.groups[group].index.lose(header.slot)
@@ -349,7 +349,7 @@ struct LogRecovery {
   private func group(_ record: cyc_log_prefix, _ path: String) throws(ReplicationError) -> Int {
     guard Int(record.group) < result.groups.count else {
       throw damaged(
-        "\(path): a record of group \(record.group), which is not configured", Int(record.offset))
+        "\(path) has a record of unknown group \(record.group)", Int(record.offset))
     }
     return Int(record.group)
   }
@@ -456,8 +456,7 @@ struct LogRecovery {
   private func damaged(_ what: String, _ offset: Int) -> ReplicationError {
     ReplicationError(
       .damagedLog,
-      "\(what): acknowledged entries cannot be read; "
-        + "if other replicas have them, move this folder away and start the node with an empty one: "
-        + "it gets everything from them")
+      "\(what), so acknowledged entries cannot be read. If other replicas have them, move "
+        + "this folder away and start the node with an empty one to resync it")
   }
 }

@@ -36,8 +36,9 @@ package enum SharedFolder {
     guard earlier == count else {
       throw ReplicationError(
         .foreignFolder,
-        "\(folder) was made for \(earlier) reactor\(earlier == 1 ? "" : "s"): start the node with "
-          + "--reactors \(earlier), or with an empty folder, and it gets everything from the others"
+        "\(folder) was created for \(earlier) reactor\(earlier == 1 ? "" : "s"): start the "
+          + "node with --reactors \(earlier), or with an empty folder to resync it from the "
+          + "other nodes"
       )
     }
     for index in 0..<count {
@@ -45,8 +46,8 @@ package enum SharedFolder {
       guard Files.exists(own + "/" + Superblock.name) else {
         throw ReplicationError(
           .foreignFolder,
-          "\(own) is missing or not whole: start the node with an empty folder, and it gets everything "
-            + "from the others")
+          "\(own) is missing or incomplete: start the node with an empty folder to resync it "
+            + "from the other nodes")
       }
     }
     return true
@@ -67,8 +68,8 @@ package enum SharedFolder {
     guard names.allSatisfy({ $0 == "lock" || $0.hasPrefix(prefix) }) else {
       throw ReplicationError(
         .foreignFolder,
-        "\(configuration.directory) is not empty and not a Cyclades data folder: choose another with "
-          + "--data")
+        "\(configuration.directory) is not empty and not a Cyclades data folder: "
+          + "choose another with --data")
     }
     let lock = try Files.lock(configuration.directory + "/lock")
     defer { Files.close(lock) }

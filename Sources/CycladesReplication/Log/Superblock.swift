@@ -144,20 +144,24 @@ final class Superblock: FileCompletion {
       else {
         throw ReplicationError(
           .foreignFolder,
-          "none of the \(copies) copies in \(path) can be read: it is damaged or of another version; "
-            + "if other replicas have the data, start the node with an empty folder")
+          "none of the \(copies) copies in \(path) can be read: the file is corrupt or from "
+            + "another version. If other replicas have the data, start the node with an empty "
+            + "folder")
       }
       for case let other? in found
       where other.content.sequence + 1 == newest.content.sequence
         && other.checksum != newest.content.parent
       {
         throw ReplicationError(
-          .foreignFolder, "\(path) has two pasts: the folder was copied and used twice")
+          .foreignFolder,
+          "\(path) has a forked history: the folder was copied and both copies were used. If "
+            + "other replicas have the data, start the node with an empty folder")
       }
       guard newest.content.groups.count == groups else {
         throw ReplicationError(
           .foreignFolder,
-          "\(path) was made for other groups or members: start with the shards and peers it had")
+          "\(path) was created with different shards or founding members: start the node with "
+            + "its original shards and peers")
       }
       let superblock = Superblock(path, newest.content)
       superblock.descriptor = descriptor
@@ -316,7 +320,7 @@ final class Superblock: FileCompletion {
           [buffer.freeze()], to: descriptor, at: Int64(copy * stride), durable: false,
           completion: self, token: UInt64(copy))
       } catch {
-        ended(ReplicationError(.ioFailed, "no memory for the superblock: \(error)"))
+        ended(ReplicationError(.ioFailed, "out of memory for the superblock: \(error)"))
       }
     }
   }

@@ -170,7 +170,10 @@ final class PeerLink: Endpoint {
       refusals = LogRateLimiter()
       host.opened(peer)
     case .success(let identity):
-      refuse(connection, "node \(identity.node) answers at \(address), where node \(peer) should")
+      refuse(
+        connection,
+        "expected node \(peer) at \(address), but found node \(identity.node): check the "
+          + "peer addresses")
     case .failure(let refusal): refuse(connection, refusal.reason)
     }
   }
@@ -187,7 +190,7 @@ final class PeerLink: Endpoint {
     self.connection = nil
     if isReady {
       isReady = false
-      host.logger.debug("peer lost", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
+      host.logger.debug("peer disconnected", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       host.lost(peer)
       if host.reactor.now - readyAt > .seconds(1) {
         delay = PeerLink.probeDelay
@@ -196,7 +199,7 @@ final class PeerLink: Endpoint {
     } else if isPresumedAlive, reason == .refused, !isStopped {
       isPresumedAlive = false
       delay = PeerLink.delayMin
-      host.logger.debug("peer ended", metadata: ["peer": "\(peer)"])
+      host.logger.debug("peer process exited", metadata: ["peer": "\(peer)"])
       host.ended(peer)
     } else {
       noteFailedHandshake(reason)
@@ -221,9 +224,9 @@ extension PeerLink {
     else { return }
     let advice =
       reason == .tlsFailed
-      ? "" : "; is this its address for nodes, and do both speak TLS, or none of them?"
+      ? "" : "; check that this is its peer address, and that both nodes or neither use TLS"
     host.logger.warning(
-      "there is no talking to a peer",
+      "cannot complete the handshake with a peer",
       metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)\(advice)"])
   }
 }

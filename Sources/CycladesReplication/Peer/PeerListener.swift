@@ -62,7 +62,7 @@ final class PeerListener: Endpoint {
     case .failure(let refusal):
       if refusals.shouldLog(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
-          "connection refused",
+          "refused a peer connection",
           metadata: [
             "from": "\(host.reactor.peerAddress(connection)?.description ?? "?")",
             "reason": "\(refusal.reason)",

@@ -77,11 +77,14 @@ public struct QuorumLoss {
   ) throws(ReplicationError) {
     try configuration.validate()
     guard !lost.contains(configuration.node) else {
-      throw ReplicationError(.badConfiguration, "node \(configuration.node) cannot be lost itself")
+      throw ReplicationError(
+        .badConfiguration,
+        "node \(configuration.node) is the node being recovered: remove it from the lost "
+          + "nodes")
     }
     guard try Files.names(in: configuration.directory).contains(Superblock.name) else {
       throw ReplicationError(
-        .foreignFolder, "\(configuration.directory) is not the data folder of a node")
+        .foreignFolder, "\(configuration.directory) is not a Cyclades data folder")
     }
     self.configuration = configuration
     self.lost = lost
@@ -182,18 +185,22 @@ public struct QuorumLoss {
       if case .hasOtherSurvivors(let others) = group.fate {
         throw ReplicationError(
           .notDone,
-          "of group \(group.id) nodes \(others.map(\.description).joined(separator: ", ")) survive, "
-            + "too: choose the node whose data is to be kept, and count the others among the lost")
+          "group \(group.id) has other surviving members "
+            + "(\(others.map(\.description).joined(separator: ", "))): choose the node whose "
+            + "data to keep, and list the others as lost")
       }
     }
     guard reports.contains(where: { $0.fate == .goesOn }) else {
-      throw ReplicationError(.notDone, "no group here has lost its quorum: nothing was changed")
+      throw ReplicationError(
+        .notDone, "no group in this folder has lost its quorum: nothing was changed")
     }
     let isCopy = folders.contains { $0.folder.identity.isCopy }
     if isCopy, let group = reports.first(where: { $0.fate == .hasQuorum }) {
       throw ReplicationError(
         .notDone,
-        "group \(group.id) has a quorum, and \(BootID.refusal(of: folders[0].configuration.node))")
+        "group \(group.id) still has a quorum, and "
+          + "\(BootID.refusal(of: folders[0].configuration.node))"
+      )
     }
     // Fence the lost nodes before anything else changes.
     for folder in folders { try folder.fenceLostNodes() }
@@ -254,7 +261,7 @@ public struct QuorumLoss {
         buffer.append(content.body)
         frame = buffer.freeze()
       } catch {
-        throw ReplicationError(.ioFailed, "no memory for a snapshot: \(error)")
+        throw ReplicationError(.ioFailed, "out of memory for a snapshot: \(error)")
       }
       frame.seal(&header)
       try Files.write([UInt8](copying: frame.span), to: descriptor, path, at: offset)

@@ -222,7 +222,9 @@ struct SnapshotAssembly {
     switch header.kind {
     case .snapshotHead where next == 0:
       head = SnapshotHead(body)
-      if head == nil { throw ReplicationError(.foreignFolder, "its head is of another version") }
+      if head == nil {
+        throw ReplicationError(.foreignFolder, "the snapshot header has an unknown format")
+      }
       return .more
     case .snapshotPart where next > 0:
       if header.flags & SnapshotFormat.continues != 0 {
@@ -247,7 +249,8 @@ struct SnapshotAssembly {
     do {
       try machine.restore(part)
     } catch {
-      throw ReplicationError(.foreignFolder, "the state machine cannot read it: \(error)")
+      throw ReplicationError(
+        .foreignFolder, "the state machine cannot restore the snapshot: \(error)")
     }
   }
 }

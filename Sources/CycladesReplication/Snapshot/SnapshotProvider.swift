@@ -115,13 +115,13 @@ final class SnapshotProvider: FileCompletion {
   }
 
   private func warnOfDamage(_ reading: Reading) {
-    let error = ReplicationError(.ioFailed, "\(reading.snapshot.path) is damaged")
+    let error = ReplicationError(.ioFailed, "\(reading.snapshot.path) is corrupt beyond repair")
     warn(reading.snapshot, reading.peer, error)
   }
 
   private func warn(_ snapshot: StoredSnapshot, _ peer: NodeID, _ error: ReplicationError) {
     host.logger.warning(
-      "cannot serve a snapshot",
+      "cannot send a snapshot to a peer",
       metadata: ["group": "\(snapshot.id.group)", "peer": "\(peer)", "error": "\(error)"])
   }
 }

@@ -98,7 +98,7 @@ final class SnapshotReceiver: FrameFileOwner {
     let progress: SnapshotAssembly.Progress
     do throws(ReplicationError) {
       guard let next = try assembly.take(header, body) else {
-        return fail("frame \(header.token) does not belong there")
+        return fail("frame \(header.token) is out of sequence")
       }
       progress = next
     } catch {
@@ -133,7 +133,7 @@ final class SnapshotReceiver: FrameFileOwner {
       progressAt = now
       return
     }
-    if now - progressAt > Self.abortTimeout { return fail("nothing comes any more") }
+    if now - progressAt > Self.abortTimeout { return fail("timed out waiting for the peer") }
     if now - max(askedAt, progressAt) > Self.retryTimeout { asked = assembly.next }
     ask(now)
   }

@@ -56,12 +56,13 @@ struct SnapshotRecovery {
       if let (loaded, parity) = restored {
         if renew(parity, of: path) || isDamaged {
           repairedCount += 1
-          logger.warning("damaged snapshot mended", metadata: ["path": "\(path)"])
+          logger.warning("repaired a corrupt snapshot", metadata: ["path": "\(path)"])
         }
         return loaded
       }
       damagedCount += 1
-      logger.error("damaged snapshot", metadata: ["path": "\(path)"])
+      logger.error(
+        "skipping a snapshot that is corrupt beyond repair", metadata: ["path": "\(path)"])
     }
     return nil
   }
@@ -123,7 +124,7 @@ struct SnapshotRecovery {
           header, frame.rawSpan.extracting(WireHeader.byteCount..<frame.count))
       } catch {
         throw ReplicationError(
-          error.code, "\(path): \(error.message); start the version that wrote it")
+          error.code, "\(path): \(error.message); run the version that wrote it")
       }
       guard let progress else { return nil }
       offsets.append(offset + header.frameByteCount)

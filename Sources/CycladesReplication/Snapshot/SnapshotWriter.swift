@@ -76,7 +76,7 @@ final class SnapshotWriter: FrameFileOwner {
       frame.seal(&header)
       file.append(frame)
     } catch {
-      throw ReplicationError(.ioFailed, "no memory for a snapshot: \(error)")
+      throw ReplicationError(.ioFailed, "out of memory for a snapshot: \(error)")
     }
   }
 
