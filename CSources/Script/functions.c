@@ -266,11 +266,11 @@ static int read_library(lua_State *L) {
   return 0;
 }
 
-bool cyc_script_read_library(cyc_script_bytes text, bool uses_native_math, void *context,
+bool cyc_script_read_library(cyc_script_bytes text, bool is_version1, void *context,
                              cyc_script_found *found, char *error) {
   error[0] = 0;
   reading given = {context, found, error};
-  const cyc_script script = {.source = text, .uses_native_math = uses_native_math};
+  const cyc_script script = {.source = text, .is_version1 = is_version1};
   cyc_script_try(read_library, script, &given, LOADING_STEPS, error);
   return error[0] == 0;
 }

@@ -77,9 +77,16 @@ void cyc_script_end(lua_State *L);
 void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t steps,
                     char *error);
 
-// The errors of a run that exhausts its steps, or its memory.
-extern const char cyc_script_too_long[];
-extern const char cyc_script_too_large[];
+// The errors that Redis does not have.
+typedef enum cyc_script_error {
+  TOO_MANY_STEPS,
+  TOO_MUCH_MEMORY,
+  ERROR_NOT_A_STRING,
+  PRECOMPILED,
+} cyc_script_error;
+
+// The message of an error, in the wording of the run's cluster version.
+const char *cyc_script_message(const run_state *run, cyc_script_error error);
 
 // Takes steps from the budget; ends the script when there are none left.
 void cyc_script_spend(lua_State *L, uint64_t steps);

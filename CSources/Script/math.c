@@ -28,7 +28,7 @@ enum {
 };
 
 static bool is_portable(const run_state *run) {
-  return run && run->script && !run->script->uses_native_math;
+  return run && run->script && !run->script->is_version1;
 }
 
 // Rounds the library's error away first: a power that lies exactly between two doubles, as 3^34

@@ -113,7 +113,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   run_state *run = &a->run;
   if (size > old_size) {
     if (size - old_size > run->memory) {
-      run->spent = cyc_script_too_large;
+      run->spent = cyc_script_message(run, TOO_MUCH_MEMORY);
       return NULL;
     }
     // Small blocks cost more per byte, because the collector has to visit each.
@@ -126,7 +126,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   bool fits = old && size > 0 && units_of(size) == units_of(old_size);
   void *block = fits ? old : size > 0 ? take(a, size) : NULL;
   if (!block && size > old_size) {
-    run->spent = cyc_script_too_large;
+    run->spent = cyc_script_message(run, TOO_MUCH_MEMORY);
     return NULL;
   }
   run->memory += old_size - size;

@@ -34,9 +34,6 @@ enum {
 // Defined by Lua.
 _Noreturn void luaD_throw(lua_State *L, int error);
 
-const char cyc_script_too_long[] = "ERR the script takes more steps than a script may";
-const char cyc_script_too_large[] = "ERR the script takes more memory than a script may";
-
 // ------------------------------------------------------------------------------------- buffers
 
 void cyc_script_append(cyc_script_buffer *buffer, const void *bytes, size_t length) {
@@ -58,7 +55,7 @@ void cyc_script_append_string(cyc_script_buffer *buffer, const char *text) {
 
 void cyc_script_stop_if_spent(lua_State *L) {
   run_state *run = run_of(L);
-  if (run->steps == 0 && !run->spent) run->spent = cyc_script_too_long;
+  if (run->steps == 0 && !run->spent) run->spent = cyc_script_message(run, TOO_MANY_STEPS);
   if (run->spent) luaL_error(L, "%s", run->spent);
 }
 
@@ -71,13 +68,13 @@ void cyc_script_spend(lua_State *L, uint64_t steps) {
 void cyc_script_end_if_spent(lua_State *L) {
   run_state *run = cyc_script_running;
   if (!run || run->spent || run->steps > 0) return;
-  run->spent = cyc_script_too_long;
+  run->spent = cyc_script_message(run, TOO_MANY_STEPS);
   luaD_throw(L, LUA_ERRMEM);
 }
 
 void cyc_script_spend_bytes(lua_State *L, size_t length) {
   run_state *run = run_of(L);
-  if (length > run->memory) run->spent = cyc_script_too_large;
+  if (length > run->memory) run->spent = cyc_script_message(run, TOO_MUCH_MEMORY);
   cyc_script_stop_if_spent(L);
   run->memory -= length;
   cyc_script_spend(L, length / STEP_BYTES);
@@ -157,7 +154,7 @@ static int on_error(lua_State *L) {
     prefix = "ERR ";
     lua_pushvalue(L, 1);
   }
-  if (!lua_isstring(L, -1)) lua_pushliteral(L, "ERR the script's error is no text");
+  if (!lua_isstring(L, -1)) lua_pushstring(L, cyc_script_message(run, ERROR_NOT_A_STRING));
   size_t length;
   const char *text = lua_tolstring(L, -1, &length);
   lua_pushstring(L, prefix);
@@ -251,7 +248,8 @@ static bool load(lua_State *L, cyc_script_bytes text, cyc_script_buffer *why) {
   if (!is_compiled && cyc_script_compile(L, text, source) == 0) return true;
   if (run_of(L)->spent) cyc_script_stop_if_spent(L);
   cyc_script_append_string(why, "ERR Error compiling script (new function): ");
-  cyc_script_append_string(why, is_compiled ? "compiled code is not taken" : lua_tostring(L, -1));
+  cyc_script_append_string(
+    why, is_compiled ? cyc_script_message(run_of(L), PRECOMPILED) : lua_tostring(L, -1));
   return false;
 }
 
@@ -319,8 +317,9 @@ void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t
                     char *error) {
   lua_State *L = cyc_script_begin((run_state){.script = &script, .steps = steps, .memory = MEMORY});
   if (lua_cpcall(L, body, given) != 0) {
-    const char *spent = run_of(L)->spent;
-    snprintf(error, CYC_SCRIPT_ERROR_BYTES, "%s", spent ? spent : cyc_script_too_large);
+    const run_state *run = run_of(L);
+    const char *message = run->spent ? run->spent : cyc_script_message(run, TOO_MUCH_MEMORY);
+    snprintf(error, CYC_SCRIPT_ERROR_BYTES, "%s", message);
   }
   cyc_script_end(L);
 }

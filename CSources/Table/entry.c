@@ -30,7 +30,7 @@ enum { BUCKET_SHARE = 17 };
 _Static_assert(CYC_ENTRY_HEAD == 36, "an entry's overhead");
 
 _Noreturn void cyc_table_exhausted(size_t bytes) {
-  fprintf(stderr, "cyclades: out of memory: a table could not get %zu bytes\n", bytes);
+  fprintf(stderr, "cyclades: out of memory: the key table could not allocate %zu bytes\n", bytes);
   abort();
 }
 

@@ -48,6 +48,18 @@ struct ClusterVersionTests {
     #expect(copies[0] == copies[1])
   }
 
+  @Test("errors keep the bytes of the first release below version 2")
+  func errorTexts() {
+    let (old, new) = (Harness(clusterVersion: .v1), Harness(clusterVersion: .v2))
+    let key = String(repeating: "k", count: StoreShard.keyBytesMax + 1)
+    #expect(old("SET", key, "v") == "-ERR a key may have 512 KiB, and this one has more\r\n")
+    #expect(new("SET", key, "v") == "-ERR the key is longer than the limit of 512 KiB\r\n")
+    guard Script.isSupported else { return }
+    let loop = "while true do end"
+    #expect(old("EVAL", loop, "0").hasPrefix("-ERR the script takes more steps than a script may"))
+    #expect(new("EVAL", loop, "0").hasPrefix("-ERR the script exceeded its step limit"))
+  }
+
   @Test("the map's version only rises, and a snapshot keeps it")
   func map() throws {
     var map = ClusterMap(founders: [1, 2, 3], shardCount: 1)

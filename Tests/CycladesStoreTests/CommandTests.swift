@@ -219,12 +219,12 @@ struct ReplyTests {
     #expect(time < .seconds(2), "\(time)")
     _ = call("SADD", "large", String(repeating: "a", count: 500_000))
     let pattern = "*" + long.prefix(1000)
-    #expect(call("SSCAN", "large", "0", "MATCH", pattern + "b").hasPrefix("-ERR it would take"))
+    #expect(call("SSCAN", "large", "0", "MATCH", pattern + "b").hasPrefix("-ERR matching the"))
     #expect(call("SSCAN", "large", "0", "MATCH", pattern + "*").hasPrefix("*2\r\n$1\r\n0\r\n*1"))
     // Such a key and a large element would not fit into one part of a shard that is split.
     for words in [["SET", long, "v"], ["RENAME", "s", long], ["LPUSH", long, "x"]] {
       #expect(
-        text(call.run(words.map { Array($0.utf8) })).hasPrefix("-ERR a key may have 512 KiB"),
+        text(call.run(words.map { Array($0.utf8) })).hasPrefix("-ERR the key is longer"),
         "\(words[0])")
     }
   }

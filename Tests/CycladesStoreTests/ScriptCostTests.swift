@@ -70,14 +70,14 @@ struct ScriptCostTests {
     ])
   func ends(script: String) {
     let reply = eval(Harness(), Self.start + script)
-    #expect(reply.hasPrefix("-ERR the script takes more steps"), "\(reply.prefix(200))")
+    #expect(reply.hasPrefix("-ERR the script exceeded its step limit"), "\(reply.prefix(200))")
   }
 
   @Test("what cjson puts together is memory of the script")
   func memoryOfJSON() {
     let harness = Harness()
     let text = String(repeating: "a", count: 15 << 20)
-    let refusal = "-ERR the script takes more memory"
+    let refusal = "-ERR the script exceeded its memory limit"
     #expect(eval(harness, "return #cjson.encode({ARGV[1], ARGV[1]})", text).hasPrefix(refusal))
     let decode = "local j = '\"' .. ARGV[1] .. ARGV[1] .. '\"' return #cjson.decode(j)"
     #expect(eval(harness, decode, text).hasPrefix(refusal))

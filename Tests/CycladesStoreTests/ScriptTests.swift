@@ -86,7 +86,7 @@ struct ScriptTests {
         "local s = 0 table.foreach({1, 2, 3}, function(k, v) s = s + k * v end) return s", ":14"
       ),
       ("return table.foreachi({4, 5, 6}, function(i, v) if v == 5 then return i end end)", ":2"),
-      ("return redis.call('set', ('k'):rep(600000), 'v')", "-ERR a key may have 512 KiB"),
+      ("return redis.call('set', ('k'):rep(600000), 'v')", "-ERR the key is longer"),
     ] {
       let start = CPUClock.now
       let answer = eval(harness, script)
@@ -115,7 +115,7 @@ struct ScriptTests {
       _ = harness.run(bytes(["RPUSH", "k", "\(number)", "\(long)\(number)"]))
     }
     let script = "for i = 1, 60 do redis.call('lrem', KEYS[1], 0, i) redis.call('incr', 'n') end"
-    #expect(eval(harness, script).hasPrefix("-ERR the script takes more steps"))
+    #expect(eval(harness, script).hasPrefix("-ERR the script exceeded its step limit"))
     let removed = harness("GET", "n").split(separator: "\r\n").last.flatMap { Int($0) } ?? 0
     #expect(removed > 5 && harness("LLEN", "k") == ":\(120 - removed)\r\n")
   }
@@ -126,7 +126,7 @@ struct ScriptTests {
     for start in stride(from: 0, to: 500_000, by: 10_000) {
       _ = harness.run(bytes(["RPUSH", "k"] + (start..<start + 10_000).map { "\($0)" }))
     }
-    let refusal = "-ERR the reply is longer than a script has room for"
+    let refusal = "-ERR the reply is longer than a script's remaining"
     #expect(eval(harness, "return redis.call('lpop', KEYS[1], 500000)").hasPrefix(refusal))
     #expect(eval(harness, "return #redis.call('lpop', KEYS[1], 100000)") == ":100000\\r\\n")
     let reply = harness.run(words("return redis.call('lpop', KEYS[1], 300000)"))
@@ -499,7 +499,7 @@ struct ScriptTests {
     func steps(_ script: String) -> Int? {
       let before = harness.shard.shard.scriptBytes
       let reply = eval(harness, script)
-      guard !reply.hasPrefix("-ERR the script takes more steps") else { return nil }
+      guard !reply.hasPrefix("-ERR the script exceeded its step limit") else { return nil }
       #expect(reply == "$-1\\r\\n", "\(reply.prefix(200))")
       return (harness.shard.shard.scriptBytes - before) / Shard.scriptStepBytes
     }
@@ -507,7 +507,7 @@ struct ScriptTests {
     #expect(steps(choice) == nil)
     #expect(
       Script.compileError(in: Array(choice.utf8).rawSpan)
-        == "ERR the script takes more steps than a script may")
+        == "ERR the script exceeded its step limit; do less work per call")
     let locals = "function f() local " + Array(repeating: "a", count: 190).joined(separator: ",")
     let names = " x = x" + String(repeating: "+x", count: 30_000)
     func nested(_ depth: Int) -> String {
@@ -554,7 +554,7 @@ struct ScriptTests {
       text(Harness().run(bytes(["EVAL", script, "0"] + texts)))
     }
     #expect(run((0..<1000).map { "t\($0)" }) == ":1000\\r\\n")
-    #expect(run(Array(texts)).hasPrefix("-ERR the script takes more steps"))
+    #expect(run(Array(texts)).hasPrefix("-ERR the script exceeded its step limit"))
   }
 
   @Test("a script does the same on every replica, whatever ran there before")
@@ -644,7 +644,7 @@ struct ScriptTests {
     let refusal = eval(harness, "return redis.call('set', 'other', 1)")
     #expect(refusal.hasPrefix("-ERR Script attempted to access a non local key in a cluster node"))
     #expect(eval(harness, "return redis.call('flushall')").hasPrefix("-ERR This Redis command"))
-    #expect(eval(harness, "return redis.call('keys', '*')").hasPrefix("-ERR 'keys' concerns all"))
+    #expect(eval(harness, "return redis.call('keys', '*')").hasPrefix("-ERR 'keys' needs all"))
   }
 
   @Test("with no memory left, scripts may free some")

@@ -132,7 +132,7 @@ struct StoreShardTests {
     for element in ["1", "2", "3"] { _ = call("RPUSH", "l", element) }
     for key in ["k1", "k2", "k3"] { _ = call("SET", key, String(repeating: "v", count: 400)) }
     #expect(call("SORT", "l", "LIMIT", "0", "2", "GET", "k*", "STORE", "d") == ":2\r\n")
-    #expect(call("SORT", "l", "GET", "k*", "STORE", "d").hasPrefix("-ERR the list would have more"))
+    #expect(call("SORT", "l", "GET", "k*", "STORE", "d").hasPrefix("-ERR the list that SORT"))
     #expect(call("LLEN", "d") == ":2\r\n")
   }
 

@@ -55,7 +55,7 @@ struct TransactionTests {
     let before = call.shard.digest
     let counts = [[[UInt8]]](repeating: bytes("BITCOUNT b"), count: 2000)
     var reply = String(decoding: call.transaction([bytes("SET k v")] + counts), as: UTF8.self)
-    #expect(reply.hasPrefix("-EXECABORT Transaction discarded: its commands go through"))
+    #expect(reply.hasPrefix("-EXECABORT Transaction discarded: its commands would scan"))
     let claims = (0..<30).map { bytes("SETRANGE big\($0) 500000000 x") }
     reply = String(decoding: call.transaction(claims), as: UTF8.self)
     #expect(reply.hasPrefix("-EXECABORT") && call.shard.digest == before)

@@ -14,6 +14,7 @@
  *                   layout.h declares the private structs that they share with Lua
  *   memory.c        the arena of a run
  *   convert.c       RESP replies to Lua values, and back
+ *   errors.c        Cyclades' own error messages, by cluster version
  *
  * Safe to call from several threads at a time; a run stays on one.
  */
@@ -75,9 +76,9 @@ typedef struct cyc_script {
   uint64_t seed;
   /* The caller's protocol version. */
   bool resp3;
-  /* Computes with the C library's functions for doubles, whose last bit depends on the processor.
-   * Cluster version 1 does. */
-  bool uses_native_math;
+  /* Behaves as cluster version 1: with its error texts, and with the C library's functions for
+   * doubles, whose last bit depends on the processor. */
+  bool is_version1;
   cyc_script_call *call;
   void *context;
   /* Set by the run: the steps that it took. */
@@ -111,7 +112,7 @@ typedef void cyc_script_found(void *context, const cyc_script_function *function
 
 /* Loads a library, without its first line, to see what it registers. If that fails, `error` gets
  * the reason, as above. */
-bool cyc_script_read_library(cyc_script_bytes source, bool uses_native_math, void *context,
+bool cyc_script_read_library(cyc_script_bytes source, bool is_version1, void *context,
                              cyc_script_found *found, char *error);
 
 #endif

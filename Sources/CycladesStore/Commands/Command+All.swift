@@ -11,7 +11,7 @@ extension Command {
   private static let strings: [Command] = [
     Command(
       1, "append key value", [.write, .denyOOM, .fast], keys: .one("RW insert"), .string,
-      since: "2.0.0", "Appends bytes to the value of a key, which is created when missing"
+      since: "2.0.0", "Appends a string to the value of a key, creating the key if needed"
     ) { $0.append($1, &$2) },
     Command(
       2, "decr key", [.write, .denyOOM, .fast], keys: .one("RW access update"), .string,
@@ -63,7 +63,7 @@ extension Command {
     Command(
       30, "lcs key1:key key2:key [LEN] [IDX] [MINMATCHLEN len] [WITHMATCHLEN]", [.readOnly],
       keys: Command.KeySpec(first: 1, last: 2, step: 1, uses: ["RO access"]), .string,
-      since: "7.0.0", "Finds the longest sequence of bytes that two values have, gaps left out",
+      since: "7.0.0", "Finds the longest common subsequence of two strings",
       complexity: "O(N M) where N and M are the lengths of the values",
       growth: .pairs
     ) { $0.longestCommonSubsequence($1, &$2) },
@@ -93,7 +93,7 @@ extension Command {
       "set key value [NX | XX | IFEQ comparison-value] [GET] [EX seconds | PX milliseconds | "
         + "EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
       [.write, .denyOOM], keys: .one("RW access update variable_flags"), .string,
-      since: "1.0.0", "Sets the value of a key, and with options its expiry"
+      since: "1.0.0", "Sets the value of a key, and optionally its expiry"
     ) { $0.set($1, &$2) },
     Command(
       17, "setex key seconds value", [.write, .denyOOM], keys: .one("OW update"), .string,
@@ -105,7 +105,7 @@ extension Command {
     ) { $0.setIfMissing($1, &$2) },
     Command(
       19, "setrange key offset value", [.write, .denyOOM], keys: .one("RW update"), .string,
-      since: "2.2.0", "Overwrites a part of the value of a key, from an offset on",
+      since: "2.2.0", "Overwrites part of a string, starting at an offset",
       complexity: "O(N) where N is the length of the part and of any gap before it",
       growth: .offset(perByte: 1)
     ) { $0.setRange($1, &$2) },
@@ -121,7 +121,7 @@ extension Command {
     ) { $0.getRange($1, &$2) },
     Command(
       22, "delifeq key value", [.write], keys: .one("RM access delete"), .string,
-      since: "9.0.0", "Deletes a key if it has that value, as Valkey does"
+      since: "9.0.0", "Deletes a key if its value equals the given one, as in Valkey"
     ) { $0.deleteIfEqual($1, &$2) },
   ]
 
@@ -138,7 +138,7 @@ extension Command {
     ) { $0.delete($1, &$2) },
     Command(
       68, "dump key", [.readOnly], keys: .one("RO access"), .generic,
-      since: "2.6.0", "Returns the value of a key in Redis' own form",
+      since: "2.6.0", "Returns the value of a key, serialized for RESTORE",
       complexity: "O(N) where N is the length of the value", tips: ["nondeterministic_output"]
     ) { $0.dump($1, &$2) },
     Command(
@@ -189,12 +189,12 @@ extension Command {
     ) { $0.expiry($1, .milliseconds, .relative, &$2) },
     Command(
       51, "rename key newkey", [.write], keys: .two("RW access delete", "OW update"), .generic,
-      since: "1.0.0", "Gives a key another name"
+      since: "1.0.0", "Renames a key"
     ) { $0.rename($1, &$2) },
     Command(
       52, "renamenx key newkey",
       [.write, .fast], keys: .two("RW access delete", "OW insert"), .generic,
-      since: "1.0.0", "Gives a key another name if no key has that name"
+      since: "1.0.0", "Renames a key if the new name does not exist"
     ) { $0.renameIfFree($1, &$2) },
     Command(
       53, "touch key...", [.readOnly, .fast], keys: .toEnd("RO"), scope: .keys(.sum), .generic,
@@ -216,17 +216,20 @@ extension Command {
     ) { $0.delete($1, &$2) },
     Command(
       57, "dbsize", [.readOnly, .fast], scope: .everyShard(.sum), .server,
-      since: "1.0.0", "Returns the number of keys", complexity: "O(S) where S is the shards",
+      since: "1.0.0", "Returns the number of keys in the selected database",
+      complexity: "O(S) where S is the number of shards",
       categories: ["keyspace"]
     ) { $0.size($1, &$2) },
     Command(
       58, "flushall [ASYNC | SYNC]", [.write], scope: .everyShard(.allOK), .server,
-      since: "1.0.0", "Deletes all keys", complexity: "O(N) where N is the number of keys",
+      since: "1.0.0", "Deletes all keys of all databases",
+      complexity: "O(N) where N is the number of keys",
       categories: ["keyspace", "dangerous"]
     ) { $0.flush($1, &$2) },
     Command(
       59, "flushdb [ASYNC | SYNC]", [.write], scope: .everyShard(.allOK), .server,
-      since: "1.0.0", "Deletes all keys", complexity: "O(N) where N is the number of keys",
+      since: "1.0.0", "Deletes all keys of the selected database",
+      complexity: "O(N) where N is the number of keys",
       categories: ["keyspace", "dangerous"]
     ) { $0.flush($1, &$2) },
   ]
@@ -246,20 +249,20 @@ extension Command {
     Command(
       62, "scan cursor [MATCH pattern] [COUNT count] [TYPE type]",
       [.readOnly], scope: .scan, .generic,
-      since: "2.8.0", "Goes through the keys in steps",
-      complexity: "O(1) for a step, O(N) for all N keys",
+      since: "2.8.0", "Iterates over the keys with a cursor",
+      complexity: "O(1) per call, O(N) for all N keys",
       tips: ["nondeterministic_output", "request_policy:special"]
     ) { $0.scan($1, &$2) },
     Command(
       63, "object (ENCODING key | REFCOUNT key | IDLETIME key | FREQ key | HELP)",
       [.readOnly], keys: .object, .generic,
-      since: "2.2.3", "Tells how the value of a key is stored"
+      since: "2.2.3", "Inspects the encoding of a key"
     ) { $0.object($1, &$2) },
     Command(
       69,
       "restore key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency:integer]",
       [.write, .denyOOM], keys: .one("OW update"), .generic,
-      since: "2.6.0", "Makes a key of what DUMP answered",
+      since: "2.6.0", "Creates a key from the payload of DUMP",
       complexity: "O(N) where N is the length of the value", categories: ["dangerous"]
     ) { $0.restore($1, &$2) },
     Command(
@@ -282,7 +285,7 @@ extension Command {
     ) { $0.sort($1, onlyReads: true, &$2) },
     Command(
       64, "memory (USAGE key [SAMPLES count] | HELP)", [.readOnly], keys: .object, .server,
-      since: "4.0.0", "Tells how many bytes a key takes"
+      since: "4.0.0", "Returns the memory usage of a key"
     ) { $0.memory($1, &$2) },
   ]
 
@@ -304,13 +307,13 @@ extension Command {
         + "UNPAUSE | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | TRACKING (ON | OFF) [option...] | "
         + "CACHING (YES | NO) | TRACKINGINFO | GETREDIR | REPLY (ON | OFF | SKIP) | HELP)",
       [], scope: .server, .connection,
-      since: "2.4.0", "Commands about client connections"),
+      since: "2.4.0", "Manages client connections"),
     Command(
       131,
       "cluster (SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | "
         + "GETKEYSINSLOT slot count | HELP)",
       [], scope: .server, .cluster,
-      since: "3.0.0", "Commands about the cluster"),
+      since: "3.0.0", "Describes the cluster, for Redis Cluster clients"),
     Command(
       132,
       "command [COUNT | DOCS [name...] | GETKEYS command argument... | GETKEYSANDFLAGS "
@@ -322,7 +325,7 @@ extension Command {
     Command(
       133, "config (GET pattern... | SET (name value)... | RESETSTAT | HELP)",
       [], scope: .server, .server,
-      since: "2.0.0", "Commands about the configuration"),
+      since: "2.0.0", "Reads and changes the configuration"),
     Command(
       134, "echo message", [.loading, .stale, .fast], scope: .server, .connection,
       since: "1.0.0", "Returns its argument"),
@@ -345,53 +348,54 @@ extension Command {
       categories: ["connection"]),
     Command(
       140, "readwrite", [.loading, .stale, .fast], scope: .server, .cluster,
-      since: "3.0.0", "Ends READONLY", categories: ["connection"]),
+      since: "3.0.0", "Undoes READONLY", categories: ["connection"]),
     Command(
       141, "reset", handshake, scope: .server, .connection,
       since: "6.2.0", "Returns the connection to its initial state"),
     Command(
       142, "select index", [.loading, .stale, .fast], scope: .server, .connection,
-      since: "1.0.0", "Selects the database; there is one, number 0"),
+      since: "1.0.0", "Selects one of the 16 databases"),
     Command(
       143, "time", [.loading, .stale, .fast], scope: .server, .server,
       since: "2.6.0", "Returns the server's clock"),
     Command(
       144, "wait numreplicas timeout:integer", [.noScript], scope: .server, .generic,
-      since: "3.0.0", "Returns on how many replicas every acknowledged write is durable",
+      since: "3.0.0", "Returns the number of replicas on which acknowledged writes are durable",
       categories: ["connection"]),
     Command(
       145,
       "cyclades (STATUS | NODES change... | SESSION id | ONCE session request command... | "
         + "ALL command... | EXPORT shard)",
       [], scope: .server, .server,
-      since: "7.0.0", "Commands about the Cyclades cluster"),
+      since: "7.0.0", "Manages the Cyclades cluster and client sessions"),
     Command(
       277,
       "sentinel (GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | MYID | REPLICAS name | SENTINELS name "
         + "| SLAVES name | HELP)",
       [.loading, .stale, .fast], scope: .server, .cluster,
-      since: "2.8.4", "Tells clients of a Redis Sentinel where to go", categories: ["connection"]),
+      since: "2.8.4", "Gives Redis Sentinel clients an address to connect to",
+      categories: ["connection"]),
     Command(
       146, "role", [.noScript, .loading, .stale, .fast], scope: .server, .server,
-      since: "2.8.12", "Returns the node's role, which is to take reads and writes",
+      since: "2.8.12", "Returns the node's role; every node accepts reads and writes",
       categories: ["admin", "dangerous"]),
     Command(
       147, "slowlog (GET [count:integer] | LEN | RESET | HELP)", [.loading, .stale],
       scope: .server, .server,
-      since: "2.2.12", "Tells which commands kept this node busy for long",
+      since: "2.2.12", "Reads or resets this node's log of slow commands",
       complexity: "O(N) where N is the number of entries"),
     Command(
       148, "monitor", [.noScript, .loading, .stale], scope: .server, .server,
-      since: "1.0.0", "Shows every command that clients of this node send",
+      since: "1.0.0", "Streams every command that this node receives from clients",
       categories: ["admin", "dangerous"]),
     Command(
       278, "debug subcommand [arg...]", [.noScript, .loading, .stale], scope: .server, .server,
-      since: "1.0.0", "Accepts what test suites tune Redis with, which changes nothing here",
+      since: "1.0.0", "Accepts and ignores the subcommands that Redis test suites use",
       categories: ["admin", "dangerous"]),
     Command(
       149, "latency (HISTOGRAM [command...] | LATEST | HISTORY event | RESET [event...] | HELP)",
       [.noScript, .loading, .stale], scope: .server, .server,
-      since: "2.8.13", "Tells how long the commands of this node's clients took",
+      since: "2.8.13", "Reports the latency of commands on this node",
       complexity: "O(N) where N is the number of commands"),
   ]
 }

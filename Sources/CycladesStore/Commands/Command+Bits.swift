@@ -3,7 +3,7 @@ extension Command {
   static let bitmaps: [Command] = [
     Command(
       23, "bitcount key [start end [BYTE | BIT]]", [.readOnly], keys: .one("RO access"), .bitmap,
-      since: "2.6.0", "Counts the bits of a value that are 1",
+      since: "2.6.0", "Counts the set bits of a string",
       complexity: "O(N) where N is the length of the value"
     ) { $0.countBits($1, &$2) },
     Command(
@@ -11,26 +11,26 @@ extension Command {
       "bitfield key [GET (encoding offset) | ([OVERFLOW (WRAP | SAT | FAIL)] "
         + "(SET (encoding offset value:integer) | INCRBY (encoding offset increment)))]...",
       [.write, .denyOOM], keys: .one("RW update access variable_flags"), .bitmap,
-      since: "3.2.0", "Gets, sets and adds to integers of any width in a value",
-      complexity: "O(1) for each of them",
+      since: "3.2.0", "Gets, sets and increments integer bit fields of a string",
+      complexity: "O(1) per field",
       growth: .fields
     ) { $0.editFields($1, onlyReads: false, &$2) },
     Command(
       29, "bitfield_ro key [GET (encoding offset)]...", [.readOnly, .fast], keys: .one("RO access"),
       .bitmap,
-      since: "6.0.0", "Gets integers of any width in a value",
-      complexity: "O(1) for each of them"
+      since: "6.0.0", "Gets integer bit fields of a string",
+      complexity: "O(1) per field"
     ) { $0.editFields($1, onlyReads: true, &$2) },
     Command(
       24, "bitop operation destkey:key key...", [.write, .denyOOM],
       keys: KeySpec(first: 2, last: -1, step: 1, uses: ["OW update", "RO access"]), .bitmap,
-      since: "2.6.0", "Stores what AND, OR, XOR or NOT make of values, bit by bit",
+      since: "2.6.0", "Stores the bitwise AND, OR, XOR or NOT of strings",
       complexity: "O(N) where N is the length of all values"
     ) { $0.combineBits($1, &$2) },
     Command(
       25, "bitpos key bit:integer [start [end [BYTE | BIT]]]", [.readOnly],
       keys: .one("RO access"), .bitmap,
-      since: "2.8.7", "Finds the first bit of a value that is 1, or 0",
+      since: "2.8.7", "Finds the first set or clear bit of a string",
       complexity: "O(N) where N is the length of the value"
     ) { $0.findBit($1, &$2) },
     Command(

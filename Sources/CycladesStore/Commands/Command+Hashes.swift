@@ -4,11 +4,11 @@ extension Command {
     Command(
       150, "hdel key field...", [.write, .fast], keys: .one("RW delete"), .hash,
       since: "2.0.0", "Deletes fields of a hash, and the hash with its last field",
-      complexity: "O(N log F) where N is the number of fields given and F of fields there"
+      complexity: "O(N log F) where N is the number of fields given and F the size of the hash"
     ) { $0.hashDelete($1, &$2) },
     Command(
       151, "hexists key field", [.readOnly, .fast], keys: .one("RO"), .hash,
-      since: "2.0.0", "Tells whether a hash has a field",
+      since: "2.0.0", "Returns whether a hash has a field",
       complexity: "O(log F) where F is the number of fields"
     ) { $0.hashExists($1, &$2) },
     Command(
@@ -48,31 +48,31 @@ extension Command {
     Command(
       158, "hmget key field...", [.readOnly, .fast], keys: .one("RO access"), .hash,
       since: "2.0.0", "Returns the values of fields of a hash",
-      complexity: "O(N log F) where N is the number of fields given and F of fields there"
+      complexity: "O(N log F) where N is the number of fields given and F the size of the hash"
     ) { $0.hashGetMany($1, &$2) },
     Command(
       159, "hmset key (field value)...", [.write, .denyOOM, .fast], keys: .one("RW update"), .hash,
       since: "2.0.0", "Sets the values of fields of a hash",
-      complexity: "O(N log F) where N is the number of fields given and F of fields there",
+      complexity: "O(N log F) where N is the number of fields given and F the size of the hash",
       replacement: ("`HSET` with multiple field-value pairs", "4.0.0")
     ) { $0.hashSetMany($1, &$2) },
     Command(
       160, "hrandfield key [count [WITHVALUES]]", [.readOnly], keys: .one("RO access"), .hash,
       since: "6.2.0", "Returns random fields of a hash",
-      complexity: "O(N log F) where N is the number of fields returned and F of fields there",
+      complexity: "O(N log F) where N is the number of fields returned and F the size of the hash",
       tips: ["nondeterministic_output"]
     ) { $0.hashRandom($1, &$2) },
     Command(
       161, "hscan key cursor [MATCH pattern] [COUNT count]",
       [.readOnly], keys: .one("RO access"), .hash,
-      since: "2.8.0", "Goes through the fields of a hash in steps",
-      complexity: "O(1) for a step, O(F) for all F fields",
+      since: "2.8.0", "Iterates over the fields of a hash with a cursor",
+      complexity: "O(1) per call, O(F) for all F fields",
       tips: ["nondeterministic_output"]
     ) { $0.scanHash($1, &$2) },
     Command(
       162, "hset key (field value)...", [.write, .denyOOM, .fast], keys: .one("RW update"), .hash,
       since: "2.0.0", "Sets the values of fields of a hash and counts the new ones",
-      complexity: "O(N log F) where N is the number of fields given and F of fields there"
+      complexity: "O(N log F) where N is the number of fields given and F the size of the hash"
     ) { $0.hashSet($1, &$2) },
     Command(
       163, "hsetnx key field value", [.write, .denyOOM, .fast], keys: .one("RW insert"), .hash,

@@ -3,7 +3,7 @@ extension Command {
   static let sets: [Command] = [
     Command(
       200, "sadd key member...", [.write, .denyOOM, .fast], keys: .one("RW insert"), .set,
-      since: "1.0.0", "Adds members to a set, which is created when missing",
+      since: "1.0.0", "Adds members to a set, creating it if needed",
       complexity: "O(M log N) where M is the number of members given"
     ) { $0.setAdd($1, &$2) },
     Command(
@@ -13,37 +13,37 @@ extension Command {
     ) { $0.setCount($1, &$2) },
     Command(
       202, "sdiff key...", [.readOnly], keys: .toEnd("RO access"), .set,
-      since: "1.0.0", "Returns the members of the first set that no other has",
-      complexity: "O(N K log N) where N is the members of the first of K sets",
+      since: "1.0.0", "Returns the difference between the first set and the others",
+      complexity: "O(N K log N) where N is the size of the first of K sets",
       tips: ["nondeterministic_output_order"]
     ) { $0.combineSets($1, .difference, &$2) },
     Command(
       203, "sdiffstore destination key...",
       [.write, .denyOOM], keys: .storing("OW update", "RO access"), .set,
-      since: "1.0.0", "Stores the members of the first set that no other has",
-      complexity: "O(N K log N) where N is the members of the first of K sets"
+      since: "1.0.0", "Stores the difference between the first set and the others",
+      complexity: "O(N K log N) where N is the size of the first of K sets"
     ) { $0.storeSets($1, .difference, &$2) },
     Command(
       204, "sinter key...", [.readOnly], keys: .toEnd("RO access"), .set,
-      since: "1.0.0", "Returns the members that all sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets",
+      since: "1.0.0", "Returns the intersection of sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets",
       tips: ["nondeterministic_output_order"]
     ) { $0.combineSets($1, .intersection, &$2) },
     Command(
       205, "sintercard numkeys key... [LIMIT limit]",
       [.readOnly, .movableKeys], keys: .counted(at: 1, "RO access"), .set,
-      since: "7.0.0", "Counts the members that all sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets"
+      since: "7.0.0", "Returns the size of the intersection of sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.countIntersection($1, &$2) },
     Command(
       206, "sinterstore destination key...",
       [.write, .denyOOM], keys: .storing("RW update", "RO access"), .set,
-      since: "1.0.0", "Stores the members that all sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets"
+      since: "1.0.0", "Stores the intersection of sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.storeSets($1, .intersection, &$2) },
     Command(
       207, "sismember key member", [.readOnly, .fast], keys: .one("RO"), .set,
-      since: "1.0.0", "Tells whether a set has a member",
+      since: "1.0.0", "Returns whether a set has a member",
       complexity: "O(log N)"
     ) { $0.setContains($1, &$2) },
     Command(
@@ -54,7 +54,7 @@ extension Command {
     ) { $0.setMembers($1, &$2) },
     Command(
       209, "smismember key member...", [.readOnly, .fast], keys: .one("RO access"), .set,
-      since: "6.2.0", "Tells which members a set has",
+      since: "6.2.0", "Returns whether a set has each of the given members",
       complexity: "O(M log N) where M is the number of members given"
     ) { $0.setContainsMany($1, &$2) },
     Command(
@@ -83,21 +83,21 @@ extension Command {
     Command(
       214, "sscan key cursor [MATCH pattern] [COUNT count]",
       [.readOnly], keys: .one("RO access"), .set,
-      since: "2.8.0", "Goes through the members of a set in steps",
-      complexity: "O(1) for a step, O(N) for all N members",
+      since: "2.8.0", "Iterates over the members of a set with a cursor",
+      complexity: "O(1) per call, O(N) for all N members",
       tips: ["nondeterministic_output"]
     ) { $0.scanSet($1, &$2) },
     Command(
       215, "sunion key...", [.readOnly], keys: .toEnd("RO access"), .set,
-      since: "1.0.0", "Returns the members that any set has",
-      complexity: "O(N K log N) where N is the members of all K sets",
+      since: "1.0.0", "Returns the union of sets",
+      complexity: "O(N K log N) where N is the total size of the K sets",
       tips: ["nondeterministic_output_order"]
     ) { $0.combineSets($1, .union, &$2) },
     Command(
       216, "sunionstore destination key...",
       [.write, .denyOOM], keys: .storing("OW update", "RO access"), .set,
-      since: "1.0.0", "Stores the members that any set has",
-      complexity: "O(N K log N) where N is the members of all K sets"
+      since: "1.0.0", "Stores the union of sets",
+      complexity: "O(N K log N) where N is the total size of the K sets"
     ) { $0.storeSets($1, .union, &$2) },
   ]
 }

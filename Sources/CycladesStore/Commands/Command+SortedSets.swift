@@ -5,19 +5,20 @@ extension Command {
       220, "bzmpop timeout numkeys key... (MIN | MAX) [COUNT count]",
       [.write, .blocking, .movableKeys],
       keys: .counted(at: 2, "RW access delete"), .sortedSet,
-      since: "7.0.0", "Pops members from the first sorted set that has any, and waits for one",
+      since: "7.0.0",
+      "Pops members from the first sorted set that has any; blocks if there is none",
       complexity: "O(K + M log N) where K is the number of keys and M of members returned"
     ) { $0.sortedPopManyBlocking($1, &$2) },
     Command(
       221, "bzpopmax key... timeout", [.write, .noScript, .fast, .blocking],
       keys: .toEnd("RW access delete", last: -2), .sortedSet,
-      since: "5.0.0", "Pops the member of the highest score, and waits for one",
+      since: "5.0.0", "Pops the member with the highest score; blocks if there is none",
       complexity: "O(log N)"
     ) { $0.sortedPopFirst($1, isMax: true, &$2) },
     Command(
       222, "bzpopmin key... timeout", [.write, .noScript, .fast, .blocking],
       keys: .toEnd("RW access delete", last: -2), .sortedSet,
-      since: "5.0.0", "Pops the member of the lowest score, and waits for one",
+      since: "5.0.0", "Pops the member with the lowest score; blocks if there is none",
       complexity: "O(log N)"
     ) { $0.sortedPopFirst($1, isMax: false, &$2) },
     Command(
@@ -40,14 +41,14 @@ extension Command {
     Command(
       226, "zdiff numkeys key... [WITHSCORES]",
       [.readOnly, .movableKeys], keys: .counted(at: 1, "RO access"), .sortedSet,
-      since: "6.2.0", "Returns the members of the first sorted set that no other has",
-      complexity: "O(N K log N) where N is the members of the first of K sets"
+      since: "6.2.0", "Returns the difference between the first sorted set and the others",
+      complexity: "O(N K log N) where N is the size of the first of K sets"
     ) { $0.combineSorted($1, .difference, &$2) },
     Command(
       227, "zdiffstore destination numkeys key...", [.write, .denyOOM, .movableKeys],
       keys: .counted(at: 2, "OW update", "RO access", storing: true), .sortedSet,
-      since: "6.2.0", "Stores the members of the first sorted set that no other has",
-      complexity: "O(N K log N) where N is the members of the first of K sets"
+      since: "6.2.0", "Stores the difference between the first sorted set and the others",
+      complexity: "O(N K log N) where N is the size of the first of K sets"
     ) { $0.storeSorted($1, .difference, &$2) },
     Command(
       228, "zincrby key increment member",
@@ -58,15 +59,15 @@ extension Command {
     Command(
       229, "zinter numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
       [.readOnly, .movableKeys], keys: .counted(at: 1, "RO access"), .sortedSet,
-      since: "6.2.0", "Returns the members that all sorted sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets"
+      since: "6.2.0", "Returns the intersection of sorted sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.combineSorted($1, .intersection, &$2) },
     Command(
       230, "zintercard numkeys key... [LIMIT limit]",
       [.readOnly, .movableKeys], keys: .counted(at: 1, "RO access"),
       .sortedSet,
-      since: "7.0.0", "Counts the members that all sorted sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets"
+      since: "7.0.0", "Returns the size of the intersection of sorted sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.countSortedIntersection($1, &$2) },
     Command(
       231,
@@ -74,12 +75,12 @@ extension Command {
         + "MAX)]",
       [.write, .denyOOM, .movableKeys],
       keys: .counted(at: 2, "OW update", "RO access", storing: true), .sortedSet,
-      since: "2.0.0", "Stores the members that all sorted sets have",
-      complexity: "O(N K log N) where N is the members of the smallest of K sets"
+      since: "2.0.0", "Stores the intersection of sorted sets",
+      complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.storeSorted($1, .intersection, &$2) },
     Command(
       232, "zlexcount key min max", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
-      since: "2.8.9", "Counts the members in a range of bytes",
+      since: "2.8.9", "Counts the members in a lexicographic range",
       complexity: "O(log N)"
     ) { $0.sortedCountRange($1, .lex, &$2) },
     Command(
@@ -96,12 +97,12 @@ extension Command {
     ) { $0.sortedScores($1, &$2) },
     Command(
       235, "zpopmax key [count]", [.write, .fast], keys: .one("RW access delete"), .sortedSet,
-      since: "5.0.0", "Returns and removes the members of the highest scores",
+      since: "5.0.0", "Returns and removes the members with the highest scores",
       complexity: "O(M log N) where M is the number of members returned"
     ) { $0.sortedPop($1, isMax: true, &$2) },
     Command(
       236, "zpopmin key [count]", [.write, .fast], keys: .one("RW access delete"), .sortedSet,
-      since: "5.0.0", "Returns and removes the members of the lowest scores",
+      since: "5.0.0", "Returns and removes the members with the lowest scores",
       complexity: "O(M log N) where M is the number of members returned"
     ) { $0.sortedPop($1, isMax: false, &$2) },
     Command(
@@ -115,13 +116,13 @@ extension Command {
       "zrange key start:string stop:string [BYSCORE | BYLEX] [REV] [LIMIT (offset count)] "
         + "[WITHSCORES]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
-      since: "1.2.0", "Returns a part of a sorted set",
+      since: "1.2.0", "Returns a range of a sorted set",
       complexity: "O(log N + M) where M is the number of members returned"
     ) { $0.sortedRange($1, nil, isReversed: nil, &$2) },
     Command(
       239, "zrangebylex key min max [LIMIT (offset count)]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
-      since: "2.8.9", "Returns the members in a range of bytes",
+      since: "2.8.9", "Returns the members in a lexicographic range",
       complexity: "O(log N + M) where M is the number of members returned",
       replacement: ("`ZRANGE` with the `BYLEX` argument", "6.2.0")
     ) { $0.sortedRange($1, .lex, isReversed: false, &$2) },
@@ -135,12 +136,12 @@ extension Command {
     Command(
       241, "zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT (offset count)]",
       [.write, .denyOOM], keys: .two("OW update", "RO access"), .sortedSet,
-      since: "6.2.0", "Stores a part of a sorted set",
+      since: "6.2.0", "Stores a range of a sorted set",
       complexity: "O(M log N) where M is the number of members stored"
     ) { $0.sortedRangeStore($1, &$2) },
     Command(
       242, "zrank key member", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
-      since: "2.0.0", "Returns the place of a member in the order of scores",
+      since: "2.0.0", "Returns the rank of a member, counted from the lowest score",
       complexity: "O(log N)"
     ) { $0.sortedRank($1, isReversed: false, &$2) },
     Command(
@@ -150,12 +151,12 @@ extension Command {
     ) { $0.sortedRemove($1, &$2) },
     Command(
       244, "zremrangebylex key min max", [.write], keys: .one("RW delete"), .sortedSet,
-      since: "2.8.9", "Removes the members in a range of bytes",
+      since: "2.8.9", "Removes the members in a lexicographic range",
       complexity: "O(M log N) where M is the number of members removed"
     ) { $0.sortedRemoveRange($1, .lex, &$2) },
     Command(
       245, "zremrangebyrank key start stop", [.write], keys: .one("RW delete"), .sortedSet,
-      since: "2.0.0", "Removes the members in a range of places",
+      since: "2.0.0", "Removes the members in a range of ranks",
       complexity: "O(M log N) where M is the number of members removed"
     ) { $0.sortedRemoveRange($1, .rank, &$2) },
     Command(
@@ -167,14 +168,14 @@ extension Command {
     Command(
       247, "zrevrange key start stop [WITHSCORES]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
-      since: "1.2.0", "Returns a part of a sorted set, highest scores first",
+      since: "1.2.0", "Returns a range of a sorted set, highest scores first",
       complexity: "O(log N + M) where M is the number of members returned",
       replacement: ("`ZRANGE` with the `REV` argument", "6.2.0")
     ) { $0.sortedRange($1, .rank, isReversed: true, &$2) },
     Command(
       248, "zrevrangebylex key max min [LIMIT (offset count)]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
-      since: "2.8.9", "Returns the members in a range of bytes, last ones first",
+      since: "2.8.9", "Returns the members in a lexicographic range, in reverse order",
       complexity: "O(log N + M) where M is the number of members returned",
       replacement: ("`ZRANGE` with the `REV` and `BYLEX` arguments", "6.2.0")
     ) { $0.sortedRange($1, .lex, isReversed: true, &$2) },
@@ -188,14 +189,14 @@ extension Command {
     Command(
       250, "zrevrank key member", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
       since: "2.0.0",
-      "Returns the place of a member in the order of scores, counted from the highest",
+      "Returns the rank of a member, counted from the highest score",
       complexity: "O(log N)"
     ) { $0.sortedRank($1, isReversed: true, &$2) },
     Command(
       251, "zscan key cursor [MATCH pattern] [COUNT count]",
       [.readOnly], keys: .one("RO access"), .sortedSet,
-      since: "2.8.0", "Goes through the members of a sorted set in steps",
-      complexity: "O(1) for a step, O(N) for all N members",
+      since: "2.8.0", "Iterates over the members of a sorted set with a cursor",
+      complexity: "O(1) per call, O(N) for all N members",
       tips: ["nondeterministic_output"]
     ) { $0.scanSortedSet($1, &$2) },
     Command(
@@ -206,8 +207,8 @@ extension Command {
     Command(
       253, "zunion numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
       [.readOnly, .movableKeys], keys: .counted(at: 1, "RO access"), .sortedSet,
-      since: "6.2.0", "Returns the members that any sorted set has",
-      complexity: "O(N K log N) where N is the members of all K sets"
+      since: "6.2.0", "Returns the union of sorted sets",
+      complexity: "O(N K log N) where N is the total size of the K sets"
     ) { $0.combineSorted($1, .union, &$2) },
     Command(
       254,
@@ -215,8 +216,8 @@ extension Command {
         + "MAX)]",
       [.write, .denyOOM, .movableKeys],
       keys: .counted(at: 2, "OW update", "RO access", storing: true), .sortedSet,
-      since: "2.0.0", "Stores the members that any sorted set has",
-      complexity: "O(N K log N) where N is the members of all K sets"
+      since: "2.0.0", "Stores the union of sorted sets",
+      complexity: "O(N K log N) where N is the total size of the K sets"
     ) { $0.storeSorted($1, .union, &$2) },
   ]
 }

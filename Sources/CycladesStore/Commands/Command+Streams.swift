@@ -5,8 +5,8 @@ extension Command {
   static let streams: [Command] = [
     Command(
       80, "xack key group id...", [.write, .fast], keys: .one("RW update"), .stream,
-      since: "5.0.0", "Says that a group of consumers has done with entries",
-      complexity: "O(log N) per entry where N is the number of those delivered"
+      since: "5.0.0", "Acknowledges pending entries of a consumer group",
+      complexity: "O(log N) per entry where N is the number of pending entries"
     ) { $0.acknowledge($1, &$2) },
     Command(
       81, "xadd key [NOMKSTREAM] [\(trimming)] (* | id) (field value)...",
@@ -18,8 +18,8 @@ extension Command {
     Command(
       82, "xautoclaim key group consumer min-idle-time start:string [COUNT count] [JUSTID]",
       [.write, .fast], keys: .one("RW delete"), .stream,
-      since: "6.2.0", "Takes over entries that were delivered a while ago and not acknowledged",
-      complexity: "O(N log M) where N is the count and M the number of entries delivered",
+      since: "6.2.0", "Claims pending entries that have been idle for a minimum time",
+      complexity: "O(N log M) where N is the count and M the number of pending entries",
       tips: ["nondeterministic_output"]
     ) { $0.claimIdle($1, &$2) },
     Command(
@@ -27,8 +27,8 @@ extension Command {
       "xclaim key group consumer min-idle-time id... [IDLE ms:integer] "
         + "[TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
       [.write, .fast], keys: .one("RW update"), .stream,
-      since: "5.0.0", "Takes over entries that were delivered to another consumer",
-      complexity: "O(log N) per entry where N is the number of those delivered",
+      since: "5.0.0", "Claims pending entries of another consumer",
+      complexity: "O(log N) per entry where N is the number of pending entries",
       tips: ["nondeterministic_output"]
     ) { $0.claim($1, &$2) },
     Command(
@@ -44,8 +44,8 @@ extension Command {
         + "HELP)",
       // Allowed when memory is full, because DESTROY frees some.
       [.write], keys: KeySpec(first: 2, last: 2, step: 1, uses: ["RW insert"]), .stream,
-      since: "5.0.0", "Manages the groups of consumers of a stream",
-      complexity: "O(N) where N is the number of entries delivered, for what removes them"
+      since: "5.0.0", "Manages the consumer groups of a stream",
+      complexity: "O(N) where N is the number of pending entries removed"
     ) { $0.group($1, &$2) },
     Command(
       86,
@@ -63,42 +63,46 @@ extension Command {
       "xpending key group [[IDLE min-idle-time:integer] start:string end:string count "
         + "[consumer]]",
       [.readOnly], keys: .one("RO access"), .stream,
-      since: "5.0.0", "Returns entries that were delivered and not acknowledged",
-      complexity: "O(N log M) where N is the number looked at and M that of all delivered",
+      since: "5.0.0", "Returns the pending entries of a consumer group",
+      complexity: "O(N log M) where N is the number of entries examined and M the number pending",
       tips: ["nondeterministic_output"]
     ) { $0.pending($1, &$2) },
     Command(
       89, "xrange key start:string end:string [COUNT count]", [.readOnly],
       keys: .one("RO access"), .stream,
-      since: "5.0.0", "Returns the entries of a stream from one name to another",
-      complexity: "O(log N + M) where N is the length of the stream and M what is returned"
+      since: "5.0.0", "Returns the entries of a stream in a range of IDs",
+      complexity:
+        "O(log N + M) where N is the length of the stream and M the number of entries returned"
     ) { $0.streamRange($1, isReversed: false, &$2) },
     Command(
       90, "xread [COUNT count] [BLOCK milliseconds] STREAMS (key... id...)",
       [.readOnly, .blocking, .movableKeys], keys: .streams("RO access", from: 1), .stream,
-      since: "5.0.0", "Returns entries behind those that the caller knows, or waits for some",
-      complexity: "O(log N + M) per stream where N is its length and M what is returned"
+      since: "5.0.0", "Returns the entries after given IDs; optionally blocks if there are none",
+      complexity:
+        "O(log N + M) per stream where N is its length and M the number of entries returned"
     ) { $0.readStreams($1, &$2) },
     Command(
       91,
       "xreadgroup GROUP (group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] "
         + "STREAMS (key... id...)",
       [.write, .blocking, .movableKeys], keys: .streams("RO access", from: 4), .stream,
-      since: "5.0.0", "Delivers entries that nobody else in the group gets, or waits for some",
-      complexity: "O(M log N) per stream where N is its length and M what is returned"
+      since: "5.0.0",
+      "Delivers entries to a consumer of a group; optionally blocks if there are none",
+      complexity: "O(M log N) per stream where N is its length and M the number of entries returned"
     ) { $0.readGroup($1, &$2) },
     Command(
       92, "xrevrange key end:string start:string [COUNT count]", [.readOnly],
       keys: .one("RO access"), .stream,
-      since: "5.0.0", "Returns the entries of a stream from one name back to another",
-      complexity: "O(M log N) where N is the length of the stream and M what is returned"
+      since: "5.0.0", "Returns the entries of a stream in a range of IDs, in reverse order",
+      complexity:
+        "O(M log N) where N is the length of the stream and M the number of entries returned"
     ) { $0.streamRange($1, isReversed: true, &$2) },
     Command(
       93,
       "xsetid key last-id [ENTRIESADDED entries_added:integer] "
         + "[MAXDELETEDID max_deleted_entry_id]",
       [.write, .denyOOM, .fast], keys: .one("RW update"), .stream,
-      since: "5.0.0", "Sets what a stream remembers of the names it gave"
+      since: "5.0.0", "Sets a stream's last ID and counters"
     ) { $0.setStreamID($1, &$2) },
     Command(
       94, "xtrim key (\(trimming))", [.write], keys: .one("RW delete"), .stream,

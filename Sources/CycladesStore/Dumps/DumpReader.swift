@@ -142,7 +142,7 @@ package struct DumpReader {
     case 1: return .length(UInt64(first & 0x3f) << 8 | UInt64(try byte()))
     case 3: return .form(first & 0x3f)
     default:
-      guard first <= 0x81 else { throw damage("there is no length of form \(first)") }
+      guard first <= 0x81 else { throw damage("unknown length encoding \(first)") }
       return .length(try bigEndian(bytes: first == 0x80 ? 4 : 8))
     }
   }
@@ -170,14 +170,14 @@ package struct DumpReader {
     case .form(3):
       let (packed, length) = (try length(), try length())
       guard length <= unpackedMax else {
-        throw damage("packed strings are too long", .tooLarge)
+        throw damage("compressed strings expand beyond the memory limit", .tooLarge)
       }
       unpackedMax -= length
       guard let string = Self.unpack(try bytes(packed), to: length) else {
         throw damage("an LZF string is corrupt")
       }
       return string
-    case .form(let other): throw damage("there is no string of form \(other)")
+    case .form(let other): throw damage("unknown string encoding \(other)")
     }
   }
 

@@ -5,7 +5,9 @@ enum PackedList {
   private static let countMax = 4 << 20
 
   private static func check(_ count: Int, _ reader: DumpReader) throws {
-    if count > countMax { throw reader.damage("a packed list has too many elements") }
+    if count > countMax {
+      throw reader.damage("a compact collection has more than \(countMax) elements")
+    }
   }
 
   /// Reads `u32 bytes | u16 elements | element ... | 0xff`, as Redis writes since 7.0.
@@ -37,7 +39,7 @@ enum PackedList {
       case 0xf1...0xf4:
         let size = [2, 3, 4, 8][Int(head - 0xf1)]
         elements.append(DumpReader.digits(try reader.littleEndian(Int64.self, bytes: size)))
-      default: throw reader.damage("a list has an element of form \(head)")
+      default: throw reader.damage("a list element has the unknown encoding \(head)")
       }
       try readBackLength(reader.offset - start, &reader)
     }
@@ -112,7 +114,7 @@ enum PackedList {
         let size = [0xc0: 2, 0xd0: 4, 0xe0: 8, 0xf0: 3, 0xfe: 1][head]!
         elements.append(DumpReader.digits(try reader.littleEndian(Int64.self, bytes: size)))
       case 0xf1...0xfd: elements.append(DumpReader.digits(head - 0xf1))
-      default: throw reader.damage("a list has an element of form \(head)")
+      default: throw reader.damage("a list element has the unknown encoding \(head)")
       }
     }
   }

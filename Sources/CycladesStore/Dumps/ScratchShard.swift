@@ -14,6 +14,7 @@ package final class ScratchShard {
   /// - Parameter valueBytesMax: the cluster's `proto-max-bulk-len`.
   package init(valueBytesMax: Int) {
     shard = Shard(table: Table(seed: 0), valueBytesMax: valueBytesMax, isAlone: true)
+    shard.clusterVersion = .latest
   }
 
   /// - Parameter commands: those of a ``RedisDump/Key``.

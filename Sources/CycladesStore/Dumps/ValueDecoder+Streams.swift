@@ -95,13 +95,13 @@ extension ValueDecoder {
   ) throws {
     var index = 0
     func next() throws -> [UInt8] {
-      guard index < elements.count else { throw reader.damage("an entry of a stream is cut off") }
+      guard index < elements.count else { throw reader.damage("a stream entry is truncated") }
       index += 1
       return elements[index - 1]
     }
     func number() throws -> Int64 {
       guard let number = Int64(String(decoding: try next(), as: UTF8.self)) else {
-        throw reader.damage("a stream has a name where a number belongs")
+        throw reader.damage("a stream node has a string where a number is expected")
       }
       return number
     }
@@ -175,7 +175,7 @@ extension ValueDecoder {
       for _ in 0..<(try reader.length()) {
         let id = try Self.fullID(&reader)
         guard let delivery = deliveries[id] else {
-          throw reader.damage("a consumer has an entry that its group did not deliver")
+          throw reader.damage("a consumer has an entry that is not pending in its group")
         }
         try reader.verify(unowned.remove(id) != nil, "stream entry \(id.string) has two consumers")
         commands.addDelivery(

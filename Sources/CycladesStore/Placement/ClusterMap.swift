@@ -206,13 +206,17 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     try functions.restore(try FunctionLibraries.libraries(in: dump, version: version), policy)
   }
 
+  private func failure(_ error: MapError) -> StoreError {
+    StoreError(.badPlacement, error.message(for: version))
+  }
+
   private mutating func perform(_ words: [Substring]) throws(StoreError) {
     if ["split", "moved", "cancel", "kept"].contains(words.first) {
       return try changeSplits(words)
     }
     if words.first == "origin" {
       guard words.count == 2, let number = UInt64(words[1]), number > 1, origin ?? number == number
-      else { throw StoreError(.badPlacement, "a cluster has one origin, a number above 1") }
+      else { throw failure(.badOrigin) }
       origin = number
       return
     }
@@ -221,7 +225,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       return
     }
     guard words.count >= 2, let id = UInt32(words[1]), id > 0 else {
-      throw StoreError(.badPlacement, "a change of the nodes names one by its number")
+      throw failure(.missingNodeID)
     }
     if words[0] == "join", (3...4).contains(words.count) {
       return try join(id, String(words[2]), zone: words.count == 4 ? String(words[3]) : "")
@@ -234,26 +238,26 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     case ("up", 2): nodes[index].isDraining = false
     case ("weight", 3):
       guard let weight = UInt32(words[2]), weight <= 10_000 else {
-        throw StoreError(.badPlacement, "a weight is from 0 to 100")
+        throw failure(.badWeight)
       }
       nodes[index].weight = weight
     case ("away", 2):
       guard nodes[index].isAway || canSpare(id) else {
-        throw StoreError(.badPlacement, "too few nodes are left for what node \(id) holds")
+        throw failure(.tooFewNodes(id: id))
       }
       nodes[index].isAway = true
     case ("back", 2): nodes[index].isAway = false
     case ("replace", 3):
       guard let by = UInt32(words[2]), by != id,
         let successor = nodes.firstIndex(where: { $0.id == by })
-      else { throw StoreError(.badPlacement, "there is no other node \(words[2])") }
+      else { throw failure(.badReplacement(id: words[2])) }
       if nodes[index].isDraining { return }
       nodes[successor].weight = nodes[index].weight
       nodes[successor].isDraining = false
       nodes[index].isDraining = true
     case ("remove", 2):
       guard nodes[index].isDraining, nodes.count > 1 else {
-        throw StoreError(.badPlacement, "drain node \(id) first, so that others hold what it has")
+        throw failure(.notDrained(id: id))
       }
       nodes.remove(at: index)
     default: throw StoreError(.badPlacement, "unknown change '\(words[0])' of the nodes")
@@ -283,7 +287,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       guard let index else { return }
       splits.remove(at: index)
       round += 1
-    default: throw StoreError(.badPlacement, "'\(words[0])' takes other numbers")
+    default: throw failure(.badArguments(change: words[0]))
     }
   }
 
@@ -300,8 +304,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard table.slots(of: new.source).dropFirst().contains(new.slot), new.target >= plan.shardCount,
       table.slots(of: new.target).isEmpty
     else {
-      throw StoreError(
-        .badPlacement, "shard \(new.source) cannot give slots from \(new.slot) on to \(new.target)")
+      throw failure(.badSplit(new))
     }
     splits.append(new)
   }
@@ -375,7 +378,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard (2...3).contains(head.count), head[0] == "map", let epoch = UInt64(head[1]),
       head.count == 2 || UInt64(head[2]) != nil
     else {
-      throw StoreError(.badPlacement, "the snapshot is not one of a cluster map")
+      throw StoreError(.badPlacement, "the cluster map snapshot has an invalid header")
     }
     let shards = lines.filter { $0.hasPrefix("shard ") }
     let splitLines = lines.filter { $0.hasPrefix("split ") }
@@ -384,7 +387,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       guard (4...5).contains(fields.count),
         let round = UInt32(exactly: fields.count > 4 ? fields[4] : 0)
       else {
-        throw StoreError(.badPlacement, "the snapshot of the cluster map has a line '\(line)'")
+        throw StoreError(.badPlacement, "the cluster map snapshot has an invalid line: '\(line)'")
       }
       return SlotTable.Split(
         source: fields[0], target: fields[1], slot: fields[2], round: round, isDone: fields[3] == 1,
@@ -396,7 +399,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       guard fields.count >= 4, let id = UInt32(fields[0]), let weight = UInt32(fields[1]),
         let flags = UInt8(fields[2]), flags < 4
       else {
-        throw StoreError(.badPlacement, "the snapshot of the cluster map has a line '\(line)'")
+        throw StoreError(.badPlacement, "the cluster map snapshot has an invalid line: '\(line)'")
       }
       return Node(
         id: id, address: String(fields[3]), weight: weight, isDraining: flags & 1 != 0,
@@ -407,7 +410,9 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       members.joined().allSatisfy({ UInt32($0) != nil })
     else {
       throw StoreError(
-        .badPlacement, "the snapshot of the cluster map has \(members.count) shards or bad ones")
+        .badPlacement,
+        "the cluster map snapshot lists \(members.count) shards, but "
+          + "\(plan.shardCount) with valid node IDs were expected")
     }
     var functions = FunctionLibraries()
     let clusterVersion = version.map(ClusterVersion.init) ?? .v1

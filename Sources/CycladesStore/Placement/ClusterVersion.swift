@@ -12,7 +12,8 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
 
   /// The first release.
   public static let v1 = Self(rawValue: 1)
-  /// `RESTORE` verifies its payload, and scripts do not depend on the processor.
+  /// `RESTORE` verifies its payload, scripts do not depend on the processor, and Cyclades' own
+  /// error messages are reworded.
   public static let v2 = Self(rawValue: 2)
   /// The highest version that this build supports.
   public static let latest = v2

@@ -93,7 +93,7 @@ public struct ShardMap: Sendable, Equatable {
   public func members(of shard: Int) -> [String] {
     if let nodes = members[shard] { return nodes }
     guard let nodes = members[shard % shardCount] else {
-      preconditionFailure("a shard of no cluster")
+      preconditionFailure("the shard map is empty")
     }
     return Array(nodes.dropFirst() + nodes.prefix(1))
   }

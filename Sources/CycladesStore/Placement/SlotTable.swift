@@ -101,21 +101,21 @@ public struct SlotTable: Sendable, Equatable {
   /// - Throws: ``StoreError`` of code ``StoreError/Code-swift.struct/badPlacement``.
   public func halving(_ shard: Int, spares: Range<Int>) throws(StoreError) -> Split {
     guard let range = ranges[shard] else {
-      throw StoreError(.badPlacement, "there is no shard \(shard) with slots")
+      throw StoreError(.badPlacement, "shard \(shard) does not exist or has no slots")
     }
     guard split(of: shard) == nil else {
       throw StoreError(.badPlacement, "shard \(shard) is being split already")
     }
     guard range.count > 1 else {
-      throw StoreError(.badPlacement, "shard \(shard) has one slot, which cannot be split")
+      throw StoreError(.badPlacement, "shard \(shard) has only one slot, so it cannot be split")
     }
     guard let spare = spares.first(where: { spare in !splits.contains { $0.target == spare } })
     else {
       throw StoreError(
         .badPlacement,
         spares.isEmpty
-          ? "the cluster was made without spare shards, see --spare-shards"
-          : "all \(spares.count) spare shards of the cluster are in use")
+          ? "cannot split: the cluster was created without spare shards (--spare-shards)"
+          : "cannot split: all \(spares.count) spare shards of the cluster are in use")
     }
     return Split(source: shard, target: spare, slot: range.lowerBound + range.count / 2)
   }

@@ -32,7 +32,7 @@ public struct TransactionBuilder {
   public mutating func append(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int = 0
   ) {
-    precondition(command.isTransactional, "\(command.name) is not carried out by one shard")
+    precondition(command.isTransactional, "\(command.name) is not a data command")
     var packed =
       command.scope == .scan
       ? PackedCommand.scan(command, arguments, from: nil, next: nil, version)

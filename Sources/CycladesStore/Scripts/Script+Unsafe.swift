@@ -112,7 +112,7 @@ internal import CycladesReplication
       for index in 2..<2 + keyCount { slots.insert(KeySlot(call[index])) }
       let given = onlyWithKeysGiven ? Set((2..<2 + keyCount).map { call[$0].array }) : nil
       let random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
-      let usesNativeMath = clusterVersion < .v2
+      let isVersion1 = clusterVersion < .v2
       unsafe withUnsafeMutablePointer(to: &self) { shard in
         var calls = unsafe ScriptCalls(
           shard, call, slots, given, mayPublish: mayPublish && !onlyWithKeysGiven)
@@ -135,7 +135,7 @@ internal import CycladesReplication
               unsafe script.arguments = words.baseAddress! + 2 + keyCount
               unsafe script.argument_count = UInt32(words.count - 2 - keyCount)
               unsafe script.seed = random
-              unsafe script.uses_native_math = usesNativeMath
+              unsafe script.is_version1 = isVersion1
               unsafe script.resp3 = call.version == .v3
               unsafe script.context = UnsafeMutableRawPointer(calls)
               unsafe script.call = { context, words, count, flags, answer in
@@ -265,12 +265,11 @@ internal import CycladesReplication
         return unsafe reply.appendOutOfMemory()
       }
       guard unsafe usesOnlyKeysGiven(command, arguments) else {
-        return unsafe reply.appendError(
-          "NOPERM the script may use no keys but those that it is given")
+        return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
       }
       guard unsafe command.keys != nil || shard.pointee.hasAllSlots else {
-        return unsafe reply.appendError(
-          "ERR '\(command.name)' concerns all shards and cannot be part of a script")
+        return unsafe reply.append(
+          .scriptNeedsAllShards(command: command.name), shard.pointee.clusterVersion)
       }
       guard
         !command.flags.contains(.denyOOM)
@@ -278,7 +277,7 @@ internal import CycladesReplication
             arguments[$0].byteCount <= StoreShard.keyBytesMax
           })
       else {
-        return unsafe reply.appendError("ERR a key may have 512 KiB, and this one has more")
+        return unsafe reply.append(.keyTooLong, shard.pointee.clusterVersion)
       }
       guard unsafe admits(command, arguments) else {
         return unsafe reply.appendError(
@@ -300,7 +299,7 @@ internal import CycladesReplication
         }
       unsafe run(&shard.pointee, call, &reply)
       if unsafe reply.endLimit(start) {
-        unsafe reply.appendError("ERR the reply is longer than a script has room for")
+        unsafe reply.append(.scriptReplyTooLong, shard.pointee.clusterVersion)
         // Charge for the reply that was built and discarded.
         _ = unsafe cyc_script_pay(answer, UInt64(Self.replyBytesMax / Shard.scriptStepBytes))
       }
@@ -344,7 +343,7 @@ internal import CycladesReplication
       _ command: Command, _ arguments: borrowing Arguments, _ answer: OpaquePointer?
     ) {
       guard unsafe mayPublish else {
-        return unsafe reply.appendError("NOPERM a script of this user may not publish")
+        return unsafe reply.append(.scriptMayNotPublish, shard.pointee.clusterVersion)
       }
       let message = Outbox.Message(
         isSharded: command.name == "spublish", channel: arguments[1].array,
@@ -404,7 +403,8 @@ internal import CycladesReplication
       of library: ArraySlice<UInt8>, version: ClusterVersion
     ) throws(StoreError) -> [FunctionLibrary.Function] {
       preconditionFailure(
-        "the cluster has functions, and this node was built without the trait Scripts")
+        "the cluster has function libraries, but this node was built without the Scripts trait; "
+          + "rebuild it with the trait")
     }
   }
 
@@ -416,8 +416,9 @@ internal import CycladesReplication
     ) {
       precondition(
         !call.isLogged,
-        "the cluster decided on a script, and this node was built without the trait Scripts")
-      reply.appendError("ERR this node was built without scripts")
+        "the log contains a script, but this node was built without the Scripts trait; "
+          + "rebuild it with the trait")
+      reply.appendError("ERR this node was built without the Scripts trait")
     }
   }
 #endif

@@ -50,7 +50,7 @@ struct ClientSessions: Equatable {
   enum Verdict: Equatable {
     case perform
     case replay([UInt8])
-    case refuse(String)
+    case refuse(ShardError)
   }
 
   private struct Session: Equatable {
@@ -106,7 +106,7 @@ struct ClientSessions: Equatable {
   /// - Complexity: O(log *s* + *w*) for *s* sessions with *w* replies kept.
   mutating func admit(_ number: CommandNumber, slot: UInt64) -> Verdict {
     guard let index = index(of: number.session) else {
-      return .refuse("NOSESSION the session is not known to this shard; not executed")
+      return .refuse(.unknownSession)
     }
     sessions[index].lastSlot = slot
     if number.floor > sessions[index].floor {
@@ -117,18 +117,16 @@ struct ClientSessions: Equatable {
       sessions[index].replies.removeSubrange(..<end)
     }
     guard number.sequence >= sessions[index].floor else {
-      return .refuse("STALESEQUENCE the command was acknowledged or given up before; not executed")
+      return .refuse(.staleSequence)
     }
     guard number.sequence - sessions[index].floor < Self.windowMax else {
-      return .refuse(
-        "WINDOWFULL a session has at most \(Self.windowMax) commands without acknowledgement; "
-          + "not executed")
+      return .refuse(.sessionWindowFull)
     }
     let place = place(of: number.sequence, index)
     let replies = sessions[index].replies
     guard place < replies.count, replies[place].sequence == number.sequence else { return .perform }
     guard let bytes = replies[place].bytes else {
-      return .refuse("REPLYLOST the command was executed, once; its reply was too large to be kept")
+      return .refuse(.replyLost)
     }
     return .replay(bytes)
   }
@@ -136,7 +134,7 @@ struct ClientSessions: Equatable {
   /// Caches the reply to a command that was admitted and executed.
   mutating func record(_ number: CommandNumber, reply: [UInt8]) {
     guard let index = index(of: number.session) else {
-      preconditionFailure("a command was carried out without its session")
+      preconditionFailure("a command was executed without its session")
     }
     let size = Self.keptBytes(reply)
     let fits = keptBytes + size <= Self.bytesMax || makeRoom(for: size, in: index)
@@ -211,7 +209,7 @@ extension ClientSessions {
   }
 
   /// Decodes and adds one session.
-  mutating func decode(_ reader: inout ByteReader) throws(StoreError) {
+  mutating func decode(_ reader: inout ByteReader) throws(RecordError) {
     let id: UInt64 = try reader.integer()
     let floor: UInt64 = try reader.integer()
     let lastSlot: UInt64 = try reader.integer()
@@ -219,7 +217,7 @@ extension ClientSessions {
     var session = Session(id: id, floor: floor, lastSlot: lastSlot)
     guard id > sessions.last?.id ?? 0, id <= lastID, floor > 0, sessions.count < Self.sessionsMax,
       UInt64(count) <= Self.windowMax
-    else { throw reader.damage("a session that cannot be") }
+    else { throw reader.damage(.invalidSession) }
     for _ in 0..<count {
       let sequence: UInt64 = try reader.integer()
       let isKept: UInt8 = try reader.integer()
@@ -227,7 +225,7 @@ extension ClientSessions {
       let bytes = try reader.span(size)
       guard sequence >= floor, sequence - floor < Self.windowMax,
         sequence > session.replies.last?.sequence ?? 0, isKept <= 1, isKept == 1 || size == 0
-      else { throw reader.damage("a session that cannot be") }
+      else { throw reader.damage(.invalidSession) }
       session.replies.append((sequence, isKept == 1 ? bytes.array : nil))
     }
     sessions.append(session)

@@ -153,8 +153,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       return reply.appendError("ERR malformed command")
     }
     if isFilled, Self.isReplySizeUnknown(header.code) {
-      return reply.appendError(
-        "ERR the replies to commands sent together are too long: ask for less at a time")
+      return reply.append(.batchRepliesTooLong, clusterVersion)
     }
     let given = Arguments(bytes, arguments)
     switch header.code {
@@ -230,7 +229,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       return reply.appendOutOfMemory()
     }
     if command.flags.contains(.denyOOM), hasLongKey(command, arguments) {
-      return reply.appendError("ERR a key may have 512 KiB, and this one has more")
+      return reply.append(.keyTooLong, clusterVersion)
     }
     let call = Invocation(
       command: command, arguments: arguments,
@@ -272,8 +271,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// place.
   private func refuseReply(_ reply: inout Reply) {
     refusedReplies += 1
-    reply.appendError(
-      "ERR the reply is longer than the longest value may be; ask for less at a time")
+    reply.append(.replyTooLong, clusterVersion)
   }
 
   private var isFull: Bool { usedBytes > memoryBytesMax }
@@ -295,8 +293,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       sessions.record(number, reply: Array(reply.bytes[start...]))
     case .replay(let earlier):
       reply.append(contentsOf: earlier)
-    case .refuse(let text):
-      reply.appendError(text)
+    case .refuse(let error):
+      reply.append(error, clusterVersion)
     }
   }
 }
@@ -336,8 +334,7 @@ extension StoreShard {
       }
     }
     if isTooMuch {
-      return reply.appendError(
-        "EXECABORT Transaction discarded: its commands go through more data than those of one may")
+      return reply.append(.transactionTooCostly, clusterVersion)
     }
     var end = reply.byteCount + replyBytesMax
     reply.appendArray(parts.count - first)
@@ -349,8 +346,7 @@ extension StoreShard {
       let arguments = Arguments(parts[index], inner)
       // Earlier commands of the transaction may have raised its cost.
       guard budget.admits(cost(of: command, arguments, in: header.database)) else {
-        reply.appendError(
-          "ERR the commands of the transaction go through more data than those of one may")
+        reply.append(.transactionBudgetSpent, clusterVersion)
         continue
       }
       let room = max(end - reply.byteCount, Self.leastReplyBytesMax)

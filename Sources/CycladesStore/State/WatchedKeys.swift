@@ -108,7 +108,7 @@ struct WatchedKeys {
   init() {}
 
   /// Reads what `encode` wrote.
-  init(_ reader: inout ByteReader) throws(StoreError) {
+  init(_ reader: inout ByteReader) throws(RecordError) {
     changes = try reader.integer()
     sweptAt = try reader.integer()
     let count: UInt32 = try reader.integer()
@@ -117,7 +117,7 @@ struct WatchedKeys {
       let length: UInt32 = try reader.integer()
       let key = try reader.span(length).array
       guard watch.change <= changes, keys.updateValue(watch, forKey: key) == nil else {
-        throw reader.damage("a watched key that cannot be")
+        throw reader.damage(.invalidWatch)
       }
       byteCount += key.count + Self.overhead
     }

@@ -9,7 +9,7 @@ extension Shard {
   mutating func dump(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let entry = table.find(call[0]) else { return reply.appendNull(call.version) }
     guard let payload = DumpWriter.payload(of: entry) else {
-      return reply.appendError("ERR a stream is not dumped: copy it with 'cyclades backup'")
+      return reply.append(.streamNotDumpable, clusterVersion)
     }
     reply.appendBulk(payload)
   }

@@ -15,8 +15,7 @@ extension Shard {
     for index in keys {
       let size = table.usedBytes(of: call[index])
       guard size <= left else {
-        reply.appendError(
-          "ERR the command names the same keys again and again: name each of them once")
+        reply.append(.repeatedKeys, clusterVersion)
         return false
       }
       left -= size
@@ -85,7 +84,7 @@ extension Shard {
 
   private func admitsName(_ key: RawSpan, _ reply: inout Reply) -> Bool {
     if key.byteCount <= StoreShard.keyBytesMax { return true }
-    reply.appendError("ERR a key may have 512 KiB, and this one has more")
+    reply.append(.keyTooLong, clusterVersion)
     return false
   }
 

@@ -25,9 +25,9 @@ private struct NameFilter {
   }
 
   /// Whether the budget sufficed for all names; replies with an error if not.
-  func isWithinBudget(_ reply: inout Reply) -> Bool {
+  func isWithinBudget(_ version: ClusterVersion, _ reply: inout Reply) -> Bool {
     if backtrackBudget >= 0 { return true }
-    reply.appendError("ERR it would take too long to match the pattern")
+    reply.append(.patternTooSlow, version)
     return false
   }
 }
@@ -74,7 +74,9 @@ private struct ScanOptions {
   mutating func admits(_ name: RawSpan) -> Bool { filter?.admits(name) ?? true }
 
   /// Whether the budget sufficed for all names; replies with an error if not.
-  func isWithinBudget(_ reply: inout Reply) -> Bool { filter?.isWithinBudget(&reply) ?? true }
+  func isWithinBudget(_ version: ClusterVersion, _ reply: inout Reply) -> Bool {
+    filter?.isWithinBudget(version, &reply) ?? true
+  }
 }
 
 extension Reply {
@@ -132,7 +134,7 @@ extension Shard {
       }
       if position == 0 { break }
     }
-    guard options.isWithinBudget(&reply) else { return }
+    guard options.isWithinBudget(clusterVersion, &reply) else { return }
     reply.appendArray(2)
     reply.appendBulk(String(cursor.advanced(to: position, orEnd: end)))
     reply.appendArray(count)
@@ -150,7 +152,7 @@ extension Shard {
       elements.appendKey(key)
       count += 1
     }
-    guard filter.isWithinBudget(&reply) else { return }
+    guard filter.isWithinBudget(clusterVersion, &reply) else { return }
     reply.appendArray(count)
     reply.append(elements)
   }
@@ -237,7 +239,7 @@ extension Shard {
       if options.admits(member) { count += append(member, value, &elements) }
       return true
     }
-    guard options.isWithinBudget(&reply) else { return }
+    guard options.isWithinBudget(clusterVersion, &reply) else { return }
     reply.appendArray(2)
     reply.appendBulk(String(end < items.count ? items.position(of: end) : 0))
     reply.appendArray(count)

@@ -97,8 +97,7 @@ extension Shard {
         call, onlyReads: onlyReads, mayUseOtherKeys: hasAllSlots, &reply)
     else { return }
     guard sortCost(call) <= Self.sortCostMax else {
-      return reply.appendError(
-        "ERR the sort would look for too many values: use LIMIT, or fewer patterns")
+      return reply.append(.sortTooCostly, clusterVersion)
     }
     guard let (elements, isSet) = elements(call[0], &reply) else { return }
     guard let sorted = sorted(elements, isSet: isSet, options, call) else {
@@ -131,7 +130,7 @@ extension Shard {
         foundBytes += value.count
         guard admits(elementLength: value.count, &reply) else { return }
         guard foundBytes <= valueBytesMax else {
-          return reply.appendError("ERR the list would have more than the longest value may")
+          return reply.append(.sortResultTooLarge, clusterVersion)
         }
         guard admits(size: foundBytes, at: call[target], &reply) else { return }
         stored.append(value)

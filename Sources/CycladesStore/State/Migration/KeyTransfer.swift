@@ -21,11 +21,11 @@ enum KeyTransfer {
   /// Applies the records of a part, validating every byte.
   static func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
-  ) throws(StoreError) {
+  ) throws(RecordError) {
     var reader = ByteReader(part)
     while !reader.isAtEnd {
       guard let record = Record(rawValue: try reader.integer()) else {
-        throw reader.damage("a record of no kind")
+        throw reader.damage(.unknownRecord)
       }
       switch record {
       case .gone:
@@ -43,7 +43,7 @@ enum KeyTransfer {
 
   private static func takePiece(
     _ reader: inout ByteReader, _ shard: inout Shard
-  ) throws(StoreError) {
+  ) throws(RecordError) {
     let stored: UInt8 = try reader.integer()
     let expiry: UInt64 = try reader.integer()
     let offset: UInt64 = try reader.integer()
@@ -53,21 +53,21 @@ enum KeyTransfer {
     let piece = try reader.span(pieceBytes)
     let kind = ValueKind(stored: stored)
     guard kind.isKnown, kind != .string || stored == 0 && offset <= UInt64(shard.valueBytesMax)
-    else { throw reader.damage("a key with impossible values") }
+    else { throw reader.damage(.invalidKey) }
     if offset == 0 {
       _ = shard.table.remove(key)
     } else {
       // The key may have expired while the rest was in transit.
       guard let begun = shard.table.find(key)?.kind else { return }
       guard ValueKind(stored: begun) == kind else {
-        throw reader.damage("a piece that does not fit")
+        throw reader.damage(.mismatchedPiece)
       }
     }
     let deadline = expiry == SnapshotFormat.noDeadline ? nil : Optional(expiry)
     if kind == .string {
       guard shard.table.find(key)?.value.byteCount ?? 0 == Int(offset),
         Int(offset) + piece.byteCount <= shard.valueBytesMax
-      else { throw reader.damage("a piece that does not fit") }
+      else { throw reader.damage(.mismatchedPiece) }
       if offset == 0 {
         shard.table.put(key, piece, deadline: deadline)
       } else if !piece.isEmpty {
@@ -76,13 +76,13 @@ enum KeyTransfer {
       return
     }
     guard shard.count(of: key) == Int(clamping: offset) else {
-      throw reader.damage("a piece that does not fit")
+      throw reader.damage(.mismatchedPiece)
     }
     let count = shard.table.edit(key, kind, creates: true) { edit in
       if stored != kind.rawValue { edit.markLarge() }
       return edit.append(run: piece, isScored: kind == .sortedSet)
     }
-    guard count ?? nil != nil else { throw reader.damage("items that are none") }
+    guard count ?? nil != nil else { throw reader.damage(.invalidItems) }
     if offset == 0, deadline != nil { shard.table.setDeadline(key, deadline) }
   }
 }

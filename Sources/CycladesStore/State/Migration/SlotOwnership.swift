@@ -112,12 +112,12 @@ extension SlotOwnership {
   }
 
   /// Decodes the first record that `encode` wrote, after its tag.
-  init(_ reader: inout ByteReader) throws(StoreError) {
+  init(_ reader: inout ByteReader) throws(RecordError) {
     let flags: (UInt8, UInt8) = (try reader.integer(), try reader.integer())
     let end: UInt32 = try reader.integer()
     let leaving: UInt32 = try reader.integer()
     guard flags.0 <= 1, flags.1 <= 1, end > 0, end <= UInt32(KeySlot.count), leaving < end else {
-      throw reader.damage("slots that cannot be")
+      throw reader.damage(.invalidOwnership)
     }
     (isOwner, hasLeftoverKeys, self.end) = (flags.0 == 1, flags.1 == 1, Int(end))
     migratingFrom = leaving == 0 ? nil : Int(leaving)

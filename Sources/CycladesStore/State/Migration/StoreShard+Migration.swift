@@ -140,7 +140,7 @@ extension StoreShard {
       shard.ownership.attempt += 1
       shard.ownership.stream += 1
       discardReceived()
-      return reply.appendError("ERR \(error.message)")
+      return reply.append(.corruptMigration(error), clusterVersion)
     }
     shard.ownership.taken += 1
     if let time = parts[4].unsigned {

@@ -64,10 +64,16 @@ extension StoreShard {
   ///   unusable.
   public func restore(_ part: RawSpan) throws(StoreError) {
     if restorer == nil {
-      guard keyCount == 0 else { throw StoreError(.damagedSnapshot, "the shard is not empty") }
+      guard keyCount == 0 else {
+        throw StoreError(.damagedSnapshot, "a snapshot can only be restored into an empty shard")
+      }
       restorer = SnapshotRestorer()
     }
-    try restorer!.take(part, into: &shard, &sessions)
+    do {
+      try restorer!.take(part, into: &shard, &sessions)
+    } catch {
+      throw StoreError(.damagedSnapshot, "the shard's snapshot is corrupt: \(error.description)")
+    }
   }
 }
 

@@ -11,18 +11,18 @@ struct SnapshotRestorer {
 
   mutating func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
-  ) throws(StoreError) {
+  ) throws(RecordError) {
     var reader = ByteReader(part)
     while !reader.isAtEnd {
       guard !hasEnded, let record = SnapshotFormat.Record(rawValue: try reader.integer()) else {
-        throw reader.damage("a record of no kind")
+        throw reader.damage(.unknownRecord)
       }
-      guard (record == .head) == (head == nil) else { throw reader.damage("a head out of place") }
+      guard (record == .head) == (head == nil) else { throw reader.damage(.misplacedHead) }
       switch record {
       case .head:
         let version: UInt8 = try reader.integer()
         guard (1...SnapshotFormat.version).contains(version) else {
-          throw reader.damage("a version that is not known")
+          throw reader.damage(.unknownFormat)
         }
         shard.ownership = SlotOwnership()
         head = (try reader.integer(), try reader.integer(), try reader.integer())
@@ -32,7 +32,7 @@ struct SnapshotRestorer {
       case .more:
         try takeMore(&reader, &shard)
       case .client:
-        guard open == nil else { throw reader.damage("a value cut short") }
+        guard open == nil else { throw reader.damage(.incompleteValue) }
         try sessions.decode(&reader)
       case .slots:
         shard.ownership = try SlotOwnership(&reader)
@@ -44,12 +44,12 @@ struct SnapshotRestorer {
       case .watched:
         watched = try WatchedKeys(&reader)
       case .seed:
-        guard shard.table.count == 0 else { throw reader.damage("a seed behind keys") }
+        guard shard.table.count == 0 else { throw reader.damage(.misplacedSeed) }
         shard.table.reseed(to: try reader.integer())
       case .end:
         guard open == nil, let head, shard.table.count == head.count,
           shard.table.digest == head.digest
-        else { throw reader.damage("other keys than the head announced") }
+        else { throw reader.damage(.digestMismatch) }
         // Set the time last: the snapshot may hold expired keys that were waiting to be removed.
         shard.table.takeOver(at: head.time)
         shard.table.watched = watched
@@ -60,8 +60,8 @@ struct SnapshotRestorer {
 
   private mutating func takeKey(
     _ reader: inout ByteReader, _ shard: inout Shard
-  ) throws(StoreError) {
-    guard open == nil else { throw reader.damage("a value cut short") }
+  ) throws(RecordError) {
+    guard open == nil else { throw reader.damage(.incompleteValue) }
     let stored: UInt8 = try reader.integer()
     let expiry: UInt64 = try reader.integer()
     let keyBytes: UInt32 = try reader.integer()
@@ -72,19 +72,19 @@ struct SnapshotRestorer {
     let kind = ValueKind(stored: stored)
     let deadline = expiry == SnapshotFormat.noDeadline ? nil : Optional(expiry)
     guard kind.isKnown, kind == .string ? stored == 0 && total <= shard.valueBytesMax : total > 0
-    else { throw reader.damage("a key with impossible values") }
+    else { throw reader.damage(.invalidKey) }
     let before = shard.table.count
     let taken: Int
     if kind == .string {
       shard.table.put(key, piece, deadline: deadline)
       taken = piece.byteCount
     } else {
-      guard !shard.table.contains(key) else { throw reader.damage("a key that comes twice") }
+      guard !shard.table.contains(key) else { throw reader.damage(.duplicateKey) }
       taken = try take(piece, key, kind, isLarge: stored != kind.rawValue, &reader, &shard)
       if deadline != nil { shard.table.setDeadline(key, deadline) }
     }
-    guard shard.table.count == before + 1 else { throw reader.damage("a key that comes twice") }
-    guard taken <= total, taken > 0 || total == 0 else { throw reader.damage("an odd piece") }
+    guard shard.table.count == before + 1 else { throw reader.damage(.duplicateKey) }
+    guard taken <= total, taken > 0 || total == 0 else { throw reader.damage(.invalidPiece) }
     if taken < total {
       let copy = (0..<key.byteCount).map { key.byte($0) }
       open = (copy, kind, taken, Int(clamping: total))
@@ -93,21 +93,21 @@ struct SnapshotRestorer {
 
   private mutating func takeMore(
     _ reader: inout ByteReader, _ shard: inout Shard
-  ) throws(StoreError) {
+  ) throws(RecordError) {
     let pieceBytes: UInt32 = try reader.integer()
     let piece = try reader.span(pieceBytes)
     guard let (key, kind, before, total) = open, !piece.isEmpty else {
-      throw reader.damage("a piece of no value")
+      throw reader.damage(.orphanPiece)
     }
     var taken = before
     if kind == .string {
-      guard piece.byteCount <= total - before else { throw reader.damage("a piece too long") }
+      guard piece.byteCount <= total - before else { throw reader.damage(.oversizedPiece) }
       _ = shard.table.write(key.rawSpan, at: before, piece)
       taken += piece.byteCount
     } else {
       taken += try take(piece, key.rawSpan, kind, isLarge: false, &reader, &shard)
     }
-    guard taken <= total else { throw reader.damage("a piece too long") }
+    guard taken <= total else { throw reader.damage(.oversizedPiece) }
     open = taken == total ? nil : (key, kind, taken, total)
   }
 
@@ -115,12 +115,12 @@ struct SnapshotRestorer {
   private func take(
     _ piece: RawSpan, _ key: RawSpan, _ kind: ValueKind, isLarge: Bool,
     _ reader: inout ByteReader, _ shard: inout Shard
-  ) throws(StoreError) -> Int {
+  ) throws(RecordError) -> Int {
     let count = shard.table.edit(key, kind, creates: true) { edit in
       if isLarge { edit.markLarge() }
       return edit.append(run: piece, isScored: kind == .sortedSet)
     }
-    guard let count = count ?? nil else { throw reader.damage("items that are none") }
+    guard let count = count ?? nil else { throw reader.damage(.invalidItems) }
     return count
   }
 }

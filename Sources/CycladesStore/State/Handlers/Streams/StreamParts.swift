@@ -205,7 +205,7 @@ extension Shard {
   /// Both are stored twice with each pending entry.
   func admits(nameLength: Int, _ reply: inout Reply) -> Bool {
     if nameLength <= 1 << 10 { return true }
-    reply.appendError("ERR the names of a group and a consumer may have 1 KiB together")
+    reply.append(.streamNamesTooLong, clusterVersion)
     return false
   }
 
