@@ -8,9 +8,9 @@
 #include "internal.h"
 
 static const char *const messages[] = {
-  [TOO_MANY_STEPS] = "ERR the script exceeded its step limit; do less work per call",
-  [TOO_MUCH_MEMORY] = "ERR the script exceeded its memory limit; process less data per call",
-  [ERROR_NOT_A_STRING] = "ERR the script raised an error that is not a string",
+  [TOO_MANY_STEPS] = "ERR the script exceeded its step limit; do less work per call.",
+  [TOO_MUCH_MEMORY] = "ERR the script exceeded its memory limit; process less data per call.",
+  [ERROR_NOT_A_STRING] = "ERR the script raised an error that is not a string.",
   [PRECOMPILED] = "precompiled chunks are not accepted",
 };
 

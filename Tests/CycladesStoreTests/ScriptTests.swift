@@ -507,7 +507,7 @@ struct ScriptTests {
     #expect(steps(choice) == nil)
     #expect(
       Script.compileError(in: Array(choice.utf8).rawSpan)
-        == "ERR the script exceeded its step limit; do less work per call")
+        == "ERR the script exceeded its step limit; do less work per call.")
     let locals = "function f() local " + Array(repeating: "a", count: 190).joined(separator: ",")
     let names = " x = x" + String(repeating: "+x", count: 30_000)
     func nested(_ depth: Int) -> String {
