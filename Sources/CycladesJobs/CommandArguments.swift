@@ -21,7 +21,7 @@ struct CommandArguments {
         let name = String(argument.dropFirst(2))
         guard let arity = known[name] else {
           let names = known.keys.sorted().map { "--\($0)" }.joined(separator: ", ")
-          throw MapReduceError(.usage, "there is no option '\(argument)' here; there are: \(names)")
+          throw MapReduceError(.usage, "unknown option '\(argument)'; valid options: \(names)")
         }
         options[name] = options[name] ?? []
         open = arity == .flag ? nil : (name, arity)
@@ -53,7 +53,7 @@ struct CommandArguments {
 
   /// The value of an option that must be given.
   func required(_ name: String) throws -> String {
-    guard let value = value(name) else { throw MapReduceError(.usage, "--\(name) is missing") }
+    guard let value = value(name) else { throw MapReduceError(.usage, "--\(name) is required") }
     return value
   }
 
@@ -61,7 +61,7 @@ struct CommandArguments {
   func number(_ name: String, or fallback: Int) throws -> Int {
     guard let text = value(name) else { return fallback }
     guard let number = Int(text), number >= 0 else {
-      throw MapReduceError(.usage, "--\(name): '\(text)' is not a number")
+      throw MapReduceError(.usage, "--\(name): '\(text)' is not a non-negative integer")
     }
     return number
   }

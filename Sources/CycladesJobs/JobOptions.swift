@@ -10,7 +10,7 @@ enum JobOptions {
     "input": .several, "output": .one, "workers": .one, "threads": .one, "partitions": .one,
     "split": .one, "bad-records": .one, "memory": .one, "format": .one, "compress": .one,
     "rounds": .one, "overwrite": .flag, "no-sync": .flag, "trace": .one, "cluster": .one,
-    "home": .one, "compress-shuffle": .flag,
+    "driver": .one, "home": .one, "compress-shuffle": .flag,
   ]
   /// The options of `node`.
   static let node: [String: CommandArguments.Arity] = [
@@ -25,7 +25,9 @@ enum JobOptions {
 
   /// Builds a job's configuration. The positional arguments are the job's name and arguments.
   static func configuration(_ arguments: CommandArguments) throws -> JobConfiguration {
-    guard let job = arguments.rest.first else { throw MapReduceError(.usage, "no job is named") }
+    guard let job = arguments.rest.first else {
+      throw MapReduceError(.usage, "no job name given; use --help to list the jobs")
+    }
     var configuration = JobConfiguration(
       job: job, arguments: Array(arguments.rest.dropFirst()), inputs: arguments.all("input"),
       output: try arguments.required("output"))
@@ -56,7 +58,7 @@ enum JobOptions {
     let (bytes, isTooLarge) = try arguments.number(name, or: 0)
       .multipliedReportingOverflow(by: 1 << 20)
     guard !isTooLarge else {
-      throw MapReduceError(.usage, "--\(name): that many MiB there are not")
+      throw MapReduceError(.usage, "--\(name): the size in MiB is too large")
     }
     return bytes
   }
@@ -66,9 +68,15 @@ enum JobOptions {
   ) throws -> Choice where Choice.RawValue == String {
     guard let choice = Choice(rawValue: name) else {
       let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-      throw MapReduceError(.usage, "--\(option): there is no '\(name)'; there are: \(names)")
+      throw MapReduceError(.usage, "--\(option): unknown value '\(name)'; valid values: \(names)")
     }
     return choice
+  }
+
+  /// The address at which the driver serves workers. `--home` is another name for `--driver`.
+  static func driverAddress(_ arguments: CommandArguments) throws -> SocketAddress {
+    let option = arguments.has("driver") ? "driver" : "home"
+    return try address(arguments.value(option) ?? "127.0.0.1:0", option)
   }
 
   /// The addresses given with `--cluster`, if any.
@@ -81,14 +89,14 @@ enum JobOptions {
   /// Reads the address that an option names.
   static func address(_ text: String, _ option: String) throws -> SocketAddress {
     do { return try SocketAddress(parsing: text) } catch {
-      throw MapReduceError(.usage, "--\(option)", cause: error)
+      throw MapReduceError(.usage, "--\(option): invalid address '\(text)'", cause: error)
     }
   }
 
   /// Builds the configuration of a node's job log replica.
   static func replica(_ arguments: CommandArguments) throws -> ReplicaConfiguration {
     guard let node = UInt32(exactly: try arguments.number("node", or: 1)) else {
-      throw MapReduceError(.usage, "--node is a small number, one of those in --peers")
+      throw MapReduceError(.usage, "--node must be one of the node IDs in --peers")
     }
     var peers: [NodeID: SocketAddress] = [:]
     for item in (arguments.value("peers") ?? "\(node)=127.0.0.1:0").split(separator: ",") {
@@ -96,7 +104,8 @@ enum JobOptions {
       guard sides.count == 2, let number = UInt32(sides[0]),
         peers.updateValue(try address(String(sides[1]), "peers"), forKey: NodeID(number)) == nil
       else {
-        throw MapReduceError(.usage, "--peers: '\(item)' is not NUMBER=HOST:PORT, each number once")
+        throw MapReduceError(
+          .usage, "--peers: invalid entry '\(item)'; expected ID=HOST:PORT with a unique ID")
       }
     }
     return ReplicaConfiguration(

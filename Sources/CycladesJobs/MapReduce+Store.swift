@@ -86,7 +86,10 @@ extension MapReduce {
     _ run: (JobConfiguration) async throws -> JobSummary
   ) async throws -> JobSummary {
     guard configuration.format == .text, configuration.compression == .none else {
-      throw MapReduceError(.usage, "\(place) takes text, neither another format nor compressed")
+      throw MapReduceError(
+        .usage,
+        "cannot write to \(place): a store takes only uncompressed text; remove --format and "
+          + "--compress")
     }
     return try await withReactors(logger: logger) { reactors in
       let executor = reactors.next()
@@ -108,7 +111,7 @@ extension MapReduce {
         guard await output.abandon(), let error = error as? MapReduceError else { throw error }
         throw MapReduceError(
           error.code,
-          "\(error.message); some of its keys are in \(place): the same job, run again, writes the rest",
+          "\(error.message); \(place) holds partial output; run the same job again to complete it",
           cause: error.cause)
       }
     }

@@ -24,7 +24,7 @@ public import Logging
 /// words node --ledger DIR --node 1 --peers 1=HOST:PORT,2=…     # one of three nodes
 /// words worker --cluster HOST:PORT                             # any number of these
 /// words words --input books --output counts --cluster HOST:PORT
-/// words list --cluster HOST:PORT                               # also: cancel NUMBER
+/// words list --cluster HOST:PORT                               # also: cancel ID
 /// ```
 ///
 /// All roles must be the same build of one program. Peers compare digests of their executables, and
@@ -66,14 +66,41 @@ public enum MapReduceMain {
   private static func help(_ jobs: JobRegistry) {
     print(
       """
-      JOB [ARGUMENT...] --input PATH... --output DIR [--workers N | --cluster HOST:PORT]
-      node --ledger DIR [--node N --peers 1=HOST:PORT,...] [--listen HOST:PORT]
-      worker --cluster HOST:PORT [--listen HOST:PORT]
-      list --cluster HOST:PORT
-      cancel NUMBER --cluster HOST:PORT
+      Usage:
+        JOB [ARGUMENT...] --input PATH... --output DIR [OPTION...]
+            Run a job.
+        node --ledger DIR [--node ID --peers ID=HOST:PORT,...] [--listen HOST:PORT]
+            Run a cluster node that keeps its job log in DIR.
+        worker --cluster HOST:PORT [--listen HOST:PORT] [--memory MIB] [--spill DIR]
+            Run a cluster worker.
+        list --cluster HOST:PORT
+            List the jobs of a cluster.
+        cancel ID --cluster HOST:PORT
+            Cancel a running or queued job.
 
       Jobs: \(jobs.names.joined(separator: ", "))
-      Options of a job: \(JobOptions.run.keys.sorted().map { "--\($0)" }.joined(separator: " "))
+
+      Input and output:
+        --input PATH...      Files, folders, patterns, '-' or redis://HOST:PORT/PREFIX.
+        --output DIR         The output folder, or redis://HOST:PORT/PREFIX.
+        --overwrite          Replace the output of an earlier job.
+        --format NAME        text (default), jsonl, pairs or textPairs.
+        --compress NAME      none (default), gzip or zstd.
+        --partitions N       Output parts (default: one per 64 MiB of input, 4 to 1024).
+        --bad-records N      Skip up to N bad records (default: 0).
+        --no-sync            Do not fsync output parts.
+
+      Execution:
+        --threads N          Threads when there are no workers (default: one per CPU).
+        --workers N          Worker processes on this machine (default: 0).
+        --cluster HOST:PORT  Run on a cluster. Separate several nodes with commas.
+        --driver HOST:PORT   Where the cluster's workers reach this process
+                             (default: 127.0.0.1, any port). Alias: --home.
+        --memory MIB         Memory for data, per process (default: 2048).
+        --split MIB          Input per map task (default: 32).
+        --compress-shuffle   Compress the traffic between workers.
+        --rounds N           Run N rounds of the job (default: 1).
+        --trace FILE         Write a task trace for Perfetto or chrome://tracing.
       """)
   }
 
@@ -84,17 +111,17 @@ public enum MapReduceMain {
   ) async throws {
     let configuration = try JobOptions.configuration(arguments)
     let nodes = try JobOptions.addresses(arguments)
-    let driver = try JobOptions.address(arguments.value("home") ?? "127.0.0.1:0", "home")
+    let driver = try JobOptions.driverAddress(arguments)
     let cancellation = Interruption.watch()
     var lastReport = ContinuousClock.now
     func report(_ progress: JobProgress) {
       guard .now - lastReport > .seconds(1) else { return }
       lastReport = .now
       guard progress.jobsAhead == 0 else {
-        return printToStandardError("waiting; jobs before this one: \(progress.jobsAhead)")
+        return printToStandardError("queued; jobs ahead of this one: \(progress.jobsAhead)")
       }
       let isIdle = progress.workers == 0 && !nodes.isEmpty
-      let advice = isIdle ? "; start some with 'worker --cluster'" : ""
+      let advice = isIdle ? "; start workers with 'worker --cluster HOST:PORT'" : ""
       printToStandardError(
         "map \(progress.mapsDone)/\(progress.maps), reduce \(progress.reducesDone)/"
           + "\(progress.reduces), \(progress.workers) workers\(advice)")
@@ -117,8 +144,9 @@ public enum MapReduceMain {
       try MapReduce.run(rounds: rounds, of: job, jobs: jobs, cancellation: cancellation, run)
     }
     print(
-      "\(configuration.job): \(summary.inputBytes) bytes of \(summary.inputFiles) files, "
-        + "\(summary.outputRecords) records in \(configuration.output) after \(summary.duration)")
+      "\(configuration.job): read \(summary.inputBytes) bytes from \(summary.inputFiles) files, "
+        + "wrote \(summary.outputRecords) records to \(configuration.output) in "
+        + "\(summary.duration)")
     for (name, count) in summary.counters.sorted(by: { $0.key < $1.key }) {
       print("  \(name): \(count)")
     }
@@ -148,7 +176,7 @@ public enum MapReduceMain {
     configuration.memoryBytes = try JobOptions.mebibytes(
       arguments, "memory", or: configuration.memoryBytes)
     if let spill = arguments.value("spill") { configuration.spillFolder = spill }
-    print("working for the cluster of \(arguments.value("cluster") ?? ""), until interrupted")
+    print("worker for the cluster at \(arguments.value("cluster") ?? ""); press Ctrl-C to stop")
     fflush(nil)
     try MapReduceWorker.serve(
       nodes: JobOptions.addresses(arguments), configuration: configuration, jobs: jobs,
@@ -168,11 +196,11 @@ public enum MapReduceMain {
 
   private static func cancel(_ arguments: CommandArguments, _ logger: Logger) throws {
     guard let text = arguments.rest.first, let id = UInt64(text, radix: 16) else {
-      throw MapReduceError(.usage, "name the number of a job, as list prints it")
+      throw MapReduceError(.usage, "cancel needs a job ID, as printed by 'list'")
     }
     let cluster = JobCluster(nodes: try JobOptions.addresses(arguments))
     guard try cluster.cancel(id, logger: logger) else {
-      throw MapReduceError(.ledger, "there is no job '\(text)' that runs or waits")
+      throw MapReduceError(.ledger, "there is no running or queued job '\(text)'")
     }
   }
 }

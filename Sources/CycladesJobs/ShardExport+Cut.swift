@@ -101,7 +101,8 @@ private struct Cut {
     let releases = try? await export(holders.map { ($0, "RELEASE") })
     let counts = try keys.get()
     guard releases?.contains(0) == false else {
-      throw StoreServerError("TRYAGAIN a node did not hold writes until all shards had answered")
+      throw StoreServerError(
+        "TRYAGAIN a node resumed writes before all shards had started their copies")
     }
     try await checkNodes()
     return counts
@@ -126,7 +127,7 @@ private struct Cut {
   private func checkNodes() async throws {
     for node in try await reports().flatMap(\.nodes) where node.isConnected && nodes[node.id] == nil
     {
-      throw StoreServerError("TRYAGAIN node \(node.id) serves, but cannot be reached from here")
+      throw StoreServerError("TRYAGAIN node \(node.id) is up, but cannot be reached from here")
     }
   }
 
@@ -148,7 +149,7 @@ private struct Cut {
     for (connection, word) in requests {
       let reply = try await connection.dialogue.reply(within: .seconds(5))
       guard let number = reply.integer else {
-        throw StoreServerError("PROTOCOL a node answers EXPORT \(word) with \(reply)")
+        throw StoreServerError("PROTOCOL unexpected reply to EXPORT \(word): \(reply)")
       }
       numbers.append(number)
     }

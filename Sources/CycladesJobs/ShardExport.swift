@@ -51,7 +51,7 @@ package struct ShardExport {
       let begun = try await dialogue.ask(
         ["CYCLADES", "EXPORT", "\(shard.id)"], within: .seconds(30))
       guard let keys = begun.integer else {
-        throw StoreServerError("PROTOCOL node \(leader) answers EXPORT with \(begun)")
+        throw StoreServerError("PROTOCOL unexpected reply to EXPORT from \(leader): \(begun)")
       }
       while let part = try await dialogue.ask(
         ["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)
@@ -160,7 +160,7 @@ extension StatusReport {
 package struct ShardWasSplit: Error, CustomStringConvertible {
   let shard: UInt32
 
-  package var description: String { "shard \(shard) was split meanwhile: begin again" }
+  package var description: String { "shard \(shard) was split during the copy; try again" }
 }
 
 /// A shard, or a cluster, that could not be copied in time.
@@ -168,5 +168,5 @@ package struct CopyUnavailable: Error, CustomStringConvertible {
   let subject: String
   let cause: any Error
 
-  package var description: String { "\(subject) cannot be copied: \(cause)" }
+  package var description: String { "cannot copy \(subject): \(cause)" }
 }

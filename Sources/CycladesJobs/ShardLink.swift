@@ -65,7 +65,7 @@ struct ShardLink: ~Copyable {
   }
 
   private func connect() async throws -> ServerDialogue {
-    var failure: any Error = StoreServerError("CLUSTERDOWN no node is named")
+    var failure: any Error = StoreServerError("CLUSTERDOWN no node address given")
     for node in nodes {
       do {
         let address = try SocketAddress(parsing: node)

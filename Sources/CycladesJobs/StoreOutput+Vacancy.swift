@@ -22,13 +22,14 @@ extension StoreOutput {
     let isLeft = try await awaitEnd(at: place, &link, on: executor, cancellation)
     guard try await link.ask(words("EXISTS", place.successKey)).integer == 0 else {
       throw MapReduceError(
-        .output, "\(place) holds the output of a job; name another place or overwrite it")
+        .output,
+        "\(place) holds the output of an earlier job; choose another prefix or use --overwrite")
     }
     if !isLeft, let key = try await firstKey(at: place, &link, cancellation) {
       throw MapReduceError(
         .output,
-        "\(place) is not empty: there is '\(String(decoding: key, as: UTF8.self))'; name another place "
-          + "or overwrite what has the same keys")
+        "\(place) is not empty: found key '\(String(decoding: key, as: UTF8.self))'; choose "
+          + "another prefix, or use --overwrite to replace keys of the same name")
     }
   }
 
@@ -47,7 +48,7 @@ extension StoreOutput {
     {
       guard left <= before else {
         throw MapReduceError(
-          .output, "another job is writing into \(place); wait for it or name another place")
+          .output, "another job is writing to \(place); wait for it or choose another prefix")
       }
       before = left
       try cancellation.check()
@@ -71,7 +72,7 @@ extension StoreOutput {
         words("SCAN", cursor, Array("MATCH".utf8), pattern + [UInt8(ascii: "*")])
           + words("COUNT", Array("10000".utf8)))
       guard let parts = reply.array, parts.count == 2, let next = parts[0].bytes else {
-        throw StoreServerError("PROTOCOL a store answers SCAN with \(reply)")
+        throw StoreServerError("PROTOCOL unexpected reply to SCAN: \(reply)")
       }
       let keys = parts[1].array?.compactMap(\.bytes) ?? []
       if let key = keys.first(where: { $0 != place.jobKey }) { return key }

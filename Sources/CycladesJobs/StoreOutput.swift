@@ -51,7 +51,7 @@ struct StoreOutput {
   }
 
   private static func failed(_ place: StorePlace, _ error: any Error) -> MapReduceError {
-    MapReduceError(.output, "cannot write into \(place)", cause: error)
+    MapReduceError(.output, "cannot write to \(place)", cause: error)
   }
 
   static func words(_ name: String, _ rest: [UInt8]...) -> [[UInt8]] {
@@ -121,7 +121,9 @@ struct StoreOutput {
         StoreWriting.Number.success, in: writing.shard(of: key),
         [StoreOutput.words("SET", key, Array(job.utf8))])
       guard done != nil else {
-        throw MapReduceError(.output, "another job writes into \(place) now")
+        throw MapReduceError(
+          .output,
+          "another job has taken over \(place), so this job's output is not marked complete")
       }
       _ = try await link.once(
         StoreWriting.Number.cleared, in: writing.shard(of: place.jobKey),
@@ -164,7 +166,8 @@ extension StatusReport {
         failure = error
       }
     }
-    throw failure ?? MapReduceError(.usage, "no server is named")
+    throw failure
+      ?? MapReduceError(.usage, "no server address given; expected redis://HOST:PORT/PREFIX")
   }
 
   /// Returns the client addresses of all nodes, or `servers` for a single-node cluster; see

@@ -25,7 +25,8 @@ final class StoreParts: PartStore {
       Array(repeating: UInt16(index), count: shard.lastSlot - shard.firstSlot + 1)
     }
     guard shardOfSlot.count == KeySlot.count else {
-      throw MapReduceError(.protocolViolation, "a store was described that lacks slots")
+      throw MapReduceError(
+        .protocolViolation, "the shards of \(writing.place) do not cover all hash slots")
     }
   }
 
@@ -48,14 +49,17 @@ final class StoreParts: PartStore {
       for record in records {
         guard record.key != last else {
           let key = String(decoding: prefix + record.key, as: UTF8.self)
-          throw MapReduceError(.output, "the job gives key '\(key)' more than one value")
+          throw MapReduceError(
+            .output,
+            "the job produced more than one value for key '\(key)'; a store holds one value per "
+              + "key")
         }
         guard !StorePlace.markers.contains(where: { record.key.elementsEqual($0.utf8) }) else {
           let key = String(decoding: record.key, as: UTF8.self)
           throw MapReduceError(
             .output,
-            "the job gives a value to '\(key)', which in a store says how a job stands; "
-              + "let the output go into a folder")
+            "the job produced the key '\(key)', which is reserved for job markers in a store; "
+              + "write the output to a folder instead")
         }
         last = record.key
       }
@@ -89,7 +93,7 @@ final class StoreParts: PartStore {
 
   private func failure(_ error: any Error) -> MapReduceError {
     error as? MapReduceError
-      ?? MapReduceError(.output, "cannot write into \(writing.place)", cause: error)
+      ?? MapReduceError(.output, "cannot write to \(writing.place)", cause: error)
   }
 
   private func write(

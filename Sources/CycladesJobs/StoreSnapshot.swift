@@ -29,7 +29,9 @@ struct StoreSnapshot {
   /// The files are written to `folder`, which must exist.
   init(of place: StorePlace, for format: RecordFormat, in folder: URL, logger: Logger) throws {
     if case .fixed = format {
-      throw MapReduceError(.usage, "a job with records of a fixed size cannot read \(place)")
+      throw MapReduceError(
+        .usage, "cannot read \(place): a job with fixed-size records cannot take input from a store"
+      )
     }
     self.place = place
     self.format = format
@@ -60,11 +62,11 @@ struct StoreSnapshot {
         }
         try await checkFinished(cluster.report, on: reactors.next(), cancellation)
         guard keys.all > 0 else {
-          throw MapReduceError(.input, "input '\(place)' has no keys; is the prefix right?")
+          throw MapReduceError(.input, "input '\(place)' has no keys; check the prefix")
         }
         if keys.others > 0 {
           logger.warning(
-            "left out what is no string",
+            "skipped input keys that are not strings",
             metadata: ["place": "\(place)", "keys": "\(keys.others)"])
         }
         return paths
@@ -83,7 +85,8 @@ struct StoreSnapshot {
         failure = error
       }
     }
-    throw failure ?? MapReduceError(.usage, "\(place) names no server")
+    throw failure
+      ?? MapReduceError(.usage, "\(place) has no server address; expected redis://HOST:PORT/PREFIX")
   }
 
   /// Throws if a running or unfinished job is writing to the prefix, whose keys may be incomplete.
@@ -96,8 +99,8 @@ struct StoreSnapshot {
     guard try await link.ask([Array("EXISTS".utf8), place.jobKey]).integer == 0 else {
       throw MapReduceError(
         .input,
-        "input '\(place)' has the output of a job that runs or did not end; wait for it, or run "
-          + "it again")
+        "input '\(place)' holds the output of a running or unfinished job; wait for that job or "
+          + "run it again")
     }
   }
 
@@ -159,8 +162,8 @@ struct StoreSnapshot {
       let name = String(decoding: place.prefix.utf8 + key, as: UTF8.self)
       throw MapReduceError(
         .input,
-        "key '\(name)' of \(place) has a tab or a newline in it, or its value a newline; let the "
-          + "job's records be length-prefixed")
+        "key '\(name)' of \(place) has a tab or a newline in its name, or a newline in its "
+          + "value; use a job with length-prefixed records")
     }
     bytes += key
     bytes.append(0x09)

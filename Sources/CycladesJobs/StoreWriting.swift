@@ -110,7 +110,7 @@ extension ShardLink {
     let words = ["CYCLADES", "SESSION", "\(shard.firstSlot)", "\(shard.lastSlot)"]
     let reply = try await ask(words.map { Array($0.utf8) })
     guard let session = reply.integer else {
-      throw StoreServerError("PROTOCOL a shard answers SESSION with \(reply)")
+      throw StoreServerError("PROTOCOL unexpected reply to SESSION: \(reply)")
     }
     var shard = shard
     shard.session = session

@@ -73,7 +73,8 @@ enum Files {
     guard unsafe fstat(file, &info) == 0 else { throw failed(.input, "read input", path) }
     guard FileIdentity(info).continues(planned) else {
       throw MapReduceError(
-        .input, "input '\(path)' was replaced or written anew while the job ran; run it again")
+        .input,
+        "input '\(path)' was replaced or modified while the job was running; run the job again")
     }
   }
 

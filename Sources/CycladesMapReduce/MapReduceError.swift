@@ -61,7 +61,7 @@ public struct MapReduceError: Error, CustomStringConvertible {
     switch error {
     case let error as MapReduceError: self = error
     case is TransportError:
-      self.init(.memory, "the job's intermediate data does not fit into memory", cause: error)
+      self.init(.memory, "the job's intermediate data does not fit in memory", cause: error)
     default: self.init(.job, "the job failed", cause: error)
     }
   }

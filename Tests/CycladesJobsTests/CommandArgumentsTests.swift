@@ -25,13 +25,21 @@ struct CommandArgumentsTests {
   @Test(
     "what makes no sense is one clear error",
     arguments: [
-      ("grep --inputs a", "there is no option '--inputs' here; there are: --bad-records, "),
+      ("grep --inputs a", "unknown option '--inputs'; valid options: --bad-records, "),
       ("grep --input --output o", "--input needs a value"), ("grep --output", "--output needs a"),
-      ("grep --input a", "--output is missing"), ("--input a --output o", "no job is named"),
-      ("grep --input a --output o --partitions -1", "--partitions: '-1' is not a number"),
-      ("grep --input a --output o --format xml", "--format: there is no 'xml'; there are: text"),
+      ("grep --input a", "--output is required"), ("--input a --output o", "no job name given"),
+      (
+        "grep --input a --output o --partitions -1",
+        "--partitions: '-1' is not a non-negative integer"
+      ),
+      (
+        "grep --input a --output o --format xml",
+        "--format: unknown value 'xml'; valid values: text"
+      ),
       ("grep --input a --output o --cluster here", "--cluster"),
-      ("grep --input a --output o --memory 9223372036854775807", "--memory: that many MiB"),
+      ("grep --input a --output o --driver here", "--driver: invalid address 'here'"),
+      ("grep --input a --output o --home here", "--home: invalid address 'here'"),
+      ("grep --input a --output o --memory 9223372036854775807", "--memory: the size in MiB"),
     ])
   func nonsense(text: String, complaint: String) async throws {
     await #expect {

@@ -82,7 +82,7 @@ struct StoreOutputTests {
         #expect(try await client.send("DBSIZE").integer == 1)
         await #expect {
           try await old.complete(job: "old")
-        } throws: { "\($0)".contains("another job writes into") }
+        } throws: { "\($0)".contains("another job has taken over") }
         #expect(await !old.abandon())
         #expect(try await client.getString("out:_JOB") != nil)
         try await new.complete(job: "new")
@@ -107,7 +107,7 @@ struct StoreOutputTests {
         let heartbeat = Task(executorPreference: executor) { await first.keepAlive() }
         await #expect {
           try await begin()
-        } throws: { "\($0)".contains("another job is writing into") }
+        } throws: { "\($0)".contains("another job is writing to") }
         heartbeat.cancel()
         try await client.set("o[u]t*:k", "v")
         // As if it had been silent for long: it is gone, and what is there is its own.
@@ -119,13 +119,13 @@ struct StoreOutputTests {
         #expect(try await client.getString("o[u]t*:k") == "v")
         await #expect {
           try await begin()
-        } throws: { "\($0)".contains("holds the output of a job") }
+        } throws: { "\($0)".contains("holds the output of an earlier job") }
         // A job that may replace the keys of others does not make them its own.
         _ = try await client.send("DEL", "o[u]t*:_SUCCESS")
         await (try begin(overwriting: true)).abandon()
         await #expect {
           try await begin()
-        } throws: { "\($0)".contains("is not empty: there is 'o[u]t*:k'") }
+        } throws: { "\($0)".contains("is not empty: found key 'o[u]t*:k'") }
       }
     }
   }

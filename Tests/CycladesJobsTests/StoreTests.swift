@@ -77,7 +77,7 @@ struct StoreTests {
       #expect(try await client.getString("count:_SUCCESS") == "wordcount")
       await #expect {
         try await run(job)
-      } throws: { "\($0)".contains("holds the output of a job") }
+      } throws: { "\($0)".contains("holds the output of an earlier job") }
       job.overwrites = true
       #expect(try await run(job).outputRecords == 508)
       #expect(try await client.getString("count:all") == "500")
@@ -160,7 +160,7 @@ struct StoreTests {
         try await client.set("w:a", "1")
         await #expect {
           try await run(job)
-        } throws: { "\($0)".contains("a job that runs or did not end") }
+        } throws: { "\($0)".contains("a running or unfinished job") }
         try await output.complete(job: "wordcount")
         #expect(try await run(job).outputRecords == 2)
       }

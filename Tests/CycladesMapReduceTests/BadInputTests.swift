@@ -53,7 +53,7 @@ struct BadInputTests {
     let (text, out) = (try folder.write("text", "a\n"), folder.file("out"))
     let arguments = "wordcount --input '\(text)' --output '\(out)' --workers 0"
     let output = try run(arguments, limit: 0)
-    #expect(output.contains("cannot write into '\(out)': File too large"), "\(output)")
+    #expect(output.contains("cannot write to '\(out)': File too large"), "\(output)")
     #expect(output.hasSuffix("1\n"))
     #expect(Files.names(in: folder.path) == ["text"])
     #expect(try run(arguments, limit: 1024).hasSuffix("0\n"))
@@ -78,15 +78,15 @@ struct BadInputTests {
       #expect {
         try group("3,\"a\n4,b\"\n5,c\n", badRecords: limit)
       } throws: {
-        "\($0)".contains("text at byte 0: a quoted field goes on in the next line")
+        "\($0)".contains("text at byte 0: a quoted field continues on the next line")
       }
     }
   }
 
-  @Test("a line with more of a field behind its closing quote is a bad record")
+  @Test("a line with more of a field after its closing quote is a bad record")
   func strayQuote() throws {
     let text = "3,\"5\" pipe\"\n4,\"5\" hose\"\n5,\"c\"\n"
-    #expect { try group(text) } throws: { "\($0)".contains("behind its closing quote") }
+    #expect { try group(text) } throws: { "\($0)".contains("after its closing quote") }
     #expect(try group(text, badRecords: 2).map { $0.prefix(2) } == ["c\t"])
   }
 

@@ -198,7 +198,7 @@ struct ClusterTests {
     _ = try startJob(folder, cluster)
     let job = try waitUntilRunning(cluster)
     #expect(try cluster.run("cancel \(job)") == "0\n")
-    #expect(try cluster.run("cancel 123").contains("there is no job '123'"))
+    #expect(try cluster.run("cancel 123").contains("there is no running or queued job '123'"))
     let log = try waitForEnd(folder)
     #expect(log.contains("cancelled") && log.hasSuffix("exit 1\n"), "\(log)")
     #expect(try cluster.run("status \(job)").contains("cancelled"))
@@ -282,7 +282,7 @@ struct ClusterTests {
       let output = try shell(
         "timeout 20 '\(other)' mapreduce \(command) --cluster \(cluster.addresses) 2>&1; echo $?")
       let text = String(decoding: output, as: UTF8.self)
-      #expect(text.contains("another build") && text.hasSuffix("1\n"), "\(text)")
+      #expect(text.contains("a different build") && text.hasSuffix("1\n"), "\(text)")
     }
     #expect(Files.names(in: folder.file("out")) == nil)
   }
@@ -302,7 +302,8 @@ struct ClusterTests {
     let output = try shell(
       "timeout 30 '\(program)' mapreduce list --cluster 127.0.0.1:1 2>&1; echo $?")
     let text = String(decoding: output, as: UTF8.self)
-    #expect(text.contains("no node of the cluster leads") && text.hasSuffix("1\n"), "\(text)")
+    #expect(
+      text.contains("the cluster has no reachable leader") && text.hasSuffix("1\n"), "\(text)")
   }
 
   @Test("who waits for a cluster to answer is told so")
@@ -312,6 +313,6 @@ struct ClusterTests {
       "timeout 8 '\(program)' mapreduce wordcount --input /etc/passwd --cluster 127.0.0.1:1"
         + " --output '\(folder.file("out"))' 2>&1")
     let text = String(decoding: output, as: UTF8.self)
-    #expect(text.contains("no node of the cluster leads yet; waiting"), "\(text)")
+    #expect(text.contains("the cluster has no reachable leader yet; waiting"), "\(text)")
   }
 }

@@ -34,7 +34,7 @@ struct CoordinatorTests {
       }
       guard steps != nil, case .complete? = cluster.outcome else {
         if case .fail(let error)? = cluster.outcome,
-          error.message.contains("died of it") || error.code == .spill || plan.walls
+          error.message.contains("workers died") || error.code == .spill || plan.walls
         {
           continue
         }
@@ -66,7 +66,7 @@ struct CoordinatorTests {
           return
         }
         guard steps != nil, case .complete? = cluster.outcome else {
-          if case .fail(let error)? = cluster.outcome, error.message.contains("died of it") {
+          if case .fail(let error)? = cluster.outcome, error.message.contains("workers died") {
             continue
           }
           Issue.record("seed \(seed), decision \(transition): \(cluster.outcome as Any)")
@@ -109,7 +109,7 @@ struct CoordinatorTests {
         return
       }
       guard steps != nil, case .complete? = cluster.outcome else {
-        if case .fail(let error)? = cluster.outcome, error.message.contains("died of it") {
+        if case .fail(let error)? = cluster.outcome, error.message.contains("workers died") {
           continue
         }
         Issue.record("seed \(seed): \(String(describing: cluster.outcome))")

@@ -195,7 +195,7 @@ struct CustomJobTests {
     #expect {
       try run(configuration)
     } throws: {
-      "\($0)".contains("4 workers died of it") && "\($0)".contains(folder.file("text"))
+      "\($0)".contains("4 workers died while running") && "\($0)".contains(folder.file("text"))
     }
     #expect(Files.names(in: folder.path) == ["text"])
   }
@@ -214,8 +214,8 @@ struct CustomJobTests {
     await #expect {
       try await run(job)
     } throws: {
-      "\($0)".contains("map 1 (") && "\($0)".contains("\(text) at byte \(offset); 0 are allowed")
-        && "\($0)".contains("ended its worker with signal")
+      "\($0)".contains("map 1 (") && "\($0)".contains("\(text) at byte \(offset): ")
+        && "\($0)".contains("crashed its worker with signal")
     }
     #expect(Files.names(in: folder.path) == ["text"])
     job.badRecordLimit = 1
@@ -306,7 +306,7 @@ struct CustomJobTests {
       let address = cluster.address
       async let summary = run(job, on: address)
       #expect(cluster.end(stranger) != 0)
-      #expect(try cluster.log.contains("'versioned' is asked for in version 1"))
+      #expect(try cluster.log.contains("'versioned' was submitted as version 1"))
       try cluster.addWorker()
       #expect(try await summary.outputRecords == 2)
     }

@@ -87,7 +87,7 @@ struct FormatTests {
     let path = try folder.write("t.csv", "a,\"b\nc\"\nd,\"e\nf,g\nh,i\n")
     #expect {
       try run(CSV.self, [path], folder)
-    } throws: { "\($0)".contains("t.csv at byte 8; 0 are allowed: a quoted field has no end") }
+    } throws: { "\($0)".contains("t.csv at byte 8: a quoted field is not closed") }
     let output = try run(CSV.self, [path], folder) { $0.badRecordLimit = 1 }
     #expect(output == "a,\"b\nc\"\t7\n")
   }
@@ -226,7 +226,7 @@ struct FormatTests {
       output == (0..<count).map { "\($0 + 10_000)\t5\n" }.joined())
     #expect {
       try run(Fixed.self, [folder.write("fixed", "1234512")], folder)
-    } throws: { "\($0)".contains("fixed at byte 5: the last record is not complete") }
+    } throws: { "\($0)".contains("fixed at byte 5: the last record is incomplete") }
   }
 
   @Test("pairs are read back as records that follow their length")
@@ -253,7 +253,7 @@ struct FormatTests {
     _ = try shell("truncate -s -3 '\(folder.file("pairs"))'")
     #expect {
       try run(Prefixed.self, [folder.file("pairs")], folder)
-    } throws: { "\($0)".contains("the last record is not complete") }
+    } throws: { "\($0)".contains("the last record is incomplete") }
   }
 
   @Test(
@@ -278,9 +278,9 @@ struct FormatTests {
     _ = try shell("cp '\(both)' '\(capitals)'")
     #expect(try run(Lines.self, [capitals], folder) == expected)
     for (change, words) in [
-      ("truncate -s -9 '\(both)'", "ends too early"),
-      ("printf 'xyzzyxyzzy' | dd of='\(both)' bs=1 seek=0 conv=notrunc 2>/dev/null", "damaged"),
-      ("truncate -s 0 '\(both)'", "ends too early"),
+      ("truncate -s -9 '\(both)'", "unexpected end of file"),
+      ("printf 'xyzzyxyzzy' | dd of='\(both)' bs=1 seek=0 conv=notrunc 2>/dev/null", "is corrupt"),
+      ("truncate -s 0 '\(both)'", "unexpected end of file"),
     ] {
       _ = try shell(change)
       #expect {
@@ -310,13 +310,13 @@ struct FormatTests {
       "echo a | gzip | '\(program)' mapreduce wordcount --input - --workers 0 "
         + "--output '\(folder.file("out"))' 2>&1")
     let text = String(decoding: output, as: UTF8.self)
-    #expect(text.contains("the standard input is compressed with gzip; pipe it through `gzip -dc`"))
+    #expect(text.contains("standard input is compressed with gzip; pipe it through `gzip -dc`"))
   }
 
   @Test(
     "text that is compressed and not named so is refused, with what to do about it",
     arguments: [
-      ("gzip", "let its name end in '.gz'"), ("zstd", "let its name end in '.zst'"),
+      ("gzip", "rename it to end in '.gz'"), ("zstd", "rename it to end in '.zst'"),
       ("bzip2", "decompress it"), ("xz", "decompress it"),
     ])
   func misnamed(tool: String, words: String) throws {

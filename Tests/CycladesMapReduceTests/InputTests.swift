@@ -103,7 +103,7 @@ struct InputTests {
     _ = try shell("ln -s ../../in '\(folder.file("other/deep/z"))'")
     #expect {
       try InputFiles.find([folder.file("in")])
-    } throws: { "\($0)".contains("in/b/deep/z' leads back") }
+    } throws: { "\($0)".contains("in/b/deep/z' links back") }
   }
 
   @Test("of a job's output the parts are input, and nothing hidden is")
@@ -156,7 +156,7 @@ struct InputTests {
     _ = try shell("echo new > '\(path).new' && mv '\(path).new' '\(path)'")
     #expect {
       try read()
-    } throws: { "\($0)".contains("text' was replaced or written anew") }
+    } throws: { "\($0)".contains("text' was replaced or modified") }
   }
 
   @Test("a file that is written anew in place is named, be it before it is read or meanwhile")
@@ -170,7 +170,7 @@ struct InputTests {
       let reader = SplitReader(split, format: .line, region: region)
       #expect {
         while try unsafe reader.withNextWindow({ _ in try folder.write("text", "new\n") }) {}
-      } throws: { "\($0)".contains("text' was replaced or written anew") }
+      } throws: { "\($0)".contains("text' was replaced or modified") }
     }
   }
 
@@ -183,7 +183,7 @@ struct InputTests {
     for input in inputs {
       #expect {
         try InputFiles.find([input])
-      } throws: { "\($0)".contains("out' has the output of a job that runs or did not end") }
+      } throws: { "\($0)".contains("out' holds the output of a running or unfinished job") }
     }
     try output.complete(job: "sort", arguments: [], parts: [], badRecords: [])
     for input in inputs { #expect(try InputFiles.find([input]).count == 1) }
@@ -259,6 +259,6 @@ struct InputTests {
     let path = try folder.write("text", "short\n")
     #expect {
       try records(path, size: 100, cuts: 100, .line)
-    } throws: { "\($0)".contains("was cut to 6 bytes") }
+    } throws: { "\($0)".contains("to 6 bytes while the job was running") }
   }
 }

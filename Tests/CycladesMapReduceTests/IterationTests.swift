@@ -107,7 +107,7 @@ struct IterationTests {
       try MapReduce.run(rounds: 2, of: job, jobs: .builtin) { _ in
         throw TestFailure("a round has begun")
       }
-    } throws: { "\($0)".contains("holds the output of a job") }
+    } throws: { "\($0)".contains("holds the output of an earlier job") }
   }
 
   @Test("no round is no job")

@@ -39,7 +39,7 @@ struct OutputTests {
     _ = try run(folder, "one two three")
     #expect {
       try run(folder, "four")
-    } throws: { "\($0)".contains("holds the output of a job") }
+    } throws: { "\($0)".contains("holds the output of an earlier job") }
     #expect(
       try outputLines(folder.file("out")) == Array("one\t1\nthree\t1\ntwo\t1\n".utf8))
     _ = try run(folder, "four", overwrites: true)
@@ -163,7 +163,7 @@ struct OutputTests {
           do {
             _ = try OutputFolder(claiming: path, job: "second", overwrites: false)
             return "taken"
-          } catch  where "\(error)".contains("holds the output of a job") {
+          } catch  where "\(error)".contains("holds the output of an earlier job") {
             return "refused"
           } catch {}
         }

@@ -180,7 +180,7 @@ struct WorkerTests {
       try MapReduce.run(
         configuration(folder, workers: 1), jobs: .builtin,
         launch: WorkerLaunch(program: script, arguments: []), logger: quiet)
-    } throws: { "\($0)".contains("another build") }
+    } throws: { "\($0)".contains("a different build") }
   }
 
   @Test("a worker that has another version of the job is refused")
@@ -191,7 +191,7 @@ struct WorkerTests {
     #expect {
       try MapReduce.run(
         configuration(folder, workers: 2), jobs: jobs, launch: launch, logger: quiet)
-    } throws: { "\($0)".contains("'wordcount' is asked for in version 2") }
+    } throws: { "\($0)".contains("'wordcount' was submitted as version 2") }
     #expect(Files.names(in: folder.path) == ["text"])
   }
 }
@@ -241,7 +241,7 @@ struct CommandTests {
         + " '\(program)' mapreduce cancel 12ab \(ledger) 2>&1; echo $?")
     let text = String(decoding: output, as: UTF8.self)
     #expect(text.hasPrefix("0\n[{\"id\":") && text.contains("\"state\":\"complete\""))
-    #expect(text.hasSuffix("there is no job '12ab' that runs or waits\n1\n"))
+    #expect(text.hasSuffix("there is no running or queued job '12ab'\n1\n"))
   }
 
   @Test("the standard input is an input")
@@ -261,7 +261,7 @@ struct CommandTests {
     arguments: [
       ("wordcount --input /nonexistent --output OUT", 1, "/nonexistent"),
       ("wordcount --input /etc/passwd --output /proc/out", 1, "/proc/out"),
-      ("paint --input /etc/passwd --output OUT", 64, "there is no job 'paint'"),
+      ("paint --input /etc/passwd --output OUT", 64, "unknown job 'paint'"),
       ("grep --input /etc/passwd --output OUT", 64, "grep takes one argument"),
       ("wordcount --input /etc/passwd --output OUT --workers 1000", 64, "workers"),
       ("wordcount --output OUT", 64, "--input"),

@@ -57,7 +57,7 @@ def main():
         print("WordCount counts, in one process and with workers.")
 
         done = ask(job="unknown")
-        expect(done.returncode == 64 and "there are: words" in done.stderr, "no list of jobs")
+        expect(done.returncode == 64 and "available jobs: words" in done.stderr, "no list of jobs")
         done = ask("--wrong")
         expect(done.returncode == 64 and "--cluster" in done.stderr, "no list of options")
 
@@ -84,7 +84,7 @@ def main():
         stranger = start("worker", "--cluster", address, executable=another)
         _, complaint = stranger.communicate(timeout=TIMEOUT)
         expect(stranger.returncode == 1, "another build works for the cluster")
-        expect("another build" in complaint, f"another build is refused with: {complaint}")
+        expect("a different build" in complaint, f"another build is refused with: {complaint}")
         print("WordCount refuses another build.")
 
         node.terminate()

@@ -25,7 +25,9 @@ internal import CCycladesShuffle
 }
 
 func outOfMemory(_ byteCount: Int) -> MapReduceError {
-  MapReduceError(.memory, "the system refuses \(byteCount) bytes of memory")
+  MapReduceError(
+    .memory,
+    "out of memory: cannot allocate \(byteCount) bytes; lower --memory or use fewer workers")
 }
 
 /// A growable byte buffer into which keys and values encode themselves.

@@ -51,6 +51,12 @@ public struct Fields: ~Copyable, ~Escapable {
 
   /// A field as a string, with doubled quotes unescaped and invalid UTF-8 replaced.
   public func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
+
+  /// The start of a field, quoted and escaped for a one-line error message.
+  func excerpt(_ index: Int) -> String {
+    let start = String(decoding: self[index].extracting(first: 40).copied(), as: UTF8.self)
+    return start.debugDescription + (self[index].byteCount > 40 ? "..." : "")
+  }
 }
 
 extension RawSpan {
@@ -66,7 +72,8 @@ extension RawSpan {
     separatedBy separator: UInt8, quote: UInt8? = nil, limit: Int = 64,
     _ body: (borrowing Fields) throws -> R
   ) rethrows -> R {
-    precondition(limit > 0 && byteCount < 1 << 31, "a record of 2 GiB, or no field, is asked for")
+    precondition(
+      limit > 0 && byteCount < 1 << 31, "limit must be positive and the record smaller than 2 GiB")
     // There is at most one separator per byte.
     let limit = min(limit, byteCount + 1)
     return try unsafe withUnsafeTemporaryAllocation(of: TextPart.self, capacity: limit) { parts in
@@ -95,10 +102,13 @@ extension RawSpan {
   func checkQuotes(_ separator: UInt8) throws {
     let isOpen = try hasOpenQuote(separator) { end in
       guard end < byteCount, byte(end) != separator else { return }
-      throw MapReduceError(.job, "there is more of a field behind its closing quote")
+      throw MapReduceError(.job, "a quoted field has text after its closing quote")
     }
     guard !isOpen else {
-      throw MapReduceError(.input, "a quoted field goes on in the next line; this job reads lines")
+      throw MapReduceError(
+        .input,
+        "a quoted field continues on the next line, but this job needs one record per line; "
+          + "remove the newlines from quoted fields")
     }
   }
 

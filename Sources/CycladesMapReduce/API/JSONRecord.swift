@@ -15,7 +15,8 @@ extension RawSpan {
   /// where speed matters, scan the bytes for the fields instead.
   public func decodedJSON<Record: Decodable>(as type: Record.Type) throws -> Record {
     do { return try JSONDecoder().decode(type, from: Data(copied())) } catch {
-      throw MapReduceError(.job, "a record is no such JSON", cause: error)
+      throw MapReduceError(
+        .job, "cannot decode the record as JSON of type \(Record.self)", cause: error)
     }
   }
 }

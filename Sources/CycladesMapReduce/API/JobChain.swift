@@ -29,7 +29,7 @@ extension MapReduce {
     progress: (_ stage: Int, JobProgress) -> Void = { _, _ in }
   ) throws -> [JobSummary] {
     guard let last = stages.last else {
-      throw MapReduceError(.usage, "a chain has one stage at least")
+      throw MapReduceError(.usage, "a chain needs at least one stage")
     }
     return try run(stages: stages.count, from: stages[0].inputs, to: last) { index, before in
       var stage = stages[index]
@@ -56,7 +56,9 @@ extension MapReduce {
     cancellation: JobCancellation = JobCancellation(),
     _ run: (JobConfiguration) throws -> JobSummary
   ) throws -> JobSummary {
-    guard rounds > 0 else { throw MapReduceError(.usage, "a job has one round at least") }
+    guard rounds > 0 else {
+      throw MapReduceError(.usage, "the number of rounds must be at least 1, not \(rounds)")
+    }
     let code = try jobs.code(configuration.job)
     var configuration = configuration
     // Standard input is saved to a file, because every round may read it.

@@ -92,20 +92,21 @@ public struct JobConfiguration: Sendable {
     func check(_ holds: Bool, _ message: String) throws {
       if !holds { throw MapReduceError(.usage, message) }
     }
-    try check(!inputs.isEmpty, "no input is named; give files, folders, patterns or '-'")
-    try check(!output.isEmpty, "no output folder is named")
+    try check(
+      !inputs.isEmpty, "no input given; specify files, folders, patterns or '-' for standard input")
+    try check(!output.isEmpty, "no output folder given")
     try check((1...65_536).contains(partitions ?? 1), "partitions must be 1 to 65536")
     try check((0...256).contains(workers), "workers must be 0 to 256")
     try check((0...256).contains(threads), "threads must be 0 to 256")
-    try check((1 << 16...1 << 30).contains(splitBytes), "a split must be 64 KiB to 1 GiB")
-    try check(badRecordLimit >= 0, "the limit of bad records must not be negative")
+    try check((1 << 16...1 << 30).contains(splitBytes), "the split size must be 64 KiB to 1 GiB")
+    try check(badRecordLimit >= 0, "the bad record limit must not be negative")
     try MemoryShare.check(budget: memoryBytes)
     try check(
       compression == .none || InputCoding.isCompressionBuilt,
-      "this program was built without the trait Compression; it cannot write \(compression)")
+      "cannot write \(compression) output; rebuild this program with the Compression trait")
     try check(
       !compressesShuffle || InputCoding.isCompressionBuilt,
-      "this program was built without the trait Compression; it cannot compress the shuffle")
+      "cannot compress the shuffle; rebuild this program with the Compression trait")
   }
 
   /// The folder for spill files, with the default applied.

@@ -87,7 +87,8 @@ extension Int: JobKey {
   /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
     guard bytes.byteCount == 8, let stored = bytes.littleEndianInteger(as: UInt64.self) else {
-      throw MapReduceError(.job, "an integer key of \(bytes.byteCount) bytes cannot be decoded")
+      throw MapReduceError(
+        .job, "cannot decode an integer key: expected 8 bytes, got \(bytes.byteCount)")
     }
     self.init(truncatingIfNeeded: stored.byteSwapped ^ 1 << 63)
   }

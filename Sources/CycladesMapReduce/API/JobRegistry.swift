@@ -57,7 +57,7 @@ public struct JobRegistry: Sendable {
   func code(_ name: String) throws -> JobCode {
     guard let code = jobs[name] else {
       throw MapReduceError(
-        .usage, "there is no job '\(name)'; there are: \(names.joined(separator: ", "))")
+        .usage, "unknown job '\(name)'; available jobs: \(names.joined(separator: ", "))")
     }
     return code
   }
@@ -68,8 +68,8 @@ public struct JobRegistry: Sendable {
     guard code.version == setup.version else {
       throw MapReduceError(
         .worker,
-        "job '\(code.name)' is asked for in version \(setup.version), but the program that is to "
-          + "do it has version \(code.version); start the same on all")
+        "job '\(code.name)' was submitted as version \(setup.version), but this program has "
+          + "version \(code.version); run the same build everywhere")
     }
     return code
   }

@@ -62,7 +62,10 @@ extension CombinableValue {
   /// Decodes exactly `wordCount` words, or throws.
   public init(decoding bytes: RawSpan) throws {
     guard bytes.byteCount == Self.wordCount * 8 else {
-      throw MapReduceError(.job, "a value of \(bytes.byteCount) bytes cannot be decoded")
+      throw MapReduceError(
+        .job,
+        "cannot decode a value of type \(Self.self): expected \(Self.wordCount * 8) bytes, got "
+          + "\(bytes.byteCount)")
     }
     var words: [8 of UInt64] = .init(repeating: 0)
     for index in 0..<Self.wordCount {
@@ -119,7 +122,8 @@ extension String: JobValue {
   /// Decodes UTF-8. Throws if it is invalid.
   public init(decoding bytes: RawSpan) throws {
     guard let text = String(validating: bytes.copied(), as: UTF8.self) else {
-      throw MapReduceError(.job, "a value is not UTF-8; use ByteString for bytes")
+      throw MapReduceError(
+        .job, "a String key or value is not valid UTF-8; use ByteString for arbitrary bytes")
     }
     self = text
   }

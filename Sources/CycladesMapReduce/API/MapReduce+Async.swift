@@ -25,7 +25,8 @@ extension MapReduce {
         }
         if !hasStarted {
           continuation.resume(
-            throwing: MapReduceError(.worker, "the system refuses another thread for a job"))
+            throwing: MapReduceError(
+              .worker, "cannot start a thread for the job; check the limit on threads (ulimit -u)"))
         }
       }
     } onCancel: {

@@ -36,8 +36,8 @@ public enum MapReduce {
     guard !WorkerProcess.hasBootstrap else {
       throw MapReduceError(
         .usage,
-        "this process was started as a worker of a job, and asks for a job itself: call "
-          + "MapReduceWorker.runIfAsked first in the program")
+        "this process was started as a worker but is trying to run a job; call "
+          + "MapReduceWorker.runIfAsked at the start of the program")
     }
     guard
       configuration.workers == 0 || launch != .thisProgram
@@ -45,8 +45,8 @@ public enum MapReduce {
     else {
       throw MapReduceError(
         .usage,
-        "workers are copies of this program, which would not know that they are: call "
-          + "MapReduceWorker.runIfAsked first in the program, or have threads do the work")
+        "cannot start workers from this program; call MapReduceWorker.runIfAsked at the start of "
+          + "the program, or set workers to 0 to use threads")
     }
     let clock = ContinuousClock()
     let start = clock.now

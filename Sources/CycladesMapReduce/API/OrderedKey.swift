@@ -117,7 +117,8 @@ extension Double: JobKey {
   /// Decodes exactly 8 bytes, or throws.
   public init(decodingKey bytes: RawSpan) throws {
     guard bytes.byteCount == 8, let stored = bytes.littleEndianInteger(as: UInt64.self) else {
-      throw MapReduceError(.job, "a number key of \(bytes.byteCount) bytes cannot be decoded")
+      throw MapReduceError(
+        .job, "cannot decode a floating-point key: expected 8 bytes, got \(bytes.byteCount)")
     }
     let word = stored.byteSwapped
     self.init(bitPattern: word >> 63 == 1 ? word & ~(1 << 63) : ~word)

@@ -25,23 +25,23 @@ extension ParameterizedJob {
   /// Decodes the parameters from the job's arguments. Throws if they are malformed.
   public static func decodeParameters(_ arguments: [String]) throws -> Parameters {
     guard arguments.count == 1 else {
-      throw MapReduceError(.usage, "\(name) takes one argument, its parameters in JSON")
+      throw MapReduceError(.usage, "\(name) takes one argument: its parameters as a JSON object")
     }
     do {
       return try JSONDecoder().decode(Parameters.self, from: Data(arguments[0].utf8))
     } catch {
-      throw MapReduceError(.usage, "the parameters of \(name) \(fault(error))")
+      throw MapReduceError(.usage, "invalid parameters for \(name): \(fault(error))")
     }
   }
 
   /// Describes a decoding error for the user who typed the parameters.
   private static func fault(_ error: any Error) -> String {
     switch error {
-    case DecodingError.keyNotFound(let name, _): return "lack \"\(name.stringValue)\""
+    case DecodingError.keyNotFound(let name, _): return "\"\(name.stringValue)\" is missing"
     case DecodingError.typeMismatch(_, let context), DecodingError.valueNotFound(_, let context):
-      guard let name = context.codingPath.first else { return "are no JSON object" }
-      return "have a \"\(name.stringValue)\" of another type"
-    default: return "are not JSON"
+      guard let name = context.codingPath.first else { return "expected a JSON object" }
+      return "\"\(name.stringValue)\" has the wrong type"
+    default: return "not valid JSON"
     }
   }
 
@@ -50,7 +50,8 @@ extension ParameterizedJob {
   public static func separator(_ text: String?, or usual: Unicode.Scalar) throws -> UInt8 {
     let bytes = text.map { Array($0.utf8) } ?? [UInt8(ascii: usual)]
     guard bytes.count == 1 else {
-      throw MapReduceError(.usage, "\(name): a separator is one byte")
+      throw MapReduceError(
+        .usage, "\(name): the separator must be a single byte, not '\(text ?? "")'")
     }
     return bytes[0]
   }
@@ -59,7 +60,7 @@ extension ParameterizedJob {
   /// if an index is out of range.
   static func limit(ofFields fields: [Int]) throws -> Int {
     guard let last = fields.max(), fields.allSatisfy({ (0..<1 << 20).contains($0) }) else {
-      throw MapReduceError(.usage, "\(name): a field is a number from 0 to \((1 << 20) - 1)")
+      throw MapReduceError(.usage, "\(name): field numbers must be 0 to \((1 << 20) - 1)")
     }
     // One extra field takes the rest of the record.
     return last + 2

@@ -69,7 +69,7 @@ final class ClusterDriver {
     watch()
     try reactor.run()
     guard let result else {
-      throw MapReduceError(.worker, "the home's reactor stopped before the job was done")
+      throw MapReduceError(.worker, "the driver's event loop stopped before the job finished")
     }
     return try result.get()
   }
@@ -95,14 +95,16 @@ final class ClusterDriver {
     if silentTicks > ClusterDriver.warningTicks && !isWarned {
       isWarned = true
       reactor.logger.warning(
-        "no node of the cluster leads yet; waiting for one",
-        metadata: ["reason": "\(link.connectionFailure ?? "an election")"])
+        "the cluster has no reachable leader yet; waiting",
+        metadata: ["reason": "\(link.connectionFailure ?? "leader election in progress")"])
     }
     if silentTicks > ClusterDriver.timeoutTicks {
       return end(
         .failure(
           MapReduceError(
-            .ledger, "no node of the cluster leads; run the same job again to go on with it")))
+            .ledger,
+            "the cluster has had no reachable leader for \(ClusterDriver.timeoutTicks / 10) "
+              + "seconds; check its nodes, then run the same job again to resume it")))
     }
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.watch() }
   }
@@ -118,7 +120,8 @@ final class ClusterDriver {
     case .publish: publish(frame.namedAttempt)
     case .finished where frame.extra == 0: end(.success(try FinishedJob(frame.payload)))
     case .finished: end(.failure(try MapReduceError(frame.payload)))
-    default: throw MapReduceError(.protocolViolation, "a node sent what it may not send")
+    default:
+      throw MapReduceError(.protocolViolation, "unexpected '\(frame.kind)' message from a node")
     }
   }
 

@@ -75,8 +75,8 @@ final class ClusterWorkerHost {
     {
       isWarned = true
       reactor.logger.warning(
-        "no node of the cluster leads yet; waiting for one",
-        metadata: ["reason": "\(link.connectionFailure ?? "an election")"])
+        "the cluster has no reachable leader yet; waiting",
+        metadata: ["reason": "\(link.connectionFailure ?? "leader election in progress")"])
     }
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.watch() }
   }

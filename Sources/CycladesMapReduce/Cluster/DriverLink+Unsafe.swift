@@ -38,7 +38,7 @@ final class DriverLink: Endpoint {
     guard let connection else { return }
     reactor.close(connection, flush: false)
     // Disconnect now, so that the next job's requests do not fail with this connection.
-    disconnect(DriverLost(reason: MapReduceError(.worker, "the job has another home")))
+    disconnect(DriverLost(reason: MapReduceError(.worker, "the job's driver has changed")))
   }
 
   // MARK: Requests
@@ -142,7 +142,9 @@ final class DriverLink: Endpoint {
         } else {
           parts[part]?.part?.fail(error)
         }
-      default: throw MapReduceError(.protocolViolation, "a job's home sent what it may not send")
+      default:
+        throw MapReduceError(
+          .protocolViolation, "unexpected '\(frame.kind)' message from the driver")
       }
     } catch {
       reactor.close(connection, flush: false, reason: .protocolViolation)
@@ -152,7 +154,11 @@ final class DriverLink: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard connection == self.connection else { return }
     disconnect(
-      DriverLost(reason: MapReduceError(.worker, "the home of the job is not reached: \(reason)")))
+      DriverLost(
+        reason: MapReduceError(
+          .worker,
+          "cannot reach the job's driver at \(address?.description ?? "an unknown address"): "
+            + "\(reason); set --driver to an address that workers can reach")))
     wake()
   }
 

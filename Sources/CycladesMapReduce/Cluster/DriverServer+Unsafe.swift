@@ -67,7 +67,7 @@ final class DriverServer: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) { workers[connection] = nil }
 
   private var refusal: MapReduceError {
-    MapReduceError(.protocolViolation, "a worker sent what it may not send")
+    MapReduceError(.protocolViolation, "invalid or unauthenticated request from a worker")
   }
 
   // MARK: Input
@@ -153,7 +153,9 @@ final class DriverServer: Endpoint {
       workers[connection]?[name] = nil
       let info = try part.writer.finish()
       guard info.byteCount == expected.byteCount, info.digest == expected.digest else {
-        throw MapReduceError(.output, "a part is not what its worker has written")
+        throw MapReduceError(
+          .output, "a part was corrupted between its worker and the driver: size or digest mismatch"
+        )
       }
       acknowledge(connection, name) {
         $0.sequence = end.sequence

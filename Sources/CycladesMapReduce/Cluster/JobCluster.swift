@@ -40,7 +40,10 @@ private final class LeaderRequest {
   }
 
   func send(_ nodes: [SocketAddress], _ logger: Logger) throws -> Frame {
-    guard !nodes.isEmpty else { throw MapReduceError(.usage, "no node of the cluster is named") }
+    guard !nodes.isEmpty else {
+      throw MapReduceError(
+        .usage, "no cluster address given; specify at least one node with --cluster")
+    }
     let reactor = try Reactor(try .ofJobs(), logger: logger)
     let link = NodeLink(nodes, on: reactor)
     func end(_ result: Result<Frame, MapReduceError>) {
@@ -56,17 +59,23 @@ private final class LeaderRequest {
           : .failure(
             answer.kind == .refused
               ? try MapReduceError(answer.payload)
-              : MapReduceError(.protocolViolation, "a node gave an unknown answer")))
+              : MapReduceError(.protocolViolation, "unexpected '\(answer.kind)' reply from a node"))
+      )
     }
     link.start()
     _ = reactor.schedule(after: .seconds(5)) {
-      let reason = link.connectionFailure.map { "; \($0)" } ?? ""
-      end(.failure(MapReduceError(.ledger, "no node of the cluster leads\(reason)")))
+      let reason = link.connectionFailure.map { " (\($0))" } ?? ""
+      end(
+        .failure(
+          MapReduceError(
+            .ledger,
+            "the cluster has no reachable leader\(reason); check that a majority of its nodes is "
+              + "running")))
     }
     try reactor.run()
     link.greet = {}
     link.take = { _ in }
-    guard let result else { throw MapReduceError(.ledger, "no node answered") }
+    guard let result else { throw MapReduceError(.ledger, "no node of the cluster replied") }
     return try result.get()
   }
 }
@@ -86,7 +95,8 @@ extension MapReduce {
     progress: (JobProgress) -> Void = { _ in }
   ) throws -> JobSummary {
     guard !cluster.nodes.isEmpty else {
-      throw MapReduceError(.usage, "no node of the cluster is named")
+      throw MapReduceError(
+        .usage, "no cluster address given; specify at least one node with --cluster")
     }
     let clock = ContinuousClock()
     let start = clock.now

@@ -111,7 +111,9 @@ public final class JobNode: Sendable {
     func set(_ host: Host, _ address: SocketAddress) { content.withLock { $0 = (host, address) } }
     var value: (Host, SocketAddress) {
       content.withLock {
-        guard let content = $0 else { preconditionFailure("a started thread was set up") }
+        guard let content = $0 else {
+          preconditionFailure("the reactor thread started without a host")
+        }
         return content
       }
     }

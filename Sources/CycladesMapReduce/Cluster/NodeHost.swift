@@ -141,7 +141,7 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
   /// job.
   private func drop(_ running: Running) {
     reactor.logger.warning(
-      "a job's home says nothing; the job waits until it does",
+      "a job's driver timed out; the job is suspended until it reconnects",
       metadata: [
         "job": "\(running.submission.spec.setup.name)",
         "home": "\(running.submission.driver.address)",
@@ -173,7 +173,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
         try greet(frame, connection)
       }
     } catch {
-      reactor.logger.warning("peer dropped", metadata: ["reason": "\(error)"])
+      reactor.logger.warning(
+        "closed a connection after a protocol error", metadata: ["reason": "\(error)"])
       reactor.close(connection, flush: false, reason: .protocolViolation)
     }
   }
@@ -220,7 +221,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
   private func check(_ build: UInt64, _ who: String) throws {
     guard build == self.build else {
       throw MapReduceError(
-        .worker, "\(who) is another build than the nodes of the cluster; start the same on all")
+        .worker,
+        "\(who) runs a different build than the cluster's nodes; run the same build everywhere")
     }
   }
 
@@ -247,7 +249,7 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
         fill(&frame, answer)
       } catch {
         frame = Frame(.refused, job: 0)
-        frame.payload = MapReduceError(.ledger, "the ledger does not answer", cause: error).payload
+        frame.payload = MapReduceError(.ledger, "the job log is unavailable", cause: error).payload
       }
       let complete = frame
       mailbox.post { reactor in
@@ -261,7 +263,7 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
 
   private func submit(_ submission: Submission, _ connection: ConnectionID) throws {
     do {
-      try check(submission.build, "the program that asks")
+      try check(submission.build, "the submitting program")
       _ = try jobs.code(of: submission.spec.setup)
     } catch let error as MapReduceError {
       return refuse(connection, error)
@@ -272,7 +274,10 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
       if known.driver.session != submission.driver.session {
         let name = submission.spec.setup.name
         return refuse(
-          connection, MapReduceError(.ledger, "this very job of '\(name)' runs already"))
+          connection,
+          MapReduceError(
+            .ledger,
+            "an identical '\(name)' job is already running or queued; wait for it or cancel it"))
       }
       // The same driver has reconnected.
       forget(other)
@@ -309,7 +314,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
       sendProgress()
     case .driverFailed where current?.driver == connection:
       current?.runner.step(.stopped(try MapReduceError(frame.payload)))
-    default: throw MapReduceError(.protocolViolation, "a home sent what it may not send")
+    default:
+      throw MapReduceError(.protocolViolation, "unexpected '\(frame.kind)' message from a driver")
     }
   }
 
@@ -469,7 +475,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
     if frame.kind == .resigned {
       let reason = try MapReduceError(frame.payload)
       reactor.logger.warning(
-        "worker left", metadata: ["worker": "\(worker.address)", "reason": "\(reason)"])
+        "worker left the job after a disk error",
+        metadata: ["worker": "\(worker.address)", "reason": "\(reason)"])
     }
     try current.runner.take(frame, from: worker.id)
   }

@@ -103,7 +103,8 @@ final class NodeLink: Endpoint {
         try take(frame)
       }
     } catch {
-      reactor.logger.warning("node dropped", metadata: ["reason": "\(error)"])
+      reactor.logger.warning(
+        "closed a node connection after a protocol error", metadata: ["reason": "\(error)"])
       reactor.close(connection, flush: false, reason: .protocolViolation)
     }
   }

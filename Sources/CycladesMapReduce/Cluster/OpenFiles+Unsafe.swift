@@ -16,7 +16,8 @@ final class OpenFileServer {
   init(_ driver: UInt64, token: UInt64, inputs: [[UInt8]: FileIdentity]) throws {
     let listener = cyc_descriptor_listen(driver)
     guard listener >= 0 else {
-      throw MapReduceError(.input, "cannot hand files over: \(Files.reason(-listener))")
+      throw MapReduceError(
+        .input, "cannot pass file descriptors to local workers: \(Files.reason(-listener))")
     }
     self.listener = listener
     do {

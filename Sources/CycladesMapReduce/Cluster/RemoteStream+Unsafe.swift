@@ -109,7 +109,8 @@ final class RemotePart: PartFile {
     guard sent - acknowledged < Self.unacknowledgedMax else {
       throw MapReduceError(
         .memory,
-        "one key puts out more than 512 MiB, which is too much on the way to the job's home")
+        "one key produced more than 512 MiB of output, the limit for a job on a cluster; spread "
+          + "the output over more keys")
     }
     var rest = unsafe bytes
     while unsafe !rest.isEmpty {

@@ -29,7 +29,8 @@ struct Submission: Sendable {
     driver = try DriverAddress(&reader)
     token = try reader.readUInt64()
     guard (1...65_536).contains(spec.setup.partitions), spec.id != 0 else {
-      throw MapReduceError(.protocolViolation, "a job that makes no sense was asked for")
+      throw MapReduceError(
+        .protocolViolation, "invalid job submission: bad job ID or number of partitions")
     }
   }
 

@@ -229,7 +229,9 @@ struct Coordinator {
     forgetHoldings(of: id)
     if let running = worker.running, countDeath(running.task) >= Coordinator.deathLimit {
       let error = MapReduceError(
-        .job, "\(describe(running.task)): \(Coordinator.deathLimit) workers died of it")
+        .job,
+        "\(describe(running.task)): \(Coordinator.deathLimit) workers died while running this "
+          + "task; check their logs for a crash or an out-of-memory kill")
       return end(.fail(error), &effects)
     }
     effects.append(.spawn)
@@ -353,7 +355,8 @@ struct Coordinator {
   ) {
     if let first = maps[map].report {
       guard first.digest == report.digest else {
-        return end(.fail(unstable(.map(map), "pairs", "map must depend on its record")), &effects)
+        return end(
+          .fail(unstable(.map(map), "pairs", "map may depend only on its record")), &effects)
       }
     } else {
       maps[map].report = report
@@ -401,7 +404,7 @@ struct Coordinator {
     if let first = parts[partition].info {
       guard first.digest == info.digest else {
         let error = unstable(
-          .reduce(partition), "output", "reduce must depend on its key, its values")
+          .reduce(partition), "output", "reduce may depend only on its key, its values")
         return end(.fail(error), &effects)
       }
     } else {
@@ -416,7 +419,9 @@ struct Coordinator {
   /// The error for two attempts with different results.
   private func unstable(_ task: TaskID, _ result: String, _ rule: String) -> MapReduceError {
     MapReduceError(
-      .job, "\(describe(task)): two attempts gave different \(result); \(rule) and arguments alone")
+      .job,
+      "\(describe(task)): two attempts gave different \(result), so the job is not "
+        + "deterministic; \(rule) and the job's arguments")
   }
 
   private func isKept(_ attempt: Attempt, by id: WorkerID) -> Bool {

@@ -71,7 +71,8 @@ extension Decision {
     case 3: self = .ended(isComplete: try reader.readCount() != 0)
     case 4: self = .skipped(map: try reader.readCount(), try BadRecord(&reader))
     case 5: self = .mapped(map: try reader.readCount(), try MapReport(try reader.readBytes()))
-    default: throw MapReduceError(.protocolViolation, "an unknown decision")
+    default:
+      throw MapReduceError(.protocolViolation, "the job log contains an unknown kind of decision")
     }
   }
 

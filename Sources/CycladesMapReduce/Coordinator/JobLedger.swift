@@ -99,7 +99,7 @@ public struct JobLedger: StateMachine {
     case .register:
       nodes[job] = try reader.readString()
       writer.put(Verb.done.rawValue)
-    default: throw MapReduceError(.protocolViolation, "no command of a ledger")
+    default: throw MapReduceError(.protocolViolation, "unknown job log command")
     }
   }
 

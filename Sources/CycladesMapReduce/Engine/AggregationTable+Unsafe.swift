@@ -43,7 +43,7 @@ internal import CCycladesShuffle
       raw, memory.keys, memory.lengths, UInt32(count), memory.places, &fresh)
     guard result == 0 else {
       failure = MapReduceError(
-        .memory, "the keys of one task need more memory than there is; use more partitions")
+        .memory, "the keys of one task do not fit in memory; increase --partitions")
       return nil
     }
     return fresh

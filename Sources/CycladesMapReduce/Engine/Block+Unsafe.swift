@@ -18,7 +18,7 @@ struct Block {
     guard result == 0, header.kind == FrameKind.block.rawValue, header.length >= 16,
       header.extra <= header.length - 16
     else {
-      throw MapReduceError(.protocolViolation, "a shuffle block is damaged")
+      throw MapReduceError(.protocolViolation, "a shuffle block is corrupt")
     }
     self.frame = frame
     self.header = header

@@ -87,7 +87,7 @@ final class SpillFile {
   init(in folder: String) throws {
     path = "\(folder)/.spill-\(String(UInt64.random(in: 0...(.max)), radix: 36))"
     file = unsafe open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard file >= 0 else { throw Files.failed(.spill, "make a spill file in", folder) }
+    guard file >= 0 else { throw Files.failed(.spill, "create a spill file in", folder) }
     unsafe unlink(path)
   }
 

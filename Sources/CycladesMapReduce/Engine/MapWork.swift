@@ -81,7 +81,7 @@
 
   /// Counts a record with an unterminated quoted field as bad.
   @usableFromInline func recordIsOpen(_ record: RawSpan, at offset: Int) throws {
-    let error = MapReduceError(.job, "a quoted field has no end before that of the file")
+    let error = MapReduceError(.job, "a quoted field is not closed before the end of the file")
     try recordFailed(error, record, at: offset)
   }
 
@@ -156,14 +156,16 @@ struct BadRecord: Hashable, Sendable {
   var offset: Int
 
   @usableFromInline var description: String {
-    "\(StandardInput.isPath(path) ? "the standard input" : path) at byte \(offset)"
+    "\(StandardInput.isPath(path) ? "standard input" : path) at byte \(offset)"
   }
 }
 
 func tooManyBadRecords(
   _ count: Int, limit: Int, _ position: InputPosition?, _ cause: (any Error)?
 ) -> MapReduceError {
-  let place = position.map { ", the last one \($0)" } ?? ""
+  let subject = count == 1 ? "1 bad record exceeds" : "\(count) bad records exceed"
+  let place = position.map { ": \($0)" } ?? ""
   return MapReduceError(
-    .job, "\(count) bad records\(place); \(limit) are allowed", cause: cause)
+    .job, "\(subject) the limit of \(limit) (use --bad-records to skip such records)\(place)",
+    cause: cause)
 }

@@ -38,7 +38,7 @@ internal import CCycladesShuffle
       memory.valueRegion.start.assumingMemoryBound(to: UInt8.self), memory.valueLengths)
     if result != 0 {
       failure = MapReduceError(
-        .memory, "the pairs of one task need more memory than there is; use smaller splits")
+        .memory, "the pairs of one map task do not fit in memory; decrease --split")
     }
   }
 

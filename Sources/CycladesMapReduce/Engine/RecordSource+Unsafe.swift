@@ -58,7 +58,9 @@ protocol RecordSource {
 
   private func chosen(_ key: RawSpan) -> UInt32 {
     let partition = choose?(key, count) ?? 0
-    precondition((0..<count).contains(partition), "a partitioner chose \(partition) of \(count)")
+    precondition(
+      (0..<count).contains(partition), "the partitioner returned \(partition), outside 0..<\(count)"
+    )
     return UInt32(partition)
   }
 
@@ -92,7 +94,9 @@ struct Arrangement {
     }
     guard result == 0 else {
       throw MapReduceError(
-        .memory, "sorting the keys of one task needs more memory than there is")
+        .memory,
+        "out of memory while sorting the keys of one task; increase --partitions or decrease "
+          + "--split")
     }
   }
 }

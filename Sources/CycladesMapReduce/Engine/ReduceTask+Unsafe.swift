@@ -81,7 +81,7 @@ final class ReduceTask {
       runs[runs.count - 1].heldBytes += block.frame.byteCount
       heldBytes += block.frame.byteCount
       if heldBytes > memory.share.pairBytes { try mergeRuns() }
-    default: preconditionFailure("a block came after the last one")
+    default: preconditionFailure("a block was added after finishInput()")
     }
   }
 
@@ -96,7 +96,7 @@ final class ReduceTask {
         runs.append(Run(blocks: run, heldBytes: taken))
         heldBytes += taken
         if heldBytes > memory.share.pieceBytes { try mergeRuns() }
-      default: preconditionFailure("a block came after the last one")
+      default: preconditionFailure("a block was added after finishInput()")
       }
     }
   }
@@ -186,7 +186,7 @@ final class ReduceTask {
         state = .writingEntries(table, next: 0)
       }
     case .merging: state = .writingGroups(try cursor())
-    default: preconditionFailure("the input was finished before")
+    default: preconditionFailure("finishInput() was called twice")
     }
   }
 

@@ -109,7 +109,8 @@ enum InputFiles {
         try add(path, status, to: &files)
         guard files.count > count else {
           throw MapReduceError(
-            .input, "input folder '\(path)' has no files; is there something to be mounted?")
+            .input,
+            "input folder '\(path)' has no files; check the path and that its volume is mounted")
         }
         continue
       }
@@ -160,7 +161,7 @@ enum InputFiles {
     guard status.byteCount > 0 || !Files.isPseudoFile(path) else {
       throw MapReduceError(
         .input,
-        "input '\(path)' has no size and yet something in it; pipe it into a job that reads '-'")
+        "input '\(path)' reports size 0 but is not empty; pipe it into the job and use --input -")
     }
     return InputFile(path: path, byteCount: status.byteCount, identity: status.identity)
   }
@@ -183,7 +184,8 @@ enum InputFiles {
       } else if status.isDirectory {
         guard !ancestors.contains(status.identity.file) else {
           throw MapReduceError(
-            .input, "input folder '\(path)' leads back to one that it is in; remove the link")
+            .input,
+            "input folder '\(path)' links back to a folder that contains it; remove the link")
         }
         try addFolder(path, ancestors + [status.identity.file], to: &files)
       }

@@ -18,9 +18,9 @@ enum InputCoding: Int, Hashable, Sendable {
   /// Detects compressed data by its magic number. Returns the compressor's name and advice for the
   /// user, or nil for plain text.
   static func hidden(in start: [UInt8]) -> (program: String, advice: String)? {
-    if start.starts(with: [0x1F, 0x8B, 0x08]) { return ("gzip", "let its name end in '.gz'") }
+    if start.starts(with: [0x1F, 0x8B, 0x08]) { return ("gzip", "rename it to end in '.gz'") }
     if start.starts(with: [0x28, 0xB5, 0x2F, 0xFD]) {
-      return ("zstd", "let its name end in '.zst'")
+      return ("zstd", "rename it to end in '.zst'")
     }
     if start.starts(with: "BZh".utf8) && start.dropFirst(4).starts(with: "1AY&SY".utf8) {
       return ("bzip2", "decompress it first")
@@ -129,7 +129,7 @@ final class PlainStream: InputStream {
 
     func corrupt(_ reason: String) -> MapReduceError {
       MapReduceError(
-        .input, "input '\(path)' is damaged before byte \(offset - filled + next): \(reason)")
+        .input, "input '\(path)' is corrupt before byte \(offset - filled + next): \(reason)")
     }
   }
 
@@ -156,7 +156,7 @@ final class PlainStream: InputStream {
     func read(into start: UnsafeMutableRawPointer, count: Int, at offset: Int) throws -> Int {
       while true {
         guard try input.fill() else {
-          guard !isInsideMember else { throw input.corrupt("it ends too early") }
+          guard !isInsideMember else { throw input.corrupt("unexpected end of file") }
           return 0
         }
         if isAfterMember && !input.skipZeros() { continue }
@@ -221,7 +221,7 @@ final class PlainStream: InputStream {
         isInsideFrame = result != 0
         let given = unsafe output.pos
         if given > 0 { return given }
-        if !more { throw input.corrupt("it ends too early") }
+        if !more { throw input.corrupt("unexpected end of file") }
       }
     }
   }
@@ -239,7 +239,8 @@ extension InputCoding {
       case .gzip, .zstd:
         throw MapReduceError(
           .input,
-          "cannot read input '\(path)': this program was built without the trait Compression")
+          "cannot read compressed input '\(path)'; decompress it, or rebuild this program with "
+            + "the Compression trait")
     #endif
     }
   }

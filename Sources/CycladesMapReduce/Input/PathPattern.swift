@@ -41,6 +41,6 @@ enum PathPattern {
     }
     let reason = Files.reason()
     throw MapReduceError(
-      .input, "cannot read input '\(pattern)': what is in the folder '\(folder)': \(reason)")
+      .input, "cannot expand input pattern '\(pattern)': cannot read folder '\(folder)': \(reason)")
   }
 }

@@ -144,7 +144,7 @@ import Glibc
     guard !StandardInput.isPath(segment.path) else {
       throw MapReduceError(
         .input,
-        "the standard input is compressed with \(program); pipe it through `\(program) -dc`")
+        "standard input is compressed with \(program); pipe it through `\(program) -dc`")
     }
     throw MapReduceError(
       .input, "input '\(segment.path)' is compressed with \(program); \(advice)")
@@ -185,8 +185,8 @@ import Glibc
       guard count > 0 else {
         throw MapReduceError(
           .input,
-          "input '\(segment.path)' was cut to \(base + to) bytes while the job ran; it had "
-            + "\(segment.fileByteCount)")
+          "input '\(segment.path)' was truncated from \(segment.fileByteCount) to \(base + to) "
+            + "bytes while the job was running; run the job again")
       }
       to += count
     }
@@ -198,7 +198,7 @@ import Glibc
     let end = lastRecordEnd() ?? from
     guard end == to else {
       throw MapReduceError(
-        .input, "\(segment.path) at byte \(base + end): the last record is not complete")
+        .input, "\(segment.path) at byte \(base + end): the last record is incomplete")
     }
     return end
   }

@@ -23,7 +23,7 @@ final class StandardInput: Sendable {
   init(_ cancellation: JobCancellation) throws {
     var info = stat()
     guard unsafe fstat(STDIN_FILENO, &info) == 0 else {
-      throw Files.failed(.input, "read", "the standard input")
+      throw Files.failed(.input, "read", "standard input")
     }
     // A file of size 0 may still have content, as in `/proc`, so it is copied.
     if info.st_mode & S_IFMT == S_IFREG, info.st_size > 0, lseek(STDIN_FILENO, 0, SEEK_CUR) == 0 {
@@ -33,7 +33,7 @@ final class StandardInput: Sendable {
     let folder = unsafe getenv("TMPDIR").map { unsafe String(cString: $0) } ?? "/tmp"
     var template = Array("\(folder)/cyclades-stdin-XXXXXX".utf8CString)
     file = unsafe mkstemp(&template)
-    guard file >= 0 else { throw Files.failed(.input, "make a temporary file in", folder) }
+    guard file >= 0 else { throw Files.failed(.input, "create a temporary file in", folder) }
     unsafe unlink(template)
     try copyInput(cancellation)
   }
@@ -48,14 +48,14 @@ final class StandardInput: Sendable {
       if unsafe poll(&input, 1, 100) == 0 { continue }
       let count = unsafe read(STDIN_FILENO, &buffer, buffer.count)
       if count < 0 && errno == EINTR { continue }
-      guard count >= 0 else { throw Files.failed(.input, "read", "the standard input") }
+      guard count >= 0 else { throw Files.failed(.input, "read", "standard input") }
       if count == 0 { return }
       var written = 0
       while written < count {
         let result = unsafe buffer.withUnsafeBytes {
           unsafe write(file, $0.baseAddress.unsafelyUnwrapped + written, count - written)
         }
-        guard result > 0 else { throw Files.failed(.input, "copy", "the standard input") }
+        guard result > 0 else { throw Files.failed(.input, "copy", "standard input") }
         written += result
       }
     }

@@ -18,7 +18,7 @@ public struct Grep: CombiningJob {
   /// Takes the pattern: not empty, without a newline.
   public init(arguments: [String]) throws {
     guard arguments.count == 1, !arguments[0].isEmpty, !arguments[0].utf8.contains(0x0a) else {
-      throw MapReduceError(.usage, "grep takes one argument, a pattern that is not empty")
+      throw MapReduceError(.usage, "grep takes one argument: a non-empty pattern without newlines")
     }
     // Invalid UTF-8 in the argument was decoded to U+FFFD, and would match nothing.
     guard !arguments[0].unicodeScalars.contains("\u{FFFD}") else {

@@ -35,7 +35,8 @@ public struct GroupBy: CombiningJob, ParameterizedJob {
   /// Takes its parameters.
   public init(_ parameters: Parameters) throws {
     guard !parameters.by.isEmpty, (0...9).contains(parameters.decimals ?? 0) else {
-      throw MapReduceError(.usage, "groupby: fields, a number and up to 9 decimals")
+      throw MapReduceError(
+        .usage, "groupby: \"by\" must list at least one field, and \"decimals\" must be 0 to 9")
     }
     self.parameters = parameters
     limit = try Self.limit(ofFields: parameters.by + [parameters.number])
@@ -49,7 +50,12 @@ public struct GroupBy: CombiningJob, ParameterizedJob {
     try line.checkQuotes(separator)
     try line.withFields(separatedBy: separator, quote: Self.quote, limit: limit) { fields in
       guard let number = fields[parameters.number].fixedPoint(decimals: parameters.decimals ?? 0)
-      else { throw MapReduceError(.job, "field \(parameters.number) is no such number") }
+      else {
+        throw MapReduceError(
+          .job,
+          "field \(parameters.number) has \(fields.excerpt(parameters.number)), which is not a "
+            + "number with at most \(parameters.decimals ?? 0) decimal places")
+      }
       let value = Statistics(number)
       let first = parameters.by[0]
       if parameters.by.count > 1 {

@@ -22,7 +22,8 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
   public init(_ parameters: Parameters) throws {
     centres = parameters.centres
     guard !centres.isEmpty, centres.allSatisfy({ $0.count == 2 }) else {
-      throw MapReduceError(.usage, "kmeans: centres of two numbers each")
+      throw MapReduceError(
+        .usage, "kmeans: \"centres\" must list at least one centre, each as [x, y]")
     }
   }
 
@@ -31,7 +32,10 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
     try line.lineText.withFields(separatedBy: UInt8(ascii: " ")) { fields in
       guard let x = Double(fields.text(0)), let y = Double(fields.text(1)), x.isFinite, y.isFinite
       else {
-        throw MapReduceError(.job, "a point is two numbers")
+        throw MapReduceError(
+          .job,
+          "expected two numbers separated by a space, got \(fields.excerpt(0)) and "
+            + "\(fields.excerpt(1))")
       }
       let distances = centres.map { ($0[0] - x) * ($0[0] - x) + ($0[1] - y) * ($0[1] - y) }
       let nearest = distances.indices.min { distances[$0] < distances[$1] } ?? 0
@@ -48,7 +52,10 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
       let fields = line.split(separator: "\t")
       guard fields.count == 3, let number = Int(fields[0]), let x = Double(fields[1]),
         let y = Double(fields[2]), parameters.centres.indices.contains(number)
-      else { throw MapReduceError(.job, "kmeans: '\(line)' is no centre") }
+      else {
+        throw MapReduceError(
+          .job, "kmeans: cannot parse '\(line)' from the previous round as a centre")
+      }
       parameters.centres[number] = [x, y]
     }
     return try encode(parameters)

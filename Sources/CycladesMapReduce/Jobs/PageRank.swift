@@ -18,7 +18,10 @@ public struct PageRank: ReducingJob {
   public func map(_ line: RawSpan, into output: inout Emitter<ByteString, ByteString>) throws {
     try line.lineText.withFields(separatedBy: UInt8(ascii: "\t")) { page in
       guard let rank = Double(page.text(1)), rank.isFinite else {
-        throw MapReduceError(.job, "no rank")
+        throw MapReduceError(
+          .job,
+          "field 1 has \(page.excerpt(1)), which is not a rank; expected 'page TAB rank TAB "
+            + "links'")
       }
       // Page names are bytes in any encoding.
       let links = page[2].copied()

@@ -31,7 +31,7 @@ public struct TopK: ReducingJob, ParameterizedJob {
   /// Takes its parameters.
   public init(_ parameters: Parameters) throws {
     guard parameters.count > 0 else {
-      throw MapReduceError(.usage, "topk: a count and two fields")
+      throw MapReduceError(.usage, "topk: \"count\" must be at least 1, not \(parameters.count)")
     }
     self.parameters = parameters
     limit = try Self.limit(ofFields: [parameters.group, parameters.number])
@@ -47,7 +47,10 @@ public struct TopK: ReducingJob, ParameterizedJob {
     if quote != nil { try line.checkQuotes(separator) }
     try line.withFields(separatedBy: separator, quote: quote, limit: limit) { fields in
       guard let number = fields[parameters.number].fixedPoint() else {
-        throw MapReduceError(.job, "field \(parameters.number) is no integer")
+        throw MapReduceError(
+          .job,
+          "field \(parameters.number) has \(fields.excerpt(parameters.number)), which is not an "
+            + "integer")
       }
       let group = ByteString(fields.bytes(parameters.group))
       output.emit(OrderedKey(group, Descending(number)), ByteString(line.copied()))

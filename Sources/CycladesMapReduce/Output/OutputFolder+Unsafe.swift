@@ -41,7 +41,7 @@ final class OutputFolder {
     self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     madeHere = unsafe mkdir(self.path, 0o777) == 0
     guard madeHere || errno == EEXIST else {
-      throw Files.failed(.output, "make output folder", self.path)
+      throw Files.failed(.output, "create output folder", self.path)
     }
     do throws(ReplicationError) {
       if madeHere { try CycladesReplication.Files.syncParent(of: self.path) }
@@ -63,7 +63,7 @@ final class OutputFolder {
     if jobLogID != nil && before == text { return }
     if !before.isEmpty {
       logger?.notice(
-        "another job, or another build of this one, did not end here; it begins anew",
+        "discarding the unfinished output of an earlier job or build",
         metadata: ["output": "\(self.path)"])
     }
     // Remove the success marker first, so that half-removed output never looks complete. Remove the
@@ -75,7 +75,7 @@ final class OutputFolder {
     guard ftruncate(lock, 0) == 0, unsafe pwrite(lock, text, text.count, 0) == text.count,
       fsync(lock) == 0
     else {
-      let error = Files.failed(.output, "write into", self.path)
+      let error = Files.failed(.output, "write to", self.path)
       discard()
       throw error
     }
@@ -93,7 +93,7 @@ final class OutputFolder {
       throw MapReduceError(
         .output,
         "input '\(inside.path)' is in the output folder '\(path)', which would be emptied first; "
-          + "name another output")
+          + "choose another output folder")
     }
     let isNew = (try? Files.contents("\(folder)/\(marker)"))?.isEmpty == true
     _ = try names(in: path, isNew: isNew, overwrites: overwrites)
@@ -112,8 +112,8 @@ final class OutputFolder {
       if names.contains(where: { $0.hasPrefix(".") || $0.hasPrefix("_") }) { continue }
       throw MapReduceError(
         .output,
-        "output folder '\(path)' would be in the input \(isFolder ? "folder " : "")'\(input)', and the next "
-          + "job would read it as well; name another")
+        "output folder '\(path)' would be in the input \(isFolder ? "folder " : "")'\(input)', "
+          + "so the next run would read it as input; choose another output folder")
     }
   }
 
@@ -151,11 +151,12 @@ final class OutputFolder {
   private static func lock(_ path: String) throws -> Int32 {
     while true {
       let file = unsafe open("\(path)/\(marker)", O_RDWR | O_CREAT | O_CLOEXEC, 0o666)
-      guard file >= 0 else { throw Files.failed(.output, "write into", path) }
+      guard file >= 0 else { throw Files.failed(.output, "write to", path) }
       guard flock(file, LOCK_EX | LOCK_NB) == 0 else {
         close(file)
         throw MapReduceError(
-          .output, "another job is writing into '\(path)'; wait for it or name another folder")
+          .output,
+          "another job is writing to '\(path)'; wait for it or choose another output folder")
       }
       // A job that just finished may have unlinked the marker after it was opened here.
       var (locked, named) = (stat(), stat())
@@ -282,11 +283,15 @@ final class OutputFolder {
     let isSigned = [marker, manifest].contains { hasSignature("\(path)/\($0)") }
     guard isSigned, names.allSatisfy(isOurs) else {
       throw MapReduceError(
-        .output, "output folder '\(path)' is not empty and not a job's; name another or empty it")
+        .output,
+        "output folder '\(path)' is not empty and has files that no job wrote; empty it or "
+          + "choose another")
     }
     guard overwrites || !names.contains(success) else {
       throw MapReduceError(
-        .output, "output folder '\(path)' holds the output of a job; name another or overwrite it")
+        .output,
+        "output folder '\(path)' holds the output of an earlier job; choose another or use "
+          + "--overwrite")
     }
     return names
   }
@@ -309,8 +314,8 @@ final class OutputFolder {
     }
     throw MapReduceError(
       .input,
-      "input folder '\(folder)' has the output of a job that runs or did not end; wait for it, or run "
-        + "it again")
+      "input folder '\(folder)' holds the output of a running or unfinished job; wait for that "
+        + "job or run it again")
   }
 
   private static func hasSignature(_ path: String) -> Bool {

@@ -65,7 +65,7 @@ extension JobRegistry {
     guard setup.goesIntoStore else { return nil }
     guard let openStore else {
       throw MapReduceError(
-        .usage, "this program was built without stores; give it its jobs as 'jobs.withStores'")
+        .usage, "this program cannot write to a store; pass 'jobs.withStores' as its job registry")
     }
     return try openStore(setup.store)
   }

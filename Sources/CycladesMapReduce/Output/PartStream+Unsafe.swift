@@ -74,7 +74,8 @@ protocol PartCompressor: AnyObject {
             state, &target, &source, isLast ? ZSTD_e_end : ZSTD_e_continue)
           guard ZSTD_isError(left) == 0 else {
             throw MapReduceError(
-              .output, "zstd: \(unsafe String(cString: ZSTD_getErrorName(left)))")
+              .output, "zstd compression failed: \(unsafe String(cString: ZSTD_getErrorName(left)))"
+            )
           }
           try unsafe write(UnsafeRawBufferPointer(rebasing: room[..<target.pos]))
           isDone = unsafe isLast ? left == 0 : source.pos == source.size
@@ -93,7 +94,8 @@ extension OutputCompression {
       case .zstd: return try ZstdCompressor()
     #else
       case .gzip, .zstd:
-        throw MapReduceError(.output, "this program was built without the trait Compression")
+        throw MapReduceError(
+          .output, "cannot write \(self) output; rebuild this program with the Compression trait")
     #endif
     }
   }

@@ -66,7 +66,8 @@ protocol PartFile: AnyObject {
   func write(_ text: borrowing ByteWriter, records: Int) throws {
     if text.overflowed {
       throw MapReduceError(
-        .memory, "a record of output is larger than the memory there is for it")
+        .memory,
+        "an output record is too large; the limits are 256 MiB per key and 1 GiB per record")
     }
     try unsafe text.span.withUnsafeBytes { bytes in
       if let compressor {

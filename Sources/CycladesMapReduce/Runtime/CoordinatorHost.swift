@@ -79,7 +79,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
     runner.close()
     JobTrace.keep(trace.text, at: job.configuration.trace)
     guard let result else {
-      throw MapReduceError(.worker, "the coordinator's reactor stopped before the job was done")
+      throw MapReduceError(.worker, "the coordinator's event loop stopped before the job finished")
     }
     return try result.get()
   }
@@ -124,7 +124,10 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
     } catch let error as MapReduceError {
       runner.step(.stopped(error))
     } catch {
-      runner.step(.stopped(MapReduceError(.output, "cannot publish a part", cause: error)))
+      runner.step(
+        .stopped(
+          MapReduceError(
+            .output, "cannot publish part \(partition) in '\(folder.path)'", cause: error)))
     }
     report(progress)
   }
@@ -180,7 +183,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
       case .signalled(let signal): countFailedStart("signal \(signal)")
       case nil:
         child.process.killAndWait()
-        countFailedStart("no answer")
+        countFailedStart("timed out")
       }
     }
     report(progress)
@@ -192,7 +195,10 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
     guard failedStarts >= CoordinatorHost.failedStartLimit else { return startWorker() }
     runner.step(
       .stopped(
-        MapReduceError(.worker, "workers end before they join (\(how)); see what they said")))
+        MapReduceError(
+          .worker,
+          "\(failedStarts) workers in a row failed to start (\(how)); see their messages on "
+            + "standard error")))
   }
 
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
@@ -210,21 +216,23 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
         reactor.close(connection, flush: false)
       }
     } catch {
-      reactor.logger.warning("worker dropped", metadata: ["reason": "\(error)"])
+      reactor.logger.warning(
+        "closed a worker connection after a protocol error", metadata: ["reason": "\(error)"])
       reactor.close(connection, flush: false, reason: .protocolViolation)
     }
   }
 
   private func admit(_ hello: Hello, _ connection: ConnectionID) throws {
     guard hello.token == token, let child = children[pid_t(clamping: hello.process)] else {
-      throw MapReduceError(.protocolViolation, "a stranger said hello")
+      throw MapReduceError(
+        .protocolViolation, "rejected a connection from a process that is not a worker of this job")
     }
     guard hello.build == build else {
       var frame = Frame(.refused, job: job.id)
       let error = MapReduceError(
         .worker,
-        "a worker runs another build than '\(launch.program)' was when the job began; "
-          + "start the job again")
+        "a worker runs a different build, because '\(launch.program)' changed after the job "
+          + "started; run the job again")
       frame.payload = error.payload
       reactor.send(connection, frame)
       return runner.step(.stopped(error))

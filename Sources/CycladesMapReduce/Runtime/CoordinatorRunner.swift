@@ -212,7 +212,7 @@ final class CoordinatorRunner {
   func takeCrashReport(_ frame: Frame, token: UInt64) throws {
     let report = try CrashReport(frame.payload)
     guard frame.kind == .crashReport, frame.job == spec.id, report.token == token else {
-      throw MapReduceError(.protocolViolation, "a stranger did not say what it wants")
+      throw MapReduceError(.protocolViolation, "rejected a message from an unauthenticated peer")
     }
     step(.trapped(report.worker, frame.namedAttempt, report.record))
   }
@@ -220,7 +220,7 @@ final class CoordinatorRunner {
   /// Handles a message from a worker. Throws if the message is invalid.
   func take(_ frame: Frame, from id: WorkerID) throws {
     guard frame.job == spec.id else {
-      throw MapReduceError(.protocolViolation, "a worker sent a frame of another job")
+      throw MapReduceError(.protocolViolation, "a worker sent a frame that belongs to another job")
     }
     switch frame.kind {
     case .heartbeat: step(.heard(id))
@@ -240,18 +240,21 @@ final class CoordinatorRunner {
     case .resigned:
       let error = try MapReduceError(frame.payload)
       let place = addresses[id].map { " at \($0)" } ?? ""
-      step(.resigned(id, MapReduceError(error.code, "the worker\(place) \(error.message)")))
+      step(
+        .resigned(
+          id, MapReduceError(error.code, "the worker\(place) left the job: \(error.message)")))
     case .unreachable where machine.maps.indices.contains(frame.map):
       let source = try PeerSource(frame.payload)
       let error = MapReduceError(
         .worker,
-        "other workers cannot connect to the one at \(source.address), which has what they need; "
-          + "start it with --listen and an address that they reach")
+        "other workers cannot fetch map output from the worker at \(source.address); restart it "
+          + "with --listen set to an address that they can reach")
       let attempt = Attempt(task: .map(frame.map), number: source.attempt)
       step(.unreachable(source.worker, attempt, error))
     case .stalled:
       step(.stalled(id, partition: frame.partition, attempt: frame.attempt, map: frame.map))
-    default: throw MapReduceError(.protocolViolation, "a worker sent what it may not send")
+    default:
+      throw MapReduceError(.protocolViolation, "unexpected '\(frame.kind)' message from a worker")
     }
   }
 

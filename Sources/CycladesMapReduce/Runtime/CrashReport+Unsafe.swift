@@ -17,7 +17,7 @@ struct CrashReport {
     let (path, offset) = (try reader.readString(), try reader.readCount())
     record = BadRecord(
       path: path, offset: offset, byteCount: 0,
-      reason: "it ended its worker with signal \(try reader.readCount())")
+      reason: "the record crashed its worker with signal \(try reader.readCount())")
   }
 
   /// Installs the signal handler that sends the report. Call it on the thread that runs tasks.

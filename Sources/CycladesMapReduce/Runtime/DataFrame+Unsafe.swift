@@ -22,7 +22,7 @@ internal import CycladesTransport
         $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count, &header)
     }
     guard result == 0, header.kind == kind.rawValue, header.records <= header.length else {
-      throw MapReduceError(.protocolViolation, "a peer sent a damaged frame")
+      throw MapReduceError(.protocolViolation, "received a corrupt frame")
     }
     self.bytes = bytes
     self.header = header

@@ -30,7 +30,7 @@ struct Frame {
         $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count, &header)
     }
     guard result == 0, let kind = FrameKind(rawValue: header.kind) else {
-      throw MapReduceError(.protocolViolation, "a peer sent a damaged frame")
+      throw MapReduceError(.protocolViolation, "received a corrupt frame")
     }
     self.kind = kind
     job = header.job

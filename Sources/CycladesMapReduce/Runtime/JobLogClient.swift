@@ -99,10 +99,12 @@ final class JobLogClient {
       case (.cancelled, _): return .refused(JobCancellation.error)
       default:
         return .refused(
-          MapReduceError(.ledger, "another coordinator has taken the job over"))
+          MapReduceError(.ledger, "another coordinator has taken over the job"))
       }
     } catch {
-      return .refused(MapReduceError(.ledger, "the job's ledger does not answer", cause: error))
+      return .refused(
+        MapReduceError(
+          .ledger, "the job log is unavailable; run the same job again to resume it", cause: error))
     }
   }
 }

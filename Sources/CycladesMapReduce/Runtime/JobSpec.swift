@@ -33,8 +33,11 @@ struct JobSpec: Sendable {
   /// Describes a task, and for a map the start of its input.
   func describe(_ task: TaskID) -> String {
     guard case .map(let map) = task, let first = splits[map].segments.first else {
-      return "task \(task)"
+      switch task {
+      case .map(let map): return "map \(map)"
+      case .reduce(let partition): return "reduce \(partition)"
+      }
     }
-    return "map \(map) (\(splits[map].byteCount) bytes from \(first.path) at \(first.offset))"
+    return "map \(map) (\(splits[map].byteCount) bytes from \(first.path) at byte \(first.offset))"
   }
 }

@@ -33,7 +33,8 @@ final class KeptParts {
   /// in progress.
   func write(_ attempt: Attempt) throws {
     guard case .reduce(let partition) = attempt.task, let kept = parts[attempt] else {
-      throw MapReduceError(.protocolViolation, "a part was asked for that is not here")
+      throw MapReduceError(
+        .protocolViolation, "asked to write a part that this worker does not have")
     }
     if kept.isWritten { return report(attempt, .success(())) }
     if kept.isWriting { return }

@@ -11,7 +11,9 @@ public enum MapReduceWorker {
   /// job, or cannot reach the coordinator.
   public static func run(jobs: JobRegistry, logger: Logger) throws {
     guard let bootstrap = WorkerProcess.takeBootstrap() else {
-      throw MapReduceError(.usage, "a worker is started by a coordinator, not by hand")
+      throw MapReduceError(
+        .usage,
+        "this process was not started by a coordinator; local workers cannot be started by hand")
     }
     try serve(bootstrap, jobs: jobs, logger: logger)
   }
@@ -45,7 +47,10 @@ public enum MapReduceWorker {
     nodes: [SocketAddress], configuration: ClusterWorkerConfiguration = .init(),
     jobs: JobRegistry, logger: Logger, cancellation: JobCancellation = JobCancellation()
   ) throws {
-    guard !nodes.isEmpty else { throw MapReduceError(.usage, "no node of the cluster is named") }
+    guard !nodes.isEmpty else {
+      throw MapReduceError(
+        .usage, "no cluster address given; specify at least one node with --cluster")
+    }
     try MemoryShare.check(budget: configuration.memoryBytes, least: MemoryShare.ample)
     CrashReport.install()
     let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)

@@ -86,7 +86,10 @@ extension JobSetup {
       badRecordLimit: try reader.readCount())
     guard let format = OutputFormat(rawValue: try reader.readString()),
       let compression = OutputCompression(rawValue: try reader.readString())
-    else { throw MapReduceError(.protocolViolation, "the coordinator named an unknown format") }
+    else {
+      throw MapReduceError(
+        .protocolViolation, "the job specifies an unknown output format or compression")
+    }
     self.format = format
     self.compression = compression
     syncs = try reader.readCount() != 0

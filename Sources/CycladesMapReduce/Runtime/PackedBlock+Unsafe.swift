@@ -45,7 +45,7 @@ enum PackedBlock {
   }
 
   private static let damaged = MapReduceError(
-    .protocolViolation, "a peer sent a block that cannot be decompressed")
+    .protocolViolation, "cannot decompress a shuffle block from another worker")
 }
 
 extension Block {

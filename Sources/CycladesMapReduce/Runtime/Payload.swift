@@ -31,7 +31,7 @@ struct PayloadWriter {
 }
 
 private let malformedPayload = MapReduceError(
-  .protocolViolation, "a peer sent a frame with a malformed payload")
+  .protocolViolation, "received a frame with a malformed payload")
 
 /// Reads what `PayloadWriter` wrote. Every length is checked against the remaining bytes.
 extension ByteReader {

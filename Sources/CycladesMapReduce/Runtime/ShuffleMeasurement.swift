@@ -33,7 +33,7 @@ package struct ShuffleMeasurement {
     var setup = planned.setup
     setup.partitions = 1
     guard let split = planned.plan.splits.first, planned.plan.splits.count == 1 else {
-      throw MapReduceError(.usage, "the file must have 1 byte to 1 GiB")
+      throw MapReduceError(.usage, "the size of '\(path)' must be 1 byte to 1 GiB")
     }
     let task = try MapTask(
       MapAttempt(job: job, map: 0, attempt: 0), split, code: planned.code, setup: setup,

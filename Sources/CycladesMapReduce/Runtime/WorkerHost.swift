@@ -46,7 +46,9 @@ final class WorkerHost: Endpoint {
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     // This is how a job normally ends, and is indistinguishable from a coordinator crash.
-    stop(tasks.job == nil ? MapReduceError(.worker, "the coordinator is gone: \(reason)") : nil)
+    stop(
+      tasks.job == nil
+        ? MapReduceError(.worker, "lost the connection to the coordinator: \(reason)") : nil)
   }
 
   /// Starts the job, or reports why it cannot and exits. Any other worker would fail the same way.
@@ -65,7 +67,8 @@ final class WorkerHost: Endpoint {
     do {
       let frame = try Frame(verifying: bytes)
       guard frame.job == bootstrap.job else {
-        throw MapReduceError(.protocolViolation, "the coordinator sent a frame of another job")
+        throw MapReduceError(
+          .protocolViolation, "the coordinator sent a frame that belongs to another job")
       }
       switch (frame.kind, tasks.job) {
       case (.welcome, nil): try begin(Welcome(frame.payload))

@@ -180,7 +180,8 @@ final class WorkerTasks {
   /// Handles a message from the coordinator. Throws if the message is invalid.
   func handle(_ frame: Frame) throws {
     guard let session, frame.job == session.job else {
-      throw MapReduceError(.protocolViolation, "the coordinator sent a frame of another job")
+      throw MapReduceError(
+        .protocolViolation, "the coordinator sent a frame that belongs to another job")
     }
     let map = Attempt(task: .map(frame.map), number: frame.attempt)
     let reduce = Attempt(task: .reduce(frame.partition), number: frame.attempt)
@@ -201,7 +202,10 @@ final class WorkerTasks {
     case .runReduce:
       let assignment = try ReduceAssignment(frame.payload)
       guard assignment.sources.count == session.mapCount else {
-        throw MapReduceError(.protocolViolation, "an order to reduce lacks sources")
+        throw MapReduceError(
+          .protocolViolation,
+          "a reduce assignment has \(assignment.sources.count) sources, expected "
+            + "\(session.mapCount)")
       }
       perform(reduce) { try fetching(assignment, reduce, frame.partition, session) }
     case .moved:
@@ -214,7 +218,9 @@ final class WorkerTasks {
     case .abandon:
       if running?.attempt == frame.namedAttempt { end() }
       if frame.namedAttempt == map { server.forget(map: frame.map, attempt: frame.attempt) }
-    default: throw MapReduceError(.protocolViolation, "the coordinator gave an unknown order")
+    default:
+      throw MapReduceError(
+        .protocolViolation, "unexpected '\(frame.kind)' message from the coordinator")
     }
   }
 
@@ -324,7 +330,7 @@ final class WorkerTasks {
 
   private func writing(_ task: ReduceTask, _ path: String, _ attempt: Attempt) throws -> Running {
     guard let session, case .reduce(let partition) = attempt.task else {
-      throw MapReduceError(.protocolViolation, "a part without a job")
+      throw MapReduceError(.protocolViolation, "cannot write a part: no reduce task is running")
     }
     let setup = session.setup
     let file: any PartFile =
