@@ -7,10 +7,10 @@ import Glibc
 struct RootCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "cyclades",
-    abstract: "A ring, Paxos and TCP in one binary.",
+    abstract: "A replicated Redis-compatible store and a MapReduce engine, built on Paxos.",
     discussion: """
-      Start with 'cyclades demo': three nodes on this machine, real reads and writes, one node \
-      killed, a word count over real files.
+      Start with 'cyclades demo': it runs three nodes on this machine, kills one under load, \
+      verifies every write, and runs a word count.
       """,
     version: version,
     subcommands: [

@@ -112,7 +112,7 @@ for node in 1 2 3; do
     --data "$data/node-$node" --export "$folder/left-$node"
   copies+=(--input "$folder/left-$node")
 done
-"$cyclades" restore --check "${copies[@]:0:2}" 2>&1 | grep "nothing is left of slots" \
+"$cyclades" restore --check "${copies[@]:0:2}" 2>&1 | grep "no input has hash slots" \
   || fail "two folders of five cannot have all shards"
 start 1 "$folder/one"
 "$cyclades" restore --connect "127.0.0.1:$plain" "${copies[@]}" 2>"$folder/warnings"

@@ -32,7 +32,7 @@ struct ServeSettingsTests {
   @Test(
     "a line that is no setting is named with its file and number",
     arguments: [
-      ("id 1\nfrob 2", "f, line 2: there is no setting 'frob'"),
+      ("id 1\nfrob 2", "f, line 2: unknown setting 'frob'"),
       ("\n\nid", "f, line 3: 'id' needs a value"),
       ("id # 1", "f, line 1: 'id' needs a value"),
       ("id 1\nid 2", "f, line 2: 'id' is set twice"),
@@ -63,7 +63,7 @@ struct ServeSettingsTests {
       "reactors": "1", "io": "uring", "log-level": "debug", "join": "127.0.0.1:5",
       "lease": "200", "leaders": "clients",
       "spare-shards": "3", "max-memory": "2GB", "max-memory-policy": "allkeys-lru", "zone": "east",
-      "evict-after": "60", "patience": "2.5",
+      "evict-after": "60", "request-timeout": "2.5",
       "password-file": "p", "users-file": "u", "notify-keyspace-events": "Ex",
       "tls-certificate": "n", "tls-key": "k",
       "tls-roots": "r",
@@ -73,16 +73,23 @@ struct ServeSettingsTests {
     let file = try ServeSettings.parse(values.flatMap { ["--\($0.key)", $0.value] })
     var settings = try ServeSettings.parse(["--id", "7", "--cluster", "mine"])
     settings.fill(from: file)
-    #expect(settings.id == 7 && settings.cluster == "mine")
-    #expect(settings.shards == 8 && settings.maxClients == 5 && settings.logLevel == "debug")
-    #expect(settings.spareShards == 3)
-    #expect(settings.reactors == 1 && settings.io == "uring")
-    #expect(settings.maxMemory == "2GB" && settings.zone == "east" && settings.evictAfter == 60)
-    #expect(settings.maxMemoryPolicy == "allkeys-lru" && settings.patience == 2.5)
-    #expect(settings.listen == "a:1" && settings.plain == "a:2" && settings.peerListen == "a:3")
-    #expect(settings.announceHost == "db" && settings.announcePort == 17001)
-    #expect(settings.notifyKeyspaceEvents == "Ex")
-    #expect(settings.passwordFile == "p" && settings.announcePlainPort == 16379)
+    #expect(settings.node.id == 7 && settings.membership.cluster == "mine")
+    #expect(
+      settings.membership.shards == 8 && settings.clients.maxClients == 5
+        && settings.node.logLevel == "debug")
+    #expect(settings.membership.spareShards == 3)
+    #expect(settings.tuning.reactors == 1 && settings.tuning.io == "uring")
+    #expect(
+      settings.memory.maxMemory == "2GB" && settings.node.zone == "east"
+        && settings.membership.evictAfter == 60)
+    #expect(
+      settings.memory.maxMemoryPolicy == "allkeys-lru" && settings.clients.requestTimeout == 2.5)
+    #expect(
+      settings.node.listen == "a:1" && settings.node.plain == "a:2"
+        && settings.node.peerListen == "a:3")
+    #expect(settings.clients.announceHost == "db" && settings.clients.announcePort == 17001)
+    #expect(settings.clients.notifyKeyspaceEvents == "Ex")
+    #expect(settings.access.passwordFile == "p" && settings.clients.announcePlainPort == 16379)
     let flags = ["--tls-certificate", "n", "--tls-key", "k", "--tls-roots", "r"]
     #expect(settings.tls.arguments == flags + ["--tls-client-roots", "c"])
   }
@@ -112,7 +119,7 @@ struct ServeSettingsTests {
     let wrong = [
       (["--plain", "nowhere"], "--plain"), (["--peers", "1"], "--peers"),
       (["--peers", "1=127.0.0.1:1,1=127.0.0.1:2"], "listed twice"),
-      (["--max-value", "much"], "--max-value"), (["--io", "smoke"], "none of"),
+      (["--max-value", "much"], "--max-value"), (["--io", "smoke"], "not valid"),
       (["--lease", "5000"], "--lease"), (["--password-file", "/nonexistent"], "cannot read"),
       (["--tls-certificate", "n"], "all of --tls-certificate"),
       (["--tls-certificate", "n", "--tls-key", "k", "--tls-roots", "r"], "the certificate n: "),
@@ -203,12 +210,12 @@ struct ServeSettingsTests {
     #expect(configuration.shards == 4 && configuration.spareShards == 2)
     // Where others reach it may be another address than that at which it listens.
     var elsewhere = settings
-    elsewhere.peers = "2=127.0.0.9:6"
+    elsewhere.membership.peers = "2=127.0.0.9:6"
     #expect(try await elsewhere.joinedCluster(logger) == known)
     let announced = try elsewhere.serverConfiguration(joining: found)
     #expect(announced.peers[2] == (try SocketAddress(parsing: "127.0.0.9:6")))
     #expect(announced.peerListen == .loopback(port: 4))
-    elsewhere.peers = "1=127.0.0.1:5,2=127.0.0.9:6"
+    elsewhere.membership.peers = "1=127.0.0.1:5,2=127.0.0.9:6"
     await #expect(throws: ValidationError.self) { try await elsewhere.joinedCluster(logger) }
   }
 

@@ -61,7 +61,8 @@ struct SettingsFileTests {
       ("data “store”", "typographic quote"), ("data my\u{A0}store", "U+00A0 (no-break space)"),
       ("data store\u{200B}", "U+200B"), ("da\u{200B}ta store", "U+200B"),
       ("data caf\u{FFFD}", "not UTF-8"), ("data store\0", "NUL"),
-      ("data store ; big", "only '#'"), ("data store // big", "only '#'"), ("; big", "only '#'"),
+      ("data store ; big", "only '#'"), ("data store // big", "only '#'"),
+      ("; big", "must begin with '#'"),
       ("data store# big", "not a comment"), ("data store;", "ends with ';'"),
       ("data my\\ store", "backslash"), ("data $HOME/store", "not expanded"),
       ("zone \"${ZONE}\"", "not expanded"), ("data ~nobody-at-all/a", "there is no user"),
@@ -124,7 +125,8 @@ struct SettingsFileTests {
   @Test(
     "a bad value is traced to its line", .timeLimit(.minutes(1)),
     arguments: [
-      "max-memory 1,5GB", "max-clients 10,000", "patience 4s", "shards 3", "zone east coast",
+      "max-memory 1,5GB", "max-clients 10,000", "patience 4s", "patience 0", "request-timeout 0",
+      "shards 3", "zone east coast",
       "io smoke", "log-level loud", "lease 5", "evict-after -1", "max-value 1GB", "listen nowhere",
       "notify-keyspace-events yes", "password-file /nonexistent", "tls-client-roots roots.pem",
     ])

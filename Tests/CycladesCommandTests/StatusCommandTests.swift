@@ -42,7 +42,7 @@ struct StatusCommandTests {
     try careful.check(plan([1, 2, 3]), plan([2, 3, 4]), emptying: 1)
     try careful.check(plan([2, 3]), plan([2, 3]), emptying: 1)
     let cases: [([UInt32], String)] = [
-      ([2, 3], "2 instead of 3 copies"), ([2], "1 instead of 3 copies"),
+      ([2, 3], "2 instead of 3 replicas"), ([2], "1 instead of 3 replicas"),
     ]
     for (nodes, words) in cases {
       #expect {
@@ -52,7 +52,7 @@ struct StatusCommandTests {
     }
     #expect {
       try bold.check(plan([1]), plan([1]), emptying: 1)
-    } throws: { "\($0)".contains("no other node can take what node 1 holds") }
+    } throws: { "\($0)".contains("no other node can take the replicas of node 1") }
   }
 
   @Test("what is missing though every shard is led is named, and fails who asks for all nodes")

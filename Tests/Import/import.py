@@ -194,7 +194,7 @@ def main():
             finish(run_import(target, "--from", empty))
         finish(run_import(target, "--from", dump))
         compare(source, target, "from a file")
-        if "take a new one" not in finish(run_import(target, "--from", dump), 1):
+        if "the target cluster is not empty" not in finish(run_import(target, "--from", dump), 1):
             fail("a cluster with keys is not refused")
         finish(run_import(target, "--from", dump, "--add"))
         compare(source, target, "once more")

@@ -6,13 +6,14 @@ extension NodesCommand {
   /// Shows the plan for a new node and waits until the node has its shards.
   struct Add: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show what a new node gets, and wait until it has that.",
+      abstract: "Show which shards a new node will get, and wait until it has them.",
       discussion: """
-        The node itself is started on its machine, before or after this: cyclades serve --id N --join \
-        HOST:PORT ... To stop waiting changes nothing in the cluster.
+        This command only watches; interrupting it changes nothing. Start the node on its own \
+        machine, before or after: cyclades serve --id N --join HOST:PORT ...
         """)
-    @Argument(help: "The node's number.") var id: UInt32
-    @Option(help: "The zone that it will be started with, for the plan.") var zone: String?
+    @Argument(help: "The new node's ID.") var id: UInt32
+    @Option(help: "The zone the node will be started with, used to compute the plan.") var zone:
+      String?
     @OptionGroup var target: Target
 
     func run() async throws {
@@ -21,7 +22,9 @@ extension NodesCommand {
       var report = try await survey()
       if let node = report.nodes.first(where: { $0.id == id }) {
         guard !node.isDraining else {
-          throw CommandFailure("node \(id) is there, and drained: 'cyclades nodes up \(id)'")
+          throw CommandFailure(
+            "node \(id) is already a member, but drained. To give it shards again, run "
+              + "'cyclades nodes up \(id)'")
         }
         terminal.line(Plan.describe(report))
       } else {
@@ -55,7 +58,7 @@ extension NodesCommand {
         return (nil, "waiting for node \(id) to be started")
       }
       guard node.isConnected, node.isAway != true else {
-        return (nil, "node \(id) is out of reach")
+        return (nil, "node \(id) is unreachable")
       }
       let share = report.shards.filter { $0.planned?.contains(id) == true }
       let held = share.count { $0.members == $0.planned && $0.learners == nil }

@@ -5,19 +5,24 @@ extension NodesCommand {
   /// Splits a shard in two.
   struct Split: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Give half of a shard's slots to a new shard, and wait until it has them.",
+      abstract: "Move half of a shard's hash slots to a new shard, and wait until it is done.",
       discussion: """
-        Commands go on meanwhile; those for the slots that move are held for some milliseconds at the \
-        end. Each split takes a spare shard, of which the cluster was made with some: see 'serve'.
+        The cluster keeps serving. Commands for the slots that move pause for a few milliseconds \
+        at the end. Each split uses one spare shard: see --spare-shards in 'cyclades serve \
+        --help'.
 
-        Until the new shard has the slots, --cancel takes the split back; from then on it cannot be undone. With \
-        more than one shard, transactions, scripts and other commands on several keys fail unless these have the \
-        same {tag}.
+        --cancel aborts a split until the new shard owns the slots. After that, the split cannot \
+        be undone. With more than one shard, transactions, scripts and other multi-key commands \
+        fail unless their keys have the same hash {tag}.
         """)
-    @Argument(help: "The shard's number, as 'cyclades status' shows it.") var shard: UInt32
-    @Flag(help: "Keys that are used together have the same {tag}: needed to split the only shard.")
+    @Argument(help: "The shard's ID, as shown by 'cyclades status'.") var shard: UInt32
+    @Flag(
+      help: """
+        Confirm that keys used together have the same hash {tag}. Required to split a cluster's \
+        only shard.
+        """)
     var taggedKeys = false
-    @Flag(help: "Take back the shard's split that is under way.")
+    @Flag(help: "Cancel the shard's split in progress.")
     var cancel = false
     @OptionGroup var target: Target
 
@@ -28,24 +33,27 @@ extension NodesCommand {
       let time = Stopwatch()
       let first = try await StatusReport.fetch(from: target.address())
       guard let before = first.shards.first(where: { $0.id == shard }) else {
-        throw CommandFailure("there is no shard \(shard): look at 'cyclades status'")
+        throw CommandFailure("there is no shard \(shard). Run 'cyclades status' to list the shards")
       }
       guard cancel || taggedKeys || first.shards.count > 1 else {
         throw CommandFailure(
-          "shard \(shard) is the only one, and a split cannot be undone: from then on commands on several "
-            + "keys fail unless these have the same {tag}. If yours have, say --tagged-keys")
+          "shard \(shard) is the only shard, and a split cannot be undone. Afterwards, "
+            + "multi-key commands fail unless their keys have the same hash {tag}. If yours do, "
+            + "add --tagged-keys")
       }
       let report = try await ask(before, time)
       guard let new = report.shards.first(where: { $0.lastSlot == before.lastSlot }) else {
-        throw CommandFailure("shard \(shard) was split again meanwhile: look at 'cyclades status'")
+        throw CommandFailure(
+          "shard \(shard) was split again in the meantime. Check 'cyclades status'")
       }
       let slots = "slots \(new.firstSlot) to \(new.lastSlot)"
       switch (cancel, new.id == shard) {
-      case (false, false): print("Shard \(new.id) has \(slots), after \(time.text).")
+      case (false, false): print("Shard \(new.id) has \(slots). The split took \(time.text).")
       case (true, true): print("Shard \(shard) keeps \(slots).")
       case (false, true):
         throw CommandFailure("the split was cancelled: shard \(shard) keeps \(slots)")
-      case (true, false): throw CommandFailure("it is too late: shard \(new.id) has \(slots)")
+      case (true, false):
+        throw CommandFailure("too late to cancel the split: shard \(new.id) already has \(slots)")
       }
     }
 
@@ -63,8 +71,8 @@ extension NodesCommand {
       }) {
         guard time.seconds < Self.timeoutSeconds else {
           throw CommandFailure(
-            "shard \(shard) is still being split, after \(time.text): that goes on when most of its nodes can "
-              + "be reached; look at 'cyclades status'")
+            "the split of shard \(shard) has not finished after \(time.text). It continues "
+              + "once a majority of the shard's nodes is reachable. Check 'cyclades status'")
         }
         try await Task.sleep(for: .milliseconds(100))
         report = try await retrying { try await StatusReport.fetch(from: target.address()) }

@@ -9,11 +9,11 @@ struct NodesCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "nodes",
     abstract:
-      "Show the nodes of a running cluster, add and empty them, let them go, split their shards.",
+      "List, add, drain, replace and remove nodes, and split shards.",
     discussion: """
-      A node is added by starting it: cyclades serve --id N --join HOST:PORT ... The cluster then \
-      moves shards to it by itself; 'add' shows which, and waits for that. 'plan' shows what is \
-      still to be moved, or would be.
+      To add a node, start it with 'cyclades serve --id N --join HOST:PORT ...'. The cluster \
+      moves shards to it automatically; 'add' shows which, and waits until they have moved. \
+      'plan' shows pending moves, or previews those of a change.
       """,
     subcommands: [
       List.self, Plan.self, Add.self, Drain.self, Up.self, Weight.self, Replace.self, Remove.self,
@@ -23,7 +23,9 @@ struct NodesCommand: AsyncParsableCommand {
 
   /// The node to connect to.
   struct Target: ParsableArguments {
-    @Option(help: "HOST:PORT of any node, its plain or its cluster port.")
+    @Option(
+      help: ArgumentHelp("The address of any node (plain or cluster port).", valueName: "host:port")
+    )
     var connect: String
 
     func address() throws -> SocketAddress {
@@ -52,8 +54,8 @@ struct NodesCommand: AsyncParsableCommand {
         try await Task.sleep(for: .milliseconds(100))
       }
       throw CommandFailure(
-        "the change was submitted, but \(connect) does not see it made after 10 s: "
-          + "look at 'cyclades status'")
+        "the change was submitted, but \(connect) has not applied it after 10 s. It may still "
+          + "take effect. Check 'cyclades status'")
     }
   }
 
@@ -114,14 +116,17 @@ struct NodesCommand: AsyncParsableCommand {
   /// Shows pending shard moves, or those that hypothetical changes would cause.
   struct Plan: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show the shards that are not where they should be.",
+      abstract: "Show pending shard moves, or preview those of a change.",
       discussion: """
-        With --join, --drain or --weight, each as often as needed: where they should be after these \
-        changes. Nothing is changed.
+        With --join, --drain or --weight, which can be repeated, shows the moves that these \
+        changes would cause. Nothing is changed.
         """)
-    @Option(help: "A node that might join: ID[@ZONE].") var join: [String] = []
-    @Option(help: "A node that might be drained: its number.") var drain: [UInt32] = []
-    @Option(help: "A node that might get another share: ID:WEIGHT.") var weight: [String] = []
+    @Option(help: ArgumentHelp("Preview adding this node.", valueName: "id[@zone]")) var join:
+      [String] = []
+    @Option(help: ArgumentHelp("Preview draining this node.", valueName: "id")) var drain:
+      [UInt32] = []
+    @Option(help: ArgumentHelp("Preview giving a node this weight.", valueName: "id:weight"))
+    var weight: [String] = []
     @OptionGroup var target: Target
 
     /// The changes as lines of the cluster map.
@@ -134,7 +139,8 @@ struct NodesCommand: AsyncParsableCommand {
       let weights = try weight.map { text in
         let parts = text.split(separator: ":", maxSplits: 1)
         guard parts.count == 2, let weight = Double(parts[1]), (0...100).contains(weight) else {
-          throw ValidationError("--weight '\(text)' is not ID:WEIGHT with a weight from 0 to 100")
+          throw ValidationError(
+            "--weight: '\(text)' is not valid. Use ID:WEIGHT with a weight from 0 to 100")
         }
         return "weight \(parts[0]) \(Int((weight * 100).rounded()))"
       }
@@ -148,13 +154,13 @@ struct NodesCommand: AsyncParsableCommand {
       let report = try await target.plan(changes).placed(as: survey)
       if let problem = report.problem(emptying: drain) { throw CommandFailure(problem) }
       print(Self.describe(report))
-      if let loss = report.loss(since: survey) { print("Mind that \(loss).") }
+      if let loss = report.loss(since: survey) { print("Warning: \(loss).") }
     }
 
     /// A table of the shards that have to move, and the number of replicas involved.
     static func describe(_ report: StatusReport) -> String {
       let moves = report.shards.filter { $0.planned != nil && $0.planned != $0.members }
-      if moves.isEmpty { return "Every shard is where it should be." }
+      if moves.isEmpty { return "No shards need to move." }
       var table = TextTable(["SHARD", "SLOTS", "ON", "PLANNED"])
       for shard in moves {
         table.append([
@@ -172,12 +178,12 @@ struct NodesCommand: AsyncParsableCommand {
   /// Moves all replicas off a node.
   struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Move everything off a node, and wait until it holds nothing.",
+      abstract: "Move all replicas off a node, and wait until it is empty.",
       discussion: """
-        Shards have three copies where there are as many nodes. So with three nodes, add one before: see \
-        'cyclades nodes --help'.
+        Each shard has three replicas if there are enough nodes. In a cluster of three nodes, add \
+        a node first: see 'cyclades nodes --help'.
         """)
-    @Argument(help: "The node's number.") var id: UInt32
+    @Argument(help: "The node's ID.") var id: UInt32
     @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
@@ -192,8 +198,8 @@ struct NodesCommand: AsyncParsableCommand {
 
     /// The error for a node that appears empty when not all leaders confirm it.
     static func unconfirmedDrain(about id: UInt32) -> String {
-      "only leaders can tell that node \(id) holds nothing, and not all of them answer: do not stop it, look "
-        + "at 'cyclades status', and ask again where all nodes are in reach"
+      "cannot confirm that node \(id) is empty, because some shard leaders do not answer. Do "
+        + "not stop it. Check 'cyclades status', and retry from a machine that can reach all nodes"
     }
 
     /// Waits until a node holds nothing, and shows how much is left.
@@ -207,7 +213,7 @@ struct NodesCommand: AsyncParsableCommand {
         if left != last {
           writeAll(
             (progress ? "\r\u{1B}[K" : "") + "node \(id) holds \(shards) shards"
-              + (spares > 0 ? " and \(spares) spare ones" : "")
+              + (spares > 0 ? " and \(spares) spare shards" : "")
               + (votes > 0 ? ", and votes on the cluster map" : "") + (progress ? "" : "\n"),
             to: STDOUT_FILENO)
         }
@@ -223,12 +229,12 @@ struct NodesCommand: AsyncParsableCommand {
         guard left == 0 || !staysPut || ContinuousClock.now - stillSince < .seconds(10) else {
           if left == votes {
             throw CommandFailure(
-              "node \(id) still votes on the cluster map, which takes most of nodes "
-                + "\(report.mapVoters!) to change: do not stop it, and look at 'cyclades status'")
+              "node \(id) is still a voter of the cluster map, and changing that needs a "
+                + "majority of nodes \(report.mapVoters!). Do not stop it. Check 'cyclades status'")
           }
           throw CommandFailure(
-            "no other node can take what node \(id) still holds: add one, and it goes on; or let this "
-              + "one stay with 'cyclades nodes up \(id)'")
+            "no other node can take the remaining replicas of node \(id). Add a node and the "
+              + "drain continues, or cancel it with 'cyclades nodes up \(id)'")
         }
         try await Task.sleep(for: .milliseconds(300))
         report = try await retrying { try await StatusReport.survey(from: target.address()) }
@@ -244,30 +250,30 @@ struct NodesCommand: AsyncParsableCommand {
   /// Undoes a drain.
   struct Up: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Let a drained node hold shards again.")
-    @Argument(help: "The node's number.") var id: UInt32
+      abstract: "Undo a drain, so that the node gets shards again.")
+    @Argument(help: "The node's ID.") var id: UInt32
     @OptionGroup var target: Target
 
     func run() async throws {
       _ = try await target.change(["UP", "\(id)"]) { report in
         report.nodes.contains { $0.id == id && !$0.isDraining }
       }
-      print("Node \(id) gets its share.")
+      print("Node \(id) will get its share of the shards.")
     }
   }
 
   /// Changes a node's share.
   struct Weight: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Give a node a larger or smaller share: 1 is the usual, 0 nothing.")
-    @Argument(help: "The node's number.") var id: UInt32
-    @Argument(help: "From 0 to 100, with up to two decimals.") var weight: Double
+      abstract: "Set a node's relative share of the shards: 1 is the default, 0 is none.")
+    @Argument(help: "The node's ID.") var id: UInt32
+    @Argument(help: "The weight, from 0 to 100, with up to two decimals.") var weight: Double
     @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
     func validate() throws {
       guard weight >= 0, weight <= 100 else {
-        throw ValidationError("a weight is from 0 to 100, not \(weight)")
+        throw ValidationError("the weight must be from 0 to 100, not \(weight)")
       }
     }
 
@@ -286,9 +292,12 @@ struct NodesCommand: AsyncParsableCommand {
   /// Replaces one node with another.
   struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Give a node the weight of another, empty that one, and wait until it is.")
-    @Argument(help: "The number of the node that goes.") var id: UInt32
-    @Option(help: "The number of the node that comes, which has joined before.") var by: UInt32
+      abstract: "Replace a node: give its weight to another node, drain it, and wait.")
+    @Argument(help: "The ID of the node to replace.") var id: UInt32
+    @Option(
+      help: ArgumentHelp(
+        "The ID of the replacement, which must have joined already.", valueName: "id")) var by:
+      UInt32
     @OptionGroup var copies: ReplicaCountGuard
     @OptionGroup var target: Target
 
@@ -305,12 +314,12 @@ struct NodesCommand: AsyncParsableCommand {
   /// Removes a drained node from the cluster.
   struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Forget a node that was drained. It may be started again later, as a new one.",
+      abstract: "Remove a drained node from the cluster. It can join again as a new node.",
       discussion: """
-        Stop its process, before or after: one that goes on running answers clients through the others, \
-        but knows nothing of the cluster any more.
+        Stop the node's process before or after this. A removed node that keeps running still \
+        forwards commands to the others, but no longer learns of changes to the cluster.
         """)
-    @Argument(help: "The node's number.") var id: UInt32
+    @Argument(help: "The node's ID.") var id: UInt32
     @OptionGroup var target: Target
 
     func run() async throws {
@@ -330,14 +339,15 @@ struct NodesCommand: AsyncParsableCommand {
         guard ContinuousClock.now < deadline else {
           if seemsEmpty { throw CommandFailure(Drain.unconfirmedDrain(about: id)) }
           throw CommandFailure(
-            "node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
+            "cannot remove node \(id): it still holds shards or votes on the cluster map. Run "
+              + "'cyclades nodes drain \(id)' first")
         }
         try await Task.sleep(for: .milliseconds(200))
       }
       _ = try await target.change(["REMOVE", "\(id)"]) { report in
         !report.nodes.contains { $0.id == id }
       }
-      print("Node \(id) is gone. If its process still runs, stop it now.")
+      print("Node \(id) was removed. If its process is still running, stop it now.")
     }
   }
 }

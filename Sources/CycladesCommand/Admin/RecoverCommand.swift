@@ -10,44 +10,52 @@ import Logging
 struct RecoverCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "recover",
-    abstract: "Go on with what one node has, when too many are lost for good. May lose writes.",
+    abstract: "Recover from one node's data after a quorum is lost for good. May lose writes.",
     discussion: """
-      Works on the data folder of a node that is stopped, with the settings that 'cyclades serve' was \
-      started with. It says what the folder has of each shard; with --accept-loss CLUSTER it makes this \
-      node the only member of every shard that has lost its quorum. Whatever a majority acknowledged \
-      and this node never got is lost then. The lost nodes must never come back as they were: their \
-      numbers are refused from then on. Start this node again, join others under new numbers \
-      ('cyclades serve --join'), and drain and remove the lost ones ('cyclades nodes').
+      Run this on the data folder of a stopped node, with the settings that 'cyclades serve' \
+      used. Without --accept-loss it only reports the state of each shard.
 
-      Without --lost it is for a node that is the only one, and cannot read all of its folder.
+      With --lost IDS and --accept-loss CLUSTER, this node becomes the only member of every \
+      shard that has lost its quorum. Acknowledged writes that never reached this node are lost. \
+      The lost nodes must never be restarted with their old data: their IDs are refused from then \
+      on. Afterwards, start this node, add nodes with new IDs ('cyclades serve --join'), and \
+      drain and remove the lost ones ('cyclades nodes').
 
-      When shards are left on several nodes that no single one has, copy what each folder has with \
-      --export, and put all copies into a new cluster: cyclades restore --input A --input B.
+      Omit --lost to recover a single-node cluster whose data folder is partly corrupt.
+
+      If no surviving node has all shards, run --export on each survivor and restore all exports \
+      into a new cluster: cyclades restore --input A --input B.
       """)
 
   @OptionGroup var settings: ServeSettings
 
-  @Option(help: "Read settings from this file, as 'cyclades serve' does.")
+  @Option(
+    help: ArgumentHelp("Read settings from this file, as 'cyclades serve' does.", valueName: "file")
+  )
   var config: String?
 
-  @Option(help: ArgumentHelp("The nodes that will not come back: 2,3", valueName: "nodes"))
+  @Option(
+    help: ArgumentHelp(
+      "The IDs of the nodes that are permanently lost, such as 2,3.", valueName: "ids"))
   var lost: String?
 
   @Option(
     help: ArgumentHelp(
-      "Do it. The cluster's name, as a sign that the loss of acknowledged writes is accepted.",
+      """
+      Perform the recovery. Pass the cluster name to confirm that acknowledged writes may be lost.
+      """,
       valueName: "cluster"))
   var acceptLoss: String?
 
   @Option(
     help: ArgumentHelp(
-      "Only copy what this folder has of each shard into a new one, for 'cyclades restore'.",
-      valueName: "folder"))
+      "Export this node's shards to a new folder for 'cyclades restore', and change nothing.",
+      valueName: "dir"))
   var export: String?
 
   func validate() throws {
     guard export == nil || lost == nil && acceptLoss == nil else {
-      throw ValidationError("recover takes either --lost and --accept-loss, or --export")
+      throw ValidationError("--export cannot be combined with --lost or --accept-loss")
     }
   }
 
@@ -59,22 +67,22 @@ struct RecoverCommand: ParsableCommand {
   private func recover(_ settings: ServeSettings) throws {
     var settings = settings
     // No socket is opened; the addresses only satisfy validation.
-    settings.listen = settings.listen ?? "127.0.0.1:0"
-    settings.plain = settings.plain ?? "127.0.0.1:0"
+    settings.node.listen = settings.node.listen ?? "127.0.0.1:0"
+    settings.node.plain = settings.node.plain ?? "127.0.0.1:0"
     let configuration =
-      if settings.join != nil, let data = settings.data {
+      if settings.membership.join != nil, let data = settings.node.data {
         try settings.serverConfiguration(joining: JoinedCluster(savedIn: data))
       } else {
         try settings.serverConfiguration()
       }
     if let acceptLoss, acceptLoss != configuration.cluster {
       throw ValidationError(
-        "--accept-loss: the cluster is '\(configuration.cluster)', not '\(acceptLoss)'")
+        "--accept-loss: the cluster name is '\(configuration.cluster)', not '\(acceptLoss)'")
     }
     let lost = lost ?? ""
     let nodes = try lost.split(separator: ",").map { text in
       guard let number = UInt32(text) else {
-        throw ValidationError("--lost: '\(text)' is no node's number")
+        throw ValidationError("--lost: '\(text)' is not a node ID. Use a list such as 2,3")
       }
       return NodeID(rawValue: number)
     }
@@ -87,8 +95,8 @@ struct RecoverCommand: ParsableCommand {
       loss = try StoreServer.quorumLoss(of: configuration, lost: Set(nodes), logger: logger)
     } catch let error as ReplicationError where error.code == .folderBusy {
       throw CommandFailure(
-        "node \(configuration.node) runs, or another command works in \(configuration.directory): stop it "
-          + "first")
+        "the data folder \(configuration.directory) is in use by node \(configuration.node) "
+          + "or another command. Stop that process first")
     }
     if let export {
       let copy = FolderExport(folders: loss, configuration: configuration)
@@ -99,33 +107,42 @@ struct RecoverCommand: ParsableCommand {
     }
     if loss.contains(where: { $0.groups.contains { $0.fate == .hasQuorum } }) {
       print(
-        "\nA node that began with an empty folder since may have no vote: name it in --lost, too.")
+        "\nA node that was restarted with an empty folder may be unable to vote. List such a "
+          + "node in --lost too.")
     }
     let node = configuration.node
     guard !nodes.isEmpty || loss.contains(where: { $0.groups.contains { $0.fate == .goesOn } })
     else {
-      throw CommandFailure("nothing was changed: say with --lost which nodes will not come back")
+      throw CommandFailure(
+        "nothing was changed. Use --lost to list the nodes that are permanently lost")
     }
     guard acceptLoss != nil else {
       throw CommandFailure(
-        "nothing was changed. WRITES THAT WERE ACKNOWLEDGED MAY BE LOST if node \(node) goes on alone: "
+        "nothing was changed. ACKNOWLEDGED WRITES MAY BE LOST if node \(node) continues alone: "
           + (nodes.isEmpty
-            ? "what it cannot read, and all that came behind it. If nothing else helps, say "
-            : "whatever nodes \(lost) decided and it never got. If they are lost for good, say ")
+            ? "the log entries it cannot read, and all later ones. If there is no other way, "
+              + "repeat with "
+            : "those that nodes \(lost) committed and it never received. If these nodes are "
+              + "permanently lost, repeat with ")
           + "--accept-loss \(configuration.cluster)")
     }
     try QuorumLoss.recover(&loss)
     if nodes.isEmpty {
       return print(
-        "\nWARNING: node \(node) goes on with what it could read. Acknowledged writes are lost.")
+        "\nWARNING: node \(node) will continue with the data it could read. Acknowledged "
+          + "writes were lost.")
     }
     print(
       """
 
-      WARNING: node \(node) goes on alone with what it has. Writes that were acknowledged may be lost,
-      and nobody can say which. Nodes \(lost) are refused from now on, whatever they have: never start
-      them again with their old folders. Start node \(node), join others under new numbers, and remove
-      the lost ones: cyclades nodes drain, then cyclades nodes remove.
+      WARNING: node \(node) will continue alone with its own data. Acknowledged writes may have \
+      been lost, and there is no way to tell which. Nodes \(lost) are refused from now on: never \
+      start them again with their old data folders.
+
+      Next steps:
+        1. Start node \(node).
+        2. Add nodes with new IDs: cyclades serve --join
+        3. For each lost node: cyclades nodes drain, then cyclades nodes remove
       """)
   }
 
@@ -133,28 +150,27 @@ struct RecoverCommand: ParsableCommand {
     let keys = manifest.shards.reduce(0) { $0 + $1.keys }
     let list = manifest.shards.map { String($0.shard) }.joined(separator: ", ")
     print(
-      """
-      \(keys.grouped) keys of shards \(list) are in \(folder), as far as this node had them: others may have more. \
-      Restore the copies of all nodes together: cyclades restore --input \(folder) --input ...
-      """)
+      "Exported \(keys.grouped) keys of shards \(list) to \(folder). Other nodes may have "
+        + "newer data, so restore the exports of all nodes together: cyclades restore --input "
+        + "\(folder) --input ...")
   }
 
   private static func describe(_ group: QuorumLoss.GroupReport, shards: Int) -> String {
     let name = group.id == UInt32(shards) ? "cluster map" : "shard \(group.id)"
     let fate =
       switch group.fate {
-      case .absent: "not held here"
-      case .hasQuorum: "has a quorum without the lost nodes: left as it is"
-      case .goesOn: "has lost its quorum: can go on with what is here"
-      case .isAlone: "this node is its only member already"
-      case .isLost: "damaged: this node has no state of it"
+      case .absent: "no replica on this node"
+      case .hasQuorum: "still has a quorum without the lost nodes: left unchanged"
+      case .goesOn: "quorum lost: can be recovered from this node"
+      case .isAlone: "this node is already its only member"
+      case .isLost: "corrupt: this node has no usable state"
       case .hasOtherSurvivors(let others):
-        "has lost its quorum; nodes \(others.map(\.description).joined(separator: ", ")) survive, too"
+        "quorum lost; nodes \(others.map(\.description).joined(separator: ", ")) also survive"
       }
     // A node does not know the members of a group that it does not hold.
     if group.fate == .absent { return "\(name): \(fate)" }
-    let damage = group.unreadable > 0 ? ", \(group.unreadable) slots unreadable" : ""
-    return "\(name): members \(group.membership), slots through \(group.last), known to be decided "
-      + "through \(group.commit)\(damage); \(fate)"
+    let damage = group.unreadable > 0 ? ", \(group.unreadable) entries unreadable" : ""
+    return "\(name): members \(group.membership), log through \(group.last), committed through "
+      + "\(group.commit)\(damage); \(fate)"
   }
 }

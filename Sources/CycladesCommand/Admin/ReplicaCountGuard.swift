@@ -3,7 +3,7 @@ import CycladesServer
 
 /// Refuses membership changes that would silently reduce the number of replicas.
 struct ReplicaCountGuard: ParsableArguments {
-  @Flag(help: "Do it although shards have fewer copies from then on.")
+  @Flag(help: "Proceed even if shards end up with fewer replicas.")
   var fewerCopies = false
 
   /// Throws if the change must not be made.
@@ -17,7 +17,7 @@ struct ReplicaCountGuard: ParsableArguments {
       throw CommandFailure(problem)
     }
     guard !fewerCopies, let loss = next.loss(since: now) else { return }
-    throw CommandFailure("\(loss): add a node first, or insist with --fewer-copies")
+    throw CommandFailure("\(loss). Add a node first, or override with --fewer-copies")
   }
 }
 
@@ -27,7 +27,7 @@ extension StatusReport {
     let stuck = nodes.filter { id in shards.contains { $0.planned?.contains(id) == true } }
     guard !stuck.isEmpty else { return nil }
     let names = stuck.map(String.init).joined(separator: ", ")
-    return "no other node can take what node \(names) holds: add one first"
+    return "no other node can take the replicas of node \(names). Add a node first"
   }
 
   /// Describes the redundancy lost relative to an earlier plan; `nil` if the lowest replica count
@@ -38,9 +38,9 @@ extension StatusReport {
     }
     let (old, new) = (copies(before), copies(self))
     guard new < old else { return nil }
-    return "there would be \(new) instead of \(old) copies of each shard, "
+    return "shards would have \(new) instead of \(old) replicas, "
       + (new > 1
-        ? "and writes would stop when one more node fails"
-        : "and all would be lost with the disk of that node")
+        ? "and writes would stop if one more node failed"
+        : "and losing one disk would lose their data")
   }
 }

@@ -9,34 +9,35 @@ struct StatusCommand: AsyncParsableCommand {
     commandName: "status",
     abstract: "Show the nodes and shards of a running cluster.",
     discussion: """
-      Asks one node, at either of its client ports, and through it learns of the others and asks \
-      them too. LAG is how many log slots the slowest reachable replica is behind its leader.
+      Connects to one node, discovers the others through it, and queries them too. LAG is the \
+      number of log entries by which the slowest reachable replica trails its leader.
       """)
 
-  @Option(help: "HOST:PORT of any node, its plain or its cluster port.")
+  @Option(
+    help: ArgumentHelp("The address of any node (plain or cluster port).", valueName: "host:port"))
   var connect: String
 
-  @Flag(help: "Print that node's report as one line of JSON.")
+  @Flag(help: "Print the contacted node's report as one line of JSON.")
   var json = false
 
-  @Flag(help: "Print it again every second, until Ctrl-C.")
+  @Flag(help: "Refresh every second until Ctrl-C.")
   var watch = false
 
   @Flag(
-    help: "Print one line instead; the exit code is 1 unless every shard has a leader, for probes.")
+    help: "Health check: print one line, and exit with 1 unless every shard has a leader.")
   var check = false
 
   @Flag(
     help: """
-      With --check: the exit code is 1 also while the line names anything that is missing, such as a \
-      node out of reach or without a vote. For scripts that restart one node after the other.
+      With --check, also exit with 1 if the cluster is degraded, such as when a node is \
+      unreachable or cannot vote yet. Use this between the steps of a rolling restart.
       """)
   var allNodes = false
 
   func validate() throws {
-    guard check || !allNodes else { throw ValidationError("--all-nodes goes with --check") }
+    guard check || !allNodes else { throw ValidationError("--all-nodes requires --check") }
     guard !check || !json && !watch else {
-      throw ValidationError("--check goes with neither --json nor --watch")
+      throw ValidationError("--check cannot be combined with --json or --watch")
     }
   }
 

@@ -14,60 +14,78 @@ struct ClusterCommand: AsyncParsableCommand {
     commandName: "cluster",
     abstract: "Run a development cluster on this machine.",
     discussion: """
-      Node i, counted from 1, listens on PORT+i for cluster clients, on PORT+100+i for any client, \
-      and on PORT+200+i for the other nodes, all on 127.0.0.1. Its data is in DIR/node-i and its log \
-      messages in DIR/node-i.log. Ctrl-C stops all nodes; starting again with the same DIR and options \
-      goes on with the data.
+      Each node is a process that listens on 127.0.0.1. Node i (from 1) uses PORT+i for cluster \
+      clients, PORT+100+i for any client, and PORT+200+i for other nodes. Its data is in \
+      DIR/node-i and its log in DIR/node-i.log.
+
+      Ctrl-C stops all nodes and keeps the data. Start again with the same options to continue.
       """)
 
-  @Option(help: "How many nodes, 1 to \(ClusterMap.nodesMax).")
+  @Option(
+    help: ArgumentHelp("The number of nodes, from 1 to \(ClusterMap.nodesMax).", valueName: "count")
+  )
   var nodes = 3
 
-  @Option(help: "The port that the nodes' ports are counted from.")
+  @Option(help: "The base port for all nodes' ports.")
   var port = 7000
 
-  @Option(help: "The folder for data and log messages; made when missing.")
+  @Option(help: ArgumentHelp("The folder for data and logs. Created if missing.", valueName: "dir"))
   var data: String
 
-  @Option(help: "Shards that the cluster begins with; see 'serve'. (default: 1)")
+  @Option(
+    help: ArgumentHelp(
+      "The initial number of shards; see 'cyclades serve --help'. (default: 1)", valueName: "count")
+  )
   var shards: Int?
 
   @Option(
     help:
-      "How many more it may get by 'cyclades nodes split'; see 'serve'. (default: 7 with one shard, else 0)"
+      ArgumentHelp(
+        "How many shards 'cyclades nodes split' can add. (default: 7 with one shard, otherwise 0)",
+        valueName: "count")
   )
   var spareShards: Int?
 
-  @Option(help: "The longest value that clients may send, such as 64MB; see 'serve'.")
+  @Option(
+    help: ArgumentHelp(
+      "The largest value a client may send, such as 64MB. (default: 16MB)", valueName: "size"))
   var maxValue: String?
 
-  @Option(help: "Threads of each node; fixed when its data folder is made.")
+  @Option(
+    help: ArgumentHelp(
+      "Event loop threads per node. Fixed when the data folder is created.", valueName: "count"))
   var reactors = 1
 
-  @Option(help: "The cluster's name.")
+  @Option(help: ArgumentHelp("The cluster name.", valueName: "name"))
   var cluster = "cyclades"
 
-  @Option(help: "How the nodes reach the kernel: auto, uring or epoll.")
+  @Option(help: ArgumentHelp("The I/O backend: auto, uring or epoll.", valueName: "backend"))
   var io = "auto"
 
-  @Option(help: "Milliseconds for which leaders answer reads by their clocks; 0 for never.")
+  @Option(
+    help: ArgumentHelp(
+      "The leader lease for local reads, in milliseconds; 0 disables it.", valueName: "ms"))
   var lease: UInt64 = 0
 
-  @Option(help: "Who leads a shard: 'spread' evenly, or near its 'clients'; see 'serve'.")
+  @Option(
+    help: ArgumentHelp(
+      "Leader placement: 'spread' evenly, or near the 'clients'.", valueName: "policy"))
   var leaders = "spread"
 
-  @OptionGroup var tls: TLSSettings
+  @OptionGroup(title: "Security") var tls: TLSSettings
 
   func validate() throws {
     try tls.checkClientRoots()
     guard ReactorConfiguration.IO(rawValue: io.lowercased()) != nil else {
-      throw ValidationError("--io: '\(io)' is none of auto, uring, epoll")
+      throw ValidationError("--io: '\(io)' is not valid. Use auto, uring or epoll")
     }
     guard (1...ClusterMap.nodesMax).contains(nodes) else {
       throw ValidationError("--nodes must be from 1 to \(ClusterMap.nodesMax)")
     }
     guard (1...65_535 - 200 - nodes).contains(port) else {
-      throw ValidationError("--port must leave room for PORT+200+\(nodes) up to 65535")
+      throw ValidationError(
+        "--port must be from 1 to \(65_535 - 200 - nodes), because ports up to "
+          + "PORT+\(200 + nodes) are used")
     }
   }
 
@@ -75,7 +93,8 @@ struct ClusterCommand: AsyncParsableCommand {
     do {
       try Files.makeFolder(data, mode: 0o777)
     } catch {
-      throw CommandFailure("cannot make the folder \(data): choose a writable one with --data")
+      throw CommandFailure(
+        "cannot create the folder \(data). Choose a writable location with --data")
     }
     let tls = try ownTLS()
     try await rejectOtherClusters(tls)
@@ -93,10 +112,12 @@ struct ClusterCommand: AsyncParsableCommand {
         let rest = arguments(for: node).joined(separator: " ")
         let log = "\(data)/node-\(node).log"
         writeAll(
-          "node \(node) \(termination.text); the last line of \(log): \(lastLine(ofFile: log))\n"
-            + "  to start it again: cyclades \(rest)\n", to: STDOUT_FILENO)
+          "node \(node) \(termination.text). Last line of \(log): \(lastLine(ofFile: log))\n  "
+            + "To restart it: cyclades \(rest)\n", to: STDOUT_FILENO)
       }
-      if processes.isEmpty { throw CommandFailure("all nodes have ended") }
+      if processes.isEmpty {
+        throw CommandFailure("all nodes have exited. See their logs in \(data)")
+      }
       try await Task.sleep(for: .milliseconds(100))
     }
     writeAll("\nstopping \(nodes) nodes\n", to: STDOUT_FILENO)
@@ -107,8 +128,9 @@ struct ClusterCommand: AsyncParsableCommand {
     if tls.tlsClientRoots == nil { return try tls.forPeers() }
     guard var own = try environmentFrameTLS() else {
       throw ValidationError(
-        "with --tls-client-roots this command has to show a client's certificate, too: name it in "
-          + "CYCLADES_TLS_CERTIFICATE, its key in _KEY, and the nodes' roots in _ROOTS")
+        "with --tls-client-roots, this command needs a client certificate too. Set "
+          + "CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY to it, and CYCLADES_TLS_ROOTS to the "
+          + "nodes' CA certificates")
     }
     // The nodes are this command's own children.
     own.verifiesHostNames = false
@@ -135,8 +157,8 @@ struct ClusterCommand: AsyncParsableCommand {
       let address = SocketAddress.loopback(port: UInt16(port + 100 + node))
       guard let other = try? await StatusReport.fetch(from: address, tls: tls) else { continue }
       throw CommandFailure(
-        "node \(other.node) of cluster \(other.cluster) runs at \(address) already: stop it, or choose "
-          + "another --port")
+        "node \(other.node) of cluster \(other.cluster) is already running at \(address). "
+          + "Stop it, or choose another --port")
     }
   }
 
@@ -157,7 +179,7 @@ struct ClusterCommand: AsyncParsableCommand {
         for (node, termination) in processes.reap() {
           let log = "\(data)/node-\(node).log"
           throw CommandFailure(
-            "node \(node) \(termination.text) at its start: \(lastLine(ofFile: log))")
+            "node \(node) \(termination.text) during startup: \(lastLine(ofFile: log))")
         }
         let asked = clock.now
         let report = try? await StatusReport.fetch(from: address, tls: tls, timeout: .seconds(1))
@@ -169,14 +191,14 @@ struct ClusterCommand: AsyncParsableCommand {
         if led > most { (most, deadline) = (led, clock.now + .seconds(30)) }
         guard clock.now < deadline || !joined.isEmpty else {
           throw CommandFailure(
-            "node \(node) knows the leaders of \(led) of \(shards) shards, and of no more for 30 s; "
-              + "see \(data)/node-\(node).log")
+            "node \(node) knows leaders for only \(led) of \(shards) shards, with no progress "
+              + "for 30 s. See \(data)/node-\(node).log")
         }
         if clock.now > start + .seconds(1) {
           terminal.progress(
             Double(led) / Double(shards),
             "node \(node) knows \(led) of \(shards) leaders"
-              + (joined.isEmpty ? "" : "; start also what joined: node \(joined)"))
+              + (joined.isEmpty ? "" : "; also start the nodes that joined later: \(joined)"))
         }
         // A report of many shards is expensive for a busy node, so back off, but stay responsive to
         // Ctrl-C.

@@ -41,7 +41,7 @@ struct Demo {
   // MARK: Steps
 
   private mutating func startNodes() throws {
-    begin("Start three nodes, each a process with a data folder of its own")
+    begin("Start three nodes, each a process with its own data folder")
     let time = Stopwatch()
     for node in cluster.nodes { try cluster.start(node.id) }
     try terminal.watch(
@@ -88,7 +88,7 @@ struct Demo {
 
   private mutating func killLeader() throws -> UInt32 {
     let (victim, ledCount) = try cluster.busiestNode()
-    begin("kill -9 node \(victim), leader of \(ledCount) shards, while writes go on")
+    begin("kill -9 node \(victim), leader of \(ledCount) shards, while writes continue")
 
     let shape = LoadShape(ports: cluster.plainPorts, lanes: 6, depth: 8)
     let progress = LoadProgress()
@@ -97,7 +97,7 @@ struct Demo {
     defer { progress.isStopping.store(true, ordering: .relaxed) }
     terminal.follow(progress, "writing", for: .seconds(1))
     cluster.kill(victim)
-    try terminal.followUntilResumed(progress, "one node is gone", within: .seconds(20))
+    try terminal.followUntilResumed(progress, "one node is down", within: .seconds(20))
     progress.isStopping.store(true, ordering: .relaxed)
     let done = try terminal.watch(writing, "the last replies", within: .seconds(15)) {
       (nil, "waiting for the last replies")
@@ -113,7 +113,7 @@ struct Demo {
     check(
       "failover", .nanoseconds(longestGap) <= LocalCluster.failoverLimit,
       "writes stood still for \(readable(nanoseconds: longestGap))")
-    detail("that is the longest time without an acknowledged write")
+    detail("this is the longest gap between acknowledged writes")
     detail(
       "\(Int(done.latency.count).grouped) acknowledged, \(done.refusedCount) refused, "
         + "\(done.uncertainCount) of unknown outcome; slowest "
@@ -143,7 +143,7 @@ struct Demo {
     let rate = Int(Double(found.keys) / time.seconds)
     detail("every key read back through \(place), \(rate.grouped) reads/s")
     if found.uncertainThatHappened > 0 {
-      detail("\(found.uncertainThatHappened) writes of unknown outcome did happen")
+      detail("\(found.uncertainThatHappened) writes of unknown outcome took effect")
     }
     for finding in done.findings { detail(terminal.styled(finding, .red)) }
     return found
@@ -188,10 +188,11 @@ struct Demo {
     }
     let elapsed = time
     guard termination == .exited(0) else {
-      throw CommandFailure("the word count failed, it said: \(lastLine(ofFile: log))")
+      throw CommandFailure("the word count failed: \(lastLine(ofFile: log))")
     }
-    let expected = try terminal.watch(sequential, "counting again", within: .seconds(600)) {
-      (nil, "counting again, one word after the other")
+    let expected = try terminal.watch(sequential, "verifying the word count", within: .seconds(600))
+    {
+      (nil, "verifying with a sequential count")
     }
     let isEqual = try WordCountOutput(folder: output).counts == expected.counts
     let top = expected.top(10)
@@ -223,7 +224,7 @@ struct Demo {
   }
 
   private func explainErrors(_ writes: LoadWrites) {
-    if let error = writes.firstError { detail("the first error: \(error)") }
+    if let error = writes.firstError { detail("first error: \(error)") }
   }
 
   private func summarise() {
@@ -233,7 +234,7 @@ struct Demo {
       let name = check.name.padding(to: 15)
       terminal.line("  \(terminal.mark(check.held)) \(name)\(check.detail)")
     }
-    let verdict = report.held ? "Everything held" : "Not everything held"
+    let verdict = report.held ? "All checks passed" : "Some checks failed"
     terminal.line(
       terminal.styled("  \(verdict)", report.held ? .green : .red)
         + ", in \(decimal(report.seconds, places: 1)) s.")
@@ -241,11 +242,11 @@ struct Demo {
     terminal.line(terminal.styled("  Next", .bold))
     let program = CommandLine.arguments[0]
     for (purpose, command) in [
-      ("three nodes that stay", "\(program) cluster --data /tmp/cyclades"),
+      ("run a local cluster", "\(program) cluster --data /tmp/cyclades"),
       ("any client, any node", "redis-cli -p 7101 set greeting hello"),
       ("shards, leaders, lag", "\(program) status --connect 127.0.0.1:7101"),
-      ("who owns a key", "\(program) ring --nodes a,b:2,c --key greeting"),
-      ("words of any text", "\(program) mapreduce wordcount --input README.md --output words"),
+      ("find a key's owner", "\(program) ring --nodes a,b:2,c --key greeting"),
+      ("count words in a file", "\(program) mapreduce wordcount --input README.md --output words"),
     ] {
       terminal.line("  \(terminal.styled(purpose.padding(to: 23), .faint))\(command)")
     }

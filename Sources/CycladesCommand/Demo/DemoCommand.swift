@@ -6,30 +6,30 @@ import Glibc
 struct DemoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo",
-    abstract: "Three nodes on loopback, one of them killed, a word count, a summary.",
+    abstract: "Run a short tour on this machine: three nodes, a failover and a word count.",
     discussion: """
-      Starts three node processes with data folders of their own, loads keys, kills the node that \
-      leads most shards while writes go on, checks every acknowledged write, restarts the node, \
-      and counts words on three worker processes. Exits 0 only if everything held. Nothing is \
-      left running or on disk.
+      Starts three nodes, loads keys, and kills the node that leads the most shards while writes \
+      continue. Then verifies every acknowledged write, restarts the node, and counts words on \
+      three worker processes. Exits with 0 only if all checks pass. Leaves no processes or files \
+      behind.
       """)
 
   @Option(
     name: .long, parsing: .upToNextOption,
-    help: ArgumentHelp("Files and folders of text to count words in.", valueName: "path"))
+    help: ArgumentHelp("Text files and folders for the word count.", valueName: "path"))
   var input: [String] = ["/usr/share/common-licenses"]
 
-  @Option(name: .long, help: "How many keys to load.")
+  @Option(name: .long, help: ArgumentHelp("The number of keys to load.", valueName: "count"))
   var keys = 100_000
 
-  @Flag(name: .long, help: "Print the findings as JSON; progress goes to standard error.")
+  @Flag(name: .long, help: "Print the results as JSON; progress goes to standard error.")
   var json = false
 
   @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard (1...10_000_000).contains(keys) else {
-      throw ValidationError("--keys takes a number from 1 to 10000000")
+      throw ValidationError("--keys must be from 1 to 10000000")
     }
   }
 
@@ -47,7 +47,7 @@ struct DemoCommand: ParsableCommand {
     }
     if !demo.report.held {
       let broken = demo.report.checks.filter { !$0.held }.map { "\($0.name) (\($0.detail))" }
-      throw CommandFailure("did not hold: " + broken.joined(separator: "; "))
+      throw CommandFailure("failed checks: " + broken.joined(separator: "; "))
     }
   }
 }

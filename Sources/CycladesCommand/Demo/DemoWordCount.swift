@@ -52,7 +52,10 @@ struct WordCountOutput {
         guard let tab = line.lastIndex(of: UInt8(ascii: "\t")),
           let count = Int(String(decoding: line[(tab + 1)...], as: UTF8.self)),
           counts.updateValue(count, forKey: Array(line[..<tab])) == nil
-        else { throw CommandFailure("\(folder)/\(name) has a line that is no 'word TAB count'") }
+        else {
+          throw CommandFailure(
+            "\(folder)/\(name) has a line that is not 'word TAB count', or repeats a word")
+        }
       }
     }
   }
@@ -65,7 +68,7 @@ func inputFiles(at paths: [String]) throws -> [String] {
   return try paths.flatMap { path throws -> [String] in
     var isFolder = false
     guard manager.fileExists(atPath: path, isDirectory: &isFolder) else {
-      throw CommandFailure("there is no file or folder '\(path)': name text with --input")
+      throw CommandFailure("no such file or folder: '\(path)'. Specify text files with --input")
     }
     guard isFolder else { return [path] }
     let entries = try manager.contentsOfDirectory(atPath: path)

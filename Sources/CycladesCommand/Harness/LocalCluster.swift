@@ -63,7 +63,8 @@ final class LocalCluster {
   func change(_ words: [String], by id: UInt32 = 1) throws {
     let port = nodes[position(of: id)].plainPort
     guard sendCommand(["CYCLADES", "NODES"] + words, port: port, timeout: .seconds(2)) != nil else {
-      throw CommandFailure("node \(id) refuses \(words.joined(separator: " "))")
+      throw CommandFailure(
+        "node \(id) refused or did not answer CYCLADES NODES \(words.joined(separator: " "))")
     }
   }
 
@@ -153,7 +154,7 @@ final class LocalCluster {
   /// The highest log slot of each shard that a running node knows to be chosen.
   func commitMarks() throws -> [UInt32: UInt64] {
     guard let reports = try reports() else {
-      throw CommandFailure("a node does not answer CYCLADES STATUS")
+      throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
     return reports.flatMap(\.shards).reduce(into: [:]) { marks, shard in
       marks[shard.id] = max(marks[shard.id, default: 0], shard.commit)
@@ -172,7 +173,7 @@ final class LocalCluster {
   /// How many shards each node leads, according to the first running node.
   func leadCounts() throws -> [UInt32: Int] {
     guard let report = try reports()?.first else {
-      throw CommandFailure("a node does not answer CYCLADES STATUS")
+      throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
     return report.shards.reduce(into: [:]) { counts, shard in
       if let leader = shard.leader { counts[leader, default: 0] += 1 }

@@ -26,12 +26,12 @@ final class Sandbox: Sendable {
       try FileManager.default.createDirectory(
         atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
     } catch {
-      throw CommandFailure("cannot create the folder \(folder): set TMPDIR to a writable place")
+      throw CommandFailure("cannot create the folder \(folder). Set TMPDIR to a writable folder")
     }
     onInterruption { [self] number in
       isInterrupted.store(true, ordering: .sequentiallyConsistent)
       clearAway()
-      writeAll("\ncyclades: interrupted; all processes are ended\n", to: STDERR_FILENO)
+      writeAll("\ncyclades: interrupted; all child processes were stopped\n", to: STDERR_FILENO)
       _exit(128 + number)
     }
   }
@@ -116,7 +116,7 @@ struct SandboxOptions: ParsableArguments {
   @Flag(name: .long, help: "Keep the data folders and logs.")
   var keep = false
 
-  @Option(name: .long, help: "Threads of each node.")
+  @Option(name: .long, help: ArgumentHelp("Event loop threads per node.", valueName: "count"))
   var reactors = 1
 
   /// Creates the sandbox; with `--keep`, passes its location to `say`.

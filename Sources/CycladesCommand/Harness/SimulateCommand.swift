@@ -8,54 +8,61 @@ import Synchronization
 struct SimulateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "simulate",
-    abstract: "Run Paxos groups under simulated faults; the seed decides the run.")
+    abstract: "Run the deterministic fault simulator. A seed reproduces a run exactly.")
 
-  @Option(help: "Run this one seed and print its trace.")
+  @Option(help: "Run this seed and print its trace.")
   var seed: UInt64?
 
-  @Option(help: "Run this many seeds.")
+  @Option(help: ArgumentHelp("The number of seeds to run.", valueName: "count"))
   var seeds: UInt64 = 100
 
-  @Option(help: "The first of the seeds.")
+  @Option(help: ArgumentHelp("The first seed.", valueName: "seed"))
   var first: UInt64 = 1
 
-  @Option(help: "How many seeds run at a time.")
+  @Option(help: ArgumentHelp("The number of seeds to run in parallel.", valueName: "count"))
   var jobs = 2
 
   @Option(
-    help: "Which faults: \(Scenario.allCases.map(\.rawValue).joined(separator: ", ")).",
+    help: "The fault scenario: \(Scenario.allCases.map(\.rawValue).joined(separator: ", ")).",
     transform: parseScenario)
   var scenario = Scenario.swarm
 
-  @Flag(help: "Run the seeds in every scenario, one after the other, without and with --steady.")
+  @Flag(help: "Run the seeds in every scenario, both without and with --steady.")
   var all = false
 
   @Flag(
     help: """
-      Let clients never pause. Background work must finish under load, and a planted divergence \
-      must be found within five heartbeats.
+      Keep clients busy without pauses. Background work must finish under load, and a planted \
+      divergence must be detected within five heartbeats.
       """)
   var steady = false
 
-  @Option(help: "Run the schedule of this file, as --shrink writes it, and print its trace.")
+  @Option(
+    help: ArgumentHelp(
+      "Replay a schedule written by --shrink, and print its trace.", valueName: "file"))
   var replay: String?
 
   @Option(
-    help: "With --seed: leave out all faults that the failure does not need; write the rest here.")
+    help: ArgumentHelp(
+      "With --seed, minimize a failing run's faults and write the schedule to this file.",
+      valueName: "file"))
   var shrink: String?
 
-  @Flag(help: "Run whole nodes, from the clients' bytes to the disks' sectors, instead of groups.")
+  @Flag(
+    help: "Simulate whole nodes, from client protocol to disk sectors, instead of Paxos groups.")
   var nodes = false
 
-  @Flag(help: "Plant one bug after the other, and print how many seeds it takes to find each.")
+  @Flag(help: "Plant each known bug in turn, and print how many seeds it takes to find it.")
   var bugs = false
 
   func validate() throws {
-    guard (1...1024).contains(jobs) else { throw ValidationError("--jobs must be 1 to 1024") }
-    guard seeds <= UInt64.max - first else { throw ValidationError("--first is too large") }
+    guard (1...1024).contains(jobs) else { throw ValidationError("--jobs must be from 1 to 1024") }
+    guard seeds <= UInt64.max - first else {
+      throw ValidationError("--first plus --seeds must fit in 64 bits")
+    }
     guard !nodes || (replay == nil && shrink == nil && !bugs && scenario == .swarm) else {
       throw ValidationError(
-        "--nodes goes with --seed, --seeds, --first, --jobs, --steady and --all alone")
+        "--nodes cannot be combined with --scenario, --replay, --shrink or --bugs")
     }
   }
 
@@ -150,7 +157,7 @@ struct SimulateCommand: ParsableCommand {
       throw CommandFailure("--replay: cannot read \(path)")
     }
     guard let schedule = Schedule(text) else {
-      throw ValidationError("\(path) holds no schedule")
+      throw ValidationError("--replay: \(path) is not a schedule. Write one with --shrink")
     }
     var options = SimulationOptions()
     options.isTracing = true
@@ -167,7 +174,9 @@ struct SimulateCommand: ParsableCommand {
     }
     try schedule.description.write(toFile: path, atomically: true, encoding: .utf8)
     print(report)
-    print("\(report.statistics.faults - schedule.skipped.count) faults are left, see \(path)")
+    print(
+      "\(report.statistics.faults - schedule.skipped.count) faults remain; the schedule is in "
+        + "\(path)")
     throw ExitCode.failure
   }
 
@@ -243,7 +252,7 @@ private func column(_ text: String, _ width: Int) -> String { spaces(width - tex
 
 private func parseScenario(_ name: String) throws -> Scenario {
   guard let scenario = Scenario(rawValue: name) else {
-    throw ValidationError("there is no scenario '\(name)'")
+    throw ValidationError("unknown scenario '\(name)'")
   }
   return scenario
 }

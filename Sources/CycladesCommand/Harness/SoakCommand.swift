@@ -9,32 +9,36 @@ import Synchronization
 struct SoakCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "soak",
-    abstract: "Kill a random node again and again while writes go on, then check every write.",
+    abstract: "Kill nodes repeatedly under write load, then verify every write.",
     discussion: """
-      Every other time it is the node that leads most shards. Then two nodes are killed at once, \
-      so that writes are refused, and restarted. At the end all three are killed at once and \
-      restarted, and every key is read through every node. Exits 0 only if no acknowledged write \
-      is lost, no refused one is there, and writes resumed within 3 s after every kill of one node.
+      Kills alternate between the node that leads the most shards and a random node. Then two \
+      nodes are killed at once, so that writes are refused, and restarted. Finally all three are \
+      killed at once and restarted, and every key is read through every node.
+
+      Exits with 0 only if no acknowledged write was lost, no refused write took effect, and \
+      writes resumed within 3 s of every single-node kill.
       """,
     shouldDisplay: false)
 
-  @Option(name: .long, help: "How often a node is killed.")
+  @Option(name: .long, help: ArgumentHelp("The number of kills.", valueName: "count"))
   var kills = 20
 
-  @Option(name: .long, help: "How many keys are written, round and round.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp("The number of keys, which are overwritten in a loop.", valueName: "count"))
   var keys = 200_000
 
-  @Option(name: .long, help: "Repeats the choice of nodes of an earlier run.")
+  @Option(name: .long, help: "The random seed. Repeats an earlier run's choice of nodes.")
   var seed = UInt64.random(in: 0..<1_000_000)
 
   @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard (0...100_000).contains(kills) else {
-      throw ValidationError("--kills takes a number from 0 to 100000")
+      throw ValidationError("--kills must be from 0 to 100000")
     }
     guard (1...10_000_000).contains(keys) else {
-      throw ValidationError("--keys takes a number from 1 to 10000000")
+      throw ValidationError("--keys must be from 1 to 10000000")
     }
   }
 
@@ -86,7 +90,7 @@ struct Soak {
     terminal.line(
       "\(Int(done.latency.count).grouped) writes acknowledged, \(done.refusedCount) refused, "
         + "\(done.uncertainCount) of unknown outcome")
-    if let error = done.firstError { terminal.line("the first error: \(error)") }
+    if let error = done.firstError { terminal.line("first error: \(error)") }
 
     for node in cluster.nodes { cluster.kill(node.id) }
     try startAll()
@@ -116,7 +120,7 @@ struct Soak {
     _ = progress.longestGap.exchange(0, ordering: .relaxed)
     cluster.kill(victim)
     try terminal.followUntilResumed(
-      progress, "kill \(round): node \(victim) is gone", within: .seconds(20))
+      progress, "kill \(round): node \(victim) is down", within: .seconds(20))
     let time = Stopwatch()
     try cluster.start(victim)
     try terminal.watch("node \(victim) catching up", within: .seconds(60)) {
@@ -147,7 +151,7 @@ struct Soak {
     try terminal.watch("refusing writes without a majority", within: .seconds(30)) {
       progress.refused.load(ordering: .relaxed) > refusedBefore
     } describe: {
-      "two nodes are gone: waiting for writes to be refused"
+      "two nodes are down: waiting for writes to be refused"
     }
     let elapsed = time.text
     for node in cluster.nodes.dropFirst() { try cluster.start(node.id) }
@@ -165,13 +169,13 @@ struct Soak {
     for finding in found.findings { terminal.line(finding) }
     guard found.lostCount == 0 && found.checkedCount == history.keyCount else {
       throw CommandFailure(
-        "\(found.lostCount) of \(found.checkedCount) keys do not hold what was acknowledged, read "
-          + "through node \(node.id)")
+        "\(found.lostCount) of \(found.checkedCount) keys read through node \(node.id) do not "
+          + "have their acknowledged value")
     }
     terminal.line(
-      "\(terminal.mark(true)) all \(found.checkedCount.grouped) keys hold what was acknowledged, "
-        + "read through node \(node.id) after all three were killed at once; "
-        + "\(found.happenedCount) hold a write of unknown outcome")
+      "\(terminal.mark(true)) all \(found.checkedCount.grouped) keys read through node "
+        + "\(node.id) have their acknowledged value after all three nodes were killed at once; "
+        + "\(found.happenedCount) have a write of unknown outcome")
   }
 
   private func row(_ cells: String...) -> String {

@@ -10,8 +10,8 @@ import Logging
 struct ClusterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Nodes that run jobs; one is enough, it tells of the others.",
-      valueName: "host:port,…"))
+      "Nodes of a job cluster. One is enough; the others are discovered.",
+      valueName: "host:port,..."))
   var cluster: String?
 
   /// The nodes, if a cluster is named.
@@ -31,20 +31,23 @@ extension MapReduceCommand {
   /// Runs a node of a cluster.
   struct Node: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Be one node of a cluster that runs jobs, until interrupted.",
+      abstract: "Run a node of a job cluster until interrupted.",
       discussion: """
-        Nodes keep what was decided in a replicated ledger; one of them leads and coordinates. \
-        When it is gone another goes on, and no task that was finished is repeated.
+        The nodes keep the state of all jobs in a replicated log, the ledger. Their leader \
+        coordinates the jobs. If it fails, another node takes over without repeating finished \
+        tasks.
         """)
 
     @OptionGroup var ledger: LedgerOptions
 
     @Option(
       help: ArgumentHelp(
-        "Where workers and those who ask for jobs connect.", valueName: "host:port"))
+        "The address on which workers and job submitters connect.", valueName: "host:port"))
     var listen = "127.0.0.1:7400"
 
-    @Option(help: ArgumentHelp("Die at that decision of a job.", visibility: .hidden))
+    @Option(
+      help: ArgumentHelp("For tests: exit abruptly at this decision of a job.", visibility: .hidden)
+    )
     var dieAtDecision: Int?
 
     func run() async throws {
@@ -64,28 +67,30 @@ extension MapReduceCommand {
   /// it through the environment.
   struct Worker: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Work for a cluster, until interrupted.")
+      abstract: "Run a worker for a job cluster until interrupted.")
 
     @OptionGroup var cluster: ClusterOptions
 
     @Option(
-      help: ArgumentHelp("Where other workers fetch what is mapped here.", valueName: "host:port"))
+      help: ArgumentHelp(
+        "The address on which other workers fetch this worker's map output.", valueName: "host:port"
+      ))
     var listen = "127.0.0.1:0"
 
-    @Option(help: ArgumentHelp("Memory for data.", valueName: "MiB"))
+    @Option(help: ArgumentHelp("The memory budget for job data.", valueName: "MiB"))
     var memory = 2048
 
-    @Option(help: ArgumentHelp("Where spill files go.", valueName: "dir"))
+    @Option(help: ArgumentHelp("The folder for spill files.", valueName: "dir"))
     var spill = "/tmp"
 
-    @Flag(help: "Have all input sent, even from a job on this machine.")
+    @Flag(help: "Fetch all input over the network, even if the job was submitted on this machine.")
     var noLocalFiles = false
 
     func run() throws {
       let logger = Logger(label: "cyclades.mapreduce.worker")
       guard let nodes = try cluster.nodes() else {
         guard try MapReduceWorker.runIfAsked(jobs: .offered, logger: logger) else {
-          throw ValidationError("name a node of the cluster to work for with --cluster")
+          throw ValidationError("--cluster is required: the address of a node of the job cluster")
         }
         return
       }
@@ -112,15 +117,15 @@ extension MapReduceCommand {
   /// puller does.
   struct MeasureShuffle: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "measure-shuffle", abstract: "Measure the shuffle.", shouldDisplay: false)
+      commandName: "measure-shuffle", abstract: "Measure shuffle throughput.", shouldDisplay: false)
 
-    @Option(help: "A file of lines to serve, up to 1 GiB.")
+    @Option(help: ArgumentHelp("Serve the lines of this file, up to 1 GiB.", valueName: "file"))
     var serve: String?
 
-    @Option(help: "The port to pull from.")
+    @Option(help: ArgumentHelp("Pull from this port.", valueName: "port"))
     var pull: UInt16?
 
-    @Option(help: "How often everything is pulled.")
+    @Option(help: ArgumentHelp("How many times to pull all data.", valueName: "count"))
     var rounds = 16
 
     func run() throws {
@@ -131,7 +136,9 @@ extension MapReduceCommand {
           fflush(nil)
         }
       }
-      guard let pull, rounds > 0 else { throw ValidationError("name --serve FILE or --pull PORT") }
+      guard let pull, rounds > 0 else {
+        throw ValidationError("specify --serve FILE, or --pull PORT with --rounds of at least 1")
+      }
       let (byteCount, seconds) = try measurement.pull(port: pull, rounds: rounds)
       print("{\"bytes\":\(byteCount),\"seconds\":\(seconds)}")
     }

@@ -8,21 +8,24 @@ import Logging
 
 /// Options that make this process a replica of the job ledger, the replicated log of jobs.
 struct LedgerOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Data folder of this replica of the ledger.", valueName: "dir"))
+  @Option(
+    help: ArgumentHelp(
+      "The data folder of this replica of the job ledger (the job log).", valueName: "dir"))
   var ledger: String?
 
-  @Option(help: "This replica's number, one of those in --peers.")
+  @Option(help: ArgumentHelp("This replica's ID, as listed in --peers.", valueName: "id"))
   var node: UInt32 = 1
 
   @Option(
     help: ArgumentHelp(
-      "All replicas: 1=HOST:PORT,2=HOST:PORT,… (default: this one alone)", valueName: "peers"))
+      "All ledger replicas: 1=HOST:PORT,2=HOST:PORT,... (default: only this one)",
+      valueName: "peers"))
   var peers: String?
 
   /// Starts the replica; `nil` without `--ledger`.
   func start() async throws -> Replica? {
     guard ledger != nil else {
-      guard peers == nil else { throw ValidationError("--peers needs --ledger") }
+      guard peers == nil else { throw ValidationError("--peers requires --ledger") }
       return nil
     }
     return try await Replica.start(
@@ -33,7 +36,7 @@ struct LedgerOptions: ParsableArguments {
   /// The replica's configuration.
   func configuration() throws -> ReplicaConfiguration {
     guard let ledger else {
-      throw ValidationError("name the folder of this node's ledger with --ledger")
+      throw ValidationError("--ledger is required: the folder for this node's job ledger")
     }
     let peers = try PeerList(parsing: peers ?? "\(node)=127.0.0.1:0").addresses()
     return ReplicaConfiguration(
@@ -43,11 +46,11 @@ struct LedgerOptions: ParsableArguments {
   /// Starts the replica for a command that needs an existing ledger.
   func required() async throws -> Replica {
     if let ledger, !FileManager.default.fileExists(atPath: ledger) {
-      throw ValidationError("there is no ledger in '\(ledger)'; name the folder of one")
+      throw ValidationError("there is no ledger in '\(ledger)'. Check the path of --ledger")
     }
     guard let replica = try await start() else {
       throw ValidationError(
-        "name a cluster's node with --cluster, or a ledger's folder with --ledger")
+        "specify a cluster node with --cluster, or a ledger folder with --ledger")
     }
     return replica
   }
@@ -57,13 +60,13 @@ extension MapReduceCommand {
   /// Prints the jobs of a cluster or a ledger.
   struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "List the jobs of a cluster, or one of them.", aliases: ["status"])
+      abstract: "List the jobs of a cluster or a ledger.", aliases: ["status"])
 
     @OptionGroup var options: LedgerOptions
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Argument(help: "The number of one job.")
+    @Argument(help: "Show only the job with this ID.")
     var job: String?
 
     @Flag(help: "Print JSON.")
@@ -72,7 +75,9 @@ extension MapReduceCommand {
     func run() async throws {
       let wanted = try job.map(number)
       let jobs = try await all().filter { wanted == nil || $0.id == wanted }
-      if wanted != nil && jobs.isEmpty { throw CommandFailure("there is no such job") }
+      if wanted != nil && jobs.isEmpty {
+        throw CommandFailure("there is no job '\(job ?? "")'. Omit the ID to list all jobs")
+      }
       if json {
         let lines = jobs.map {
           "{\"id\":\"\(String($0.id, radix: 16))\",\"job\":\"\($0.name)\",\"state\":\"\($0.state)\","
@@ -107,17 +112,17 @@ extension MapReduceCommand {
   /// Cancels a job.
   struct Cancel: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Cancel a job of a cluster, or of a ledger at its coordinator's next decision.",
+      abstract: "Cancel a job. In a ledger, this takes effect at the coordinator's next decision.",
       discussion: """
-        A ledger of one replica belongs to its coordinator as long as that runs: end such a job with \
-        Ctrl-C.
+        A ledger with a single replica is locked while its coordinator runs. Cancel such a job \
+        with Ctrl-C.
         """)
 
     @OptionGroup var options: LedgerOptions
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Argument(help: "The job's number, as list prints it.")
+    @Argument(help: "The job's ID, as shown by 'cyclades mapreduce list'.")
     var job: String
 
     func run() async throws {
@@ -131,7 +136,7 @@ extension MapReduceCommand {
         found = try await MapReduce.cancel(id, in: replica)
         await replica.stop()
       }
-      if !found { throw CommandFailure("there is no job '\(job)' that runs or waits") }
+      if !found { throw CommandFailure("there is no running or queued job '\(job)'") }
     }
   }
 }
@@ -139,7 +144,8 @@ extension MapReduceCommand {
 /// Parses a job ID.
 private func number(_ text: String) throws -> UInt64 {
   guard let number = UInt64(text, radix: 16) else {
-    throw ValidationError("'\(text)' is not the number of a job")
+    throw ValidationError(
+      "'\(text)' is not a job ID. Use the NUMBER that 'cyclades mapreduce list' shows")
   }
   return number
 }

@@ -16,33 +16,34 @@ struct MapReduceCommand: ParsableCommand {
       cyclades mapreduce JOB --input PATH... --output DIR --cluster HOST:PORT
       """,
     discussion: """
-      The jobs, with examples of their own arguments; fields are counted from 0:
-        wordcount             how often each word occurs
-        grep 'disk full'      lines with this very text, and how often each occurs
-        index                 the files that each word occurs in
-        sort                  the lines, in order over all parts
+      Built-in jobs, with example arguments (fields are counted from 0):
+        wordcount             count each word
+        grep 'disk full'      count each line that contains this literal text
+        index                 list the files in which each word occurs
+        sort                  sort lines across all output parts
         topk '{"count":3,"group":0,"number":1,"separator":","}'
-                              the lines of each group with the greatest numbers
+                              each group's lines with the largest numbers
         groupby '{"by":[0],"number":1,"decimals":2}'
-                              of each group of CSV lines how many there are, and
-                              sum, least and greatest number, in hundredths;
-                              with "header":"name,price" but for that line
-        join '{"field":1}'    CSV lines, each with a store's value for a field
+                              count, sum, minimum and maximum per group of CSV
+                              lines, here in hundredths; add
+                              "header":"name,price" to skip that line
+        join '{"field":1}'    join CSV lines with a store, by this field
         kmeans '{"centres":[[0,0],[9,9]]}' --rounds 10
-                              the centres of groups of points, lines 'x y'
-        pagerank --rounds 10  ranks, from lines 'page TAB rank TAB link link ...'
+                              cluster points, given as lines 'x y'
+        pagerank --rounds 10  rank pages, given as lines
+                              'page TAB rank TAB link link ...'
 
-      For all options: cyclades mapreduce run --help.
+      For all options, see 'cyclades mapreduce run --help'.
 
-      The output folder gets part-00000, part-00001, ... with one 'key TAB value' line per record, \
-      in byte order of the keys within a part, beside a MANIFEST and _SUCCESS.
+      The output folder gets part-00000, part-00001, ..., a MANIFEST and _SUCCESS. Each part has \
+      one 'key TAB value' line per record, sorted by the bytes of the keys.
 
-      redis://HOST:PORT/PREFIX is all strings of a store whose keys begin with the prefix, as lines \
-      'key TAB value' without it; or where the output's keys and values go.
+      As input, redis://HOST:PORT/PREFIX reads all string keys with that prefix as 'key TAB value' \
+      lines, with the prefix removed. As output, it stores the records under that prefix.
 
-      A cluster is three processes of 'cyclades mapreduce node', and any number of 'cyclades \
-      mapreduce worker --cluster HOST:PORT'. Workers need no files of their own: input is sent to \
-      them, and the parts come back to the output folder here.
+      A job cluster is three 'cyclades mapreduce node' processes and any number of 'cyclades \
+      mapreduce worker --cluster HOST:PORT' processes. Workers need no shared file system: this \
+      process sends them the input and receives the output.
       """,
     subcommands: [
       Run.self, List.self, Cancel.self, Node.self, Worker.self, Generate.self, MeasureShuffle.self,
@@ -56,71 +57,84 @@ extension MapReduceCommand {
     static let configuration = CommandConfiguration(
       commandName: "run", abstract: "Run a job (this is the default).")
 
-    @Argument(help: "The job: \(JobRegistry.builtin.names.joined(separator: ", ")).")
+    @Argument(help: "The job to run: \(JobRegistry.builtin.names.joined(separator: ", ")).")
     var job: String
 
-    @Argument(help: "The job's own arguments: see 'cyclades mapreduce --help'.")
+    @Argument(help: "The job's arguments; see 'cyclades mapreduce --help'.")
     var arguments: [String] = []
 
     @Option(
       parsing: .upToNextOption,
       help: ArgumentHelp(
         """
-        Files, folders, patterns, '-', or redis://HOST:PORT/PREFIX. In folders, names that begin with \
-        '.' or '_' are passed over.
+        Files, folders, glob patterns, '-' for standard input, or redis://HOST:PORT/PREFIX. In \
+        folders, names that begin with '.' or '_' are skipped.
         """, valueName: "path"))
     var input: [String]
 
     @Option(
       help: ArgumentHelp(
-        "A folder that is new, empty or from a job; or redis://HOST:PORT/PREFIX.", valueName: "dir")
+        "A folder that is new, empty or an earlier job's output, or redis://HOST:PORT/PREFIX.",
+        valueName: "dir")
     )
     var output: String
 
-    @Option(help: "Worker processes; 0 does everything in this process.")
+    @Option(
+      help: ArgumentHelp(
+        "The number of worker processes; 0 runs the job in this process.", valueName: "count"))
     var workers = 2
 
-    @Option(help: "Output parts; without it, one for every 64 MiB of input, 4 at least.")
+    @Option(
+      help: ArgumentHelp(
+        "The number of output partitions. (default: one per 64 MiB of input, at least 4)",
+        valueName: "count"))
     var partitions: Int?
 
-    @Option(help: ArgumentHelp("Input of one map task.", valueName: "MiB"))
+    @Option(help: ArgumentHelp("The input size of one map task.", valueName: "MiB"))
     var split = 32
 
-    @Option(help: ArgumentHelp("Records that may fail before the job does.", valueName: "count"))
+    @Option(
+      help: ArgumentHelp(
+        "Skip up to this many bad records before the job fails.", valueName: "count"))
     var badRecords = 0
 
-    @Option(help: ArgumentHelp("Memory for data of each process.", valueName: "MiB"))
+    @Option(help: ArgumentHelp("The memory budget for job data, per process.", valueName: "MiB"))
     var memory = 2048
 
-    @Option(help: "Threads when there are no workers; 0 takes what the machine has.")
+    @Option(
+      help: ArgumentHelp(
+        "The number of threads with --workers 0; 0 uses all processors.", valueName: "count"))
     var threads = 0
 
     @Option(
       help: ArgumentHelp(
-        "Records of output: text, jsonl (in which text that is no UTF-8 stays so) or pairs.",
+        "The output format: text, jsonl (invalid UTF-8 is passed through) or pairs.",
         valueName: "format"),
       transform: { try named($0) })
     var format = OutputFormat.text
 
     @Option(
-      help: ArgumentHelp("Parts are compressed: none, gzip or zstd.", valueName: "how"),
+      help: ArgumentHelp("Output compression: none, gzip or zstd.", valueName: "codec"),
       transform: { try named($0) })
     var compress = OutputCompression.none
 
-    @Flag(help: "Compress what workers send each other: for slow networks.")
+    @Flag(help: "Compress shuffle traffic between workers, for slow networks.")
     var compressShuffle = false
 
-    @Option(help: "Run the job so often, each round on what the one before found.")
+    @Option(
+      help: ArgumentHelp(
+        "Run the job this many times, each round on the result of the previous one.",
+        valueName: "count"))
     var rounds = 1
 
     @Flag(
       help: """
-        Replace the output of an earlier job, which is removed before this one begins. In a store, \
-        where other keys may be as well, only those are replaced that this one writes.
+        Replace an earlier job's output, which is deleted before this job starts. In a store, \
+        which may hold other keys, only the keys that this job writes are replaced.
         """)
     var overwrite = false
 
-    @Flag(help: "Leave it to the system when parts reach the disk.")
+    @Flag(help: "Do not fsync the output files.")
     var noSync = false
 
     @Option(help: ArgumentHelp("Write a trace for Perfetto.", valueName: "file"))
@@ -131,20 +145,25 @@ extension MapReduceCommand {
     @OptionGroup var cluster: ClusterOptions
 
     @Option(
+      name: [.long, .customLong("home")],
       help: ArgumentHelp(
-        "Where a cluster's workers fetch input and hand over output.", valueName: "host:port"))
-    var home = "127.0.0.1:0"
+        """
+        With --cluster, the address on which this process (the driver) serves input to the \
+        workers and receives their output.
+        """, valueName: "host:port"))
+    var driver = "127.0.0.1:0"
 
-    @Flag(help: "Print the summary as JSON, and no progress.")
+    @Flag(help: "Print the summary as JSON, without progress.")
     var json = false
 
     func run() async throws {
       guard cluster.cluster == nil || ledger.ledger == nil else {
-        throw ValidationError("a cluster has its own ledger; leave out --ledger or --cluster")
+        throw ValidationError(
+          "--ledger cannot be combined with --cluster, which has its own ledger")
       }
       let replica = try await ledger.start()
       guard replica == nil || workers > 0 else {
-        throw ValidationError("a job with a ledger has one worker at least")
+        throw ValidationError("--ledger requires --workers of at least 1")
       }
       do {
         try await run(ledger: replica)
@@ -205,7 +224,7 @@ extension MapReduceCommand {
     ) throws -> JobSummary {
       if let nodes = try cluster.nodes() {
         var cluster = JobCluster(nodes: nodes)
-        cluster.listen = try address(home)
+        cluster.listen = try address(driver)
         return try MapReduce.run(
           configuration, jobs: .offered, cluster: cluster, logger: logger,
           cancellation: cancellation, progress: progress)
@@ -220,19 +239,19 @@ extension MapReduceCommand {
   /// Writes lines to sort.
   struct Generate: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Write lines of 100 bytes with random keys, like those of gensort.")
+      abstract: "Generate 100-byte lines with random keys, like gensort.")
 
-    @Option(help: "How many lines.")
+    @Option(help: ArgumentHelp("The number of lines.", valueName: "count"))
     var lines = 1_000_000
 
     @Option(help: ArgumentHelp("The file to write.", valueName: "file"))
     var output: String
 
-    @Option(help: "The same seed gives the same lines.")
+    @Option(help: "The random seed. The same seed gives the same lines.")
     var seed: UInt64 = 1
 
     func run() throws {
-      guard lines >= 0 else { throw ValidationError("the number of lines must not be negative") }
+      guard lines >= 0 else { throw ValidationError("--lines must not be negative") }
       do { try RandomLines(seed: seed).write(lines, to: output) } catch {
         throw CommandFailure("\(error)")
       }
@@ -257,7 +276,7 @@ private func named<Choice: RawRepresentable & CaseIterable>(
 ) throws -> Choice where Choice.RawValue == String {
   guard let choice = Choice(rawValue: name) else {
     let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-    throw ValidationError("there is no '\(name)'; there are: \(names)")
+    throw ValidationError("use one of \(names)")
   }
   return choice
 }
@@ -284,7 +303,7 @@ private final class MapReduceView: @unchecked Sendable {
 
   func show(_ progress: JobProgress) {
     guard progress.jobsAhead == 0 else {
-      return terminal.progress(0, "waiting; jobs before this one: \(progress.jobsAhead)")
+      return terminal.progress(0, "queued; jobs ahead: \(progress.jobsAhead)")
     }
     adviseOnWorkers(progress)
     let rate = decimal(progress.bytesPerSecond / 1e6, places: 0)
@@ -307,7 +326,8 @@ private final class MapReduceView: @unchecked Sendable {
     guard .now - since > .seconds(1) else { return }
     isAdvised = true
     terminal.line(
-      "there are no workers: start some, on any machine, with 'cyclades mapreduce worker --cluster \(cluster)'"
+      "the cluster has no workers. Start some, on any machine, with 'cyclades mapreduce "
+        + "worker --cluster \(cluster)'"
     )
   }
 
@@ -328,7 +348,7 @@ private final class MapReduceView: @unchecked Sendable {
       "  reduce  \(summary.reduceTasks) tasks, \(summary.reduceAttempts) attempts, "
         + "\(summary.outputRecords.grouped) lines, \(summary.outputBytes.grouped) bytes")
     if summary.workersLost > 0 {
-      terminal.line("  \(summary.workersLost) workers were lost; their tasks were done again")
+      terminal.line("  \(summary.workersLost) workers were lost; their tasks were rerun")
     }
     if summary.spilledBytes > 0 {
       terminal.line("  spilled \(summary.spilledBytes.grouped) bytes")

@@ -5,29 +5,38 @@ import CycladesRing
 struct RingCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ring",
-    abstract: "Show where keys go, how evenly, and what a change of members would move.",
+    abstract: "Inspect a consistent hash ring: key owners, balance, and what a change moves.",
     discussion: """
-      A node is written ID[:WEIGHT][@ZONE[/RACK]], for example a,b:2,c:0.5@eu/r1. The weight is \
-      what follows the last colon: an id with a port needs one, as in 10.0.0.1:7000:1. \
-      Without --key and --diff, or with --stats, the ring is drawn and measured.
+      Write a node as ID[:WEIGHT][@ZONE[/RACK]], for example a,b:2,c:0.5@eu/r1. The weight \
+      follows the last colon, so an ID with a port needs an explicit weight, as in \
+      10.0.0.1:7000:1.
+
+      Without --key and --diff, or with --stats, the ring is drawn with its statistics.
       """)
 
   @Option(help: "The nodes of the ring: ID[:WEIGHT][@ZONE[/RACK]],...")
   var nodes: String
 
-  @Option(help: "A key to look up; may be given more than once.")
+  @Option(help: "A key to look up. Can be repeated.")
   var key: [String] = []
 
-  @Option(help: "With --key: how many distinct nodes to list, spread over zones and racks.")
+  @Option(
+    help: ArgumentHelp(
+      "With --key, the number of distinct nodes to list, spread over zones and racks.",
+      valueName: "count"))
   var preference = 1
 
-  @Flag(help: "Draw the ring and print what every node owns.")
+  @Flag(help: "Draw the ring and print each node's share.")
   var stats = false
 
-  @Option(help: "Other nodes: print what would move if the ring had these instead.")
+  @Option(
+    help: ArgumentHelp(
+      "Show what would move if the ring had these nodes instead.", valueName: "nodes"))
   var diff: String?
 
-  @Option(name: .customLong("points"), help: "Virtual nodes per unit of weight.")
+  @Option(
+    name: .customLong("points"),
+    help: ArgumentHelp("Virtual nodes per unit of weight.", valueName: "count"))
   var pointsPerUnit = 256
 
   @Flag(help: "Print JSON instead of tables.")
@@ -35,7 +44,7 @@ struct RingCommand: ParsableCommand {
 
   func validate() throws {
     guard preference >= 1 else {
-      throw ValidationError("--preference \(preference) is not a number from 1 upwards")
+      throw ValidationError("--preference must be at least 1, not \(preference)")
     }
   }
 
@@ -77,8 +86,8 @@ struct RingCommand: ParsableCommand {
     }
     if weight > 100, UInt16(weightText) != nil {
       throw ValidationError(
-        "weight \(weightText) of node '\(id)' is above 100: if it is a port, write a weight behind it, "
-          + "as in \(name):1")
+        "weight \(weightText) of node '\(id)' is above 100. If it is a port, add a weight "
+          + "after it, as in \(name):1")
     }
     return Member(id: String(id), weight: weight, zone: String(zone), rack: String(rack))
   }

@@ -31,10 +31,12 @@ struct FolderSettings {
   static func advice(for configuration: StoreServerConfiguration) -> String? {
     let folder = configuration.directory
     if !configuration.isJoining, (try? JoinedCluster(savedIn: folder)) != nil {
-      return "It has joined a cluster: start it with --join, and without --peers of other nodes"
+      return
+        "This node joined its cluster: start it with --join, and list no other nodes in --peers"
     }
     return FileManager.default.contents(atPath: "\(folder)/\(fileName)").map {
-      "These were: \(String(decoding: $0, as: UTF8.self)). More nodes are started with --join"
+      "The folder was created with: \(String(decoding: $0, as: UTF8.self)). To add a node to "
+        + "the cluster, start that node with --join"
     }
   }
 }

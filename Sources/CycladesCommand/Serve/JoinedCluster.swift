@@ -34,7 +34,9 @@ struct JoinedCluster: Codable, Equatable {
       return try? JSONDecoder().decode(JoinedCluster.self, from: data)
     }
     guard let saved = copies.first else {
-      throw CommandFailure("\(folder) is not that of a node that has joined a cluster")
+      throw CommandFailure(
+        "\(folder) is not the data folder of a node that joined a cluster. Check --data, or "
+          + "omit --join for a founding node")
     }
     self = saved
   }

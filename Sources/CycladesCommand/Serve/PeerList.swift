@@ -10,7 +10,7 @@ struct PeerList {
       let sides = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         .map(Self.trimmed)
       guard sides.count == 2, let number = UInt32(sides[0]) else {
-        throw CommandFailure("--peers: '\(item)' is not NUMBER=HOST:PORT")
+        throw CommandFailure("--peers: '\(item)' is not valid. Use ID=HOST:PORT")
       }
       guard texts.updateValue(String(sides[1]), forKey: NodeID(rawValue: number)) == nil else {
         throw CommandFailure("--peers: node \(number) is listed twice")

@@ -13,17 +13,23 @@ struct ServeCommand: AsyncParsableCommand {
     commandName: "serve",
     abstract: "Run one node of a replicated key-value store that speaks the Redis protocol.",
     discussion: """
-      Every setting can be given as a flag or as a line 'name value' or 'name = value' in the file of --config; a flag \
-      wins. The first nodes of a cluster must have the same --cluster, --peers, \
-      --shards and --spare-shards; others join with --join. SIGTERM or \
-      Ctrl-C answers what is owed to clients, then ends with exit code 0. Started by root, it goes on as the \
-      owner of the data folder.
+      Without --id, --peers and --join, the node runs standalone: it serves any Redis client on \
+      127.0.0.1:6379 and keeps its data in ./cyclades-data. Use --plain and --data to change that.
 
-      Without --id, --peers and --join, a node is a cluster by itself: any client is served on \
-      127.0.0.1:6379, and the data is in ./cyclades-data, unless --plain and --data say otherwise.
+      The founding nodes of a cluster must all have the same --cluster, --peers, --shards and \
+      --spare-shards. Later nodes use --join.
+
+      Every setting can be a flag, or a line 'name value' or 'name = value' in the --config file. \
+      Flags override the file.
+
+      On SIGTERM or Ctrl-C, the node sends its outstanding replies and exits with 0. If started \
+      as root, it switches to the user that owns the data folder.
       """)
 
-  @Option(help: "Read settings from this file: lines of 'name value', '#' begins a comment.")
+  @Option(
+    help: ArgumentHelp(
+      "Read settings from this file: one 'name value' per line; '#' starts a comment.",
+      valueName: "file"))
   var config: String?
 
   @OptionGroup var settings: ServeSettings
@@ -51,7 +57,10 @@ struct ServeCommand: AsyncParsableCommand {
     if joined == nil { FolderSettings(configuration).save(in: configuration.directory) }
     do { try joined?.save(in: configuration.directory) } catch {
       logger.warning(
-        "this node will need another one to start again", metadata: ["reason": "\(error)"])
+        """
+        cannot save the cluster's details in the data folder; this node can restart only while \
+        the --join address answers
+        """, metadata: ["reason": "\(error)"])
     }
     if let addresses = server.addresses {
       writeAll(
@@ -71,7 +80,7 @@ struct ServeCommand: AsyncParsableCommand {
     guard configuration.founders.count == 1, !configuration.isJoining else {
       throw CommandFailure("--tls-certificate: \(problem)")
     }
-    logger.warning("this node cannot have peers: \(problem)")
+    logger.warning("this node cannot connect to other nodes with its certificate: \(problem)")
   }
 
   /// Adds to a start-up error the flag that would fix it.
@@ -83,9 +92,9 @@ struct ServeCommand: AsyncParsableCommand {
         switch cause.address {
         case configuration.plainListen: "--plain"
         case configuration.clusterListen: "--listen"
-        default: "--peer-listen, or in --peers"
+        default: "--peer-listen or --peers"
         }
-      return CommandFailure("\(error); name another with \(flag)")
+      return CommandFailure("\(error). Choose another address with \(flag)")
     }
     if let cause = error.cause as? ReplicationError, cause.code == .foreignFolder,
       let advice = FolderSettings.advice(for: configuration)

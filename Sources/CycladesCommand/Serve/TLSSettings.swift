@@ -4,22 +4,31 @@ import CycladesTransport
 /// The certificates of a node, from the command line or from a file.
 struct TLSSettings: ParsableArguments {
   @Option(
-    help: """
-      This node's certificate, in PEM format, with those between it and a root behind it; valid for \
-      serverAuth and clientAuth. With it all ports speak TLS. 'cyclades' itself trusts the roots that $CYCLADES_TLS_ROOTS names, and shows the \
-      certificate of $CYCLADES_TLS_CERTIFICATE and $CYCLADES_TLS_KEY.
-      """)
+    help: ArgumentHelp(
+      """
+      Enable TLS on all ports with this certificate (PEM, followed by any intermediates). It \
+      must be valid for serverAuth and clientAuth. Other 'cyclades' commands trust the CAs in \
+      $CYCLADES_TLS_ROOTS, and present $CYCLADES_TLS_CERTIFICATE with $CYCLADES_TLS_KEY.
+      """, valueName: "file"))
   var tlsCertificate: String?
 
-  @Option(help: "The key of --tls-certificate, without a passphrase.")
+  @Option(
+    help: ArgumentHelp(
+      "The private key of --tls-certificate, without a passphrase.", valueName: "file"))
   var tlsKey: String?
 
   @Option(
-    help: "The roots of the nodes' certificates. Whoever has one that leads to them is a node.")
+    help: ArgumentHelp(
+      """
+      CA certificates for verifying other nodes. Anyone with a certificate from these CAs is \
+      trusted as a node.
+      """, valueName: "file"))
   var tlsRoots: String?
 
   @Option(
-    help: "The roots that clients' certificates have to lead to. (default: they need not show one)")
+    help: ArgumentHelp(
+      "Require client certificates issued by these CAs. (default: none required)", valueName: "file"
+    ))
   var tlsClientRoots: String?
 
   static let names: Set<String> = ["tls-certificate", "tls-key", "tls-roots", "tls-client-roots"]
@@ -27,7 +36,7 @@ struct TLSSettings: ParsableArguments {
   /// Not `validate()`, which would run before flags and file are merged.
   func checkClientRoots() throws {
     guard tlsClientRoots == nil || tlsCertificate != nil else {
-      throw ValidationError("--tls-client-roots needs --tls-certificate")
+      throw ValidationError("--tls-client-roots requires --tls-certificate")
     }
   }
 
@@ -37,7 +46,7 @@ struct TLSSettings: ParsableArguments {
     let settings = [tlsCertificate, tlsKey, tlsRoots]
     guard settings.contains(where: { $0 != nil }) else { return nil }
     guard settings.allSatisfy({ $0 != nil }) else {
-      throw ValidationError("TLS needs all of --tls-certificate, --tls-key and --tls-roots")
+      throw ValidationError("TLS requires all of --tls-certificate, --tls-key and --tls-roots")
     }
     return try TLS(certificate: tlsCertificate, key: tlsKey, roots: tlsRoots, server: .any)
   }

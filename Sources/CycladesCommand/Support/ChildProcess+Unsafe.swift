@@ -8,13 +8,13 @@ extension ChildProcess {
   /// its parent. Its standard input is the lifeline: if the parent is killed before it can clean
   /// up, the child reads end of file and exits too.
   static func start(_ arguments: [String], output: String) throws(CommandFailure) -> ChildProcess {
-    guard let lifeline else { throw CommandFailure("cannot make a pipe: error \(errno)") }
+    guard let lifeline else { throw CommandFailure("cannot create a pipe: errno \(errno)") }
     do {
       return try spawn(
         "/proc/self/exe", arguments: ["cyclades"] + arguments,
         variables: [diesWithParentVariable: "1"], input: lifeline.readEnd, outputPath: output)
     } catch {
-      throw CommandFailure("cannot start 'cyclades \(arguments.first ?? "")': error \(error.code)")
+      throw CommandFailure("cannot start 'cyclades \(arguments.first ?? "")': errno \(error.code)")
     }
   }
 }
@@ -23,7 +23,7 @@ extension ChildProcess.Termination {
   /// A predicate for messages: "node 2 \(termination.text)".
   var text: String {
     switch self {
-    case .exited(let code): "ended with code \(code)"
+    case .exited(let code): "exited with code \(code)"
     case .signalled(let number): "was killed by signal \(number)"
     }
   }

@@ -18,9 +18,9 @@ func becomeOwner(of folder: String, _ logger: Logger) throws(CommandFailure) {
     }
   guard hasGroups, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
     throw CommandFailure(
-      "\(folder) belongs to user \(status.st_uid), and this process cannot become that: run it as that user"
+      "cannot switch to user \(status.st_uid), who owns \(folder). Run this command as that user"
     )
   }
   logger.notice(
-    "going on as the owner of the data folder", metadata: ["user": "\(status.st_uid)"])
+    "switched to the user that owns the data folder", metadata: ["user": "\(status.st_uid)"])
 }

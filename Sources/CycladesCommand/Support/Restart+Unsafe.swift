@@ -13,6 +13,6 @@ enum Restart {
     unsafe arguments.append(nil)
     unsafe execv("/proc/self/exe", arguments)
     let reason = unsafe String(cString: strerror(errno))
-    throw ValidationError("cannot start this command anew: \(reason)")
+    throw ValidationError("cannot re-execute this command: \(reason). Set \(name)=1 and try again")
   }
 }

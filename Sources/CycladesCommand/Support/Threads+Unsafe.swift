@@ -9,7 +9,7 @@ import Synchronization
 /// whichever threads there are and whatever they block.
 func onInterruption(_ body: @escaping @Sendable (Int32) -> Void) {
   var ends: [Int32] = [-1, -1]
-  precondition(unsafe pipe(&ends) == 0, "cannot make a pipe: error \(errno)")
+  precondition(unsafe pipe(&ends) == 0, "cannot create a pipe: errno \(errno)")
   for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
   interruptionPipe.store(ends[1], ordering: .relaxed)
   for number in [SIGINT, SIGTERM, SIGHUP] where number != SIGHUP || !isHangupIgnored {
@@ -61,7 +61,7 @@ final class Background<Value: Sendable>: Sendable {
 
 /// Starts a detached thread.
 func startThread(_ body: @escaping @Sendable () -> Void) {
-  precondition(startThread(name: "cyclades", body), "the system refuses another thread")
+  precondition(startThread(name: "cyclades", body), "cannot start a thread")
 }
 
 /// Sleeps the calling thread.

@@ -10,23 +10,28 @@ import Logging
 struct BackupCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "backup",
-    abstract: "Copy all keys and functions of a running cluster into a folder.",
+    abstract: "Back up all keys and functions of a running cluster into a folder.",
     discussion: """
-      The copy is of one moment, with every write that was acknowledged before it, and commands go on \
-      while it is read. With several shards, writes wait for some milliseconds at that moment, and \
-      every node that runs must be in reach. 'cyclades restore' puts it into a new cluster, of whatever size.
+      The backup is a point-in-time snapshot that includes every write acknowledged before it. \
+      The cluster keeps serving while it is read. With several shards, writes pause for a few \
+      milliseconds when the snapshot is taken, and every running node must be reachable.
+
+      Use 'cyclades restore' to load the backup into a new cluster of any size.
       """)
 
-  @Option(help: "HOST:PORT of any node, its plain or its cluster port.")
+  @Option(
+    help: ArgumentHelp("The address of any node (plain or cluster port).", valueName: "host:port"))
   var connect: String
 
-  @Option(help: "The folder to make; must be new or empty.")
+  @Option(
+    help: ArgumentHelp("The folder to write the backup to. Must be new or empty.", valueName: "dir")
+  )
   var output: String
 
   @Flag(
     help: """
-      Copy one shard after the other, each of another moment. No write waits, and no node but the \
-      leaders has to be in reach.
+      Snapshot each shard separately, at different times. Writes never pause, and only the shard \
+      leaders must be reachable.
       """)
   var shardByShard = false
 
@@ -46,15 +51,15 @@ struct BackupCommand: AsyncParsableCommand {
     } catch {
       folder.discard()
       if error is CopyUnavailable, !shardByShard, cluster.report.shards.count > 1 {
-        throw CommandFailure("\(error); --shard-by-shard asks less of it")
+        throw CommandFailure("\(error). Try --shard-by-shard, which needs only the shard leaders")
       }
       throw writeFailure(error, output)
     }
     let keys = manifest.shards.reduce(0) { $0 + $1.keys }
     let bytes = manifest.shards.reduce(0) { $0 + $1.bytes }
     print(
-      "\(keys.grouped) keys of \(manifest.shards.count) shards, \(bytes.grouped) bytes, in "
-        + "\(output) after \(time.text)")
+      "Backed up \(keys.grouped) keys of \(manifest.shards.count) shards (\(bytes.grouped) "
+        + "bytes) to \(output) in \(time.text).")
   }
 
   /// Copies all shards and shows progress.
@@ -87,7 +92,7 @@ struct BackupCommand: AsyncParsableCommand {
       on: executor, into: { try BackupFolder.Writer(shard: Int($0), in: folder) },
       waiting: {
         byteCount = 0
-        terminal.progress(nil, "the backup has to wait: \($0)")
+        terminal.progress(nil, "waiting for the cluster: \($0)")
       }
     ) { writer, part in
       try writer.add(part)
@@ -107,7 +112,7 @@ struct BackupCommand: AsyncParsableCommand {
       terminal.progress(done, "shard \(copies.count + 1) of \(shards.count)")
       let (writer, keys) = try await cluster.copy(
         shard, on: executor, into: { try BackupFolder.Writer(shard: Int(shard.id), in: folder) },
-        waiting: { terminal.progress(done, "shard \(shard.id) has to wait: \($0)") }
+        waiting: { terminal.progress(done, "waiting for shard \(shard.id): \($0)") }
       ) { try $0.add($1) }
       copies.append(try writer.finish(keys: keys))
     }

@@ -67,10 +67,11 @@ struct BackupFolder {
       try Files.makeFolder(path)
       names = try Files.names(in: path)
     } catch {
-      throw CommandFailure("cannot make the folder \(path): \(error.message)")
+      throw CommandFailure("cannot create the folder \(path): \(error.message)")
     }
     guard names.isEmpty else {
-      throw CommandFailure("\(path) is not empty: name a new folder for the backup")
+      throw CommandFailure(
+        "the folder \(path) is not empty. Choose a new or empty one for the backup")
     }
     return BackupFolder(path: path, isNew: isNew)
   }
@@ -136,7 +137,9 @@ struct BackupFolder {
     guard
       manager.createFile(atPath: path, contents: nil, attributes: [.posixPermissions: 0o600]),
       let file = FileHandle(forWritingAtPath: path)
-    else { throw CommandFailure("cannot write \(path)") }
+    else {
+      throw CommandFailure("cannot create \(path). Check the folder's permissions and free space")
+    }
     return file
   }
 
@@ -187,17 +190,23 @@ struct BackupFolder {
   func manifest() throws -> Manifest {
     guard let data = FileManager.default.contents(atPath: manifestPath) else {
       throw CommandFailure(
-        "\(path) is no backup: it has no manifest.json, so it was never finished")
+        "\(path) is not a complete backup: it has no manifest.json. Check the path, or use "
+          + "another backup")
     }
     guard let manifest = try? JSONDecoder().decode(Manifest.self, from: data),
       manifest.format == 1, manifest.digest == (try? Self.sum(manifest))
-    else { throw CommandFailure("\(manifestPath) is damaged, or of a later version") }
+    else {
+      throw CommandFailure(
+        "\(manifestPath) is corrupt, or was written by a newer version of Cyclades")
+    }
     for shard in manifest.shards {
       let file = "\(path)/\(shard.file)"
       let size =
         (try? FileManager.default.attributesOfItem(atPath: file)[.size] as? NSNumber)?.intValue
       guard shard.file == Self.fileName(shard.shard), size == shard.bytes else {
-        throw CommandFailure("\(file) is missing or has other than \(shard.bytes) bytes")
+        throw CommandFailure(
+          "\(file) is missing or has the wrong size (expected \(shard.bytes) bytes). Use "
+            + "another copy of the backup")
       }
     }
     return manifest
@@ -207,7 +216,7 @@ struct BackupFolder {
   func read(_ shard: Manifest.Shard, _ take: ([UInt8]) throws -> Void) throws {
     let name = "\(path)/\(shard.file)"
     guard let file = FileHandle(forReadingAtPath: name) else {
-      throw CommandFailure("cannot read \(name)")
+      throw CommandFailure("cannot read \(name). Check its permissions")
     }
     defer { try? file.close() }
     var (offset, parts, sums) = (0, 0, [UInt8]())
@@ -215,13 +224,15 @@ struct BackupFolder {
       let head = [UInt8](head)
       let size = head.count == 12 ? Int(Self.number(Array(head[..<4]), as: UInt32.self)) : -1
       guard size >= 0, size <= Self.partBytesMax else {
-        throw CommandFailure("\(name) is damaged at byte \(offset)")
+        throw CommandFailure("\(name) is corrupt at byte \(offset). Use another copy of the backup")
       }
       let part = size == 0 ? [] : [UInt8](try file.read(upToCount: size) ?? Data())
       guard part.count == size,
         Self.digest(part) == Self.number(Array(head[4...]), as: UInt64.self)
       else {
-        throw CommandFailure("\(name) is damaged between bytes \(offset) and \(offset + size)")
+        throw CommandFailure(
+          "\(name) is corrupt between bytes \(offset) and \(offset + size). Use another copy "
+            + "of the backup")
       }
       sums += head[4...]
       offset += 12 + size
@@ -229,7 +240,9 @@ struct BackupFolder {
       try take(part)
     }
     guard parts == shard.parts, Self.text(Self.digest(sums)) == shard.digest else {
-      throw CommandFailure("\(name) is damaged: it has not the parts that the manifest lists")
+      throw CommandFailure(
+        "\(name) is corrupt: its contents do not match the manifest. Use another copy of the "
+          + "backup")
     }
   }
 }

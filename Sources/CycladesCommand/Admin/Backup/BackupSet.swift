@@ -47,8 +47,8 @@ struct BackupSet {
 
   private static func cannotJoin(_ paths: [String]) -> CommandFailure {
     CommandFailure(
-      "\(paths.joined(separator: ", ")): only what 'cyclades recover --export' made of the nodes of one "
-        + "cluster can be restored together")
+      "cannot restore \(paths.joined(separator: ", ")) together. Several --input folders must "
+        + "all be exports of one cluster, made with 'cyclades recover --export'")
   }
 
   /// A split always moves slots to a shard with a higher number. Visiting shards in descending
@@ -97,11 +97,12 @@ extension BackupSet.Copy {
     do {
       try folder.read(shard) { try loaded.restore(part: $0) }
     } catch let error as StoreError {
-      throw CommandFailure("\(folder.path)/\(shard.file) is damaged: \(error)")
+      throw CommandFailure("\(folder.path)/\(shard.file) is corrupt: \(error)")
     }
     guard loaded.isRestored, loaded.keyCount == shard.keys else {
       throw CommandFailure(
-        "\(folder.path)/\(shard.file) is damaged: it has \(loaded.keyCount) keys, not \(shard.keys)"
+        "\(folder.path)/\(shard.file) is corrupt: it has \(loaded.keyCount) keys, but the "
+          + "manifest lists \(shard.keys)"
       )
     }
     return loaded

@@ -34,7 +34,8 @@ struct FolderExport {
     let shards = configuration.shardGroups
     guard let map = copy(of: UInt32(shards))?.machine as? ClusterMap else {
       throw CommandFailure(
-        "\(configuration.directory) lacks the cluster's map, which says where keys belong")
+        "cannot export \(configuration.directory): it has no replica of the cluster map, "
+          + "which assigns keys to shards. Export another node's folder")
     }
     let copies = (0..<UInt32(shards)).compactMap { id in copy(of: id).map { (id, $0) } }
     let ranges = ranges(map, copies.filter { ($0.1.machine as? StoreShard)?.hasSlots == true })
@@ -87,7 +88,7 @@ struct FolderExport {
     _ shard: StoreShard, _ number: Int, to folder: BackupFolder
   ) throws -> BackupFolder.Manifest.Shard {
     guard let copy = shard.copy() else {
-      preconditionFailure("nobody else reads a snapshot of a shard that was just loaded")
+      preconditionFailure("a shard that was just loaded has no other snapshot in progress")
     }
     var writer = try BackupFolder.Writer(shard: number, in: folder)
     var part = Reply()

@@ -8,37 +8,37 @@ import Glibc
 struct RestoreCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restore",
-    abstract: "Write the keys of a backup into an empty cluster, of whatever size.",
+    abstract: "Restore a backup into an empty cluster of any size.",
     discussion: """
-      The whole backup is checked before anything is written. Every key gets its value, and ends when \
-      it would have; what ended since the backup is gone.
+      The whole backup is verified before anything is written. Keys keep their expiry times, so \
+      keys that have expired since the backup are not restored.
 
-      With --commands the way out is as short as the one in: 'redis-cli --pipe' carries them out on a \
-      Redis 7.
+      To restore into Redis 7, pipe the output of --commands into 'redis-cli --pipe'.
       """)
 
-  @Option(help: "HOST:PORT of any node of the new cluster.")
+  @Option(
+    help: ArgumentHelp("The address of any node of the target cluster.", valueName: "host:port"))
   var connect: String?
 
   @Option(
     help: ArgumentHelp(
       """
-      The folder that 'cyclades backup' made; or one for each node of which 'cyclades recover --export' made one: \
-      then of each slot the copy is taken that has the most.
-      """, valueName: "folder"))
+      The folder written by 'cyclades backup'. Or repeat the option for each folder written by \
+      'cyclades recover --export': each hash slot is then taken from the most up-to-date replica.
+      """, valueName: "dir"))
   var input: [String]
 
-  @Flag(help: "Only check the backup; needs no cluster.")
+  @Flag(help: "Only verify the backup. Needs no cluster.")
   var check = false
 
-  @Flag(help: "Print the commands that make the keys anew, for 'redis-cli --pipe'.")
+  @Flag(help: "Print the backup as Redis commands, for 'redis-cli --pipe'.")
   var commands = false
 
   func validate() throws {
     guard [connect != nil, check, commands].count(where: { $0 }) == 1 else {
-      throw ValidationError("restore takes one of --connect, --commands and --check")
+      throw ValidationError("specify exactly one of --connect, --commands and --check")
     }
-    guard !input.isEmpty else { throw ValidationError("restore needs --input") }
+    guard !input.isEmpty else { throw ValidationError("--input is required") }
   }
 
   func run() async throws {
@@ -48,19 +48,21 @@ struct RestoreCommand: AsyncParsableCommand {
     defer { terminal.clear() }
     var keys = 0
     for (index, copy) in backup.copies.enumerated() {
-      terminal.progress(Double(index) / Double(backup.copies.count), "checking the backup")
+      terminal.progress(Double(index) / Double(backup.copies.count), "verifying the backup")
       keys += try copy.load(backup.cluster).keyCount
     }
     terminal.clear()
     for slots in backup.missing {
       writeAll(
-        "warning: nothing is left of slots \(slots.lowerBound) to \(slots.upperBound)\n",
+        "warning: no input has hash slots \(slots.lowerBound) to \(slots.upperBound), so "
+          + "their keys cannot be restored. Add other nodes' exports with --input\n",
         to: STDERR_FILENO)
     }
     if commands { return try Self.printCommands(backup) }
     guard let connect else {
       return print(
-        "\(input.joined(separator: ", ")): whole, with \(keys.grouped) keys of \(backup.copies.count) shards"
+        "\(input.joined(separator: ", ")): verified, \(keys.grouped) keys in "
+          + "\(backup.copies.count) shards"
       )
     }
     let count = try await TargetCluster.with(connect) { cluster in
@@ -91,7 +93,7 @@ struct RestoreCommand: AsyncParsableCommand {
       return count
     }
     terminal.clear()
-    print("\(count.grouped) keys restored after \(time.text)")
+    print("Restored \(count.grouped) keys in \(time.text).")
   }
 
   private static func restoring(_ functions: Data) -> [[UInt8]] {

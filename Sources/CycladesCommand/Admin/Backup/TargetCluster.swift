@@ -30,7 +30,9 @@ struct TargetCluster {
     let logger = Logger(label: "restore") { _ in SwiftLogNoOpLogHandler() }
     let report = try await StatusReport.fetch(from: try parsed(connect, "connect"))
     guard let address = report.nodes.first(where: { $0.id == report.node })?.plainAddress else {
-      throw CommandFailure("node \(report.node) does not say where its plain port is")
+      throw CommandFailure(
+        "node \(report.node) does not report the address of its plain port. Try --connect "
+          + "with another node")
     }
     let servers = report.nodes.compactMap(\.clusterAddress)
     var configuration = StoreClientConfiguration()
@@ -83,10 +85,12 @@ struct TargetCluster {
       let count = begun.count.load(ordering: .relaxed)
       let advice =
         isNew
-        ? "remove them with FLUSHALL before you begin anew" : "the same command writes them anew"
+        ? "Remove them with FLUSHALL before you try again"
+        : "Run the same command again to overwrite them"
       let rest =
         count == 0
-        ? "nothing was written" : "up to \(count.grouped) keys were written and stay: \(advice)"
+        ? "nothing was written"
+        : "up to \(count.grouped) keys were written and remain in the cluster. \(advice)"
       writeAll("\ncyclades: interrupted; \(rest)\n", to: STDERR_FILENO)
       _exit(128 + number)
     }
@@ -100,12 +104,12 @@ struct TargetCluster {
       _ = try await dialogue.ask(["SELECT", String(database)], within: .seconds(30))
       let reply = try await dialogue.ask(["DBSIZE"], within: .seconds(30))
       guard let count = reply.integer else {
-        throw CommandFailure("the cluster answers DBSIZE with \(reply)")
+        throw CommandFailure("unexpected reply to DBSIZE from the cluster: \(reply)")
       }
       guard count == 0 else {
         throw CommandFailure(
-          "the cluster has keys (\(count) in database \(database)): take a new one, or remove them all with "
-            + "FLUSHALL")
+          "the target cluster is not empty: database \(database) has \(count) keys. Use a new "
+            + "cluster, or delete all keys with FLUSHALL")
       }
     }
   }
@@ -117,8 +121,8 @@ struct KeyRefused: Error, CustomStringConvertible {
   let cause: any Error
 
   var description: String {
-    "key '\(String(decoding: KeyName.own(key).prefix(128), as: UTF8.self))' of database "
-      + "\(KeyName.database(of: key)) cannot be written: \(cause)"
+    "cannot write key '\(String(decoding: KeyName.own(key).prefix(128), as: UTF8.self))' of "
+      + "database \(KeyName.database(of: key)): \(cause)"
   }
 }
 

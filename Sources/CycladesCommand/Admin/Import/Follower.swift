@@ -39,7 +39,7 @@ final class Follower {
       let offset = Int(text)
     else {
       throw CommandFailure(
-        "\(server.name) cannot be followed without INFO replication. Allow that command")
+        "cannot follow \(server.name): it refused INFO replication. Allow that command")
     }
     return offset
   }
@@ -88,7 +88,9 @@ final class Follower {
       let count = followers.reduce(0) { $0 + $1.changeCount }
       let isCaughtUp = caughtUpAt.map { $0.duration(to: .now) < .seconds(1) } ?? false
       terminal.progress(
-        nil, "\(isCaughtUp ? "level" : "following"), \(count.grouped) changes so far")
+        nil,
+        "\(isCaughtUp ? "level" : "following"), \(count.grouped) changes so "
+          + "far\(isCaughtUp ? " (caught up)" : "")")
       if let caughtUpAt, let stop = interruption.time, stop <= caughtUpAt { return count }
       if isIdle { try await Task.sleep(for: .milliseconds(10)) }
     }

@@ -45,7 +45,7 @@ struct FullSync {
       // Such a server has no complete data to scan either.
       if ["LOADING", "NOMASTERLINK", "MASTERDOWN", "BUSY"].contains(where: { cause.hasPrefix($0) })
       {
-        throw CommandFailure("\(endpoint.name) cannot be copied now: \(cause)")
+        throw CommandFailure("cannot copy \(endpoint.name) now: \(cause). Try again later")
       }
       refusals.append("\(request[0]) (\(cause.trimmingCharacters(in: .whitespaces)))")
     }
@@ -81,14 +81,16 @@ struct FullSync {
       do {
         guard let bytes = try await server.bytes(within: .milliseconds(250)) else {
           throw CommandFailure(
-            "\(server.name) ended the replication. If its log names client-output-buffer-limit, raise that limit "
-              + "for replicas")
+            "\(server.name) closed the replication connection. If its log mentions "
+              + "client-output-buffer-limit, raise that limit for replicas")
         }
         heardAt = .now
         try receive(bytes)
       } catch let error as TransportError where error.code == .timedOut {
         guard heardAt.duration(to: .now) < RedisServer.timeout else {
-          throw CommandFailure("\(server.name) sent nothing for \(RedisServer.timeout)")
+          throw CommandFailure(
+            "replication from \(server.name) timed out: nothing received for "
+              + "\(RedisServer.timeout)")
         }
       }
     }

@@ -10,31 +10,36 @@ struct ImportCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "import",
     abstract:
-      "Write the keys of a Redis server, a Redis Cluster or an RDB file into an empty cluster.",
+      "Import a Redis server, a Redis Cluster or an RDB file into an empty cluster.",
     discussion: """
-      The whole source is read and checked first. If anything cannot be imported, such as hash fields \
-      with a TTL, nothing is written.
+      The whole source is read and checked first. If anything cannot be imported, such as hash \
+      fields with a TTL, nothing is written.
 
-      A server keeps serving while it is read as a replica would read it, or by SCAN and DUMP if it \
-      refuses that. Its password is taken from REDISCLI_AUTH, or from redis://USER:PASSWORD@HOST:PORT. \
-      Of a Redis Cluster, name any node: all masters are imported.
+      A source server keeps serving. It is read by replication, or by SCAN and DUMP if it refuses \
+      replication. Its password comes from REDISCLI_AUTH, or from \
+      redis://USER:PASSWORD@HOST:PORT. For a Redis Cluster, name any node: all masters are \
+      imported.
 
-      With --follow, later changes are applied too, so that clients can move with a short pause: wait \
-      for 'level', stop the writers, interrupt this command, and start them with the new address when it \
-      has ended. Until then, keys expire here only when they expire there.
+      With --follow, later changes are applied too, so that clients can switch over with a short \
+      pause. Wait until the progress line says 'level' (caught up), stop the writers, and press \
+      Ctrl-C. When this command has exited, start the writers with the new address. Until then, \
+      keys expire only when the source expires them.
       """)
 
   @Option(
-    help: "redis://HOST:PORT of a running server, rediss:// for TLS, or a file such as dump.rdb.")
+    help: ArgumentHelp(
+      "redis://HOST:PORT of a running server (rediss:// for TLS), or an RDB file.",
+      valueName: "source"))
   var from: String
 
-  @Option(help: "HOST:PORT of any node of the new cluster.")
+  @Option(
+    help: ArgumentHelp("The address of any node of the target cluster.", valueName: "host:port"))
   var connect: String
 
   @Flag(help: "Keep applying the server's changes until interrupted.")
   var follow = false
 
-  @Flag(help: "Write into a cluster that has keys, replacing those of the same name.")
+  @Flag(help: "Import into a cluster that is not empty, overwriting keys of the same name.")
   var add = false
 
   @Flag(help: "List what cannot be imported, and import the rest.")
@@ -43,16 +48,21 @@ struct ImportCommand: AsyncParsableCommand {
   @Flag(help: "Read the server by SCAN and DUMP, which is not a point-in-time snapshot.")
   var scan = false
 
-  @Flag(help: "Of a Redis Cluster, import only the node that --from names.")
+  @Flag(help: "For a Redis Cluster, import only the node given in --from.")
   var singleNode = false
 
-  @Option(help: "The CA certificates of a rediss:// server, in PEM format. (default: the system's)")
+  @Option(
+    help: ArgumentHelp(
+      "CA certificates (PEM) for verifying a rediss:// server. (default: the system's)",
+      valueName: "file"))
   var fromTlsRoots: String?
 
-  @Option(help: "The client certificate to show to a rediss:// server.")
+  @Option(
+    help: ArgumentHelp(
+      "The client certificate to present to a rediss:// server.", valueName: "file"))
   var fromTlsCertificate: String?
 
-  @Option(help: "The key of --from-tls-certificate.")
+  @Option(help: ArgumentHelp("The private key of --from-tls-certificate.", valueName: "file"))
   var fromTlsKey: String?
 
   func validate() throws {
@@ -68,11 +78,11 @@ struct ImportCommand: AsyncParsableCommand {
       throw ValidationError("the --from-tls options need --from rediss://HOST:PORT")
     }
     guard (fromTlsCertificate == nil) == (fromTlsKey == nil) else {
-      throw ValidationError("--from-tls-certificate and --from-tls-key need each other")
+      throw ValidationError("--from-tls-certificate and --from-tls-key must be given together")
     }
     guard !connect.contains("@"), !connect.contains("://") else {
       throw ValidationError(
-        "--connect takes HOST:PORT, not a URL. Put a password into CYCLADES_PASSWORD")
+        "--connect takes HOST:PORT, not a URL. Set CYCLADES_PASSWORD for a password")
     }
   }
 
@@ -111,19 +121,19 @@ struct ImportCommand: AsyncParsableCommand {
     }
     do {
       try await importer.write(into: cluster)
-      print("\(importer.keysWritten.grouped) keys after \(time.text)")
+      print("Imported \(importer.keysWritten.grouped) keys in \(time.text).")
       if !follow { return }
       let followers = try await followers(of: source, importer, into: cluster, limits)
       let count = try await Follower.run(followers, terminal)
       try await source.cluster?.verifyUnchanged()
       try await Self.restoreTTLs(cluster, terminal)
-      print("\(count.grouped) changes followed; the cluster is level with the server")
+      print("Applied \(count.grouped) changes. The cluster has caught up with the source.")
     } catch {
       let advice = add && !follow ? "repeat the command" : "start again with an empty cluster"
       var message = "\(error). The import is incomplete: \(advice)"
       // The imported keys may be the only copy left, so restore their TTLs.
       if follow, (try? await Self.restoreTTLs(cluster, terminal)) == nil {
-        message += ". Not all keys have their TTLs"
+        message += ". The TTLs of some keys were not restored"
       }
       throw CommandFailure(message)
     }
@@ -169,7 +179,8 @@ struct ImportCommand: AsyncParsableCommand {
   private func checkFollowing(_ source: ServerSource, _ importer: Importer) async throws {
     guard !importer.hasSkippedKeys else {
       throw CommandFailure(
-        "--follow cannot leave keys out, because changes to them would create wrong values. Remove them at the source"
+        "--follow cannot skip keys, because later changes to them would produce wrong values. "
+          + "Delete them at the source"
       )
     }
     for (copy, metadata) in zip(source.copies, importer.metadata) {
@@ -211,7 +222,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
       }
     } catch {
-      throw CommandFailure("cannot set the TTLs of all keys: \(error)")
+      throw CommandFailure("cannot restore the TTLs of all keys: \(error)")
     }
     terminal.clear()
   }

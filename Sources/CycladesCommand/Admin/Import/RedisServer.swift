@@ -59,8 +59,8 @@ final class RedisServer: @unchecked Sendable {
         }
         guard names.isEmpty else { continue }
         throw CommandFailure(
-          "cannot connect to the source \(endpoint.name): \(error). Name its CA with --from-tls-roots, and use a "
-            + "host name that is in its certificate")
+          "cannot connect to the source \(endpoint.name): \(error). Pass its CA certificate "
+            + "with --from-tls-roots, and use a host name that is in its certificate")
       }
     }
   }
@@ -105,7 +105,7 @@ final class RedisServer: @unchecked Sendable {
       case .reply(let reply), .push(let reply): return .success(reply)
       case .failure(let error) where error.kind == "NOAUTH":
         throw CommandFailure(
-          "\(name) answers NOAUTH. Set REDISCLI_AUTH to the password, or put it into the URL")
+          "\(name) requires a password (NOAUTH). Set REDISCLI_AUTH, or put the password in the URL")
       case .failure(let error): return .failure(error)
       case nil:
         do {

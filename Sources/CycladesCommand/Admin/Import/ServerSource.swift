@@ -58,8 +58,8 @@ final class ServerSource {
       // One such command for each master would apply every change several times.
       guard !(options.follows && options.addsToKeys) else {
         throw CommandFailure(
-          "\(seed.name) is a node of a Redis Cluster. One import with --follow and without --add follows all its "
-            + "masters; to follow this node alone, use --single-node")
+          "\(seed.name) is a node of a Redis Cluster. To follow all its masters, use --follow "
+            + "without --add. To follow only this node, use --single-node")
       }
       return try await RedisCluster(seed: seed)
     }

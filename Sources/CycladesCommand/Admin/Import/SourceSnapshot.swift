@@ -106,7 +106,7 @@ extension SourceSnapshot {
       return appendOnly(path, "it is the folder")
     }
     let example = entries.sorted().first { $0.hasSuffix(".rdb") } ?? "dump.rdb"
-    return CommandFailure("\(path) is a folder. Name an RDB file, such as \(path)/\(example)")
+    return CommandFailure("\(path) is a folder. Specify an RDB file, such as \(path)/\(example)")
   }
 
   private static func appendOnly(_ path: String, _ evidence: String) -> CommandFailure {

@@ -58,7 +58,7 @@ enum SuspendedTTLs {
         let reply = try await dialogue.ask(["SCAN", cursor, "COUNT", "4096"], within: .seconds(30))
         guard let parts = reply.array, parts.count == 2, let next = parts[0].string,
           let keys = parts[1].array?.compactMap(\.bytes)
-        else { throw CommandFailure("the cluster answers SCAN with \(reply)") }
+        else { throw CommandFailure("unexpected reply to SCAN from the cluster: \(reply)") }
         cursor = next
         let deadlines = try await dialogue.askAll(
           keys.map { words("PEXPIRETIME", $0) }, within: .seconds(60))

@@ -10,33 +10,47 @@ struct ElasticityCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "elasticity",
     abstract:
-      "Let a fourth node join, or split shards, under load; measure what clients see of it.",
+      "Measure write stalls while a fourth node joins or shards are split.",
     discussion: """
-      Three nodes are written to, a few writes under way to every shard at a time, by a client that \
-      follows MOVED. A fourth joins and gets its share. Per shard, the longest time without an \
-      acknowledged write during that is what clients see of a move. Exits 0 only if the newcomer \
-      got its share to within 5 %, 99 % of the shards were never silent for longer than --limit, \
-      clients saw no error other than MOVED, and every acknowledged write is there. With --split every \
-      shard is split instead, one after the other, and the slots that move are measured while theirs is.
+      A client that follows MOVED keeps a few writes in flight to every shard of three nodes. A \
+      fourth node joins and gets its share. A shard's stall is its longest gap between \
+      acknowledged writes during that time.
+
+      Exits with 0 only if the new node's share is within 5 % of the ideal, 99 % of the moves \
+      stalled no longer than --limit, clients saw no error other than MOVED, and no acknowledged \
+      write was lost.
+
+      With --split, every shard is split in turn instead, and the slots that move are measured \
+      during their split.
       """,
     shouldDisplay: false)
 
-  @Option(name: .long, help: "How many keys of 64 bytes there are.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp("The number of keys, each with a 64-byte value.", valueName: "count"))
   var keys = 200_000
 
-  @Option(name: .long, help: "Writes under way to each shard at a time.")
+  @Option(name: .long, help: ArgumentHelp("Writes in flight per shard.", valueName: "count"))
   var depth = 1
 
-  @Option(name: .long, help: "Milliseconds from an acknowledged write to the next in its place.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp(
+      "Milliseconds between an acknowledgement and the next write.", valueName: "ms"))
   var interval = 0
 
-  @Option(name: .long, help: "The longest silence of a shard that is good enough, in milliseconds.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp("The longest acceptable stall, in milliseconds.", valueName: "ms"))
   var limit = 20
 
-  @Flag(help: "Split every shard, and let nobody join.")
+  @Flag(help: "Split every shard instead of adding a node.")
   var split = false
 
-  @Option(name: .long, help: "How many clusters are measured: a 99th percentile takes 100 moves.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp(
+      "The number of clusters to measure. A 99th percentile needs 100 moves.", valueName: "count"))
   var runs = 1
 
   @OptionGroup var sandboxOptions: SandboxOptions
@@ -46,8 +60,8 @@ struct ElasticityCommand: ParsableCommand {
       (0...1000).contains(interval), runs > 0
     else {
       throw ValidationError(
-        "--keys is from 10000 to 10000000, --depth from 1 to 256, --limit and --runs above 0, "
-          + "--interval from 0 to 1000")
+        "--keys must be from 10000 to 10000000, --depth from 1 to 256, --interval from 0 to "
+          + "1000, and --limit and --runs at least 1")
     }
   }
 
@@ -61,7 +75,9 @@ struct ElasticityCommand: ParsableCommand {
       all.append(stalls)
     }
     if runs > 1 { for line in ["all runs"] + all.lines { terminal.line(line) } }
-    guard let p99 = all.p99 else { throw CommandFailure("nothing moved") }
+    guard let p99 = all.p99 else {
+      throw CommandFailure("no shard moved, so there is nothing to measure")
+    }
     let isShort = p99 <= UInt64(limit) * 1_000_000
     let verdict = "99 % of \(all.moved.count) moves took up to \(readable(nanoseconds: p99))"
     guard isShort else { throw CommandFailure("\(verdict), more than \(limit) ms") }
@@ -179,7 +195,7 @@ struct Elasticity {
   /// The shards as their leaders report them.
   private func placements() throws -> [ShardPlacement] {
     guard let reports = try cluster.reports() else {
-      throw CommandFailure("a node does not answer CYCLADES STATUS")
+      throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
     return (0..<LocalCluster.shardCount).map { id in
       let shard = reports.first { $0.shards[id].role == "leader" }?.shards[id]
@@ -203,10 +219,10 @@ extension Elasticity {
       Double(after.reduce(0) { $0 + $1.members.count }) / Double(cluster.nodes.count)
     let isFair = abs(Double(moved) - ideal) <= 0.05 * ideal
     terminal.line(
-      "\(terminal.mark(isFair)) \(moved) replicas of shards moved, ideal are "
+      "\(terminal.mark(isFair)) \(moved) replicas moved; the ideal is "
         + decimal(ideal, places: 1))
     if !isFair || gained.contains(where: { !$0.isSubset(of: [newNode]) }) {
-      faults.append("other shards moved than the newcomer's share")
+      faults.append("the replicas that moved are not exactly the new node's share")
     }
 
     var table = TextTable(
@@ -235,7 +251,7 @@ extension Elasticity {
     let others = done.errors.filter { $0.key != "MOVED" }
     let errors = done.errors.sorted { $0.key < $1.key }.map { "\($0.value) x \($0.key)" }
     terminal.line(
-      "\(terminal.mark(others.isEmpty)) errors that clients saw: "
+      "\(terminal.mark(others.isEmpty)) client errors: "
         + (errors.isEmpty ? "none" : errors.joined(separator: ", ")))
     return others.isEmpty ? [] : ["clients saw errors other than MOVED"]
   }
@@ -250,7 +266,7 @@ extension Elasticity {
     let isWhole = found.lostCount == 0 && found.checkedCount == history.keyCount
     terminal.line(
       "\(terminal.mark(isWhole)) \((found.checkedCount - found.lostCount).grouped) of "
-        + "\(history.keyCount.grouped) keys hold what was acknowledged")
-    return isWhole ? nil : "acknowledged writes are lost"
+        + "\(history.keyCount.grouped) keys have their acknowledged value")
+    return isWhole ? nil : "acknowledged writes were lost"
   }
 }

@@ -40,7 +40,7 @@ struct WriteStalls {
     }
     return table.lines
       + (stolenMilliseconds > 0
-        ? ["the host took processors away for \(stolenMilliseconds.grouped) ms in all"] : [])
+        ? ["CPU steal time: \(stolenMilliseconds.grouped) ms in total"] : [])
   }
 
   private static func value(of values: [UInt64], atPercent percent: Int) -> UInt64? {

@@ -13,37 +13,42 @@ import Synchronization
 struct HistoriesCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "histories",
-    abstract: "Check that what clients see of a cluster in trouble is linearizable.",
+    abstract: "Check that client histories stay linearizable under faults.",
     discussion: """
-      Three nodes, each a process, are killed, paused, cut off from the others, from both or in one \
-      direction; a fourth joins and leaves; one is killed while a shard is split. Meanwhile \
-      tasks read, write and add to a few keys through StoreClient. Every operation is written \
-      down with the times at which it was asked and answered, and the history of every key must \
-      have an explanation in which operations come one at a time. Additions are sent again after \
-      every failure; one that was carried out twice has none.
+      Three nodes are killed, paused and partitioned, fully or in one direction. A fourth node \
+      joins and leaves, and a node is killed during a split. Meanwhile, tasks read, write and \
+      increment a few keys through StoreClient.
+
+      Every operation is recorded with its start and end time, and each key's history must be \
+      linearizable. Increments are retried after every failure, so one that was applied twice \
+      fails the check.
       """,
     shouldDisplay: false)
 
-  @Option(name: .long, help: "Operations in all.")
+  @Option(name: .long, help: ArgumentHelp("The total number of operations.", valueName: "count"))
   var operations = 1_000_000
 
-  @Option(name: .long, help: "Keys that they go to.")
+  @Option(name: .long, help: ArgumentHelp("The number of keys.", valueName: "count"))
   var keys = 500
 
-  @Option(name: .long, help: "Tasks that ask, over four clients.")
+  @Option(
+    name: .long,
+    help: ArgumentHelp("Concurrent tasks, spread over four clients.", valueName: "count"))
   var tasks = 48
 
-  @Option(name: .long, help: "Repeats the choice of faults and operations of an earlier run.")
+  @Option(
+    name: .long, help: "The random seed. Repeats the faults and operations of an earlier run.")
   var seed = UInt64.random(in: 0..<1_000_000)
 
-  @Option(name: .long, parsing: .upToNextOption, help: "Only these faults.")
+  @Option(name: .long, parsing: .upToNextOption, help: "Inject only these faults.")
   var faults = HistoryFault.allCases
 
   @OptionGroup var sandboxOptions: SandboxOptions
 
   func validate() throws {
     guard operations > 0, (1...1_000_000).contains(keys), (4...10_000).contains(tasks) else {
-      throw ValidationError("--operations and --keys are above 0, --tasks from 4 to 10000")
+      throw ValidationError(
+        "--operations must be at least 1, --keys from 1 to 1000000, and --tasks from 4 to 10000")
     }
   }
 
@@ -98,7 +103,7 @@ struct HistoriesCommand: AsyncParsableCommand {
         try await fault.inject(into: cluster, proxies, &random)
         counts[fault.rawValue, default: 0] += 1
         let answered = workload.answered.load(ordering: .relaxed)
-        terminal.line("\(fault.rawValue): \((answered - before).grouped) answers in \(time.text)")
+        terminal.line("\(fault.rawValue): \((answered - before).grouped) replies in \(time.text)")
         try await Task.sleep(for: .milliseconds(Int.random(in: 50...800, using: &random)))
       }
     } catch {
@@ -120,7 +125,7 @@ struct HistoriesCommand: AsyncParsableCommand {
     terminal.line("faults: \(faults.joined(separator: ", "))")
     let (repetitions, redirections) = (statistics.repetitions, statistics.redirections)
     terminal.line(
-      "clients sent \(repetitions) commands again, and were redirected \(redirections) times")
+      "clients retried \(repetitions) commands and were redirected \(redirections) times")
     return records
   }
 
@@ -136,7 +141,7 @@ struct HistoriesCommand: AsyncParsableCommand {
       throw CommandFailure("clients saw errors that no fault explains")
     }
     guard count >= operations / 2 else {
-      throw CommandFailure("only \(count) of \(operations) operations have an answer")
+      throw CommandFailure("only \(count) of \(operations) operations completed")
     }
     let time = Stopwatch()
     var undecided = 0
@@ -147,12 +152,14 @@ struct HistoriesCommand: AsyncParsableCommand {
       case .undecided: undecided += 1
       case .violation:
         throw CommandFailure(
-          "what clients saw of key \(HistoryWorkload.key(key)) is not linearizable: "
-            + "\(history.count) operations, --seed \(seed)")
+          "the history of key \(HistoryWorkload.key(key)) is not linearizable "
+            + "(\(history.count) operations, --seed \(seed))")
       }
     }
     guard undecided == 0 else {
-      throw CommandFailure("the histories of \(undecided) keys are too tangled to decide")
+      throw CommandFailure(
+        "the checker reached its step limit on the histories of \(undecided) keys. Use more "
+          + "--keys or fewer --tasks")
     }
     terminal.line(
       "✓ \(count.grouped) operations, \(unknown.grouped) of unknown outcome, are linearizable; "

@@ -46,11 +46,11 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
       cluster.kill(victim)
       try await Task.sleep(for: length)
       try cluster.start(victim)
-      try await eventually(.seconds(60), "the split to end") {
+      try await eventually(.seconds(60), "the split to finish") {
         try cluster.reports()?.allSatisfy { $0.shards.count >= count } == true
       }
     }
-    try await eventually(.seconds(60), "all nodes serving after '\(rawValue)'") {
+    try await eventually(.seconds(60), "all nodes to serve after '\(rawValue)'") {
       try cluster.isServing()
     }
   }
@@ -60,7 +60,7 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
     _ cluster: LocalCluster, by node: UInt32, _ random: inout SplitMix
   ) throws -> Int {
     guard let count = try cluster.reports()?.first?.shards.count else {
-      throw CommandFailure("a node does not answer CYCLADES STATUS")
+      throw CommandFailure("a node did not answer CYCLADES STATUS")
     }
     guard count < LocalCluster.shardCount + cluster.spareShards else { return count }
     try cluster.change(["SPLIT", "\(Int.random(in: 0..<count, using: &random))"], by: node)
@@ -71,11 +71,11 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
   private static func joinAndLeave(_ cluster: LocalCluster) async throws {
     let newNode = try cluster.prepareNode()
     try cluster.start(newNode)
-    try await eventually(.seconds(90), "node \(newNode) holding its share") {
+    try await eventually(.seconds(90), "node \(newNode) to get its share") {
       try cluster.isInPlace { $0.planned?.contains(newNode) == true }
     }
     try cluster.change(["DRAIN", "\(newNode)"])
-    try await eventually(.seconds(90), "node \(newNode) holding nothing") {
+    try await eventually(.seconds(90), "node \(newNode) to be drained") {
       let isDrained = try cluster.isInPlace { $0.planned?.contains(newNode) == false }
       return isDrained
         && cluster.status(of: newNode)?.shards.allSatisfy { $0.role == "none" } == true
@@ -93,7 +93,7 @@ func eventually(
   let deadline = ContinuousClock.now + limit
   while try !isSo() {
     guard ContinuousClock.now < deadline else {
-      throw CommandFailure("waited \(limit) in vain for \(what)")
+      throw CommandFailure("timed out after \(limit) waiting for \(what)")
     }
     try await Task.sleep(for: .milliseconds(50))
   }

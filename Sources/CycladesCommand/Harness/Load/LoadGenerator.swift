@@ -148,7 +148,7 @@ struct LoadGenerator<Workload: LoadWorkload> {
     var offset = 0
     while let frame = try LoadReplyFrame.parse(input, from: offset) {
       guard lanes[index].waitingCount > 0 else {
-        throw CommandFailure("the server sent a reply that nobody asked for")
+        throw CommandFailure("the server sent a reply without a request")
       }
       let pending = lanes[index].pending.removeFirst()
       let payload = input.span.extracting(frame.payload)

@@ -77,7 +77,7 @@ struct LoadReplyFrame: Equatable {
       index += 1
     }
     if bytes.count - start > longestLine {
-      throw CommandFailure("the server sent a line without an end")
+      throw CommandFailure("the server sent an unterminated line")
     }
     return nil
   }

@@ -21,7 +21,7 @@ extension Terminal {
     while true {
       if let value = try work.poll() { return value }
       guard ContinuousClock.now < deadline else {
-        throw CommandFailure("\(name): not done within \(limit)")
+        throw CommandFailure("\(name): timed out after \(limit)")
       }
       let (fraction, text) = describe()
       progress(fraction, text)
@@ -37,7 +37,7 @@ extension Terminal {
     let deadline = ContinuousClock.now + limit
     while try !isDone() {
       guard ContinuousClock.now < deadline else {
-        throw CommandFailure("\(name): not within \(limit)")
+        throw CommandFailure("\(name): timed out after \(limit)")
       }
       progress(nil, describe())
       pause(milliseconds: 20)

@@ -63,7 +63,7 @@ struct LoadVerification: LoadWorkload, Sendable {
     guard findings.count < 5 else { return }
     let found = reply.kind == .null ? "nothing" : "'\(reply.text)'"
     let expected = acknowledged == 0 ? "nothing" : "write \(acknowledged)"
-    findings.append("key \(key): found \(found), must hold \(expected)")
+    findings.append("key \(key): found \(found), expected \(expected)")
   }
 
   private func holds(_ reply: borrowing LoadReply, _ key: Int, _ sequence: UInt32) -> Bool {

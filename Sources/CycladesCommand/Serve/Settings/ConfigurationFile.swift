@@ -56,7 +56,8 @@ struct ConfigurationFile {
       let location = "\(path), line \(index + 1)"
       do throws(CommandFailure) {
         let word = line.prefix { !$0.isWhitespace && $0 != "=" }
-        let (name, rest) = (word.lowercased(), line[word.endIndex...])
+        let name = ServeSettings.aliases[word.lowercased()] ?? word.lowercased()
+        let rest = line[word.endIndex...]
         guard names.contains(name) else { throw Self.unknown(word, among: names) }
         guard !settings.contains(where: { $0.name == name }) else {
           throw CommandFailure("'\(name)' is set twice")
@@ -96,16 +97,16 @@ struct ConfigurationFile {
       return CommandFailure("the name has the invisible character \(character). Remove it")
     }
     if word.hasPrefix(";") || word.hasPrefix("//") {
-      return CommandFailure("only '#' begins a comment")
+      return CommandFailure("comments must begin with '#'")
     }
-    if word.hasPrefix("[") { return CommandFailure("there are no sections. Remove '\(word)'") }
+    if word.hasPrefix("[") { return CommandFailure("the file has no sections. Remove '\(word)'") }
     let letters = word.prefix { $0 != ":" }.lowercased().filter(\.isLetter)
     guard let name = names.first(where: { $0.filter(\.isLetter) == letters }) else {
       return CommandFailure(
-        word.isEmpty ? "the line has no name before '='" : "there is no setting '\(word)'")
+        word.isEmpty ? "the line has no name before '='" : "unknown setting '\(word)'")
     }
     let cause =
-      word.contains(":") ? "':' does not separate name and value" : "there is no setting '\(word)'"
+      word.contains(":") ? "':' does not separate name and value" : "unknown setting '\(word)'"
     return CommandFailure("\(cause). Write '\(name) VALUE' or '\(name) = VALUE'")
   }
 }

@@ -24,8 +24,8 @@ enum SettingValue {
     // The cluster's name may be a random secret.
     if quote != "'", name != "cluster", hasVariable(value) {
       throw CommandFailure(
-        "the value of '\(name)' has a variable, and variables are not expanded. Write out its value, "
-          + "or use single quotes if the $ is meant")
+        "the value of '\(name)' contains a variable, but variables are not expanded. Write "
+          + "out its value, or use single quotes for a literal $")
     }
     let result = isPath ? try expandingHome(value) : String(value)
     guard quote == nil else { return result }
@@ -36,7 +36,7 @@ enum SettingValue {
     }
     if let problem {
       throw CommandFailure(
-        "the value of '\(name)' \(problem). If it is meant as written, put it in quotes")
+        "the value of '\(name)' \(problem). To use it literally, put it in quotes")
     }
     return result
   }
@@ -113,7 +113,7 @@ enum SettingValue {
       return "has ';' or '//', but only '#' begins a comment"
     }
     if let last = value.last, ";,\\".contains(last) {
-      return "ends with '\(last)', but a setting ends with its line"
+      return "ends with '\(last)', but a setting needs no terminator and cannot span lines"
     }
     return nil
   }
@@ -128,10 +128,10 @@ enum SettingValue {
     if words.dropLast().contains(where: { $0.contains("#") }) {
       return "has a '#' that is not a comment, because no space precedes it"
     }
-    if value.contains("\\") { return "has a backslash, but there are no escapes" }
-    if value.contains("\"") || value.contains("/'") { return "has quotes around only a part" }
+    if value.contains("\\") { return "has a backslash, but escapes are not supported" }
+    if value.contains("\"") || value.contains("/'") { return "has quotes around only a part of it" }
     if words.dropFirst().contains(where: { $0.contains("=") }) {
-      return "has '=' after a space, but a line holds one setting"
+      return "has '=' after a space, but a line can hold only one setting"
     }
     return nil
   }

@@ -14,7 +14,7 @@ struct SettingsSource {
   init(flags: ServeSettings, config: String?) throws {
     path = config
     let file = try config.map {
-      try ConfigurationFile(path: $0, names: ServeSettings.names, usesData: flags.data == nil)
+      try ConfigurationFile(path: $0, names: ServeSettings.names, usesData: flags.node.data == nil)
     }
     warning = file.flatMap { $0.settings.isEmpty ? "\($0.path) has no settings" : nil }
     var settings = flags

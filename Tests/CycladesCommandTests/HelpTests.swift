@@ -1,0 +1,70 @@
+import ArgumentParser
+import Testing
+
+@testable import CycladesCommand
+
+@Suite("Help and option aliases")
+struct HelpTests {
+  /// The long names that the help lists first for each option, by section.
+  private func sections(of command: (some ParsableCommand).Type) -> [String: [String]] {
+    var sections: [String: [String]] = [:]
+    var title = ""
+    for line in command.helpMessage(columns: 80).split(separator: "\n") {
+      if line.first != " ", line.last == ":" { title = String(line.dropLast()) }
+      guard line.hasPrefix("  --") else { continue }
+      let name = line.dropFirst(4).prefix { $0 != " " && $0 != "," }
+      sections[title, default: []].append(String(name))
+    }
+    return sections
+  }
+
+  @Test("serve --help lists every setting once, under its topic")
+  func serveGroups() {
+    let sections = sections(of: ServeCommand.self)
+    let topics = [
+      "NODE": "data", "CLUSTER": "join", "CLIENTS": "request-timeout", "MEMORY": "max-memory",
+      "SECURITY": "tls-key", "TUNING": "reactors",
+    ]
+    for (title, name) in topics { #expect(sections[title]?.contains(name) == true, "\(title)") }
+    #expect(topics.keys.flatMap { sections[$0] ?? [] }.sorted() == ServeSettings.names.sorted())
+  }
+
+  @Test(
+    "the request timeout has two names, as a flag and in the file",
+    arguments: ["request-timeout", "patience"])
+  func requestTimeout(name: String) throws {
+    let scratch = try Scratch()
+    let path = try scratch.write("conf", "\(name) 2.5".utf8)
+    func timeout(_ flags: [String], config: String?) throws -> Double? {
+      try SettingsSource(flags: ServeSettings.parse(flags), config: config)
+        .settings.clients.requestTimeout
+    }
+    #expect(try timeout(["--\(name)", "1.5"], config: nil) == 1.5)
+    #expect(try timeout([], config: path) == 2.5)
+    #expect(try timeout(["--request-timeout", "7"], config: path) == 7)
+    #expect(try timeout(["--patience", "7"], config: path) == 7)
+  }
+
+  @Test(
+    "a file cannot set both names, nor Redis' idle timeout",
+    arguments: [
+      ("request-timeout 1\npatience 2", "f, line 2: 'request-timeout' is set twice"),
+      ("timeout 300", "f, line 1: unknown setting 'timeout'"),
+    ])
+  func refusedTimeouts(text: String, message: String) {
+    #expect {
+      try ConfigurationFile(text: text, path: "f", names: ServeSettings.names)
+    } throws: {
+      "\($0)" == message
+    }
+  }
+
+  @Test("the driver's address has two names", arguments: ["--driver", "--home"])
+  func driver(flag: String) throws {
+    let command = try MapReduceCommand.Run.parse([
+      "wordcount", "--output", "out", flag, "127.0.0.1:9", "--input", "in",
+    ])
+    #expect(command.driver == "127.0.0.1:9")
+    #expect(sections(of: MapReduceCommand.Run.self)["OPTIONS"]?.contains("driver") == true)
+  }
+}
