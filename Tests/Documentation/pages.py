@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Checks README.md and the pages in docs: each Swift example is, word by word, in the file that it names, and each
-link within the project leads to something.
+"""Checks the Markdown pages at the root and in docs: each Swift example appears verbatim in the file that it names,
+each link within the project leads to an existing file and heading, and each source path in backticks exists.
 
 An example is named by a comment on the line before it: <!-- Examples/Ring/main.swift -->
 """
@@ -11,11 +11,24 @@ import sys
 
 root = pathlib.Path(__file__).resolve().parents[2]
 example = re.compile(r"^<!-- (\S+) -->\n```swift\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-link = re.compile(r"\]\((?!https?:)([^)#]+)")
+link = re.compile(r"\]\((?!https?:)([^)#]*)(?:#([^)]+))?\)")
+source_path = re.compile(r"`((?:Sources|CSources|Tests|Examples|Benchmarks|Packaging)/[\w+./-]+)`")
 failures = []
 examples = links = 0
 
-for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))]:
+
+def prose(page):
+    """The page without its code blocks."""
+    return re.sub(r"^ *```.*?^ *```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def anchors(page):
+    """The anchors that GitHub generates for the page's headings."""
+    headings = re.findall(r"^#+ (.+)$", prose(page), flags=re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+for page in [*sorted(root.glob("*.md")), *sorted((root / "docs").glob("*.md"))]:
     text = page.read_text()
     name = page.relative_to(root)
     for source, code in example.findall(text):
@@ -25,10 +38,16 @@ for page in [root / "README.md", *sorted((root / "docs").glob("*.md"))]:
             failures.append(f"{name} shows {source}, which does not exist")
         elif code.strip() not in path.read_text():
             failures.append(f"{name} and {source} differ: copy the example into the page")
-    for target in link.findall(re.sub(r"^```.*?^```$", "", text, flags=re.MULTILINE | re.DOTALL)):
+    for target, anchor in link.findall(prose(page)):
         links += 1
-        if not (page.parent / target).exists():
-            failures.append(f"{name} leads to {target}, which does not exist")
+        path = page.parent / target if target else page
+        if not path.exists():
+            failures.append(f"{name} links to {target}, which does not exist")
+        elif anchor and anchor not in anchors(path):
+            failures.append(f"{name} links to {target}#{anchor}, but that page has no such heading")
+    for source in source_path.findall(prose(page)):
+        if not (root / source).exists():
+            failures.append(f"{name} names {source}, which does not exist")
 
 # Fewer would mean that they are not recognised any more.
 if examples < 6 or links < 10:
