@@ -1,6 +1,6 @@
-/// Why a server could not be configured, started or asked.
+/// An error in configuring, starting, running or querying a server.
 public struct ServerError: Error, CustomStringConvertible {
-  /// What kind of failure it is.
+  /// The kinds of failure.
   public struct Code: Hashable, Sendable {
     private enum Value {
       case badConfiguration, badStatus, refused, startFailed, serving, unreachable
@@ -9,7 +9,7 @@ public struct ServerError: Error, CustomStringConvertible {
 
     /// A setting is missing, out of range, or contradicts another one.
     public static let badConfiguration = Code(value: .badConfiguration)
-    /// An answer to `CYCLADES STATUS` could not be read.
+    /// A reply to `CYCLADES STATUS` could not be decoded.
     public static let badStatus = Code(value: .badStatus)
     /// A node answered with an error.
     public static let refused = Code(value: .refused)
@@ -17,15 +17,15 @@ public struct ServerError: Error, CustomStringConvertible {
     public static let startFailed = Code(value: .startFailed)
     /// A node did not answer.
     public static let unreachable = Code(value: .unreachable)
-    /// The reactor stopped by a failure while it served.
+    /// A reactor failed while the server was running.
     public static let serving = Code(value: .serving)
   }
 
-  /// What kind of failure it is.
+  /// The kind of failure.
   public var code: Code
   /// What failed, on which input, and what to do: one line.
   public var message: String
-  /// The failure below it, when there is one.
+  /// The underlying error, if any.
   public var cause: (any Error)?
 
   init(_ code: Code, _ message: String, _ cause: (any Error)? = nil) {

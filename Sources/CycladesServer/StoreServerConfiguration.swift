@@ -3,136 +3,162 @@ package import CycladesReplication
 public import CycladesStore
 public import CycladesTransport
 
-/// How one node of a store serves.
+/// The configuration of one store node.
 ///
-/// All nodes of a cluster must agree on `cluster`, `founders`, `shards` and `spareShards`: together they
-/// say where the keys were when the cluster was made. What disagrees is refused when nodes connect.
+/// All nodes of a cluster must agree on ``cluster``, ``founders``, ``shards`` and ``spareShards``,
+/// which together determine the initial placement of keys. Nodes that disagree refuse to connect.
 public struct StoreServerConfiguration: Sendable {
-  /// This node's number, one of those in `peers`.
+  /// This node's ID, which must be a key of ``peers``.
   public var node: NodeID
-  /// The cluster's name; a data folder belongs to one cluster for good.
+  /// The cluster's name. A data folder belongs to one cluster permanently.
   public var cluster = "cyclades"
-  /// Where nodes reach each other: this one, and enough others to find the rest.
+  /// The peer addresses of this node and of enough others to discover the rest.
   public var peers: [NodeID: SocketAddress]
-  /// The names of other nodes, each as `HOST:PORT`. While a node cannot be reached, its name is looked up again
-  /// every few seconds: a container has none until it runs, and another address each time.
+  /// The host names of other nodes, each as `HOST:PORT`.
   ///
-  /// One whose name has no address yet may be missing in `peers`, but not in `founders`.
+  /// While a node is unreachable, its name is resolved again every few seconds: a container has no
+  /// address until it runs, and a different one each time. A node whose name does not resolve yet
+  /// may be missing from ``peers``, but not from ``founders``.
   public var peerNames: [NodeID: String] = [:]
-  /// The nodes that the cluster began with; by default all of `peers`. A node that joins later is
-  /// not among them, and learns of them from one that is there.
+  /// The nodes that founded the cluster; by default all of ``peers``. A node that joins later is
+  /// not a founder, and learns the founders from a member.
   public var founders: [NodeID]
-  /// Whether the cluster runs already, and this node joins it, or has. One that founded it and has lost its
-  /// data folder would otherwise found another, if it did so alone.
+  /// Whether this node joins, or has joined, a running cluster. Without it, a sole founder that has
+  /// lost its data folder would found a new cluster.
   public var isJoining = false
-  /// Where to listen for cluster clients. MOVED sends them to this node's host in `peers`, so it must
-  /// listen there, or at every address, unless `announcedHost` says otherwise. Port 0 takes a free one.
-  public var clusterListen: SocketAddress
-  /// Where to listen for any client; commands are forwarded to where they belong.
-  public var plainListen: SocketAddress
-  /// The name or address by which clients reach this node, where it is not that in `peers`: behind a router, in
-  /// a container, or because certificates have names. At most 255 bytes without blanks.
-  public var announcedHost: String?
-  /// The port at which cluster clients reach this node, where it is not the one that it listens at.
-  public var announcedPort: UInt16?
-  /// The same for the clients of `plainListen`.
-  public var announcedPlainPort: UInt16?
-  /// Where to listen for other nodes; `nil` is this node's address in `peers`.
-  public var peerListen: SocketAddress?
-  /// The data folder; made when missing, refused when it is another node's or something else.
-  public var directory: String
-  /// The number of shards that the cluster begins with; a power of two up to 1024. Transactions, scripts and
-  /// others that combine keys need these in one shard.
-  public var shards = 1
-  /// The number of reactors, each a thread with an even part of the shards and of the clients: as many as
-  /// there are processors to use, and not more than shards, spare ones included. A shard that is the only one has
-  /// a thread to itself, and others take part in its work as soon as it is split.
+  /// The address of the cluster port, for Redis Cluster clients. Port 0 picks a free port.
   ///
-  /// Fixed when the data folder is made. The nodes of a cluster may have different numbers.
+  /// MOVED sends clients to this node's host in ``peers``, so listen there or on all addresses,
+  /// unless ``announcedHost`` is set.
+  public var clusterListen: SocketAddress
+  /// The address of the plain port, for any client. Commands are forwarded to their shard's leader.
+  public var plainListen: SocketAddress
+  /// The host name or address that clients are told, if it differs from that in ``peers``: behind
+  /// NAT, in a container, or to match a certificate. At most 255 bytes, without whitespace.
+  public var announcedHost: String?
+  /// The cluster port that clients are told, if it differs from that of ``clusterListen``.
+  public var announcedPort: UInt16?
+  /// The plain port that clients are told, if it differs from that of ``plainListen``.
+  public var announcedPlainPort: UInt16?
+  /// The address on which to listen for other nodes; `nil` uses this node's address in ``peers``.
+  public var peerListen: SocketAddress?
+  /// The data folder. It is created if missing, and refused if it belongs to another node or holds
+  /// something else.
+  public var directory: String
+  /// The initial number of shards: a power of two up to 1024. Transactions, scripts and other
+  /// commands that combine keys need them in one shard.
+  public var shards = 1
+  /// The number of reactors: event loop threads, each with an equal part of the shards and clients.
+  ///
+  /// Use one per available core, and no more than there are shards, including spare ones. A single
+  /// shard runs on one thread; others share its work once it is split.
+  ///
+  /// Fixed when the data folder is created. The nodes of a cluster may have different numbers.
   public var reactors = 1
-  /// How many more it can get, by splitting those that there are. Each costs a little memory and some
-  /// messages also while it is not used. Fixed when the cluster is made. `nil` is 7 where it begins with one
-  /// shard, and else 0.
+  /// How many more shards the cluster can gain by splitting.
+  ///
+  /// Each costs a little memory and some messages even while unused. Fixed when the cluster is
+  /// founded. `nil` means 7 for a cluster of one shard, and 0 otherwise.
   public var spareShards: Int?
   /// The largest argument of a command in bytes, 512 MiB at most.
   ///
-  /// A longer one is a protocol error, as in Redis. It bounds what a client may send, not what APPEND
-  /// and SETRANGE may build up, whose bound is 512 MiB on every node.
+  /// A longer one is a protocol error, as in Redis. This limits what a client may send. APPEND and
+  /// SETRANGE may build values of up to 512 MiB on every node.
   public var maximumValueBytes = 16 << 20
-  /// What keys and values of this node may take, in bytes; `nil` is no limit.
+  /// The memory limit for this node's keys and values (`maxmemory`), in bytes; `nil` for no limit.
   ///
-  /// When a node has reached it, no node of the cluster takes commands that may need more: they are
-  /// refused with Redis' `OOM` error, unless ``memoryPolicy`` lets keys go instead. Looked at once a turn
-  /// and told to the other nodes, so it may be exceeded by what is under way. What commands such as `COPY` make of
-  /// a few bytes has to fit into what each shard finds left. These are refused without a limit, too, when keys and
-  /// values would take more than three quarters of the machine's memory. `CONFIG SET maxmemory` changes it while the
-  /// node runs.
+  /// Once any node reaches its limit, all nodes refuse commands that may need more memory with
+  /// Redis' `OOM` error, unless ``memoryPolicy`` evicts keys instead. Usage is measured once per
+  /// event loop iteration and broadcast, so commands in flight may exceed the limit.
+  ///
+  /// The values that commands such as `COPY` create from a few bytes must fit into what each shard
+  /// has left. Even without a limit, those commands are refused if keys and values would exceed
+  /// three quarters of the machine's memory.
+  ///
+  /// `CONFIG SET maxmemory` changes the limit at run time.
   public var maximumMemoryBytes: Int?
-  /// What keys and values may come to without a limit; set where a server starts, and not in simulations.
+  /// The bound on keys and values without a limit; set when a server starts, but not in
+  /// simulations.
   var memoryCeiling: Int?
-  /// Which keys go when this node has reached its limit.
+  /// The eviction policy: which keys are evicted when this node reaches its memory limit.
   ///
-  /// Commands are refused only if memory grows all the same, by a sixteenth of the limit or 16 MiB, whichever is
-  /// more. Best the same on all nodes. `CONFIG SET maxmemory-policy` changes it while the node runs.
+  /// With eviction, commands are refused only if memory still grows, by a sixteenth of the limit or
+  /// 16 MiB, whichever is more. Use the same policy on all nodes. `CONFIG SET maxmemory-policy`
+  /// changes it at run time.
   public var memoryPolicy = MemoryPolicy.noEviction
-  /// Where this node stands, such as a rack or a data centre. The replicas of a shard are spread over
-  /// zones as far as there are enough. At most 64 bytes without blanks; empty is a zone of its own.
+  /// This node's failure zone, such as a rack or data centre.
+  ///
+  /// A shard's replicas are spread over zones if there are enough. At most 64 bytes, without
+  /// whitespace. A node with an empty zone is in a zone of its own.
   public var zone = ""
-  /// How long a node may be out of reach before others get what it holds; `nil` is for ever. Only
-  /// done when at least three nodes are left. A node that comes back gets its share again.
+  /// How long a node may be unreachable before its shards are re-replicated elsewhere; `nil` means
+  /// never.
+  ///
+  /// This happens only if at least three nodes remain. A node that returns gets its share back.
   public var evictionGrace: Duration? = .seconds(300)
-  /// How many bytes of messages may wait for a client that listens to channels and does not read; one
-  /// with more is closed when the next message comes.
-  public var listenerBytesMax = 8 << 20
-  /// What happens to keys and is published, in the letters of Redis' `notify-keyspace-events`: `KEA` for all of
-  /// it. `CONFIG SET` changes it on all nodes while they run.
+  /// The output buffer limit of a subscriber, in bytes. One that has more unread messages is
+  /// disconnected when the next message arrives. It also limits the names of its subscriptions.
+  public var subscriberBytesMax = 8 << 20
+  /// The output buffer limit of a subscriber: another name for ``subscriberBytesMax``.
+  public var listenerBytesMax: Int {
+    get { subscriberBytesMax }
+    set { subscriberBytesMax = newValue }
+  }
+  /// The keyspace notifications to publish, in the letters of Redis' `notify-keyspace-events`;
+  /// `KEA` selects all. `CONFIG SET` changes it on all nodes at run time.
   public var keyspaceEvents = ""
-  /// What clients must say before they are served, with AUTH or HELLO, at most 512 bytes; `nil` is nothing.
-  /// The same on all nodes, or clients that follow MOVED are refused.
+  /// The password that clients must send with AUTH or HELLO, at most 512 bytes; `nil` for none.
   ///
-  /// Nodes do not ask each other for one, but for certificates: see `reactor.frameTLS`. Without, keep
-  /// the peers' port to the nodes.
+  /// Use the same on all nodes, or clients that follow MOVED are refused. Nodes authenticate each
+  /// other with certificates instead (`reactor.frameTLS`); without those, make the peer port
+  /// reachable only by nodes.
   public var password: String?
-  /// The path of a file with the users that may log in, and what each may do, in the form of Redis' ACL files;
-  /// `nil` is one user, who may do everything. The same on all nodes. It may change while they run: a login
-  /// finds what it says by then.
+  /// The path of a file of users and their permissions, in Redis' ACL format; `nil` means one user
+  /// with all permissions. Use the same on all nodes. The file is reloaded when it changes.
   public var usersFile: String?
-  /// What clients are shown, and with roots asked for, on both ports; `nil`, the default, is no TLS.
+  /// The TLS configuration of both client ports; `nil`, the default, disables TLS. If it has trust
+  /// roots, clients must present a certificate.
   public var tls: TLS?
-  /// The clients served at once, both listeners together; others are refused with an error.
+  /// The most clients served at once on both ports together (`maxclients`). Others get an error.
   public var maximumClients = 10_000
-  /// Lets the leader of a shard answer reads by its clock, without asking a quorum; `nil`, the default,
-  /// never. Reads stay linearizable as long as no node's clock drifts beyond the lease's bound.
+  /// The leader lease, which lets a shard's leader serve reads without asking a quorum; `nil`, the
+  /// default, disables it. Reads stay linearizable as long as no clock drifts beyond the lease's
+  /// bound.
   ///
-  /// The same on all nodes; to change it, stop all of them first, for longer than it lasts.
+  /// Use the same on all nodes. To change it, first stop all nodes for longer than the lease lasts.
   public var lease: Lease?
-  /// Has a shard led by the node at whose plain port most of its commands come in, instead of spreading
-  /// leaders evenly: that takes a quarter less CPU where all clients talk to one node, but leaders move
-  /// with the load, and clients of the cluster port are sent after them. The same on all nodes. A shard that
-  /// is the only one is led there in any case.
-  public var leadsNearClients = false
-  /// How long a command waits for its shard to have a leader before the client is told that there is
-  /// none, or that the outcome is unknown.
+  /// Whether leadership follows the workload: each shard is led by the node at whose plain port
+  /// most of its commands arrive, instead of leaders being spread evenly.
   ///
-  /// An election may take three seconds. And many clients give up after five, and send the command again.
+  /// This saves a quarter of the CPU time when all clients talk to one node, but leaders move with
+  /// the load, and clients of the cluster port are redirected after them. Use the same on all
+  /// nodes. A cluster with a single shard always behaves this way.
+  public var leadsNearClients = false
+  /// The request timeout: how long a command waits for its shard's leader before it fails with
+  /// CLUSTERDOWN or UNKNOWNOUTCOME.
+  ///
+  /// The default of four seconds is longer than an election, which may take three, and shorter than
+  /// the five after which many clients retry.
   public var timeout = Duration.seconds(4)
   /// The request timeout: another name for ``timeout``.
   public var patience: Duration {
     get { timeout }
     set { timeout = newValue }
   }
-  /// How long `stop` waits for answers that are still owed to clients.
+  /// How long a graceful shutdown waits for pending commands.
   public var drainTimeout = Duration.seconds(5)
-  /// Bounds of the replication layer, where nothing above decides them.
+  /// The limits of the replication layer that no other setting determines.
   package var hostLimits = HostLimits()
-  /// The highest cluster version that this node takes part in; tests stand in for other builds with it.
+  /// The highest cluster version that this node supports; tests set it to imitate other builds.
   package var supportedVersion = ClusterVersion.latest
-  /// Shards depend on it: `INCRBYFLOAT` adds in `long double`, and Lua converts numbers as the processor does.
+  /// Shards depend on it: `INCRBYFLOAT` adds in `long double`, and Lua converts numbers as the
+  /// processor does.
   package var architecture = Architecture.native
   /// The reactor's limits and backend.
   public var reactor = ReactorConfiguration()
 
-  /// A configuration with loopback client listeners on free ports: for nodes on one machine.
+  /// Creates a configuration whose client ports are free ports on loopback, for nodes on one
+  /// machine.
   public init(node: NodeID, peers: [NodeID: SocketAddress], directory: String) {
     self.node = node
     self.peers = peers
@@ -142,7 +168,7 @@ public struct StoreServerConfiguration: Sendable {
     plainListen = .loopback()
   }
 
-  /// Checks what can be checked before anything is opened.
+  /// Checks the settings before anything is opened.
   ///
   /// - Throws: `ServerError` with code `badConfiguration`, naming the setting.
   package func validate() throws(ServerError) {
@@ -197,7 +223,7 @@ public struct StoreServerConfiguration: Sendable {
       KeyEvents.Kinds(keyspaceEvents) != nil,
       "the events '\(keyspaceEvents)' are not letters of '\(KeyEvents.Kinds.known)'")
     try require(timeout > .zero, "commands need some patience with their shard")
-    try require(listenerBytesMax > 0, "listeners need some room for messages")
+    try require(subscriberBytesMax > 0, "listeners need some room for messages")
     try require(maximumClients > 0, "at least one client must be allowed")
   }
 }

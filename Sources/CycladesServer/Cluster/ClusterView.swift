@@ -5,7 +5,8 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// The cluster as one reactor sees it: its nodes, the cluster map, the slot table and the way to the shards.
+/// The cluster as one reactor sees it: its nodes, the cluster map, the slot table and the way to
+/// the shards.
 final class ClusterView {
   let configuration: StoreServerConfiguration
   let reactor: Reactor
@@ -112,7 +113,8 @@ final class ClusterView {
     }
   }
 
-  /// Calls `done` once the local copy of the map includes all earlier changes, or the read has failed.
+  /// Calls `done` once the local copy of the map includes all earlier changes, or the read has
+  /// failed.
   func refreshMap(_ done: @escaping () -> Void) {
     let context = requests.register { [self] outcome, reply in
       guard outcome == .done, let epoch = RESPReader.integer(reply.rawSpan) else { return done() }
@@ -141,7 +143,8 @@ final class ClusterView {
     table.splits.contains { $0.isDone && $0.isSame(as: split) }
   }
 
-  /// Tells all nodes, ahead of the map, that the target of a split has committed the ownership of its slots.
+  /// Tells all nodes, ahead of the map, that the target of a split has committed the ownership of
+  /// its slots.
   func announce(_ split: SlotTable.Split) {
     let notice = Self.notice(of: split)
     host.notify(notice.rawSpan)

@@ -1,37 +1,41 @@
 import CycladesStore
 import CycladesTransport
 
-/// Since when nodes are out of reach, as the node sees that leads the cluster map.
+/// Tracks how long nodes have been unreachable, on the leader of the cluster map.
 ///
-/// It alone judges, and only while most nodes are in its reach: then a node that it cannot reach is
-/// more likely the one with the trouble. The judgement is a change of the map, decided by a majority;
-/// it costs no safety when it is wrong, only the work of moving shards.
+/// Only that node decides, and only while it reaches a majority: then an unreachable node is more
+/// likely the one at fault. The decision is a change of the map, committed by a majority. A wrong
+/// one costs no safety, only the work of moving shards.
 struct DeadNodeDetector {
-  private var since: [UInt32: Instant] = [:]
-  private var lastVerdict: Instant?
+  private var unreachableSince: [UInt32: Instant] = [:]
+  private var lastChangeAt: Instant?
 
-  /// Between two changes, so that the first shows before the next is asked for.
-  private static let pause = Duration.seconds(1)
+  /// The minimum time between two changes, so that the first is applied before the next.
+  private static let changeInterval = Duration.seconds(1)
 
-  /// The change of the map that is due; `nil` when none is.
-  mutating func verdict(
+  /// The map change that marks a node as away or back; `nil` if none is due.
+  mutating func dueChange(
     _ map: ClusterMap, own: UInt32, connected: Set<UInt32>, now: Instant, grace: Duration
   ) -> String? {
     let others = map.nodes.filter { $0.id != own }
-    since = since.filter { id, _ in others.contains { $0.id == id } && !connected.contains(id) }
-    for node in others where !connected.contains(node.id) && since[node.id] == nil {
-      since[node.id] = now
+    unreachableSince = unreachableSince.filter { id, _ in
+      others.contains { $0.id == id } && !connected.contains(id)
+    }
+    for node in others where !connected.contains(node.id) && unreachableSince[node.id] == nil {
+      unreachableSince[node.id] = now
     }
     guard 2 * (connected.intersection(others.map(\.id)).count + 1) > map.nodes.count,
-      lastVerdict.map({ now - $0 >= Self.pause }) ?? true
+      lastChangeAt.map({ now - $0 >= Self.changeInterval }) ?? true
     else { return nil }
     for node in others {
       if node.isAway, connected.contains(node.id) {
-        lastVerdict = now
+        lastChangeAt = now
         return "back \(node.id)"
       }
-      if !node.isAway, let begin = since[node.id], now - begin >= grace, map.canSpare(node.id) {
-        lastVerdict = now
+      if !node.isAway, let begin = unreachableSince[node.id], now - begin >= grace,
+        map.canSpare(node.id)
+      {
+        lastChangeAt = now
         return "away \(node.id)"
       }
     }

@@ -9,7 +9,7 @@ enum ClientPort {
   case plain
 }
 
-/// Where clients reach a listener: a host name or address, and a port.
+/// The address at which clients reach a listener: a host name or IP address, and a port.
 struct ClientAddress: Hashable, Sendable, CustomStringConvertible {
   var host: String
   var port: UInt16
@@ -17,9 +17,9 @@ struct ClientAddress: Hashable, Sendable, CustomStringConvertible {
   var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// What a node tells its peers about itself when they connect: where its clients reach it.
+/// The client addresses that a node sends to its peers in the handshake.
 ///
-/// Peers only configure each other's peer addresses; client ports may even be ephemeral.
+/// Nodes are configured only with each other's peer addresses; client ports may be ephemeral.
 struct NodeAnnouncement: Equatable, Sendable {
   var host: String
   var clusterPort: UInt16
@@ -31,7 +31,7 @@ struct NodeAnnouncement: Equatable, Sendable {
     self.plainPort = plainPort
   }
 
-  /// Reads what a peer announced; `nil` when it is not an announcement.
+  /// Parses a peer's announcement; `nil` if it is malformed.
   init?(_ bytes: [UInt8]) {
     let fields = String(decoding: bytes, as: UTF8.self)
       .split(separator: " ", maxSplits: 2, omittingEmptySubsequences: false)
@@ -41,7 +41,7 @@ struct NodeAnnouncement: Equatable, Sendable {
     self.init(host: String(fields[2]), clusterPort: cluster, plainPort: plain)
   }
 
-  /// `clusterPort plainPort host`, as text: the host goes last, so it may hold anything.
+  /// The string `clusterPort plainPort host`. The host is last, so it may contain anything.
   var bytes: [UInt8] { Array("\(clusterPort) \(plainPort) \(host)".utf8) }
 
   func address(for port: ClientPort) -> ClientAddress {
@@ -49,7 +49,7 @@ struct NodeAnnouncement: Equatable, Sendable {
   }
 }
 
-/// Who is who in the cluster, for clients: which nodes are connected and where their clients go.
+/// The client addresses of the cluster's nodes, and which nodes are connected.
 final class NodeDirectory {
   private let own: NodeID
   private var ownAnnouncement: NodeAnnouncement?
@@ -60,25 +60,26 @@ final class NodeDirectory {
     self.host = host
   }
 
-  /// Learns where clients reach this node, and has its peers know.
+  /// Records this node's client addresses, and announces them to its peers.
   func announce(_ announcement: NodeAnnouncement) {
     ownAnnouncement = announcement
     host.announcement = announcement.bytes
   }
 
-  /// Where clients of one kind reach a node; `nil` until the node was heard, and for this one until it listens.
+  /// A node's address for a client port; `nil` until it has connected or, for this node, is
+  /// listening.
   func address(of node: NodeID, for port: ClientPort) -> ClientAddress? {
     if node == own { return ownAnnouncement?.address(for: port) }
     let announced = host.peers.first { $0.node == node }?.announcement
     return announced.flatMap(NodeAnnouncement.init)?.address(for: port)
   }
 
-  /// True for this node and for those it is connected to.
+  /// Whether a node is this one or is connected to it.
   func isConnected(to node: NodeID) -> Bool {
     node == own || host.peers.contains { $0.node == node && $0.isConnected }
   }
 
-  /// A node id as cluster clients know it: 40 hexadecimal digits, the same on every node.
+  /// The Redis Cluster node ID: 40 hexadecimal digits, the same on every node.
   func clusterID(of node: NodeID) -> String {
     let digits = String(node.rawValue, radix: 16)
     return String(repeating: "0", count: 40 - digits.count) + digits

@@ -4,7 +4,7 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// What the rebalancer works on; `ReplicaHost` is one.
+/// The operations of `ReplicaHost` that the rebalancer needs.
 protocol RebalancerHost: ShardHost {
   func setPeer(_ peer: NodeID, _ address: SocketAddress)
   func suggest(_ address: SocketAddress, for peer: NodeID)
@@ -19,13 +19,13 @@ protocol RebalancerHost: ShardHost {
 
 extension ReplicaHost: RebalancerHost {}
 
-/// Brings the shards to where the cluster map wants them: on each node, for the shards it leads.
+/// Moves the shards that this node leads to the nodes that the cluster map assigns them to.
 ///
-/// Nobody directs this. Every node has a copy of the map, and the plan in it; the leader of
-/// a shard compares the plan with the shard's members and takes the next step. A leader that is lost
-/// in the middle is followed by one that sees the same plan.
+/// There is no coordinator. Every node has a copy of the map and its plan; a shard's leader
+/// compares the plan with the shard's members and takes the next step. After a failover the new
+/// leader sees the same plan and continues.
 final class Rebalancer {
-  /// The group of the map, behind those of the shards.
+  /// The Paxos group of the cluster map, which follows those of the shards.
   let group: UInt32
   private let configuration: StoreServerConfiguration
   private unowned let host: any RebalancerHost
@@ -35,30 +35,32 @@ final class Rebalancer {
   private var refusals: [UInt32: String] = [:]
   private var announcedAt: Instant?
   private let startedAt: Instant
-  /// Whether it was said that this node is no member yet.
-  private var isWaitNoted = false
-  /// The map has named this node since it was started.
-  private var wasNamed = false
+  /// Whether the wait to be added to the map has been logged.
+  private var isJoinWaitLogged = false
+  /// Whether the map has listed this node at any time since it started.
+  private var hasJoinedMap = false
   private var deadNodes = DeadNodeDetector()
-  /// Since when all nodes have been there, while the cluster has no origin.
-  private var completeSince: Instant?
-  private let names: PeerNames
-  /// Where the commands for each shard come in; `nil` where leaders are not to follow them.
+  /// Since when all nodes have been connected, while the cluster has no origin ID.
+  private var allConnectedSince: Instant?
+  private let resolver: PeerResolver
+  /// The load of each shard by entry node; `nil` unless leadership follows the workload.
   var shardLoad: ShardLoad?
-  /// Nodes whose disk is almost full: they may end at any moment, and had better lead nothing.
+  /// Nodes whose disk is almost full. They may stop at any moment, so they should not lead.
   var fullDisks: Set<NodeID> = []
   private var isStopped = false
 
   private static let interval = Duration.milliseconds(200)
-  /// Between two steps, in milliseconds. A change of members makes each of them log a window of entries, and a shard
-  /// that is handed over meanwhile is silent for as long as all of that takes. By chance, or nodes would go in step.
-  private static let pause: ClosedRange<UInt64> = 15...45
+  /// The delay between two steps, in milliseconds. A membership change makes each member log a
+  /// window of entries, and a shard whose leadership is transferred meanwhile stalls until all of
+  /// that is done. The delay is random so that nodes do not move in lockstep.
+  private static let stepDelay: ClosedRange<UInt64> = 15...45
   /// In seconds.
   private static let announceInterval = 2
-  private static let waitNotedAfter = 5
-  /// So long all nodes must be there before they agree on the cluster's origin: by then all shards are led.
+  private static let joinWarningDelay = 5
+  /// How long all nodes must be connected before they agree on the cluster's origin ID. By then all
+  /// shards have leaders.
   private static let foundingTime = Duration.seconds(3)
-  /// Shards that one node brings new replicas to at a time; the others wait.
+  /// The most shards to which one node adds replicas at a time.
   private static let movesMax = 2
 
   init(
@@ -72,7 +74,7 @@ final class Rebalancer {
     isFirstReactor = reactorIndex == 0
     self.logger = logger
     group = UInt32(configuration.shardGroups)
-    names = PeerNames(
+    resolver = PeerResolver(
       configuration.peerNames, configuration.peers, host, reactor: reactor, logger: logger)
     if configuration.leadsNearClients || configuration.shards == 1 {
       shardLoad = ShardLoad(
@@ -81,10 +83,10 @@ final class Rebalancer {
     }
   }
 
-  /// This node's copy of the map; `nil` until it was given one.
+  /// This node's copy of the map; `nil` until it has received one.
   var map: ClusterMap? { host.machine(of: group) as? ClusterMap }
 
-  /// Submits a change of the map, which is made unless the map refuses it; looking at the map tells.
+  /// Submits a change of the map. The result is not reported: callers observe the map.
   func submit(_ change: String) {
     host.write(group, .ignored, Array(change.utf8).rawSpan)
   }
@@ -99,57 +101,57 @@ final class Rebalancer {
   private func tick() {
     if isStopped { return }
     announce()
-    names.tick()
+    resolver.tick()
     if let notice = shardLoad?.measure(now: reactor.now) { host.remind(notice.rawSpan) }
     if let map {
-      meet(map)
-      judge(map)
+      connectToNodes(map)
+      detectDeadNodes(map)
       agreeOnOrigin(map)
-      if wasNamed { favour(map) }
+      if hasJoinedMap { setPreferredLeaders(map) }
     }
     reactor.schedule(after: Self.interval) { [self] in tick() }
   }
 
-  /// Where this node says that it is.
+  /// The peer address that this node announces.
   private var address: String {
     "\(configuration.peers[configuration.node] ?? configuration.peerListen!)"
   }
 
-  /// Has the map say that this node is there, and where: at least once, since the map that a node starts with
-  /// may be older than its removal.
+  /// Adds this node and its address to the map. It submits that at least once, because the map that
+  /// a node starts with may predate its removal.
   private func announce() {
     if let own = map?.node(configuration.node.rawValue) {
       if own.address == address, own.zone == configuration.zone, announcedAt != nil {
-        wasNamed = true
-        if isWaitNoted { logger.notice("taken into the cluster map") }
-        isWaitNoted = false
+        hasJoinedMap = true
+        if isJoinWaitLogged { logger.notice("taken into the cluster map") }
+        isJoinWaitLogged = false
         return
       }
-    } else if wasNamed {
-      // It was removed, and stays so until it is started again.
+    } else if hasJoinedMap {
+      // It was removed, and stays removed until it restarts.
       return
     }
     let now = reactor.now
-    if map?.node(configuration.node.rawValue) == nil { noteWait() }
+    if map?.node(configuration.node.rawValue) == nil { logJoinWait() }
     if let announcedAt, announcedAt.seconds(until: now) < Self.announceInterval { return }
     announcedAt = now
     let zone = configuration.zone.isEmpty ? "" : " \(configuration.zone)"
     submit("join \(configuration.node.rawValue) \(address)\(zone)")
   }
 
-  /// Says once that this node is no member yet: while most of those who vote on the map are away, it serves, but gets
-  /// no shards.
-  private func noteWait() {
-    guard isFirstReactor, !isWaitNoted,
-      startedAt.seconds(until: reactor.now) >= Self.waitNotedAfter
+  /// Logs once that this node is not a member yet. While the map has no quorum, the node serves
+  /// clients but gets no shards.
+  private func logJoinWait() {
+    guard isFirstReactor, !isJoinWaitLogged,
+      startedAt.seconds(until: reactor.now) >= Self.joinWarningDelay
     else { return }
-    isWaitNoted = true
+    isJoinWaitLogged = true
     logger.warning(
       "waiting to be taken into the cluster map: most of the nodes that vote on it must be there")
   }
 
-  /// Where this node leads the map: has it say who is away for too long, and who is back.
-  private func judge(_ map: ClusterMap) {
+  /// On the map's leader: marks nodes as away after the grace period, and as back when they return.
+  private func detectDeadNodes(_ map: ClusterMap) {
     guard let grace = configuration.evictionGrace,
       host.groups.last?.role == .leader
     else {
@@ -157,65 +159,68 @@ final class Rebalancer {
       return
     }
     let connected = Set(host.peers.filter(\.isConnected).map(\.node.rawValue))
-    let verdict = deadNodes.verdict(
+    let change = deadNodes.dueChange(
       map, own: configuration.node.rawValue, connected: connected, now: reactor.now, grace: grace)
-    guard let verdict else { return }
+    guard let change else { return }
     logger.notice(
       "a node is taken for away, or back again",
-      metadata: ["change": "\(verdict)", "grace": "\(grace)"])
-    submit(verdict)
+      metadata: ["change": "\(change)", "grace": "\(grace)"])
+    submit(change)
   }
 
-  /// Has this node keep the cluster's origin; or, where it leads the map, the map name one.
+  /// Stores the cluster's origin ID on this node. If there is none yet, the map's leader proposes
+  /// it.
   private func agreeOnOrigin(_ map: ClusterMap) {
     if let origin = map.origin { return host.keep(origin: origin) }
     guard host.groups.last?.role == .leader,
       host.canAgreeOnOrigin(with: map.nodes.map { NodeID(rawValue: $0.id) })
     else {
-      completeSince = nil
+      allConnectedSince = nil
       return
     }
     let now = reactor.now
-    if completeSince.map({ now - $0 < Self.foundingTime }) ?? true {
-      completeSince = completeSince ?? now
+    if allConnectedSince.map({ now - $0 < Self.foundingTime }) ?? true {
+      allConnectedSince = allConnectedSince ?? now
       return
     }
     submit("origin \(host.origin ?? max(2, reactor.random()))")
   }
 
-  /// Connects to the nodes that the map names, also where they are not to be found at the addresses that this node
-  /// was started with.
+  /// Connects to the nodes in the map, even if their addresses differ from the configured ones.
   ///
-  /// The map in a copy of a data folder still has the nodes of the original. So who is not yet where the map has it
-  /// does not look there for nodes that it was told of.
-  private func meet(_ map: ClusterMap) {
+  /// The map in a copied data folder still lists the nodes of the original cluster. So until the
+  /// map has this node's own address, its addresses are not tried for peers that are already known.
+  private func connectToNodes(_ map: ClusterMap) {
     let peers = host.peers
-    let isHome = map.node(configuration.node.rawValue)?.address == address
+    let hasOwnAddress = map.node(configuration.node.rawValue)?.address == address
     for node in map.nodes where node.id != configuration.node.rawValue && !node.address.isEmpty {
       let id = NodeID(rawValue: node.id)
-      if let peer = peers.first(where: { $0.node == id }), peer.isConnected || !isHome { continue }
-      // Announced by the node itself in this form, so it can be read.
+      if let peer = peers.first(where: { $0.node == id }), peer.isConnected || !hasOwnAddress {
+        continue
+      }
+      // The node itself announced the address in this form, so it parses.
       if let address = try? SocketAddress(parsing: node.address) { host.suggest(address, for: id) }
     }
   }
 
-  /// Takes one step after the other, and looks seldom while there is none.
+  /// Takes one step after another, and polls less often while there is none.
   private func move() {
     if isStopped { return }
     var delay = Self.interval
-    // The map that a newcomer began with is older than its part in the shards: by that it would hand back what
-    // it was given.
-    if let map, wasNamed, takeStep(map) {
-      delay = .milliseconds(Self.pause.lowerBound + reactor.random() % UInt64(Self.pause.count))
+    // A new node's first map is older than its membership in shards. Acting on that map would give
+    // back the shards that it has just received.
+    if let map, hasJoinedMap, takeStep(map) {
+      delay = .milliseconds(
+        Self.stepDelay.lowerBound + reactor.random() % UInt64(Self.stepDelay.count))
     }
     reactor.schedule(after: delay) { [self] in move() }
   }
 
-  /// Takes the next step of the first group that this node leads and that can take one; false when none can.
+  /// Takes the next step of the first led group that has one; false if none has.
   private func takeStep(_ map: ClusterMap) -> Bool {
     let led = host.groups.filter { $0.leader == configuration.node && $0.role == .leader }
     let connected = Set(host.peers.filter(\.isConnected).map(\.node))
-    // Who is gone takes nothing in, and may never come back.
+    // A disconnected learner does not count: it receives nothing, and may never return.
     var moving = led.count { status in
       status.nextMembership != nil
         || status.membership?.members.contains {
@@ -230,7 +235,7 @@ final class Rebalancer {
       else { continue }
       if case .propose(let proposed) = move, proposed.count > members.count {
         if moving >= Self.movesMax { continue }
-        // Also when it is refused: the same may be proposed already, and not be decided yet.
+        // Counts even if it is refused: the same change may be proposed but not yet committed.
         moving += 1
       }
       if take(move, status.id) { return true }
@@ -238,41 +243,42 @@ final class Rebalancer {
     return false
   }
 
-  /// Tells each replica who should lead; also where others do, as the group may come back.
-  private func favour(_ map: ClusterMap) {
+  /// Sets the preferred leader on every replica, including followers, which may lead later.
+  private func setPreferredLeaders(_ map: ClusterMap) {
     if !configuration.leadsNearClients, shardLoad != nil, map.splits.contains(where: \.isDone) {
-      // A sole shard is led near its clients, as there is nothing to spread; now there is.
+      // A single shard follows its clients because there is nothing to balance. After a split there
+      // is.
       shardLoad = nil
     }
     for status in host.groups where status.role != nil {
-      host.favour(favourite(of: status.id, map), for: status.id)
+      host.favour(preferredLeader(of: status.id, map), for: status.id)
     }
   }
 
-  /// Who should lead a group in place of the most preferred member, if anybody: the node where its commands come in,
-  /// or the next one with room on its disk.
-  private func favourite(of id: UInt32, _ map: ClusterMap) -> NodeID? {
+  /// The node that should lead a group instead of its first member, if any: the one at which its
+  /// commands arrive, or the next one with free disk space.
+  private func preferredLeader(of id: UInt32, _ map: ClusterMap) -> NodeID? {
     let holders = wanted(id, map).filter(\.votes).map(\.node)
-    let near = shardLoad?.favourite(of: id).flatMap { holders.contains($0) ? $0 : nil }
+    let near = shardLoad?.preferredLeader(of: id).flatMap { holders.contains($0) ? $0 : nil }
     guard let first = near ?? holders.first, fullDisks.contains(first) else { return near }
     return holders.first { !fullDisks.contains($0) }
   }
 
-  /// Who should be members of a group.
-  private func wanted(_ id: UInt32, _ map: ClusterMap) -> [ShardMove.Wish] {
+  /// The members that a group should have.
+  private func wanted(_ id: UInt32, _ map: ClusterMap) -> [ShardMove.WantedMember] {
     if id != group {
       return map.plan.members(of: Int(id)).map {
-        ShardMove.Wish(node: NodeID(member: $0), votes: true)
+        ShardMove.WantedMember(node: NodeID(member: $0), votes: true)
       }
     }
     let voters = map.voters()
-    return voters.map { ShardMove.Wish(node: NodeID(rawValue: $0), votes: true) }
+    return voters.map { ShardMove.WantedMember(node: NodeID(rawValue: $0), votes: true) }
       + map.nodes.filter { !voters.contains($0.id) }.map {
-        ShardMove.Wish(node: NodeID(rawValue: $0.id), votes: false)
+        ShardMove.WantedMember(node: NodeID(rawValue: $0.id), votes: false)
       }
   }
 
-  /// Whether the step was begun.
+  /// Starts a step; false if the host refuses it.
   private func take(_ move: ShardMove, _ group: UInt32) -> Bool {
     do {
       switch move {
@@ -286,7 +292,7 @@ final class Rebalancer {
       refusals[group] = nil
       return true
     } catch {
-      // It will be tried again; said once.
+      // It will be retried, so each reason is logged once.
       if refusals[group] != error.message {
         logger.info("a shard waits", metadata: ["shard": "\(group)", "reason": "\(error)"])
       }

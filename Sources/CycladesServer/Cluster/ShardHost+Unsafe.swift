@@ -3,31 +3,30 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What the server asks of the replication layer.
+/// The server's interface to the replication layer.
 ///
-/// `ReplicaHost` implements it. Tests put a host of their own in its place, to produce at will the
-/// outcomes that a healthy cluster does not: no leader, overload, outcome unknown, replies out of
-/// order.
+/// `ReplicaHost` implements it. Tests substitute a fake to produce outcomes that a healthy cluster
+/// does not: no leader, overload, unknown outcomes and replies out of order.
 protocol ShardHost: AnyObject {
-  /// This node's copy of a shard, to be looked at; `nil` when it holds none.
+  /// This reactor's replica of a shard, for inspection; `nil` if it has none.
   func shard(_ group: UInt32) -> StoreShard?
 
   /// Whether any reactor of this node has a replica of a shard.
   func isHeld(_ group: UInt32) -> Bool
 
-  /// Told the outcome of every command.
+  /// Receives the outcome of every command.
   var delegate: (any ReplicaHostDelegate)? { get set }
 
-  /// Told to peers at every handshake from now on.
+  /// The bytes sent to peers in every later handshake.
   var announcement: [UInt8] { get set }
 
-  /// Begins to take part.
+  /// Starts replication.
   func start() throws
 
-  /// Has other nodes lead what this one does, then calls back.
+  /// Transfers the leadership of this node's groups to other nodes, then calls `done`.
   func handOver(_ done: @escaping () -> Void)
 
-  /// Ends taking part; commands in flight are completed as far as they are decided.
+  /// Stops replication. Commands in flight complete as far as they are committed.
   func stop()
 
   /// Submits a command that `encode` writes into the batch of the group; completed exactly once.
@@ -38,10 +37,10 @@ protocol ShardHost: AnyObject {
   /// Submits a command that is packed already; completed exactly once.
   func write(_ group: UInt32, _ context: RequestContext, _ command: RawSpan)
 
-  /// Keeps a large argument where it was received; `nil` when it has to be copied.
+  /// Retains a large argument in its receive buffer; `nil` if it must be copied.
   func keep(_ argument: RawSpan, for group: UInt32) -> Bytes?
 
-  /// Submits a packed command around an argument that was kept; completed exactly once.
+  /// Submits a packed command around a retained argument; completed exactly once.
   func write(_ group: UInt32, _ context: RequestContext, _ command: KeptCommand)
 
   /// Submits a read-only command, answered linearizably without a log entry.
@@ -52,13 +51,13 @@ protocol ShardHost: AnyObject {
   /// Submits a read-only command that is packed already.
   func read(_ group: UInt32, _ context: RequestContext, _ query: RawSpan)
 
-  /// Passes bytes to the other nodes' servers: at most once, to those that are connected.
+  /// Broadcasts a notice to the connected nodes, with at-most-once delivery.
   func notify(_ notice: RawSpan)
 
-  /// As above, to one of them.
+  /// Sends a notice to one node, with at-most-once delivery.
   func notify(_ notice: RawSpan, to peer: NodeID)
 
-  /// The same for what is said again soon, so that those who are behind can do without.
+  /// Broadcasts a notice that is repeated periodically, so slow peers may be skipped.
   func remind(_ notice: RawSpan)
 
   /// The node that leads a group, as far as this node knows.
@@ -70,13 +69,13 @@ protocol ShardHost: AnyObject {
   /// The other nodes.
   var peers: [PeerStatus] { get }
 
-  /// This node's log.
+  /// The size and counters of this node's log.
   var logStatus: LogStatus { get }
 
-  /// What time it is, in milliseconds since 1970, by the clocks of most nodes.
+  /// The cluster time in milliseconds since 1970, by the clocks of a majority of nodes.
   var time: UInt64 { get }
 
-  /// By how many seconds nodes' clocks are ahead, where they are wrong; or behind, below zero.
+  /// The skew of each wrong clock, in seconds; positive if it is ahead.
   var clockErrors: [NodeID: Int] { get }
 }
 
@@ -87,8 +86,7 @@ extension ReplicaHost: ShardHost {
 extension ShardHost {
   func isHeld(_ group: UInt32) -> Bool { shard(group) != nil }
 
-  /// Submits a request as it was parsed, packed straight into the batch that it travels in, or around
-  /// a large argument.
+  /// Submits a parsed request. It is packed directly into its batch, or around a large argument.
   func submit(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
     to group: UInt32, isWrite: Bool, _ context: RequestContext
@@ -111,7 +109,7 @@ extension ShardHost {
     }
   }
 
-  /// The argument that is worth to be kept: a large one, beside which there is little.
+  /// The index of an argument that is large and makes up nearly all of the request.
   private func largeArgument(of arguments: borrowing Arguments, _ size: Int) -> Int? {
     guard size >= KeptCommand.byteCountMin else { return nil }
     for index in 1..<arguments.count where arguments[index].byteCount > size - 4096 {

@@ -2,21 +2,22 @@ import CycladesPaxos
 import CycladesReplication
 import CycladesTransport
 
-/// Where the commands for each shard come into the cluster, so that the shard can be led there.
+/// Tracks at which node each shard's commands arrive, so that this node can lead the shard.
 ///
-/// At the plain port a client talks to one node, whoever leads. What that node passes on costs it about
-/// as much as to carry it out, and then it costs the leader as much again. So a shard is led best by
-/// the node where most of its commands come in; CockroachDB calls that *follow the workload*. Clients
-/// of the cluster port go to the leader by themselves: of their commands it only counts how many there
-/// are. Where no node stands out, shards are led as the plan spreads them.
+/// A client of the plain port talks to one node, whichever leads. Forwarding a command costs that
+/// node about as much as executing it, and the leader pays the same again. So the best leader is
+/// the node at which most commands arrive; CockroachDB calls this *follow the workload*. Clients of
+/// the cluster port go to the leader by themselves, so their commands count only towards the total.
+/// If no node dominates, leaders are spread by the plan.
 ///
-/// Every reactor counts for itself and tells all others once a second. What gets lost on the way is told
-/// again, and leads to no worse than a leader in another place.
+/// Every reactor counts its own commands and broadcasts the rates once a second. A lost broadcast
+/// at worst causes a worse choice of leader until the next one.
 struct ShardLoad {
-  /// Commands per second for one shard: from clients that are bound to a node, and from others.
+  /// Commands per second for one shard: from clients pinned to a node (plain port), and from
+  /// clients that follow redirects (cluster port).
   struct Rate: Equatable {
-    var bound: UInt32 = 0
-    var free: UInt32 = 0
+    var pinned: UInt32 = 0
+    var redirectable: UInt32 = 0
   }
 
   /// One reactor of a node.
@@ -28,40 +29,40 @@ struct ShardLoad {
   private let own: Source
   private var counts: [Rate]
   private var rates: [Source: (rates: [UInt32: Rate], at: Instant)] = [:]
-  private var toldAt: Instant
-  private var favourites: [UInt32: NodeID] = [:]
+  private var measuredAt: Instant
+  private var preferredLeaders: [UInt32: NodeID] = [:]
 
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
-  /// Below so many commands per second a shard may as well be led anywhere.
-  private static let least = 50
+  /// Below this many commands per second, it does not matter which node leads a shard.
+  private static let rateMin = 50
 
-  /// Made on the reactor `reactor` of `node`, for shards below `shardCount`.
+  /// Creates the tracker of one reactor of `node`.
   init(_ node: NodeID, reactor: Int, shardCount: Int, now: Instant) {
     own = Source(node: node, reactor: UInt8(truncatingIfNeeded: reactor))
     counts = Array(repeating: Rate(), count: shardCount)
-    toldAt = now
+    measuredAt = now
   }
 
   /// Counts a command for a shard.
-  mutating func note(_ shard: UInt32, isBound: Bool) {
-    if isBound { counts[Int(shard)].bound &+= 1 } else { counts[Int(shard)].free &+= 1 }
+  mutating func note(_ shard: UInt32, isPinned: Bool) {
+    if isPinned { counts[Int(shard)].pinned &+= 1 } else { counts[Int(shard)].redirectable &+= 1 }
   }
 
-  /// Ends a second of counting; returns what the others are to be told, if anything.
+  /// Ends a measuring interval if it is over, and returns the notice to broadcast, if any.
   mutating func measure(now: Instant) -> [UInt8]? {
-    let span = now - toldAt
+    let span = now - measuredAt
     guard span >= Self.interval else { return nil }
-    toldAt = now
+    measuredAt = now
     let seconds = max(span / .seconds(1), 1)
     let before = rates[own]?.rates ?? [:]
     var measured: [UInt32: Rate] = [:]
     for (shard, count) in counts.enumerated() {
-      // Half of what was before: one lively second moves nothing.
+      // A moving average, so that one busy second moves no leader.
       let last = before[UInt32(shard)] ?? Rate()
       let rate = Rate(
-        bound: last.bound / 2 + UInt32(Double(count.bound) / seconds / 2),
-        free: last.free / 2 + UInt32(Double(count.free) / seconds / 2))
+        pinned: last.pinned / 2 + UInt32(Double(count.pinned) / seconds / 2),
+        redirectable: last.redirectable / 2 + UInt32(Double(count.redirectable) / seconds / 2))
       if rate != Rate() { measured[UInt32(shard)] = rate }
       counts[shard] = Rate()
     }
@@ -70,13 +71,14 @@ struct ShardLoad {
     return before.isEmpty && measured.isEmpty ? nil : notice(measured)
   }
 
-  /// `{ u8 mark, u8 reactor }`, then `{ u32 shard, u32 bound, u32 free }` for each shard that has any.
+  /// `{ u8 NoticeKind, u8 reactor }`, then `{ u32 shard, u32 pinned, u32 redirectable }` for each
+  /// active shard.
   private func notice(_ rates: [UInt32: Rate]) -> [UInt8] {
     var notice = Reply()
     notice.append(NoticeKind.shardLoad.rawValue)
     notice.append(own.reactor)
     for (shard, rate) in rates.sorted(by: { $0.key < $1.key }) {
-      for number in [shard, rate.bound, rate.free] { notice.append(littleEndian: number) }
+      for number in [shard, rate.pinned, rate.redirectable] { notice.append(littleEndian: number) }
     }
     return notice.bytes
   }
@@ -84,33 +86,34 @@ struct ShardLoad {
   /// Records the rates that another reactor has broadcast.
   mutating func receive(_ notice: RawSpan, from node: NodeID, now: Instant) {
     guard notice.byteCount % 12 == 2 else { return }
-    var told: [UInt32: Rate] = [:]
+    var reported: [UInt32: Rate] = [:]
     for offset in stride(from: 2, to: notice.byteCount, by: 12) {
       func number(_ place: Int) -> UInt32 {
         notice.littleEndianInteger(at: offset + 4 * place, as: UInt32.self)!
       }
-      told[number(0)] = Rate(bound: number(1), free: number(2))
+      reported[number(0)] = Rate(pinned: number(1), redirectable: number(2))
     }
-    rates[Source(node: node, reactor: notice.byte(at: 1))] = (told, now)
+    rates[Source(node: node, reactor: notice.byte(at: 1))] = (reported, now)
   }
 
-  /// The node where two thirds of a shard's commands come in, from clients that are bound to it; `nil` for none.
+  /// The node whose pinned clients send two thirds of a shard's commands; `nil` if there is none.
   ///
-  /// It stays that as long as half of them do, and half as many as it took: a shard with just so many commands would
-  /// go to and fro otherwise. So every node with a copy is to ask now and then, whoever leads the shard.
-  mutating func favourite(of shard: UInt32) -> NodeID? {
+  /// With hysteresis, so that leadership does not flap: the node stays preferred while it has half
+  /// of the commands and the total is at least half the minimum. Because this is stateful, every
+  /// replica must call it periodically, whichever node leads.
+  mutating func preferredLeader(of shard: UInt32) -> NodeID? {
     var byNode: [NodeID: Int] = [:]
     var total = 0
-    for (source, told) in rates {
-      guard let rate = told.rates[shard] else { continue }
-      byNode[source.node, default: 0] += Int(rate.bound)
-      total += Int(rate.bound) + Int(rate.free)
+    for (source, reported) in rates {
+      guard let rate = reported.rates[shard] else { continue }
+      byNode[source.node, default: 0] += Int(rate.pinned)
+      total += Int(rate.pinned) + Int(rate.redirectable)
     }
-    let held = favourites[shard].flatMap { byNode[$0] } ?? 0
-    if 2 * total < Self.least || 2 * held < total { favourites[shard] = nil }
-    if favourites[shard] == nil, total >= Self.least {
-      favourites[shard] = byNode.first { 3 * $0.value >= 2 * total }?.key
+    let held = preferredLeaders[shard].flatMap { byNode[$0] } ?? 0
+    if 2 * total < Self.rateMin || 2 * held < total { preferredLeaders[shard] = nil }
+    if preferredLeaders[shard] == nil, total >= Self.rateMin {
+      preferredLeaders[shard] = byNode.first { 3 * $0.value >= 2 * total }?.key
     }
-    return favourites[shard]
+    return preferredLeaders[shard]
   }
 }

@@ -1,53 +1,53 @@
 import CycladesPaxos
 
-/// One step that brings the members of a group closer to those wanted.
+/// One step from a group's current members towards the wanted ones.
 ///
-/// A step is a change that keeps the group able to decide at every moment: first what is missing is
-/// added, one node at a time, as a learner, which the group's leader makes a voter when it has caught
-/// up; only when all that are wanted vote is one of the others removed. A leader that should go
-/// hands the group over first.
+/// Every step keeps the group available. Missing nodes are added first, one at a time, as learners,
+/// which the leader promotes once they have caught up. Other members are removed only when all
+/// wanted voters vote. A leader that must leave transfers its leadership first.
 enum ShardMove: Equatable {
   /// Propose these members.
   case propose([Member])
-  /// Hand the group over, then go on from there.
+  /// Transfer the leadership; the new leader continues.
   case transfer(to: NodeID)
 
-  /// Who is wanted, in order of preference, and whether it should vote.
-  struct Wish: Equatable {
+  /// A wanted member, and whether it should vote. Lists of these are in order of preference.
+  struct WantedMember: Equatable {
     var node: NodeID
     var votes: Bool
   }
 
-  /// The next step of the node that leads the group; `nil` when there is nothing to do, or to wait
-  /// for a learner.
+  /// The next step for the group's leader; `nil` if there is nothing to do or a learner is catching
+  /// up.
   ///
-  /// - Parameter connected: the nodes that the leader can reach; one that it cannot is a bad heir.
+  /// Leadership is transferred only to a node in `connected`.
   static func next(
-    _ current: [Member], wanted: [Wish], leader: NodeID, connected: Set<NodeID>
+    _ current: [Member], wanted: [WantedMember], leader: NodeID, connected: Set<NodeID>
   ) -> ShardMove? {
     let ids = wanted.map(\.node)
-    // Whoever was to come, and is not wanted any more, need not be waited for.
+    // A non-voter that is no longer wanted is removed without waiting for it.
     if let late = current.firstIndex(where: { !ids.contains($0.id) && !$0.kind.votes }) {
       var members = current
       members.remove(at: late)
       return .propose(members)
     }
-    for wish in wanted where !current.contains(where: { $0.id == wish.node }) {
-      return .propose(current + [Member(id: wish.node, kind: wish.votes ? .learner : .observer)])
+    for target in wanted where !current.contains(where: { $0.id == target.node }) {
+      return .propose(
+        current + [Member(id: target.node, kind: target.votes ? .learner : .observer)])
     }
-    // Those that should vote come first: only then may others stop.
-    for wish in wanted where wish.votes {
-      let index = current.firstIndex { $0.id == wish.node }!
+    // Voters are promoted before any member loses its vote.
+    for target in wanted where target.votes {
+      let index = current.firstIndex { $0.id == target.node }!
       if current[index].kind.votes { continue }
       if current[index].kind == .learner { return nil }
       var members = current
       members[index].kind = .learner
       return .propose(members)
     }
-    for wish in wanted where !wish.votes {
-      let index = current.firstIndex { $0.id == wish.node }!
+    for target in wanted where !target.votes {
+      let index = current.firstIndex { $0.id == target.node }!
       if current[index].kind == .observer { continue }
-      if wish.node == leader { return handOver(current, wanted, leader, connected) }
+      if target.node == leader { return handOver(current, wanted, leader, connected) }
       var members = current
       members[index].kind = .observer
       return .propose(members)
@@ -62,10 +62,11 @@ enum ShardMove: Equatable {
     return nil
   }
 
-  /// To whoever is a member for longest: a newcomer may still be busy taking in other shards, and would let clients
-  /// wait. When it has kept up for a while, the group goes to the one that is preferred by itself.
+  /// Picks the longest-standing voter: a new one may still be receiving other shards, and would
+  /// keep clients waiting. Leadership returns to the preferred member by itself once that has kept
+  /// up for a while.
   private static func handOver(
-    _ current: [Member], _ wanted: [Wish], _ leader: NodeID, _ connected: Set<NodeID>
+    _ current: [Member], _ wanted: [WantedMember], _ leader: NodeID, _ connected: Set<NodeID>
   ) -> ShardMove? {
     current.first { member in
       member.kind == .voter && member.id != leader && connected.contains(member.id)

@@ -4,50 +4,50 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// Splits the shards that this node leads, as the cluster map wants it: has a `SlotMove` carried out for
-/// each, one after the other, or taken back, and removes from the source what has moved.
+/// Splits the shards that this node leads, as the cluster map requests: runs or rolls back one
+/// `SlotMove` at a time, and deletes the moved keys from the source.
 ///
-/// Every node has one. A leader that is lost in the middle is followed by one that goes on.
+/// Every node has one. After a failover the new leader continues the split.
 final class ShardSplitter {
-  /// A split on its way.
+  /// A split in progress.
   private struct Run {
     let split: SlotTable.Split
-    /// Where an earlier split cut the source's slots off, or behind the last of all.
+    /// The end of the source's slots: where an earlier split cut them, or the slot count.
     let end: Int
     let startedAt: Instant
     var move: SlotMove
     var frozenAt: Instant?
   }
 
-  /// A step that was submitted, or whose answer is still to be taken in.
+  /// A step that was submitted, or whose reply has not been processed yet.
   private struct Step {
-    /// The shard that this node has to lead for it.
+    /// The shard that this node must lead to take the step.
     let source: Int
     let shard: Int
     let bytes: [UInt8]
-    /// The move under way waits for the answer. Nobody does for that to the removal of keys.
-    let isOfMove: Bool
+    /// Whether the `SlotMove` awaits the reply. Nothing awaits the deletion of moved keys.
+    let isMoveStep: Bool
   }
 
   private let cluster: ClusterView
   private let logger: Logger
   private var run: Run?
   private var isStepInFlight = false
-  /// Where to look for keys that have moved, in the shard from which they are being removed; `nil` when
-  /// all were found.
-  private var clearing: (shard: Int, position: UInt64?)?
-  /// True while `advance` is about to be called.
+  /// The shard from which moved keys are being deleted, and its scan cursor; the cursor is `nil`
+  /// once all were found.
+  private var cleanup: (shard: Int, position: UInt64?)?
+  /// Whether a call of `advance` is scheduled.
   private var isScheduled = false
   private var isStopped = false
 
   private static let interval = Duration.milliseconds(100)
   private static let pause = Duration.milliseconds(10)
   private static let oversizeRetryDelay = Duration.seconds(5)
-  /// From the first step to the freeze. By then all nodes know that there will be two shards, and send no
-  /// more commands whose keys would be in both.
+  /// The minimum time from the first step to the freeze. By then all nodes know of the split, and
+  /// no longer send commands with keys on both sides.
   private static let noticePeriod = Duration.milliseconds(500)
-  /// Keys that are looked at, to remove those that have moved, at a time.
-  private static let keysPerLook = 1024
+  /// How many keys one scan for moved keys visits.
+  private static let keysPerScan = 1024
 
   init(_ cluster: ClusterView) {
     self.cluster = cluster
@@ -80,19 +80,19 @@ final class ShardSplitter {
     }
   }
 
-  /// Whether the shard is led here: by this node, and on this reactor where there are several.
+  /// Whether this node leads the shard and this reactor has it.
   private func leads(_ shard: Int) -> Bool {
     cluster.host.leader(of: UInt32(shard)) == cluster.id && cluster.host.shard(UInt32(shard)) != nil
   }
 
-  // MARK: What is to be done
+  // MARK: - Choosing the next step
 
-  /// Takes the next step of what there is to do, when none is under way.
+  /// Takes the next step, unless one is in flight.
   private func advance() {
     guard !isStepInFlight else { return }
     if let run, !leads(run.split.source) || wanted(run.split) == nil { self.run = nil }
-    // What an earlier split left behind would go along with the next one.
-    if run?.move.isBeginning ?? true, clear() { return }
+    // Delete the leftovers of an earlier split first, or they would move with this one.
+    if run?.move.isBeginning ?? true, deleteMovedKeys() { return }
     if run == nil { begin() }
     guard let split = run?.split, let shard = cluster.host.shard(UInt32(split.source)) else {
       return
@@ -100,27 +100,27 @@ final class ShardSplitter {
     if wanted(split)?.isCancelled == true { run!.move.cancel(end: run!.end) }
     let mayFreeze = cluster.reactor.now - run!.startedAt >= Self.noticePeriod
     switch run!.move.next(shard, mayFreeze: mayFreeze) {
-    case .source(let bytes): submit(bytes, to: split.source, from: split.source, isOfMove: true)
-    case .target(let bytes): submit(bytes, to: split.target, from: split.source, isOfMove: true)
+    case .source(let bytes): submit(bytes, to: split.source, from: split.source, isMoveStep: true)
+    case .target(let bytes): submit(bytes, to: split.target, from: split.source, isMoveStep: true)
     case .goOn: advance(after: .zero)
     case .wait: advance(after: Self.pause)
     case .done: finish()
-    case .undone: giveUp(split)
+    case .undone: finishRollback(split)
     }
     if run?.frozenAt == nil, run?.move.isFreezing == true { run?.frozenAt = cluster.reactor.now }
   }
 
-  /// What the map says of a split by now; `nil` when it is over.
+  /// The current state of a split in the map; `nil` once it is over.
   private func wanted(_ split: SlotTable.Split) -> SlotTable.Split? {
     cluster.map?.splits.first { !$0.isDone && $0.isSame(as: split) }
   }
 
-  /// Begins with the next split that the map wants.
+  /// Begins the next split that the map requests.
   private func begin() {
     cluster.refreshSplits()
     for split in cluster.map?.splits ?? [] where !split.isDone && leads(split.source) {
       if cluster.isDone(split) {
-        // Decided, and the map is still to say so.
+        // The split is committed, but the map does not record that yet.
         cluster.rebalancer?.submit("moved \(split.target)")
         continue
       }
@@ -135,7 +135,7 @@ final class ShardSplitter {
     }
   }
 
-  /// The target has its slots.
+  /// Ends a split whose target now owns its slots.
   private func finish() {
     guard let run else { return }
     self.run = nil
@@ -150,42 +150,42 @@ final class ShardSplitter {
     advance(after: .zero)
   }
 
-  /// The source has kept its slots. Should the map not hear of it, all is found out anew.
-  private func giveUp(_ split: SlotTable.Split) {
+  /// Ends a cancelled split. If the map misses this change, the rollback is repeated.
+  private func finishRollback(_ split: SlotTable.Split) {
     run = nil
     cluster.rebalancer?.submit("kept \(split.target) \(split.round)")
     logger.info("a split was cancelled", metadata: ["shard": "\(split.source)"])
   }
 
-  /// Removes keys that have moved; false when there are none.
-  private func clear() -> Bool {
+  /// Takes one step of deleting moved keys; false if there are none.
+  private func deleteMovedKeys() -> Bool {
     for shard in cluster.table.shards where cluster.table.isCut(shard) && leads(shard) {
-      // Where the shard's slots end before those that the table gives it, another split is on its way.
+      // If the shard's slots end earlier than the table says, another split is in progress.
       guard let store = cluster.host.shard(UInt32(shard)), let end = store.endWithLeftoverKeys,
         end == cluster.table.cut(of: shard)
       else { continue }
-      if clearing?.shard != shard { clearing = (shard, 0) }
+      if cleanup?.shard != shard { cleanup = (shard, 0) }
       var keys: [[UInt8]] = []
-      if let position = clearing?.position {
-        let found = store.leftoverKeys(from: position, count: Self.keysPerLook)
-        clearing?.position = found.next == 0 ? nil : found.next
+      if let position = cleanup?.position {
+        let found = store.leftoverKeys(from: position, count: Self.keysPerScan)
+        cleanup?.position = found.next == 0 ? nil : found.next
         keys = found.keys
         if keys.isEmpty {
           advance(after: .zero)
           return true
         }
       }
-      submit(PackedCommand.move(.forget(end: end, keys)), to: shard, from: shard, isOfMove: false)
+      submit(PackedCommand.move(.forget(end: end, keys)), to: shard, from: shard, isMoveStep: false)
       return true
     }
-    clearing = nil
+    cleanup = nil
     return false
   }
 
-  // MARK: Steps under way
+  // MARK: - Submitting steps
 
-  private func submit(_ bytes: [UInt8], to shard: Int, from source: Int, isOfMove: Bool) {
-    submit(Step(source: source, shard: shard, bytes: bytes, isOfMove: isOfMove))
+  private func submit(_ bytes: [UInt8], to shard: Int, from source: Int, isMoveStep: Bool) {
+    submit(Step(source: source, shard: shard, bytes: bytes, isMoveStep: isMoveStep))
   }
 
   private func submit(_ step: Step) {
@@ -197,25 +197,25 @@ final class ShardSplitter {
 
   private func complete(_ step: Step, _ outcome: Outcome, _ reply: RawSpan) {
     let numbers = RESPReader.integers(reply)
-    // An element that is longer than the log takes, from a version that allowed it. It may be gone when the move
-    // has begun anew.
-    let isTooLarge = step.isOfMove && outcome == .notDone(.tooLarge)
+    // An element too large for a log entry, written by a build that allowed it. It may be gone when
+    // the move restarts.
+    let isTooLarge = step.isMoveStep && outcome == .notDone(.tooLarge)
     if isTooLarge {
       logger.error(
         "a shard cannot be split while a key of it has an element of more than 32 MiB: remove it, or cancel the split",
         metadata: ["shard": "\(step.source)"])
     }
-    // The host may be in the middle of a shard's changes, so none is looked at now.
+    // The host may be applying entries, so shards are inspected only later.
     let delay = outcome == .done ? .zero : isTooLarge ? Self.oversizeRetryDelay : Self.pause
     later(after: delay) { splitter in
       splitter.isStepInFlight = false
       if outcome == .done || isTooLarge {
-        if step.isOfMove { splitter.run?.move.answered(isTooLarge ? nil : numbers) }
+        if step.isMoveStep { splitter.run?.move.answered(isTooLarge ? nil : numbers) }
       } else if splitter.leads(step.source) {
-        // Whatever became of it, it may be submitted again.
+        // Steps are idempotent, so this is safe whatever the outcome was.
         return splitter.submit(step)
       } else {
-        splitter.clearing = nil
+        splitter.cleanup = nil
       }
       splitter.advance()
     }

@@ -13,13 +13,14 @@ protocol WriteGate: AnyObject {
 
 /// Raises the cluster version when every node runs a build that supports a higher one.
 ///
-/// 1. The leader of the cluster map sees that all nodes support the version, and requires it. Its peers follow:
-///    each records the version in its data folder and refuses older builds from then on.
+/// 1. The leader of the cluster map sees that all nodes support the version, and requires it. Its
+///    peers follow: each records the version in its data folder and refuses older builds from then
+///    on.
 /// 2. When all nodes require it, the leader commits it to the map.
 /// 3. Each shard gets an entry that switches it to the map's version.
 ///
-/// So no build that does not know the entries of steps 2 and 3 can ever read them. Every step is idempotent, and
-/// another leader goes on from any of them.
+/// So no build that does not know the entries of steps 2 and 3 can ever read them. Every step is
+/// idempotent, and another leader goes on from any of them.
 final class VersionUpgrader {
   private let cluster: ClusterView
   private let gate: any WriteGate
@@ -50,8 +51,8 @@ final class VersionUpgrader {
 
   /// Call before the reactor serves its first client.
   func start() {
-    // Founders cannot know each other's builds, so every cluster begins at version 1. Without the hold, its first
-    // commands would be applied by the old rules.
+    // Founders cannot know each other's builds, so every cluster begins at version 1. Without the
+    // hold, its first commands would be applied by the old rules.
     let configuration = cluster.configuration
     if !configuration.isJoining, configuration.founders.contains(cluster.id),
       configuration.supportedVersion > .v1, host.groups.allSatisfy({ $0.last == 0 })
@@ -80,7 +81,8 @@ final class VersionUpgrader {
       mapVersion = map.version
       upgradeShards(
         to: map.version, includingOthers: hasRisen && (leadsMap || isHoldingWrites))
-      // A node's writes to a shard are applied in order, so those that waited come after the upgrade.
+      // A node's writes to a shard are applied in order, so those that waited come after the
+      // upgrade.
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
     }
     cluster.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in

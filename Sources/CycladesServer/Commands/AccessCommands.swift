@@ -2,8 +2,8 @@ import CycladesReplication
 import CycladesStore
 
 extension ServerCommands {
-  /// ACL and its subcommands. Users are those of a file, which is the same on all nodes, so none is changed
-  /// through a connection to one of them.
+  /// ACL and its subcommands. Users come from a file that is the same on all nodes, so no command
+  /// changes them.
   static func access(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -51,7 +51,7 @@ extension ServerCommands {
     guard command.accepts(argumentCount: request.count) else {
       throw .other("ERR wrong number of arguments for '\(command.name)' command")
     }
-    if let refusal = user.rights?.refusal(of: command, request) {
+    if let refusal = user.permissions?.refusal(of: command, request) {
       reply.appendBulk(refusal.text)
     } else {
       reply.appendOK()

@@ -2,12 +2,12 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What CLIENT LIST, KILL, UNBLOCK, PAUSE and UNPAUSE do with the clients of a node, on each of its reactors.
+/// The effect of CLIENT LIST, KILL, UNBLOCK, PAUSE or UNPAUSE on each reactor of a node.
 enum ClientAction {
   /// CLIENT LIST [TYPE type] [ID id ...]
   case list(ids: Set<Int64>?, ClientFilter?)
-  /// CLIENT KILL ip:port, or CLIENT KILL with filters that all must hold. Closes connections at once: what
-  /// they asked for and was not answered yet may or may not be carried out, as after any lost connection.
+  /// CLIENT KILL ip:port, or with filters that must all match. Connections close at once, so their
+  /// pending commands may or may not be executed, as after any disconnect.
   case kill(ClientFilter)
   /// CLIENT UNBLOCK id [TIMEOUT|ERROR]
   case unblock(id: Int64, BlockedPop.Ending)
@@ -16,7 +16,7 @@ enum ClientAction {
   /// CLIENT UNPAUSE
   case unpause
 
-  /// Other reactors of the node carry it out before the client's own looks at the command.
+  /// Parses the command. The other reactors perform the action before the client's own does.
   init(_ arguments: borrowing Arguments) throws(CommandError) {
     let name = arguments.string(1).uppercased()
     let counts =
@@ -67,25 +67,26 @@ enum ClientAction {
   }
 }
 
-/// What came of a `ClientAction` on one reactor.
-struct ClientPart: Sendable {
-  /// The clients that were asked for.
+/// The result of a `ClientAction` on one reactor.
+struct ClientActionResult: Sendable {
+  /// The lines for CLIENT LIST.
   var lines: [(id: UInt64, text: String)] = []
-  /// How many were closed or unblocked.
+  /// The number of clients that were closed or unblocked.
   var count = 0
 }
 
 extension ClientAction {
-  /// Performs the action on the caller's reactor, and adds the results of the others, which have done so already.
-  func performOnAllReactors(for caller: ClientConnection) -> [ClientPart] {
+  /// Performs the action on the caller's reactor, and adds the results of the others, which have
+  /// done so already.
+  func performOnAllReactors(for caller: ClientConnection) -> [ClientActionResult] {
     [perform(on: caller.node, for: caller)] + caller.node.commands.siblingReports.map(\.clients)
   }
 
   /// Performs the action on the clients of one reactor.
   ///
   /// - Parameter caller: the client that sent the command; `nil` if it is on another reactor.
-  func perform(on node: StoreNode, for caller: ClientConnection?) -> ClientPart {
-    var part = ClientPart()
+  func perform(on node: StoreNode, for caller: ClientConnection?) -> ClientActionResult {
+    var part = ClientActionResult()
     switch self {
     case .list(let ids, let filter):
       for client in node.clients.byAge
@@ -110,16 +111,16 @@ extension ClientAction {
   }
 }
 
-/// Which connections CLIENT KILL is to close, or CLIENT LIST to show.
+/// Selects the connections for CLIENT KILL or CLIENT LIST.
 struct ClientFilter {
   private var id: UInt64?
   private var address: String?
   private var localAddress: String?
   private var isSubscriber: Bool?
   private(set) var user: String?
-  /// A kind of connection that there is none of here, such as replicas.
+  /// Whether it selects a type of connection that does not exist here, such as replicas.
   private var matchesNone = false
-  /// As in Redis, filters spare the connection that asks, unless told otherwise.
+  /// As in Redis, filters skip the caller unless SKIPME is NO.
   private(set) var skipsCaller = true
 
   init(_ arguments: borrowing Arguments) throws(CommandError) {

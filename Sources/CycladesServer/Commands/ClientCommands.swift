@@ -3,7 +3,7 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// A client name: printable ASCII without blanks.
+  /// Validates a client name: printable ASCII without spaces.
   static func clientName(_ bytes: RawSpan) throws(CommandError) -> String {
     for offset in 0..<bytes.byteCount {
       guard (0x21...0x7e).contains(bytes.byte(at: offset)) else { throw .badClientName }
@@ -11,18 +11,18 @@ extension ServerCommands {
     return String(decoding: bytes)
   }
 
-  /// CLIENT REPLY (ON | OFF | SKIP), which decides about its own reply, too.
+  /// CLIENT REPLY (ON | OFF | SKIP), which also applies to its own reply.
   static func reply(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
     guard arguments.equals(1, "REPLY"), arguments.count == 3 else { return nil }
     if arguments.equals(2, "ON") {
-      client.session.unansweredCount = 0
+      client.session.suppressedReplyCount = 0
       client.replies.isSilent = false
       client.respond { $0.appendOK() }
     } else if arguments.equals(2, "OFF") {
-      client.session.unansweredCount = .max
+      client.session.suppressedReplyCount = .max
     } else if arguments.equals(2, "SKIP") {
-      // This one and the next.
-      client.session.unansweredCount = max(client.session.unansweredCount, 2)
+      // This command and the next.
+      client.session.suppressedReplyCount = max(client.session.suppressedReplyCount, 2)
     } else {
       client.respond { $0.appendError("ERR syntax error") }
     }

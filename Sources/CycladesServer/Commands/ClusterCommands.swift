@@ -4,8 +4,8 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// CLUSTER and its subcommands. Topology is what this node knows; clients that meet a stale leader
-  /// are sent on with MOVED.
+  /// CLUSTER and its subcommands. The topology is this node's view; a client that reaches a stale
+  /// leader is redirected with MOVED.
   static func cluster(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -29,8 +29,8 @@ extension ServerCommands {
     }
   }
 
-  /// CLUSTER COUNTKEYSINSLOT slot and CLUSTER GETKEYSINSLOT slot count: asked of the slot's shard,
-  /// wherever that is led. Takes time in proportion to the shard's keys.
+  /// CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT, which are forwarded to the slot's shard and take
+  /// time proportional to its number of keys.
   static func clusterKeys(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
     let isCount = arguments.equals(1, "COUNTKEYSINSLOT") && arguments.count == 3
     guard isCount || arguments.equals(1, "GETKEYSINSLOT") && arguments.count == 4 else {

@@ -21,14 +21,14 @@ struct ClusterStatus {
       || mapVoters().contains(node)
   }
 
-  /// The nodes that vote on the map of the cluster, or are about to.
+  /// The voters of the cluster map, including its learners.
   private func mapVoters() -> [NodeID] { mapGroup()?.voters ?? [] }
 
   private func mapGroup() -> GroupStatus? {
     parts.flatMap(\.groups).first { $0.id == UInt32(cluster.configuration.shardGroups) }
   }
 
-  /// The groups of all shards, spare ones included, as the reactors see them that have them.
+  /// The groups of all shards, including spare ones, each as its reactor reports it.
   private func shardGroups() -> [GroupStatus] {
     parts.flatMap(\.groups).filter { $0.id < UInt32(cluster.configuration.shardGroups) }
       .sorted { $0.id < $1.id }
@@ -103,20 +103,20 @@ struct ClusterStatus {
 }
 
 extension GroupStatus {
-  /// The members, and behind them those who will be none when the newest change is in force: until then
-  /// the group may need their votes.
+  /// The members, followed by those that the latest change removes: the group may need their votes
+  /// until that change takes effect.
   fileprivate var holders: [NodeID] {
     members + (membership?.members.map(\.id) ?? []).filter { !members.contains($0) }
   }
 
-  /// Those without whom the group has to do for now: a promoted one until its vote is in force, and one that lost
-  /// its data folder from the moment in which it is back.
+  /// The members whose votes do not count yet: a learner until its promotion takes effect, and a
+  /// node that lost its data folder from the moment it reconnects.
   var learners: [NodeID] {
     let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
     return Set(members.filter { $0.kind == .learner }.map(\.id) + forgetful).sorted()
   }
 
-  /// Those of them who vote now or will, be it when they have caught up.
+  /// The members that vote, or will once they have caught up.
   fileprivate var voters: [NodeID] {
     let members = [membership, nextMembership].flatMap { $0?.members ?? [] }
     return Set(members.filter { $0.kind != .observer }.map(\.id)).sorted()

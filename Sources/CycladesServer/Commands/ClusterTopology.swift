@@ -3,12 +3,12 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// The cluster as its clients see it: a node is the master of the slots that it leads, and one that leads none is a
-/// replica of another.
+/// The cluster as Redis Cluster clients see it: a node is the master of the slots that it leads,
+/// and a node that leads none is a replica of another.
 ///
-/// Clients that know nobody but the leaders would have nowhere to turn when one leads all and fails. But nobody is
-/// filed as both: as each node leads some shards and follows in others, clients that keep one role for a node
-/// (redis-py does) would ask too few of them for DBSIZE.
+/// If only leaders were listed, clients would have no node to fall back on when one leads all
+/// shards and fails. But no node is listed in both roles: clients that keep one role per node
+/// (redis-py does) would then ask too few nodes for DBSIZE.
 struct ClusterTopology {
   private let cluster: ClusterView
   private let router: Router
@@ -18,8 +18,8 @@ struct ClusterTopology {
     router = node.router
   }
 
-  /// The nodes that lead nothing, each with the one whose replica it counts as: the leader of a shard that it holds,
-  /// or of any.
+  /// The nodes that lead nothing, each with its nominal master: the leader of a shard that it
+  /// holds, or else of any shard.
   private var followers: [NodeID: NodeID] {
     let servers = cluster.table.shards.map { ($0, router.advertisedNode(for: $0)) }
     var followers: [NodeID: NodeID] = [:]
@@ -91,7 +91,7 @@ struct ClusterTopology {
     }
   }
 
-  /// One line a node.
+  /// The reply to CLUSTER NODES: one line per node.
   func nodesText(for port: ClientPort) -> String {
     var text = ""
     let followers = followers
@@ -108,7 +108,7 @@ struct ClusterTopology {
         flags.compactMap(\.self).joined(separator: ","),
         master.map(cluster.directory.clusterID) ?? "-",
       ]
-      // When it was last pinged and heard, and its configuration epoch: not kept.
+      // The times of the last ping and pong, and the configuration epoch, are not tracked.
       fields += ["0", "0", "0", isConnected ? "connected" : "disconnected"]
       fields += slotRanges(servedBy: node).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
       text += fields.joined(separator: " ") + "\n"
@@ -116,14 +116,14 @@ struct ClusterTopology {
     return text
   }
 
-  /// The nodes whose client addresses are known, by number.
+  /// The nodes whose client addresses are known, in ascending order.
   private func addresses(for port: ClientPort) -> [(NodeID, ClientAddress)] {
     cluster.knownNodes.compactMap { node in
       cluster.directory.address(of: node, for: port).map { (node, $0) }
     }
   }
 
-  /// The slots to ask a node for, neighbouring shards merged.
+  /// The slots advertised for a node, with adjacent shards merged.
   private func slotRanges(servedBy node: NodeID) -> [Range<Int>] {
     var ranges: [Range<Int>] = []
     for shard in cluster.table.shards where router.advertisedNode(for: shard) == node {

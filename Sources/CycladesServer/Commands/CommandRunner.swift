@@ -2,7 +2,8 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Runs server commands, first collecting the other reactors' parts of those that concern the whole node.
+/// Runs server commands, first collecting the other reactors' parts of those that concern the whole
+/// node.
 final class CommandRunner: ServerCommandRunner {
   /// The other reactors' reports for the command that is running.
   private(set) var siblingReports: [ReactorReport] = []
@@ -50,7 +51,7 @@ final class CommandRunner: ServerCommandRunner {
       preconditionFailure("a saved request was parsed before")
     }
     let arguments = parser.arguments(of: request.rawSpan)
-    table.answer(Command.named(arguments[0])!, arguments, for: client, &reply)
+    table.appendReply(Command.named(arguments[0])!, arguments, for: client, &reply)
   }
 
   func prepare(_ requests: [[UInt8]], _ done: @escaping ([Prepared]) -> Void) {

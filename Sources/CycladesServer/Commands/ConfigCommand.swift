@@ -39,10 +39,11 @@ extension ServerCommands {
     }
   }
 
-  /// `maxmemory` with its policy, `maxclients` and the limits of SLOWLOG can be changed, on this node and until
-  /// it ends, and `notify-keyspace-events`, on all nodes and until all have ended.
-  /// The others are fixed when the server starts; setting one to what it is already is not an error, so
-  /// that tools which insist on a setting go on when it holds. All are set, or none.
+  /// CONFIG SET, which sets all of its parameters or none.
+  ///
+  /// `maxmemory`, its policy, `maxclients` and the SLOWLOG limits change on this node until it
+  /// restarts. `notify-keyspace-events` changes on all nodes until all have stopped. The others are
+  /// fixed at startup, but setting one to its current value succeeds, for tools that insist on it.
   private static func set(
     _ client: ClientConnection, _ arguments: borrowing Arguments
   ) throws(CommandError) {
@@ -72,7 +73,7 @@ extension ServerCommands {
         guard let count = Int(value), (1...1_000_000).contains(count) else {
           throw failure(name, "argument must be between 1 and 1000000 inclusive")
         }
-        let most = client.node.cluster.configuration.clientsMost
+        let most = client.node.cluster.configuration.clientsPossible
         guard count <= most else {
           throw failure(name, "the system lets this node have \(most) clients at most")
         }

@@ -97,7 +97,7 @@ extension ServerCommands {
     reply.appendOK()
   }
 
-  /// The user whose name is at `user`, or the one without a name, if the word behind it is its password.
+  /// Checks the user name at index `user` (`nil` for the default user) and the password after it.
   private static func authenticate(
     _ client: ClientConnection, _ arguments: borrowing Arguments, user: Int?
   ) throws(CommandError) -> User {
@@ -139,8 +139,8 @@ extension ServerCommands {
     reply.appendBulk(String(microseconds))
   }
 
-  /// WAIT answers how many nodes hold every acknowledged write durably besides the one that leads: those of a
-  /// majority, always, since no write is acknowledged before. There is nothing to wait for.
+  /// WAIT returns at once with the number of followers in a quorum, because no write is
+  /// acknowledged before it is durable on a majority.
   static func wait(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -152,8 +152,8 @@ extension ServerCommands {
     reply.appendInteger(Int64(client.node.cluster.quorum - 1))
   }
 
-  /// DEBUG accepts what only tunes parts of Redis that are not here. All else is refused, as by a Redis that was not
-  /// told otherwise: to answer OK would promise a reload, or a sleep, that never was.
+  /// DEBUG accepts the subcommands that only tune Redis internals. It refuses the others, as Redis
+  /// does by default: OK would claim a reload or a sleep that never happened.
   static func debug(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -173,8 +173,8 @@ extension ServerCommands {
     "SET-SKIP-CHECKSUM-VALIDATION",
   ]
 
-  /// ROLE answers as a Redis master without replicas does: any node takes writes, and nobody is to ask
-  /// another one for the copies that shards have.
+  /// ROLE replies as a master without replicas: every node accepts writes, and clients should not
+  /// look for replicas.
   static func role(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -198,7 +198,7 @@ extension ServerCommands {
     reply.appendOK()
   }
 
-  /// ASK redirections are never sent, since shards change owners at one instant; so nothing changes.
+  /// ASKING does nothing: slots change owners atomically, so ASK is never sent.
   static func asking(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {

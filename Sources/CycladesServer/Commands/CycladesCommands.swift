@@ -4,8 +4,9 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL. Returns `nil` for any other.
-  static func answeredByShards(_ client: ClientConnection, _ arguments: borrowing Arguments)
+  /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL. Returns `nil` for any
+  /// other.
+  static func shardSubcommand(_ client: ClientConnection, _ arguments: borrowing Arguments)
     -> Bool?
   {
     if arguments.equals(1, "SESSION") { return Sessions(client).open(arguments) }
@@ -15,7 +16,8 @@ extension ServerCommands {
     return nil
   }
 
-  /// CYCLADES ALL command [argument ...]: runs a keyless command on all shards, as the plain port does.
+  /// CYCLADES ALL command [argument ...]: runs a keyless command on all shards, as the plain port
+  /// does.
   private static func runOnAllShards(_ client: ClientConnection, _ arguments: borrowing Arguments)
     -> Bool
   {
@@ -36,7 +38,8 @@ extension ServerCommands {
     }
   }
 
-  /// Validates and authorizes a request within a request. Returns `nil` after responding with an error.
+  /// Validates and authorizes a request within a request. Returns `nil` after responding with an
+  /// error.
   static func nestedCommand(_ arguments: borrowing Arguments, of client: ClientConnection)
     -> Command?
   {
@@ -51,13 +54,14 @@ extension ServerCommands {
     return client.node.access.authorize(command, arguments, for: client)
   }
 
-  /// CYCLADES STATUS: what this node knows about the cluster, as one line of JSON.
+  /// CYCLADES STATUS returns this node's view of the cluster as one line of JSON.
   ///
-  /// CYCLADES NODES DRAIN|UP|REMOVE id, WEIGHT id hundredths, REPLACE id successor, SPLIT|CANCEL shard: asks
-  /// for a change of the cluster map. It is answered as soon as it is submitted; the status shows when it is made.
+  /// CYCLADES NODES (DRAIN|UP|REMOVE id, WEIGHT id hundredths, REPLACE id successor, SPLIT|CANCEL
+  /// shard) submits a change of the cluster map and replies at once; the status shows when it is
+  /// applied.
   ///
-  /// CYCLADES NODES PLAN change ...: the status as it is, but with the plan that these changes of the map
-  /// would bring, each one a line of ``ClusterMap``.
+  /// CYCLADES NODES PLAN change ... returns the status with the plan that these `ClusterMap`
+  /// commands would produce.
   static func cyclades(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {

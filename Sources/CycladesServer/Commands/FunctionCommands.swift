@@ -3,7 +3,8 @@ import CycladesStore
 
 /// FUNCTION and its subcommands.
 extension ServerCommands {
-  /// What changes the libraries, and is answered when the cluster has decided on it; `nil` for any other.
+  /// The subcommands that change libraries, which reply once the change is committed. Returns `nil`
+  /// for any other.
   static func changeFunctions(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool?
   {
     guard Command.functionWrites.contains(arguments.string(1).lowercased()) else { return nil }
@@ -138,14 +139,14 @@ extension ServerCommands {
   ]
 }
 
-/// A change of the libraries, as FUNCTION asks for it.
+/// A change of the function libraries.
 struct FunctionChange {
-  /// For the cluster map.
+  /// The command for the cluster map.
   let command: [UInt8]
-  /// What FUNCTION LOAD answers.
+  /// The reply to FUNCTION LOAD.
   private(set) var loadedName: String?
 
-  /// Reads a command with one of these subcommands.
+  /// Parses FUNCTION LOAD, RESTORE, DELETE or FLUSH.
   init(_ arguments: borrowing Arguments) throws(CommandError) {
     let (subcommand, count) = (arguments.string(1).uppercased(), arguments.count)
     guard Script.isSupported else { throw .other(Refusals.withoutScripts) }

@@ -35,11 +35,11 @@ struct Info {
     cluster = node.cluster
   }
 
-  /// A part of INFO.
+  /// A section of INFO.
   struct Section {
     var name: String
     var fields: [(String, String)]
-    /// Shown only when it is asked for.
+    /// Whether the default INFO omits it.
     var isDetail = false
   }
 
@@ -158,13 +158,13 @@ struct Info {
         ("pubsub_patterns", String(node.pubSub.localNameCount(.pattern))),
         ("pubsubshard_channels", String(node.pubSub.localNameCount(.shardChannel))),
         ("commands_taken_on", String(parts.total(\.statistics.returnedCommands))),
-        ("pops_put_back", String(parts.total(\.statistics.popsPutBack))),
+        ("pops_put_back", String(parts.total(\.statistics.restoredPops))),
         ("pubsub_messages", String(parts.total(\.statistics.messages))),
-        ("slow_listeners_closed", String(parts.total(\.statistics.slowListeners))),
+        ("slow_listeners_closed", String(parts.total(\.statistics.slowSubscribers))),
       ])
   }
 
-  /// Any node takes writes, so each calls itself a master; tools look no further than that.
+  /// Every node accepts writes, so each reports the role `master`, which is all that tools check.
   private var replicationSection: Section {
     let led = cluster.table.shards.count { cluster.host.leader(of: UInt32($0)) == cluster.id }
     return Section(

@@ -4,7 +4,7 @@ import CycladesStore
 extension ServerCommands {
   /// LATENCY HISTOGRAM [command ...] | LATEST | HISTORY event | RESET [event ...] | HELP
   ///
-  /// The monitor of events is off, as Redis' is unless it is told otherwise: there are none.
+  /// The latency monitor is off, as in Redis by default, so there are no events.
   static func latency(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {

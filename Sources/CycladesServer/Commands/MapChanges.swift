@@ -12,7 +12,7 @@ struct MapChanges {
     cluster = node.cluster
   }
 
-  /// Submits a change of the cluster map that the map, as this node has it, would accept.
+  /// Submits a change of the cluster map if the local copy accepts it.
   func submit(_ words: [String], _ reply: inout Reply) {
     guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
       return reply.appendError("ERR this node has no map of the cluster yet, ask another")
@@ -37,26 +37,26 @@ struct MapChanges {
         return reply.appendError("ERR \(error.message)")
       }
     }
-    var verdict = Reply()
+    var result = Reply()
     map.apply(
       Array(change.utf8).rawSpan,
-      ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &verdict)
-    if verdict.bytes.first == UInt8(ascii: "+") { rebalancer.submit(change) }
-    reply.append(contentsOf: verdict.bytes)
+      ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &result)
+    if result.bytes.first == UInt8(ascii: "+") { rebalancer.submit(change) }
+    reply.append(contentsOf: result.bytes)
   }
 
-  /// Tells where the shards should be if the cluster map were changed.
+  /// Replies with the placement that the changes would produce, without making them.
   func plan(_ changes: [String], _ reply: inout Reply) {
     guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
       return reply.appendError("ERR this node has no map of the cluster yet, ask another")
     }
     for change in changes {
-      var verdict = Reply()
+      var result = Reply()
       map.apply(
         Array(change.utf8).rawSpan,
-        ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &verdict)
-      if verdict.bytes.first != UInt8(ascii: "+") {
-        return reply.append(contentsOf: verdict.bytes)
+        ApplyContext(group: rebalancer.group, slot: 0, time: 0), reply: &result)
+      if result.bytes.first != UInt8(ascii: "+") {
+        return reply.append(contentsOf: result.bytes)
       }
     }
     var report = ClusterStatus(node).report
@@ -67,7 +67,7 @@ struct MapChanges {
     reply.appendBulk(report.json())
   }
 
-  /// The change of the map that halves the slots of a shard.
+  /// The map change that splits a shard's slots in half.
   private func split(_ words: [String], _ map: ClusterMap) throws(StoreError) -> String {
     let table = SlotTable(foundingCount: cluster.table.foundingCount, splits: map.splits)
     let spares = cluster.configuration.shards..<cluster.configuration.shardGroups

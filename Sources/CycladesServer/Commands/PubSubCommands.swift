@@ -9,7 +9,7 @@ extension ServerCommands {
     publish(.channel, client, arguments, &reply)
   }
 
-  /// Every node hears of every message, so no client is sent to another node for its slot.
+  /// SPUBLISH. Every message is broadcast to all nodes, so no client is redirected.
   static func publishToShard(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -23,7 +23,8 @@ extension ServerCommands {
     reply.appendInteger(Int64(client.node.pubSub.publish(PublishedMessage(kind, arguments))))
   }
 
-  /// Publishes behind the commands that are not answered yet: who hears of it may look for what they wrote.
+  /// Publishes after the connection's pending commands, so that subscribers can read what those
+  /// wrote.
   static func publishInOrder(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool?
   {
     publishInOrder(.channel, client, arguments)
@@ -92,7 +93,7 @@ extension ServerCommands {
     client.node.pubSub.unsubscribe(client, .shardChannel, arguments)
   }
 
-  /// PUBSUB and its subcommands, about the clients of all nodes.
+  /// PUBSUB and its subcommands, which cover the subscribers of all nodes.
   static func pubsub(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {

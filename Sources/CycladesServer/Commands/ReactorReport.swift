@@ -2,20 +2,19 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What one reactor of a node contributes to a command that concerns all of them, such as INFO.
+/// One reactor's contribution to a command that concerns the whole node, such as INFO.
 ///
-/// Every reactor does its part of the command; the one that has the client puts the reply together. Where
-/// there is one reactor, its part is the whole.
+/// Every reactor does its part, and the client's reactor assembles the reply.
 struct ReactorReport: Sendable {
-  /// The groups that the reactor has, and behind those of the shards that of the cluster's map.
+  /// The groups on this reactor: shards, then the cluster map.
   var groups: [GroupStatus] = []
-  /// Of each database, the keys in the reactor's copies of shards.
+  /// Key counts of this reactor's replicas, by database.
   var databases = [KeyCounts](repeating: KeyCounts(), count: KeyName.databaseCount)
-  /// Keys in the reactor's copies of shards.
+  /// Key counts of this reactor's replicas, by shard.
   var keyCounts: [UInt32: Int] = [:]
   var keyspaceStats = KeyspaceStats()
   var usedBytes = 0
-  /// What came in and went out on all connections, those to other nodes included.
+  /// Bytes received and sent on all connections, including those to peers.
   var receivedBytes: UInt64 = 0
   var sentBytes: UInt64 = 0
   var log: LogStatus
@@ -24,10 +23,10 @@ struct ReactorReport: Sendable {
   var clientCount = 0
   var blockedCount = 0
   var trackingCount = 0
-  /// Commands that took long, the latest last.
+  /// The slow log, newest last.
   var slowest: [SlowLog.Entry] = []
-  /// Of what CLIENT does with all clients of a node.
-  var clients = ClientPart()
+  /// The result of a `ClientAction`.
+  var clients = ClientActionResult()
 }
 
 extension [ReactorReport] {

@@ -29,7 +29,7 @@ extension ServerCommands {
       reply.appendOK()
     } else if arguments.equals(1, "KILL") {
       guard count == 2 else { throw .badSubcommand }
-      // Replicas end a script by themselves, all at the same instruction.
+      // Scripts cannot be killed: all replicas stop one by themselves, at the same instruction.
       throw .other("NOTBUSY No scripts in execution right now.")
     } else if arguments.equals(1, "HELP"), count == 2 {
       reply.appendHelp(scriptHelp)
@@ -50,7 +50,7 @@ extension ServerCommands {
     client.node.scripts.evaluateByName(arguments, for: client)
   }
 
-  /// SCRIPT EXISTS, while other nodes are asked.
+  /// Pauses SCRIPT EXISTS while other nodes are asked for unknown scripts.
   static func findScripts(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
     guard arguments.equals(1, "EXISTS") else { return nil }
     let positions = 2..<max(arguments.count, 2)

@@ -2,14 +2,15 @@ import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 
-/// SENTINEL, as far as clients ask a Redis Sentinel where to go.
+/// SENTINEL, as far as clients use it for service discovery.
 ///
-/// Such a client has a list of sentinels and the name of a master, and asks again when it loses its connection. Here
-/// every node is a sentinel, and names itself as the master: it serves all keys. So a client that knows nothing of
-/// clusters goes on at another node when its own is gone. A node that finds no leaders names nobody, and the client
-/// asks the next one.
+/// Such a client has a list of sentinels and the name of a master, and asks again when it loses its
+/// connection. Here every node is a sentinel and names itself as the master, since it serves all
+/// keys. So a client without cluster support fails over to another node. A node that lacks a leader
+/// for some shard names no master, and the client asks the next one.
 ///
-/// On the cluster port there is no such command, as in Redis: some tools take whoever answers it for a sentinel alone.
+/// As in Redis, the cluster port does not have the command: some tools treat any server that
+/// answers it as a pure sentinel.
 extension ServerCommands {
   static func sentinel(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
@@ -28,7 +29,7 @@ extension ServerCommands {
     case "MASTER" where arguments.count == 3:
       node.appendMaster(arguments.string(2), version, &reply)
     case "MASTERS" where arguments.count == 2:
-      // Under any name, but a list needs some: the cluster's, and the one that most clients are set up with.
+      // Any name works, but a list needs some: the cluster's, and the usual default of clients.
       let names = Set([node.configuration.cluster, "mymaster"]).sorted()
       reply.appendArray(names.count)
       for name in names { node.appendMaster(name, version, &reply) }
@@ -39,7 +40,7 @@ extension ServerCommands {
         node.appendState(
           node.directory.clusterID(of: id), id, address, "sentinel", [], version, &reply)
       }
-    // Clients that find none read from the master, and any node is one.
+    // A client that finds no replicas reads from the master, which any node is.
     case "REPLICAS" where arguments.count == 3, "SLAVES" where arguments.count == 3:
       reply.appendArray(0)
     case "MYID" where arguments.count == 2: reply.appendBulk(node.directory.clusterID(of: node.id))
@@ -79,7 +80,7 @@ extension ClusterView {
     appendState(name, id, address, flags, more, version, &reply)
   }
 
-  /// What a sentinel tells of a master, or of another sentinel.
+  /// Appends the fields that describe a master or another sentinel.
   fileprivate func appendState(
     _ name: String, _ node: NodeID, _ address: ClientAddress, _ flags: String,
     _ more: [(String, String)], _ version: RESPVersion, _ reply: inout Reply

@@ -1,28 +1,29 @@
 import CycladesReplication
 import CycladesStore
 
-/// The commands that concern a connection or this server, and no key: they are answered at once.
+/// The table of commands that concern a connection or the server rather than keys.
 ///
-/// The command table of CycladesStore knows their names, arities and documentation; this table adds
-/// what they do. A command of the table that is missing here answers an error that says so.
+/// `CycladesStore` defines their names, arities and documentation; this table adds their handlers.
+/// A server command without a handler replies with an error.
 struct ServerCommands {
-  /// Appends the reply, or throws before it appended anything.
+  /// Appends the reply, or throws before appending anything.
   typealias Handler =
     @Sendable (ClientConnection, borrowing Arguments, inout Reply) throws(CommandError) -> Void
-  /// Answers by itself, now or later; false when it must wait for what the client is owed.
-  typealias Actor = @Sendable (ClientConnection, borrowing Arguments) -> Bool
+  /// Replies by itself, now or later. Returns false if the command must wait.
+  typealias AsyncHandler = @Sendable (ClientConnection, borrowing Arguments) -> Bool
 
-  /// Answers some of a command's subcommands by itself, and leaves the others to a handler with `nil`.
-  typealias PartialActor = @Sendable (ClientConnection, borrowing Arguments) -> Bool?
+  /// An `AsyncHandler` for some subcommands, which returns `nil` to leave the others to a
+  /// `Handler`.
+  typealias PartialHandler = @Sendable (ClientConnection, borrowing Arguments) -> Bool?
 
   private enum Action {
-    case answer(Handler)
-    case act(Actor)
-    /// Outside of transactions.
-    case actOrAnswer(PartialActor, Handler)
+    case sync(Handler)
+    case async(AsyncHandler)
+    /// In a transaction only the `Handler` runs.
+    case partial(PartialHandler, Handler)
   }
 
-  /// By command code.
+  /// Indexed by command code.
   private let actions: [Action?]
   private let isImmediate: [Bool]
   private let isAllowedWhileSubscribed: [Bool]
@@ -30,10 +31,10 @@ struct ServerCommands {
   init() {
     let count = Int(Command.all.map(\.code).max() ?? 0) + 1
     var actions = [Action?](repeating: nil, count: count)
-    for (name, handler) in Self.answered { actions[Self.index(of: name)] = .answer(handler) }
-    for (name, actor) in Self.acted { actions[Self.index(of: name)] = .act(actor) }
-    for (name, actor, handler) in Self.mixed {
-      actions[Self.index(of: name)] = .actOrAnswer(actor, handler)
+    for (name, handler) in Self.synchronous { actions[Self.index(of: name)] = .sync(handler) }
+    for (name, start) in Self.asynchronous { actions[Self.index(of: name)] = .async(start) }
+    for (name, start, handler) in Self.partlyAsynchronous {
+      actions[Self.index(of: name)] = .partial(start, handler)
     }
     var isImmediate = [Bool](repeating: false, count: count)
     for name in Self.immediate { isImmediate[Self.index(of: name)] = true }
@@ -53,7 +54,7 @@ struct ServerCommands {
     return Int(command.code)
   }
 
-  private static let answered: [(String, Handler)] = [
+  private static let synchronous: [(String, Handler)] = [
     ("ping", ping), ("echo", echo), ("hello", hello), ("auth", auth), ("select", select),
     ("quit", quit), ("reset", reset), ("time", time), ("wait", wait), ("readonly", readOnly),
     ("readwrite", readWrite), ("asking", asking), ("command", command),
@@ -63,7 +64,7 @@ struct ServerCommands {
     ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
   ]
 
-  private static let acted: [(String, Actor)] = [
+  private static let asynchronous: [(String, AsyncHandler)] = [
     ("watch", watch), ("exec", exec), ("subscribe", subscribe), ("unsubscribe", unsubscribe),
     ("psubscribe", subscribeToPatterns), ("punsubscribe", unsubscribeFromPatterns),
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
@@ -71,60 +72,59 @@ struct ServerCommands {
     ("fcall", evaluateByName), ("fcall_ro", evaluateByName), ("monitor", monitor),
   ]
 
-  private static let mixed: [(String, PartialActor, Handler)] = [
-    ("cluster", clusterKeys, cluster), ("cyclades", answeredByShards, cyclades),
+  private static let partlyAsynchronous: [(String, PartialHandler, Handler)] = [
+    ("cluster", clusterKeys, cluster), ("cyclades", shardSubcommand, cyclades),
     ("client", reply, client), ("function", changeFunctions, function),
     ("script", findScripts, script),
     ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
   ]
 
-  /// What is carried out after MULTI and not queued.
+  /// The commands that run at once after MULTI instead of being queued.
   private static let immediate = ["multi", "exec", "discard", "watch", "quit", "reset"]
 
-  /// What a RESP2 connection that listens may ask for: it could not tell other replies from messages.
+  /// The commands that a RESP2 subscriber may send: it could not tell other replies from messages.
   private static let allowedWhileSubscribed = [
     "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ssubscribe", "sunsubscribe", "ping",
     "quit", "reset",
   ]
 
-  /// Whether a RESP2 connection that listens to channels may ask for a command.
+  /// Whether a RESP2 subscriber may send a command.
   func isAllowedWhileSubscribed(_ command: Command) -> Bool {
     isAllowedWhileSubscribed[Int(command.code)]
   }
 
-  /// Whether a command is carried out at once even after MULTI.
+  /// Whether a command runs at once even after MULTI.
   func isImmediate(_ command: Command) -> Bool { isImmediate[Int(command.code)] }
 
   /// Whether a command may be part of a transaction.
   func isQueueable(_ command: Command) -> Bool {
-    if case .act = actions[Int(command.code)] { false } else { true }
+    if case .async = actions[Int(command.code)] { false } else { true }
   }
 
-  /// Carries out one command; replies leave in the order of the client's commands. False when it must
-  /// wait.
+  /// Runs a command; replies are sent in request order. Returns false if it must wait.
   func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
     -> Bool
   {
     switch actions[Int(command.code)] {
-    case .act(let actor): return actor(client, arguments)
-    case .actOrAnswer(let actor, _):
-      if let isStarted = actor(client, arguments) { return isStarted }
-    case .answer, nil: break
+    case .async(let start): return start(client, arguments)
+    case .partial(let start, _):
+      if let isStarted = start(client, arguments) { return isStarted }
+    case .sync, nil: break
     }
-    client.respond { reply in answer(command, arguments, for: client, &reply) }
+    client.respond { reply in appendReply(command, arguments, for: client, &reply) }
     return true
   }
 
-  /// Appends the reply to a command that is answered at once.
-  func answer(
+  /// Runs a command's synchronous handler and appends its reply.
+  func appendReply(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
     _ reply: inout Reply
   ) {
     let handler: Handler
     switch actions[Int(command.code)] {
-    case .answer(let only): handler = only
-    case .actOrAnswer(_, let others): handler = others
-    case .act, nil: return reply.appendError("ERR the command '\(command.name)' is not served")
+    case .sync(let only): handler = only
+    case .partial(_, let others): handler = others
+    case .async, nil: return reply.appendError("ERR the command '\(command.name)' is not served")
     }
     do throws(CommandError) {
       try handler(client, arguments, &reply)

@@ -1,22 +1,20 @@
 import CycladesReplication
 import CycladesStore
 
-/// Sessions of clients that number their commands, so that those which are sent again, through
-/// whatever node, are carried out once. Each shard has sessions of its own.
+/// Client sessions, which deduplicate commands that are retried through any node. Each shard has
+/// its own sessions.
 ///
 ///     CYCLADES SESSION slot [last]
 ///     CYCLADES ONCE session sequence floor command [argument ...]
 ///     CYCLADES ONCE session sequence floor EXEC count (words command [argument ...]) ...
 ///
-/// SESSION begins one in the shard of a slot, or of all slots up to another, and answers its number. When
-/// the shard is split later, each of its heirs knows the session; when the slots are in several, SESSION
-/// is refused with CROSSSLOT.
+/// SESSION opens a session in the shard of a slot or slot range, and returns its ID. After a split
+/// both shards know the session. A range that spans shards is refused with CROSSSLOT.
 ///
-/// ONCE answers what the command would, also to the second of two that have the same number; `floor` is
-/// the least sequence whose reply the client still waits for. EXEC holds whole commands, each behind the
-/// number of its words, and carries them out as one step. The shard refuses with NOSESSION,
-/// STALESEQUENCE, WINDOWFULL and REPLYLOST; of these only the last one means that the command was
-/// carried out.
+/// ONCE returns the command's reply, and the same reply to a retry with the same sequence. `floor`
+/// is the lowest sequence whose reply the client still awaits. EXEC takes whole commands, each
+/// preceded by its word count, and runs them atomically. The shard refuses with NOSESSION,
+/// STALESEQUENCE, WINDOWFULL or REPLYLOST; only the last means that the command was executed.
 struct Sessions {
   private let client: ClientConnection
   private let node: StoreNode
@@ -29,7 +27,7 @@ struct Sessions {
     node = client.node
   }
 
-  /// Carries out CYCLADES SESSION; false when it must wait.
+  /// Runs CYCLADES SESSION. Returns false if it must wait.
   func open(_ arguments: borrowing Arguments) -> Bool {
     func slot(_ index: Int) -> KeySlot? {
       arguments.integer(index).flatMap(UInt16.init(exactly:)).flatMap(KeySlot.init(rawValue:))
@@ -53,7 +51,7 @@ struct Sessions {
     } != nil
   }
 
-  /// Carries out CYCLADES ONCE; false when it must wait.
+  /// Runs CYCLADES ONCE. Returns false if it must wait.
   func runOnce(_ arguments: borrowing Arguments) -> Bool {
     guard arguments.count > Self.commandStart else {
       client.respond { $0.appendError("ERR wrong number of arguments for 'cyclades|once' command") }
@@ -65,16 +63,16 @@ struct Sessions {
     }
     let inner = arguments.dropFirst(Self.commandStart)
     let version = client.session.version
-    if inner.equals(0, "EXEC") { return onceTogether(inner, numbers) }
-    guard let command = numbered(inner) else { return true }
+    if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers) }
+    guard let command = sessionCommand(inner) else { return true }
     guard let group = group(of: command, inner) else { return true }
     return node.router.submit(.write, to: group, for: client) {
       PackedCommand.once(numbers: numbers, command, inner, version)
     } != nil
   }
 
-  /// Carries out a transaction that arrived as one request.
-  private func onceTogether(_ arguments: borrowing Arguments, _ numbers: [[UInt8]]) -> Bool {
+  /// Runs a transaction that arrived as one request.
+  private func runTransactionOnce(_ arguments: borrowing Arguments, _ numbers: [[UInt8]]) -> Bool {
     var transaction = TransactionBuilder()
     var group: UInt32?
     var start = 2
@@ -90,7 +88,7 @@ struct Sessions {
         return true
       }
       let request = arguments.slice(start + 1, count: Int(words))
-      guard let command = numbered(request) else { return true }
+      guard let command = sessionCommand(request) else { return true }
       guard let own = self.group(of: command, request) else { return true }
       guard group == nil || group == own else {
         client.respond { Refusals.crossShard(&$0) }
@@ -110,8 +108,8 @@ struct Sessions {
     } != nil
   }
 
-  /// The command of a request that may be numbered; `nil` when it was refused.
-  private func numbered(_ arguments: borrowing Arguments) -> Command? {
+  /// Validates a command for use in a session. Returns `nil` after responding with an error.
+  private func sessionCommand(_ arguments: borrowing Arguments) -> Command? {
     guard let command = ServerCommands.nestedCommand(arguments, of: client) else { return nil }
     if node.admission.exhausted != nil, !command.flags.isDisjoint(with: [.denyOOM, .script]) {
       node.admission.rejectForSpace(client)
@@ -130,7 +128,7 @@ struct Sessions {
     return command
   }
 
-  /// The one shard of a command's keys, if the client may ask for it here; else it was told.
+  /// The shard of a command's keys. Returns `nil` after responding with an error or a redirect.
   private func group(of command: Command, _ arguments: borrowing Arguments) -> UInt32? {
     if client.port == .cluster { return node.router.clusterGroup(command, arguments, for: client) }
     guard

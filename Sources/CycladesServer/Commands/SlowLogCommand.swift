@@ -4,8 +4,8 @@ import CycladesStore
 extension ServerCommands {
   /// SLOWLOG GET [count] | LEN | RESET | HELP
   ///
-  /// The entries are those of all reactors of this node. They do not say who sent a command: every replica
-  /// of a shard carries out what was written to any of them.
+  /// The entries are those of all reactors of this node. They name no client, because every replica
+  /// executes the writes that were sent to any node.
   static func slowLog(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {

@@ -22,17 +22,17 @@ extension ServerCommands {
           + "mode enabled")
     }
     if arguments.equals(2, "YES") {
-      guard choice == .chosen else {
+      guard choice == .optIn else {
         throw .other("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
       }
     } else if arguments.equals(2, "NO") {
-      guard choice == .notDeclined else {
+      guard choice == .optOut else {
         throw .other("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
       }
     } else {
       throw .syntax
     }
-    client.node.tracking.setCaching(choice == .chosen, for: client)
+    client.node.tracking.setCaching(choice == .optIn, for: client)
   }
 
   /// CLIENT TRACKINGINFO
@@ -51,7 +51,8 @@ extension ServerCommands {
     for prefix in prefixes { reply.appendBulk(prefix) }
   }
 
-  /// What CLIENT GETREDIR answers: who is told in place of the client, 0 for nobody, -1 when it does not track.
+  /// The reply to CLIENT GETREDIR: the ID that invalidations are redirected to, 0 for none, or -1
+  /// if tracking is off.
   static func redirection(of client: ClientConnection) -> Int64 {
     client.node.tracking.options(of: client).map { Int64($0.redirection ?? 0) } ?? -1
   }

@@ -4,9 +4,9 @@ import CycladesTransport
 
 /// Decides which commands of a reactor's clients are refused or held back before they start.
 ///
-/// Commands are refused while memory or disk space is short. They are held back during CLIENT PAUSE, and by the
-/// short write holds of backups and of a new cluster. Both affect only this node's clients: writes through other
-/// nodes go on, and keys expire.
+/// Commands are refused while memory or disk space is short. They are held back during CLIENT
+/// PAUSE, and by the short write holds of backups and of a new cluster. Both affect only this
+/// node's clients: writes through other nodes go on, and keys expire.
 final class Admission: WriteGate {
   /// What the cluster can run out of.
   enum Resource { case memory, disk }
@@ -71,7 +71,8 @@ final class Admission: WriteGate {
     resumeClients()
   }
 
-  /// Holds writes back, independently of CLIENT PAUSE. The time limit covers an owner that disappears.
+  /// Holds writes back, independently of CLIENT PAUSE. The time limit covers an owner that
+  /// disappears.
   func hold(for owner: UInt64, atMost duration: Duration) {
     guard holds[owner] == nil else { return }
     holds[owner] = reactor.schedule(after: duration) { [weak self] in self?.endHold(for: owner) }

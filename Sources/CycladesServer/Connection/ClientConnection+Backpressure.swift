@@ -2,9 +2,9 @@ import CycladesTransport
 
 /// The state of a client that reads none of its replies while it has more requests to send.
 ///
-/// Many clients write a whole pipeline before they read, and would deadlock against a fixed window. So the window
-/// of such a client widens for as long as the node has buffers to spare. When it has none, a client that has not
-/// read for a minute is disconnected.
+/// Many clients write a whole pipeline before they read, and would deadlock against a fixed window.
+/// So the window of such a client widens for as long as the node has buffers to spare. When it has
+/// none, a client that has not read for a minute is disconnected.
 struct SlowReader {
   /// Whether a check is scheduled.
   fileprivate var isWatched = false
@@ -18,7 +18,8 @@ extension ClientConnection {
   /// How long it may hold buffers that others need.
   private static let slowReaderTimeout = Duration.seconds(60)
 
-  /// Schedules a check whether the client has read, if its send queue is full or the reply budget is exhausted.
+  /// Schedules a check whether the client has read, if its send queue is full or the reply budget
+  /// is exhausted.
   func watchSlowReader() {
     if slowReader.isWatched { return }
     let queued = reactor.queuedBytes(connection)

@@ -3,7 +3,8 @@ import CycladesStore
 import CycladesTransport
 import DequeModule
 
-/// One client connection: parses requests in place, hands each to the node, and sends the replies in order.
+/// One client connection: parses requests in place, hands each to the node, and sends the replies
+/// in order.
 ///
 /// ```
 ///  bytes -> parse -> server command -> respond -------------------------+
@@ -11,10 +12,12 @@ import DequeModule
 ///                 -> several shards -> host -> Gather   -> ReplyQueue --+
 /// ```
 ///
-/// While it has a ``ReadPause``, it leaves unparsed input with the transport. It lives on the reactor's thread.
+/// While it has a ``ReadPause``, it leaves unparsed input with the transport. It lives on the
+/// reactor's thread.
 final class ClientConnection {
-  /// How many small commands start between two checks of the window, which they may overshoot by that much.
-  /// While replies are large every command is checked, or thousands of clients would each overshoot by megabytes.
+  /// How many small commands start between two checks of the window, which they may overshoot by
+  /// that much. While replies are large every command is checked, or thousands of clients would
+  /// each overshoot by megabytes.
   private static let commandsPerCheck = 16
   private static let smallReplyBytes = 1024
   private static let smallRequestBytes = 512
@@ -28,7 +31,8 @@ final class ClientConnection {
   let port: ClientPort
   let address: String
   let connectedAt: Instant
-  /// Dispatches commands. The reference is strong for speed; the node drops the client when it closes.
+  /// Dispatches commands. The reference is strong for speed; the node drops the client when it
+  /// closes.
   let node: StoreNode
   let clients: Clients
   let reactor: Reactor
@@ -112,7 +116,8 @@ final class ClientConnection {
     lastRequestAt = reactor.now
     hasUnparsedInput = false
     if pushedBytes > 0, reactor.queuedBytes(connection) == 0 { pushedBytes = 0 }
-    // After a stall, drop the buffered commands of a client that has disconnected: it may have retried elsewhere.
+    // After a stall, drop the buffered commands of a client that has disconnected: it may have
+    // retried elsewhere.
     if clients.stallDetector.isInputStale(at: reactor.now), reactor.hasEnded(connection) {
       isEnding = true
     }
@@ -140,7 +145,7 @@ final class ClientConnection {
           return Progress(consumed: consumed)
         }
         consumed += byteCount
-        if session.unansweredCount > 0 { countUnanswered() }
+        if session.suppressedReplyCount > 0 { countSuppressedReply() }
         if flags.contains(.authenticated) != isAuthenticated {
           isAuthenticated.toggle()
           parser = isAuthenticated ? clients.parser : clients.unauthenticatedParser
@@ -183,14 +188,16 @@ final class ClientConnection {
   }
 
   /// Applies CLIENT REPLY to the next command.
-  private func countUnanswered() {
-    if session.unansweredCount < .max { session.unansweredCount -= 1 }
-    replies.isSilent = session.unansweredCount > 0
+  private func countSuppressedReply() {
+    if session.suppressedReplyCount < .max { session.suppressedReplyCount -= 1 }
+    replies.isSilent = session.suppressedReplyCount > 0
   }
 
-  /// Whether the connection may retain `more` bytes on top of `retained`; if not, rejects the command.
+  /// Whether the connection may retain `more` bytes on top of `retained`; if not, rejects the
+  /// command.
   ///
-  /// MULTI queues and subscriptions have limits per client, but thousands of clients would still exhaust memory.
+  /// MULTI queues and subscriptions have limits per client, but thousands of clients would still
+  /// exhaust memory.
   func mayRetain(_ more: Int, besides retained: Int) -> Bool {
     if retained + more <= Self.guaranteedRetainedBytes { return true }
     if clients.retainedBytes + more <= clients.retainedBytesMax { return true }
@@ -223,7 +230,7 @@ final class ClientConnection {
       return false
     }
     let budget = clients.replyBudget
-    if window.isOpen(load, usual: budget.typicalReplyBytes), !budget.holds(back: self) {
+    if window.isOpen(load, typicalReplyBytes: budget.typicalReplyBytes), !budget.holds(back: self) {
       return true
     }
     pauseReading(.window)
@@ -241,12 +248,14 @@ final class ClientConnection {
   func pauseReading(_ reason: ReadPause) {
     pause = reason
     hasUnparsedInput = true
-    // CLIENT PAUSE may last long, so the socket is still read to notice a disconnect. Write holds are short, and
-    // must not drop the commands of a client that has only shut down its sending side.
+    // CLIENT PAUSE may last long, so the socket is still read to notice a disconnect. Write holds
+    // are short, and must not drop the commands of a client that has only shut down its sending
+    // side.
     if !isInClientPause { reactor.pauseReading(connection) }
   }
 
-  /// Pauses the current command for one lookup at other nodes, unless `isKnown`. Returns whether it paused.
+  /// Pauses the current command for one lookup at other nodes, unless `isKnown`. Returns whether it
+  /// paused.
   ///
   /// - Parameter lookUp: starts the lookup, and calls back in a later iteration.
   func pausesForLookup(unless isKnown: Bool, _ lookUp: (@escaping () -> Void) -> Void) -> Bool {
@@ -276,7 +285,8 @@ final class ClientConnection {
     if !isBlocked { reactor.pauseReading(connection) }
   }
 
-  /// Reserves the reply of a command that needs work outside the shards, and waits for `completeBarrier`.
+  /// Reserves the reply of a command that needs work outside the shards, and waits for
+  /// `completeBarrier`.
   func waitForTask() -> UInt64 {
     let sequence = replies.expect(pendingCommand(for: 0, isWrite: false, byteCount: 0))
     wait(for: .task(sequence: sequence))
@@ -298,10 +308,11 @@ final class ClientConnection {
     case nil: return
     case .window:
       let budget = clients.replyBudget
-      guard window.mayReopen(load, usual: budget.typicalReplyBytes), !budget.holds(back: self)
+      guard window.mayReopen(load, typicalReplyBytes: budget.typicalReplyBytes),
+        !budget.holds(back: self)
       else { return watchSlowReader() }
     case .order(let group, let kind):
-      guard order.passage(for: group, kind) != .hold else { return }
+      guard order.path(for: group, kind) != .hold else { return }
     case .pendingReplies:
       guard replies.isEmpty else { return }
     case .lookup:
@@ -363,7 +374,7 @@ final class ClientConnection {
     order.began(pending)
     window.began(pending)
     clients.replyBudget.began()
-    clients.cluster.rebalancer?.shardLoad?.note(pending.group, isBound: port == .plain)
+    clients.cluster.rebalancer?.shardLoad?.note(pending.group, isPinned: port == .plain)
     submittedCount += 1
   }
 
@@ -468,21 +479,22 @@ final class ClientConnection {
     }
   }
 
-  /// Sends an out-of-band message after all pending replies: a RESP2 client takes whatever arrives for the reply
-  /// that it awaits, and the confirmation of a subscription must precede its first message.
+  /// Sends an out-of-band message after all pending replies: a RESP2 client takes whatever arrives
+  /// for the reply that it awaits, and the confirmation of a subscription must precede its first
+  /// message.
   ///
-  /// A subscriber that does not read is disconnected, so that messages do not pile up. Neither its replies nor
-  /// this message, which may be larger than the limit, count towards that.
+  /// A subscriber that does not read is disconnected, so that messages do not pile up. Neither its
+  /// replies nor this message, which may be larger than the limit, count towards that.
   func push(_ message: [UInt8]) {
     if isKilled { return }
     pushedBytes = min(pushedBytes, reactor.queuedBytes(connection) + replies.parkedBytes)
-    guard pushedBytes <= clients.cluster.configuration.listenerBytesMax else {
-      clients.statistics.counters.slowListeners += 1
+    guard pushedBytes <= clients.cluster.configuration.subscriberBytesMax else {
+      clients.statistics.counters.slowSubscribers += 1
       return kill()
     }
     pushedBytes += message.count
-    // A client's own message precedes the reply to its PUBLISH. And RESP3 tells pushes from replies, so none has
-    // to wait for a blocking command.
+    // A client's own message precedes the reply to its PUBLISH. And RESP3 tells pushes from
+    // replies, so none has to wait for a blocking command.
     if deferred.isRunning || session.version == .v3 && isBlocked && replies.count == 1 {
       reactor.send(connection, copying: message.rawSpan)
     } else {
@@ -494,11 +506,13 @@ final class ClientConnection {
 
   /// Reads no more requests, and closes once the pending commands have completed.
   ///
-  /// - Parameter isResponding: whether the client's own command ends it, whose reply is still to be queued.
+  /// - Parameter isResponding: whether the client's own command ends it, whose reply is still to be
+  ///   queued.
   func end(isResponding: Bool = false) {
     isEnding = true
     if case .blocked(_, let handler) = barrier {
-      // As in Redis, a blocked client gets no error: workers reconnect after a close, but fail on an error.
+      // As in Redis, a blocked client gets no error: workers reconnect after a close, but fail on
+      // an error.
       if !handler.endAfterAttempt(of: self) { close() }
     } else if !isResponding {
       closeIfDone()
@@ -514,7 +528,8 @@ final class ClientConnection {
   /// The client has shut down its sending side, but may still read its replies.
   func inputEnded() -> InputEnd {
     hasInputEnded = true
-    // A half-close looks like a disconnect, and an element popped for a client that is gone would be lost.
+    // A half-close looks like a disconnect, and an element popped for a client that is gone would
+    // be lost.
     if isBlocked { return .close }
     // As in Redis, drop the commands of a client that gave up during CLIENT PAUSE.
     if isInClientPause { isEnding = true }

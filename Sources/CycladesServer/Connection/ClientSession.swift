@@ -15,7 +15,7 @@ struct ClientSession {
   /// Set by READONLY: any node serves reads on the cluster port.
   var isReadOnly = false
   /// Set by CLIENT REPLY: how many commands, the current one included, get no reply.
-  var unansweredCount = 0
+  var suppressedReplyCount = 0
   /// Set by CLIENT NO-EVICT, and only reported: no client is ever evicted to save memory.
   var isNoEvict = false
   /// Set by CLIENT NO-TOUCH, and only reported: the client's reads still count as accesses.
@@ -24,8 +24,8 @@ struct ClientSession {
 
 /// Which features are active on a connection, like Redis' client flags.
 ///
-/// Each feature keeps its per-connection state to itself and sets its flag, so that a command of a connection
-/// without flags consults none of them.
+/// Each feature keeps its per-connection state to itself and sets its flag, so that a command of a
+/// connection without flags consults none of them.
 struct ClientFlags: OptionSet {
   let rawValue: UInt8
 

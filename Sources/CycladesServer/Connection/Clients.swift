@@ -56,7 +56,8 @@ final class Clients {
     return index == cluster.share.index ? nil : index
   }
 
-  /// Registers a new connection. The reactors of a node take IDs round-robin, so that they are unique.
+  /// Registers a new connection. The reactors of a node take IDs round-robin, so that they are
+  /// unique.
   func open(_ connection: ConnectionID, port: ClientPort, node: StoreNode) -> ClientConnection {
     let client = ClientConnection(
       id: nextID, connection: connection, port: port, clients: self, node: node)

@@ -1,11 +1,13 @@
 import CycladesTransport
 
-/// A value for each connection of a reactor, indexed by the connection's slot: a lookup needs no hashing.
+/// A value for each connection of a reactor, indexed by the connection's slot: a lookup needs no
+/// hashing.
 struct ConnectionTable<Value> {
   private var slots: [(connection: ConnectionID, value: Value)?] = []
   private(set) var count = 0
 
-  /// The value of a connection; `nil` if it has none, even when another connection has reused its slot.
+  /// The value of a connection; `nil` if it has none, even when another connection has reused its
+  /// slot.
   subscript(_ connection: ConnectionID) -> Value? {
     guard connection.slot < slots.count, let entry = slots[connection.slot],
       entry.connection == connection

@@ -1,14 +1,14 @@
 import CycladesReplication
 import CycladesStore
 
-/// One command that several shards answer in parts, such as MGET over keys of three shards.
+/// Collects the partial replies of a command that spans shards, such as MGET.
 ///
-/// Every part is linearizable by itself; the command as a whole is not one atomic step.
+/// Each part is linearizable, but the command as a whole is not atomic.
 final class Gather {
   /// One shard's share of the command.
   struct Part {
     var pending: PendingCommand
-    /// Which of the command's keys this shard holds, counted from 0.
+    /// The zero-based indices of the command's keys that this shard owns.
     var keys: [Int]
   }
 
@@ -18,7 +18,7 @@ final class Gather {
   private var done = 0
   /// The first outcome other than done; unknown outranks any refusal.
   private var failure: Outcome?
-  /// What a shard said that did not carry its part out, as it was being split.
+  /// The TRYAGAIN reply of a shard that refused its part during a split.
   private var refusal: [UInt8]?
 
   init(_ join: ReplyJoin, parts: [Part]) {
@@ -27,7 +27,7 @@ final class Gather {
     outstanding = parts.count
   }
 
-  /// Takes in the outcome of one part, and its reply if it is done; true when it was the last one.
+  /// Completes one part, with its reply if it is done. Returns true for the last part.
   func complete(part: Int, _ outcome: Outcome, _ reply: RawSpan) -> Bool {
     precondition(outstanding > 0, "every part answers once")
     outstanding -= 1
@@ -45,10 +45,10 @@ final class Gather {
     return outstanding == 0
   }
 
-  /// What became of the whole command, once every part is in.
+  /// The outcome of the whole command, once all parts have completed.
   var outcome: Outcome { failure ?? .done }
 
-  /// Appends the one reply to the whole command, once every part is in.
+  /// Appends the reply to the whole command, once all parts have completed.
   func finish(into reply: inout Reply) {
     precondition(outstanding == 0, "a gather ends with its last part")
     guard failure != nil || refusal != nil else { return join.finish(into: &reply) }
@@ -64,7 +64,7 @@ final class Gather {
 }
 
 extension RawSpan {
-  /// Whether a reply says that a command was not carried out, and may be sent again.
+  /// Whether a reply is TRYAGAIN: the command was not executed and may be retried.
   fileprivate var isRetry: Bool {
     let mark = "-TRYAGAIN".utf8
     return byteCount > mark.count && byte(at: 0) == mark.first

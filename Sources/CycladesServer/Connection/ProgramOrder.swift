@@ -1,18 +1,17 @@
 import CycladesStore
 
-/// Keeps the commands of one connection to one shard in the order they were sent.
+/// Keeps a connection's commands to each shard in the order in which they were sent.
 ///
-/// The log keeps writes in order by itself. Reads travel beside the log, so two cases need care:
-/// a read behind an unfinished write of its own connection goes through the log as well, or waits when
-/// it is about all keys, and a write behind an unfinished read waits until that read is answered.
-/// Commands for different shards are concurrent: a client that needs an order between them awaits the
-/// reply.
+/// The log orders writes. Reads bypass the log, so two cases need care: a read after a pending
+/// write of the same connection goes through the log too (or waits, if it covers all keys), and a
+/// write after a pending read waits for that read. Commands for different shards are concurrent; a
+/// client that needs them ordered awaits the first reply.
 struct ProgramOrder {
-  /// What kind of command asks.
+  /// The kind of a command.
   enum Kind {
     case write
     case read
-    /// A read that does not go through the log; see ``Command/avoidsLog``.
+    /// A read that never goes through the log; see `Command.avoidsLog`.
     case unloggedRead
 
     init(_ command: Command) {
@@ -20,28 +19,28 @@ struct ProgramOrder {
     }
   }
 
-  /// How a command may be sent now.
-  enum Passage {
+  /// How a command may be submitted now.
+  enum Path {
     case read
     case write
-    /// Not yet: commands of this connection of the other kind are unfinished in that group.
+    /// It must wait for the connection's pending commands.
     case hold
   }
 
-  /// Unfinished commands per group; a group never has both kinds.
+  /// Pending commands per group; a group never has both kinds.
   private var reads: [UInt32]
   private var writes: [UInt32]
-  /// Shards that got keys of others in which commands of this connection are still under way.
-  private var handovers: [(from: UInt32, to: UInt32)] = []
+  /// Splits in whose source shard this connection still has pending commands.
+  private var splits: [(from: UInt32, to: UInt32)] = []
 
   init(groups: Int) {
     reads = [UInt32](repeating: 0, count: groups)
     writes = reads
   }
 
-  /// Decides how the next command for a group may be sent.
-  func passage(for group: UInt32, _ kind: Kind) -> Passage {
-    if !handovers.isEmpty, handovers.contains(where: { $0.to == group }) { return .hold }
+  /// Decides how the next command for a group may be submitted.
+  func path(for group: UInt32, _ kind: Kind) -> Path {
+    if !splits.isEmpty, splits.contains(where: { $0.to == group }) { return .hold }
     switch kind {
     case .write: return reads[Int(group)] == 0 ? .write : .hold
     case .read: return writes[Int(group)] == 0 ? .read : .write
@@ -49,22 +48,22 @@ struct ProgramOrder {
     }
   }
 
-  /// Notes a command that was sent.
+  /// Records that a command was submitted.
   mutating func began(_ pending: PendingCommand) {
     if pending.isWrite { writes[Int(pending.group)] += 1 } else { reads[Int(pending.group)] += 1 }
   }
 
-  /// Notes that a command was answered.
+  /// Records that a command has completed.
   mutating func ended(_ pending: PendingCommand) {
     if pending.isWrite { writes[Int(pending.group)] -= 1 } else { reads[Int(pending.group)] -= 1 }
-    if !handovers.isEmpty { handovers = handovers.filter { isBusy($0.from) } }
+    if !splits.isEmpty { splits = splits.filter { isBusy($0.from) } }
   }
 
   private func isBusy(_ group: UInt32) -> Bool { reads[Int(group)] + writes[Int(group)] > 0 }
 
-  /// Notes that one group got keys of another: commands for it wait until those that were sent to the
-  /// other, and may come back for it, are answered.
-  mutating func handOver(from source: UInt32, to target: UInt32) {
-    if isBusy(source) { handovers.append((source, target)) }
+  /// Records a split. Commands for the target wait for those pending in the source, which may be
+  /// redirected to the target.
+  mutating func recordSplit(from source: UInt32, to target: UInt32) {
+    if isBusy(source) { splits.append((source, target)) }
   }
 }

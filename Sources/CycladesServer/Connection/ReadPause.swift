@@ -18,8 +18,8 @@ enum ReadPause {
 
 /// A pending command after which its connection starts no other.
 enum Barrier {
-  /// A shard's reply goes to `onReply`, which completes the command. `onFailure` runs when any command of the
-  /// connection fails meanwhile.
+  /// A shard's reply goes to `onReply`, which completes the command. `onFailure` runs when any
+  /// command of the connection fails meanwhile.
   case shard(sequence: UInt64, onReply: (RawSpan) -> Void, onFailure: () -> Void = {})
   /// Work outside the shards, which ends with `ClientConnection.completeBarrier`.
   case task(sequence: UInt64)

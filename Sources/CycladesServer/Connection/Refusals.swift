@@ -1,11 +1,11 @@
 import CycladesReplication
 import CycladesStore
 
-/// The error replies for commands that were not executed, or whose outcome nobody knows.
+/// The error replies for commands that were not executed, or whose outcome is unknown.
 ///
-/// The first word is what client libraries act on: they retry after CLUSTERDOWN and TRYAGAIN, follow
-/// MOVED, and treat any other as final. Nothing here is sent by guess: CLUSTERDOWN, TRYAGAIN and MOVED
-/// promise that the command had no effect.
+/// Client libraries act on the first word: they retry after CLUSTERDOWN and TRYAGAIN, follow MOVED,
+/// and treat any other as final. So those three are sent only when the command certainly had no
+/// effect.
 enum Refusals {
   /// Appends the error for an outcome other than done.
   static func append(_ outcome: Outcome, to reply: inout Reply) {

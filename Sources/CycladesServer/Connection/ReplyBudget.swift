@@ -1,58 +1,57 @@
 import CycladesTransport
 
-/// Keeps the clients of a node together from using up its buffers.
+/// Keeps all clients of a reactor together from exhausting its buffers.
 ///
-/// Each client's `ReplyWindow` allows it a megabyte or two; ten thousand that do not read would take
-/// everything. So when the buffers in use, and those that the replies under way will take, pass a
-/// quarter of what there is, whoever has a reply coming, or has not taken those that were sent to it,
-/// starts nothing more. Who asks for one thing at a time and reads it is never held back.
+/// A `ReplyWindow` allows each client a megabyte or two, so ten thousand that do not read would
+/// take everything. When the buffers in use plus the expected size of pending replies exceed a
+/// quarter of the pool, a client with a pending or unread reply starts no more commands. A client
+/// that sends one command at a time and reads the reply is never held back.
 ///
-/// How large the replies under way are is not known before they come: each is expected to weigh what
-/// the average of recent ones did, and before there were any, 256 KiB. Without that, everybody who
-/// starts in the same turn would find the buffers empty.
+/// A pending reply is expected to have the average size of recent ones, initially 256 KiB. Without
+/// that estimate, all clients that start in the same iteration would find the buffers empty.
 final class ReplyBudget {
-  /// What the heavier of recent replies weighed, in bytes: a guess for connections that have had none.
+  /// The size of the larger recent replies: the estimate for connections that have had none.
   private(set) var typicalReplyBytes = 0
 
   private let reactor: Reactor
   private var averageReply = 256 << 10
-  /// Commands that groups have not answered yet, over all clients.
+  /// The number of pending commands, over all clients.
   private var pendingCount = 0
   private var pool = (takenBytes: 0, limitBytes: Int.max)
 
   init(_ reactor: Reactor) { self.reactor = reactor }
 
-  /// Looks at the buffers; once a turn.
+  /// Samples the buffer pool; call once per iteration.
   func sampleBuffers() {
     let statistics = reactor.pool.statistics
     pool = (statistics.takenBytes, statistics.budgetBytes / 4)
   }
 
-  /// Notes commands that groups were asked to carry out.
+  /// Records that commands were submitted.
   func began(_ count: Int = 1) { pendingCount += count }
 
-  /// Notes commands that were answered, or whose client is gone.
+  /// Records that commands have completed, or that their client has disconnected.
   func ended(_ count: Int = 1) {
     pendingCount -= count
     precondition(pendingCount >= 0, "a command ends once")
   }
 
-  /// Notes the size of a reply: growth counts at once, shrinkage slowly.
+  /// Records the size of a reply. The typical size rises at once and decays slowly.
   func recordReply(_ byteCount: Int) {
     typicalReplyBytes = max(byteCount, typicalReplyBytes - typicalReplyBytes / 1024)
     averageReply += (byteCount - averageReply) / 64
   }
 
-  /// Whether nobody starts more who has not taken what was sent.
+  /// Whether clients with pending or unread replies must wait.
   var isExhausted: Bool {
     pool.takenBytes + pendingCount * max(averageReply, 64) > pool.limitBytes
   }
 
-  /// Whether so much is left that one client may have more than its share, and others do not notice.
+  /// Whether one client can get more than its share without affecting others.
   var hasRoom: Bool { pool.takenBytes < pool.limitBytes / 8 * 5 }
 
-  /// Whether a client must wait until it has taken what it was sent. It looks again when it gets a reply
-  /// that it is owed, and when its queue is empty: nobody looks after those who do not read.
+  /// Whether a client must wait until it has read its replies. It checks again when a command
+  /// completes and when its send queue is empty, so clients that do not read need no polling.
   func holds(back client: ClientConnection) -> Bool {
     guard isExhausted else { return false }
     guard reactor.queuedBytes(client.connection) > 0 else { return client.pendingCount > 0 }

@@ -1,25 +1,25 @@
 import CycladesReplication
 import CycladesStore
 
-/// The replies one connection still owes, in the order of its commands.
+/// The pending replies of one connection, in request order.
 ///
-/// Commands of one connection run concurrently in many shards and finish in any order; clients match
-/// replies to commands by position. Each command therefore takes a cell, numbered by its sequence:
+/// A connection's commands run concurrently in many shards and complete in any order, but clients
+/// match replies to commands by position. So each command takes a cell, numbered by its sequence:
 ///
 /// ```
 ///   head                      tail
 ///    | waiting | ready | gathering | ready | deferred | waiting |
 /// ```
 ///
-/// A reply for the head goes straight to `emit`, followed by every ready cell behind it; any other
-/// reply is parked in its cell. Most replies (`+OK`, counters, short values) fit inside the cell, so
-/// an out-of-order reply costs no allocation.
+/// A reply for the head goes straight to `emit`, followed by the ready cells after it; any other
+/// reply is parked in its cell. Most replies (`+OK`, counters, short values) fit inline, so an
+/// out-of-order reply costs no allocation.
 struct ReplyQueue {
-  /// What becomes of a cell when a reply for it arrives.
+  /// The kind of reply that a cell awaits.
   enum Expectation {
     case one(PendingCommand)
     case parts(Gather)
-    /// Already answered, or not a command of this queue.
+    /// Already completed, or not in this queue.
     case nothing
   }
 
@@ -36,9 +36,9 @@ struct ReplyQueue {
   private var head: UInt64 = 0
   private var tail: UInt64 = 0
 
-  /// Whether the command at hand is not to be answered.
+  /// Whether CLIENT REPLY suppresses the reply to the current command.
   var isSilent = false
-  /// Commands that are under way, and are not to be answered.
+  /// The pending commands whose replies are suppressed.
   private var silent: Set<UInt64> = []
 
   /// The sequence of the head cell, if its deferred command can run now.
@@ -50,7 +50,7 @@ struct ReplyQueue {
   /// Bytes of replies that wait for an earlier one.
   private(set) var parkedBytes = 0
 
-  /// The number of commands that are not answered to the client yet.
+  /// The number of commands whose replies have not been emitted.
   var count: Int { Int(tail - head) }
 
   var isEmpty: Bool { head == tail }
@@ -69,7 +69,7 @@ struct ReplyQueue {
     return append(cell)
   }
 
-  /// Has a command that nobody carries out just now wait for another group.
+  /// Moves a command that is not in flight to another group.
   mutating func redirect(_ sequence: UInt64, _ pending: PendingCommand) {
     guard case .one = expectation(of: sequence) else {
       preconditionFailure("a command of one group is redirected")
@@ -96,7 +96,7 @@ struct ReplyQueue {
     }
   }
 
-  /// Appends a reply that is known at once, behind everything still owed.
+  /// Appends a reply that is known now, after all pending ones.
   mutating func append(_ reply: RawSpan, emit: (RawSpan) -> Void) {
     guard !isEmpty else {
       emit(reply)
@@ -105,7 +105,7 @@ struct ReplyQueue {
     _ = append(park(reply))
   }
 
-  /// Hands over the reply of a command, and every later one that waited for it.
+  /// Completes a command, and emits all replies that are then in order.
   ///
   /// - Complexity: O(replies emitted); a reply that must wait is copied once.
   mutating func complete(_ sequence: UInt64, _ reply: RawSpan, emit: (RawSpan) -> Void) {
@@ -153,7 +153,7 @@ struct ReplyQueue {
     return tail
   }
 
-  /// Doubles the ring and lays the open cells out for the new mask.
+  /// Doubles the ring and re-indexes the open cells.
   private mutating func grow() {
     let larger = max(8, cells.count * 2)
     var moved = [Cell](repeating: .short(ShortReply()), count: larger)

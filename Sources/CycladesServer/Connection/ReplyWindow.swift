@@ -1,19 +1,17 @@
-/// How many replies a connection may owe before its requests are left unread.
+/// Per-connection backpressure: limits the pending replies before requests are left unread.
 ///
-/// The size of a reply is unknown until it comes, so each owed reply is charged what recent ones
-/// weighed: a pipeline of small commands runs as deep as `countMax`, one of megabyte values a few
-/// deep. A connection without replies yet is charged a cautious 16 KiB, or what the replies to others
-/// weigh when that is more; its first small replies bring that down.
-/// The window reopens at half, so that reading does not stutter.
+/// A reply's size is unknown until it arrives, so each pending one is charged the size of recent
+/// ones: a pipeline of small commands runs `countMax` deep, one of megabyte values only a few. A
+/// new connection is charged 16 KiB, or the typical size of other connections' replies if that is
+/// more, until its first small replies lower the charge. The window reopens at half, so that
+/// reading does not stutter.
 ///
-/// Large requests are bounded by their own size: however small their replies, what waits for the
-/// shards is memory too.
+/// Requests in flight take memory too, so their bytes have a limit of their own. `ReplyBudget`
+/// limits all connections together.
 ///
-/// Many slow clients together may still be too much: that is for `ReplyBudget` to see.
-///
-/// What was answered but not sent yet is the transport's to count: a connection above its send
-/// watermark starts nothing, and `drained` says when to look again. Who takes nothing while there is more to
-/// read may be waiting, too, to be rid of that: see `widen`.
+/// The transport counts the replies that are queued for sending: above its high watermark a
+/// connection starts nothing until `drained`. A client that does not read may be blocked writing
+/// its pipeline; see `widen`.
 struct ReplyWindow {
   struct Limits {
     /// Commands in flight.
@@ -26,7 +24,7 @@ struct ReplyWindow {
     var queuedMax = 1 << 20
   }
 
-  /// What a connection owes and holds now.
+  /// A connection's pending and buffered replies.
   struct Load {
     var pendingCount: Int
     var parkedBytes: Int
@@ -37,49 +35,53 @@ struct ReplyWindow {
   /// Bytes that may wait in the send queue beyond the limit.
   private var widening = 0
   private var charge = 16 << 10
-  private var hasAnswered = false
+  private var hasReplies = false
   private var requestBytes = 0
 
   init(_ limits: Limits) {
     self.limits = limits
   }
 
-  /// Notes what was sent to a group.
+  /// Records that a command was submitted.
   mutating func began(_ pending: PendingCommand) { requestBytes += pending.byteCount }
 
-  /// Notes that a group answered.
+  /// Records that a command has completed.
   mutating func ended(_ pending: PendingCommand) { requestBytes -= pending.byteCount }
 
-  /// Learns the size of a reply: growth counts at once, shrinkage by an eighth at a time.
+  /// Records the size of a reply. The charge rises at once and falls by an eighth at a time.
   mutating func recordReply(_ byteCount: Int) {
     charge = max(byteCount, charge - charge / 8, 64)
-    hasAnswered = true
+    hasReplies = true
   }
 
-  /// The most by which it is widened at once, in bytes: others may have come to need the room since.
+  /// The most bytes by which it widens at once, since other clients may need the space by then.
   private static let stepMax = 32 << 20
 
-  /// Whether nothing may start before the client has taken replies.
+  /// Whether the client must read replies before another command starts.
   func isFull(_ queuedBytes: Int) -> Bool { queuedBytes > limits.queuedMax + widening }
 
-  /// Lets up to four times as much wait for the client, until it reads.
+  /// Raises the limit of the send queue up to fourfold, until the client reads.
   mutating func widen() { widening += min(3 * (limits.queuedMax + widening), Self.stepMax) }
 
-  /// The client has taken what waited.
+  /// Restores the limit after the client has read its replies.
   mutating func narrow() { widening = 0 }
 
-  /// Tells whether one more command may start. With nothing owed and queued one always may.
+  /// Whether one more command may start; always true if nothing is pending or queued.
   ///
-  /// - Parameter usual: what replies to other connections weigh, in bytes.
-  func isOpen(_ load: Load, usual: Int = 0) -> Bool { allows(load, share: 1, usual) }
+  /// `typicalReplyBytes` is the size of other connections' replies.
+  func isOpen(_ load: Load, typicalReplyBytes: Int = 0) -> Bool {
+    allows(load, share: 1, typicalReplyBytes)
+  }
 
-  /// Tells whether a connection that stopped may go on.
-  func mayReopen(_ load: Load, usual: Int = 0) -> Bool { allows(load, share: 2, usual) }
+  /// Whether a paused connection may resume.
+  func mayReopen(_ load: Load, typicalReplyBytes: Int = 0) -> Bool {
+    allows(load, share: 2, typicalReplyBytes)
+  }
 
-  /// Whether the load is below a half, a third, ... of the limits.
-  private func allows(_ load: Load, share: Int, _ usual: Int) -> Bool {
-    let charge = hasAnswered ? charge : max(charge, usual)
-    // At the mark itself no `drained` would follow.
+  /// Whether the load is below the limits divided by `share`.
+  private func allows(_ load: Load, share: Int, _ typicalReplyBytes: Int) -> Bool {
+    let charge = hasReplies ? charge : max(charge, typicalReplyBytes)
+    // Exactly at the watermark no `drained` would follow, so only more counts as full.
     if isFull(load.queuedBytes) { return false }
     guard load.pendingCount > 0 else { return true }
     return load.pendingCount < limits.countMax / share

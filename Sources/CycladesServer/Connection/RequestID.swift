@@ -1,11 +1,11 @@
 import CycladesReplication
 import CycladesTransport
 
-/// Which command of a connection, and which part of it, a shard's answer belongs to.
+/// Identifies the command of a connection, and the part of it, that a shard's reply belongs to.
 ///
-/// It travels through the replication layer as a `RequestContext`: the connection in `a`, the sequence
-/// in the upper 48 bits of `b`, the part in the lower 16. A connection would need a century at a
-/// million commands a second to use its sequences up, and there are fewer shards than parts.
+/// It travels through the replication layer as a `RequestContext`: the connection in `a`, the
+/// sequence in the upper 48 bits of `b`, and the part in the lower 16. At a million commands a
+/// second the sequences last almost nine years, and there are fewer shards than part numbers.
 struct RequestID {
   var sequence: UInt64
   var part = 0

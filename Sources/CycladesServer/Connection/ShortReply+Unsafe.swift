@@ -1,4 +1,4 @@
-/// A reply of at most 30 bytes, kept in place.
+/// A reply of at most 30 bytes, stored inline.
 struct ShortReply {
   private var storage = InlineArray<30, UInt8>(repeating: 0)
   private var length: UInt8 = 0

@@ -1,8 +1,10 @@
 import CycladesTransport
 
-/// Detects that the event loop has stalled: the process was stopped, the machine paused, or an iteration took long.
+/// Detects that the event loop has stalled: the process was stopped, the machine paused, or an
+/// iteration took long.
 ///
-/// After a stall the socket buffers hold requests of clients that have since given up and asked another node.
+/// After a stall the socket buffers hold requests of clients that have since given up and asked
+/// another node.
 struct StallDetector {
   /// The shortest stall that counts, in nanoseconds; few clients time out sooner.
   private static let threshold: UInt64 = 1_000_000_000

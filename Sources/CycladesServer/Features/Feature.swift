@@ -3,7 +3,8 @@ import CycladesStore
 
 /// A part of the server that keeps its own state on each reactor and follows the node's events.
 ///
-/// ``StoreNode`` calls these hooks on all features in the order of its list. Each has an empty default.
+/// ``StoreNode`` calls these hooks on all features in the order of its list. Each has an empty
+/// default.
 protocol Feature: AnyObject {
   /// The kinds of notices that `receive` takes. A kind belongs to one feature.
   var noticeKinds: [NoticeKind] { get }

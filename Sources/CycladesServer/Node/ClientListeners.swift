@@ -25,7 +25,7 @@ final class ClientListeners {
     self.cluster = cluster
     self.statistics = statistics
     let (configured, possible) = (
-      cluster.configuration.maximumClients, cluster.configuration.clientsMost
+      cluster.configuration.maximumClients, cluster.configuration.clientsPossible
     )
     maximumClients = min(configured, possible)
     if cluster.share.index == 0, possible < configured {

@@ -3,11 +3,11 @@ package import CycladesStore
 package import CycladesTransport
 package import Logging
 
-/// A node on a reactor that somebody else runs, turn by turn: what a simulation is made of.
+/// A node on a reactor that the caller drives one iteration at a time, for simulations.
 package final class HostedStore {
   private let node: StoreNode
 
-  /// Opens the data folder, recovers what is in it, and begins to listen and to serve.
+  /// Opens and recovers the data folder, then starts to listen and serve.
   package init(
     _ configuration: StoreServerConfiguration, on reactor: Reactor, logger: Logger
   ) throws {
@@ -26,26 +26,27 @@ package final class HostedStore {
   /// Why the node stopped by itself, if it did.
   package var failure: ReplicationError? { node.failure }
 
-  /// All shards, and behind them the group that keeps the map of the cluster, as this node sees them.
+  /// This node's view of all shards, followed by the group of the cluster map.
   package var groups: [GroupStatus] { node.cluster.host.groups }
 
-  /// What `CYCLADES STATUS` would answer.
+  /// The reply that `CYCLADES STATUS` would give.
   package var status: StatusReport { ClusterStatus(node).report }
 
-  /// The digest of this node's copy of a shard; `nil` where it has none.
+  /// The digest of this node's replica of a shard; `nil` if it has none.
   package func digest(of shard: UInt32) -> UInt64? { node.cluster.host.shard(shard)?.digest }
 
-  /// The shards that were split, or are to be, as this node's copy of the map says.
+  /// The completed and pending splits in this node's copy of the map.
   package var splits: [SlotTable.Split] { node.cluster.map?.splits ?? [] }
 
-  /// One of them that is not done, and whose slots this node's copy of the source does not serve any more.
+  /// A pending split whose slots are frozen in this node's replica of the source.
   package var frozenSplit: SlotTable.Split? {
     splits.first {
       !$0.isDone && node.cluster.host.shard(UInt32($0.source))?.isFrozen(from: $0.slot) == true
     }
   }
 
-  /// Whether this node knows all of them to be done, and its copies have their slots and no keys of others.
+  /// Whether this node knows all splits to be done, and its replicas have the right slots and no
+  /// leftover keys.
   package var areSplitsOver: Bool {
     let table = node.cluster.table
     return table.splits == splits && splits.allSatisfy(\.isDone)
@@ -56,21 +57,21 @@ package final class HostedStore {
       }
   }
 
-  /// What comparing states with those of other nodes has found.
+  /// The results of comparing this node's state with other replicas.
   package var audits: AuditCounts { logStatus?.audits ?? AuditCounts() }
 
   /// The size and the counters of this node's log.
   package var logStatus: LogStatus? { node.replicaHost?.logStatus }
 
-  /// Makes this node's copy of a shard diverge, by a key that no other copy has.
+  /// Makes this node's replica of a shard diverge by planting a key.
   package func corrupt(shard: UInt32) { node.cluster.host.shard(shard)?.plantKey() }
 
-  /// Whether this node's copy of a shard has that key.
+  /// Whether this node's replica of a shard has the planted key.
   package func isCorrupt(shard: UInt32) -> Bool {
     node.cluster.host.shard(shard)?.hasPlantedKey ?? false
   }
 
-  /// Lets go of everything, when the host under it has crashed: nothing is sent or written any more.
+  /// Releases everything after a simulated crash, without sending or writing anything.
   package func abandon() {
     node.stopBackgroundWork()
     node.replicaHost?.abandon()

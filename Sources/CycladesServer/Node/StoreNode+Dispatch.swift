@@ -2,7 +2,8 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// The way of a parsed request: admission, then the transaction, the server, a feature or the router.
+/// The way of a parsed request: admission, then the transaction, the server, a feature or the
+/// router.
 extension StoreNode {
   /// Starts a command. Returns false if it must wait, which leaves it unparsed.
   // Every command passes here, where a call costs more than the checks.
@@ -33,7 +34,8 @@ extension StoreNode {
     return true
   }
 
-  /// Whether a command may start; if not, it was rejected or is held back. An ACL may confine a script.
+  /// Whether a command may start; if not, it was rejected or is held back. An ACL may confine a
+  /// script.
   @inline(__always)
   private func admits(
     _ command: inout Command, _ arguments: borrowing Arguments, from client: ClientConnection

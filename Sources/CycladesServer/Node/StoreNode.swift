@@ -5,10 +5,11 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// The part of a server that lives on one reactor. It wires the layers together and passes events between them.
+/// The part of a server that lives on one reactor. It wires the layers together and passes events
+/// between them.
 ///
-/// A request comes in through `dispatch`, and its reply comes back through `complete`. Everything else that
-/// happens to the node goes to each ``Feature``.
+/// A request comes in through `dispatch`, and its reply comes back through `complete`. Everything
+/// else that happens to the node goes to each ``Feature``.
 final class StoreNode {
   let cluster: ClusterView
   let statistics: Statistics
@@ -47,11 +48,13 @@ final class StoreNode {
     var isFinishing = false
   }
 
-  /// Opens the replicas, which takes as long as their logs take to replay. No port is bound before `start`.
+  /// Opens the replicas, which takes as long as their logs take to replay. No port is bound before
+  /// `start`.
   ///
   /// - Parameters:
   ///   - share: which of the node's reactors this is.
-  ///   - makeHost: makes the replication layer, given the founding placement and the shards' slow log.
+  ///   - makeHost: makes the replication layer, given the founding placement and the shards' slow
+  ///     log.
   init(
     _ configuration: StoreServerConfiguration, reactor: Reactor, logger: Logger,
     share: HostShare = HostShare(), makeHost: (ShardMap, SlowLog) throws -> any ShardHost
@@ -132,7 +135,8 @@ final class StoreNode {
     let configured = StoreServerAddresses(
       cluster: configuration.clusterListen, plain: configuration.plainListen)
     try listeners.listen(at: addresses ?? configured, for: self)
-    // Before the host's observer, so that what features submit at the end of an iteration leaves in the same one.
+    // Before the host's observer, so that what features submit at the end of an iteration leaves in
+    // the same one.
     cluster.reactor.addTurnObserver(hostDelegate)
     try cluster.host.start()
     cluster.rebalancer?.start()
@@ -180,7 +184,8 @@ final class StoreNode {
 
   // MARK: - Events of the host
 
-  /// Completes one command. The host may be in the middle of applying entries, so no shard may be inspected.
+  /// Completes one command. The host may be in the middle of applying entries, so no shard may be
+  /// inspected.
   fileprivate func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     if router.returned.intercepts(context, reply) { return }
     if context.isInternal {
@@ -194,7 +199,8 @@ final class StoreNode {
     shardsMayHaveChanged()
   }
 
-  /// Completes a batch of commands, and resumes each connection once for its run of consecutive ones.
+  /// Completes a batch of commands, and resumes each connection once for its run of consecutive
+  /// ones.
   fileprivate func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
     var next = 0
     var client: ClientConnection?
@@ -244,10 +250,11 @@ final class StoreNode {
 
   // MARK: - Shutdown
 
-  /// Shuts down gracefully: accepts no more clients, completes the pending commands, closes every connection,
-  /// transfers the leadership of its shards, and calls `done`.
+  /// Shuts down gracefully: accepts no more clients, completes the pending commands, closes every
+  /// connection, transfers the leadership of its shards, and calls `done`.
   ///
-  /// Clients whose commands are still pending after `drainTimeout` are disconnected; their outcome is unknown.
+  /// Clients whose commands are still pending after `drainTimeout` are disconnected; their outcome
+  /// is unknown.
   func drain(_ done: @escaping () -> Void) {
     guard shutdown == nil else { return }
     shutdown = Drain(done: done)

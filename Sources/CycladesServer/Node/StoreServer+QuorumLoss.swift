@@ -3,10 +3,12 @@ public import CycladesReplication
 public import Logging
 
 extension StoreServer {
-  /// Reads the data folder of a node that does not run, for when `lost` nodes will not come back and
-  /// took the quorum with them; `QuorumLoss` has what can be done then, and what
-  /// that may cost.
-  /// One for the folder of each reactor: recover them together.
+  /// Prepares recovery from quorum loss, by reading the data folder of a stopped node.
+  ///
+  /// Use it when the `lost` nodes were a majority and will not return. `QuorumLoss` describes the
+  /// recovery and which writes it may lose.
+  ///
+  /// - Returns: One value for each reactor's folder. Recover all of them together.
   public static func quorumLoss(
     of configuration: StoreServerConfiguration, lost: Set<NodeID>, logger: Logger
   ) throws -> [QuorumLoss] {

@@ -3,7 +3,7 @@
 
   // Only with the package trait "ServiceLifecycle".
 
-  /// A server as a service: `run` serves until a graceful shutdown, which answers what is owed to
-  /// clients, for at most `drainTimeout`.
+  /// Conformance for a `ServiceGroup`: `run` serves until a graceful shutdown, which completes
+  /// pending commands for at most `drainTimeout`.
   extension StoreServer: Service {}
 #endif

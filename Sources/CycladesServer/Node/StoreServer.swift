@@ -5,18 +5,18 @@ public import CycladesTransport
 public import Logging
 import Synchronization
 
-/// Where a server's client listeners are bound.
+/// The addresses of a server's two client ports.
 public struct StoreServerAddresses: Sendable, Hashable {
-  /// For cluster clients, which follow MOVED.
+  /// The cluster port, for Redis Cluster clients, which follow MOVED.
   public var cluster: SocketAddress
-  /// For any client: commands are forwarded to where they belong.
+  /// The plain port, for any client. Commands are forwarded to their shard's leader.
   public var plain: SocketAddress
 }
 
-/// One node of a replicated key-value store that speaks the Redis protocol, for embedding.
+/// An embeddable node of a replicated key-value store that speaks the Redis protocol.
 ///
-/// Start it in a task of your own, or, with the package trait `ServiceLifecycle`, hand it to a
-/// service group, whose shutdown drains it:
+/// Run it in your own task or, with the package trait `ServiceLifecycle`, in a service group, whose
+/// graceful shutdown drains it:
 ///
 /// ```swift
 /// let server = StoreServer(configuration, logger: logger)
@@ -25,17 +25,16 @@ public struct StoreServerAddresses: Sendable, Hashable {
 /// ).run()
 /// ```
 ///
-/// Each key is linearizable: a client of any node sees the latest acknowledged write, and what is
-/// acknowledged is durable on a majority of the key's replicas. Commands over keys of several shards
-/// (MGET, MSET, DEL, UNLINK, EXISTS, TOUCH, DBSIZE, FLUSHALL) are that for every key, but not one
-/// atomic step.
+/// Each key is linearizable: a client of any node sees the latest acknowledged write, and an
+/// acknowledged write is durable on a majority of the key's replicas. Commands that span shards
+/// (MGET, MSET, DEL, UNLINK, EXISTS, TOUCH, DBSIZE, FLUSHALL) are linearizable per key, but not
+/// atomic.
 ///
-/// A server owns as many threads as it has reactors while it runs: by default one, on which everything
-/// happens. It runs once.
+/// A running server owns one thread per reactor, by default one. It cannot be restarted.
 public final class StoreServer: Sendable {
   private enum Phase {
     case idle
-    /// The data is being read; these wait for the end of that.
+    /// Recovery is in progress; the continuations wait for it to end.
     case starting([CheckedContinuation<Void, Never>])
     case serving([ReactorThread], StoreServerAddresses)
     case stopped(failure: ServerError?)
@@ -46,14 +45,15 @@ public final class StoreServer: Sendable {
   private let phase = Mutex(Phase.idle)
   private let reactors: [StoreReactor]
 
-  /// Makes a server; nothing is opened before `start` or `run`.
+  /// Creates a server. Nothing is opened before ``start()`` or ``run()``.
   public init(_ configuration: StoreServerConfiguration, logger: Logger) {
     self.configuration = configuration
     self.logger = logger
     reactors = (0..<max(configuration.reactors, 1)).map { _ in StoreReactor() }
   }
 
-  /// Where the client listeners are bound; `nil` until the server has started, and when it has stopped.
+  /// The addresses of the client ports; `nil` before the server has started and after it has
+  /// stopped.
   public var addresses: StoreServerAddresses? {
     phase.withLock { phase in
       guard case .serving(_, let addresses) = phase else { return nil }
@@ -61,12 +61,13 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Opens the data folder, recovers what is in it, and begins to listen and to serve.
+  /// Opens and recovers the data folder, then starts to listen and serve.
   ///
-  /// Blocks the calling thread while the log is read. Clients may connect as soon as it returns; their
-  /// commands wait until the shards have leaders.
+  /// Blocks the calling thread while the log is replayed. Clients may connect as soon as it
+  /// returns; their commands wait until the shards have leaders.
   ///
-  /// - Throws: `ServerError` with code `badConfiguration` or `startFailed`; nothing is left running.
+  /// - Throws: `ServerError` with code `badConfiguration` or `startFailed`; nothing is left
+  ///   running.
   public func start() throws(ServerError) {
     try configuration.validate()
     guard leaveIdle(for: .starting([])) else {
@@ -75,7 +76,7 @@ public final class StoreServer: Sendable {
     if let failure = finishStart() { throw failure }
   }
 
-  /// Goes on to a phase if nothing has happened yet; false if something has.
+  /// Enters a phase if the server is idle; false otherwise.
   private func leaveIdle(for next: Phase) -> Bool {
     phase.withLock { phase in
       guard case .idle = phase else { return false }
@@ -84,7 +85,8 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Does all of a start, without the lock: that may take minutes. Returns why it failed, if it did.
+  /// Starts the server without holding the lock, since that may take minutes. Returns the failure,
+  /// if any.
   private func finishStart() -> ServerError? {
     var next: Phase
     var failure: ServerError?
@@ -111,10 +113,10 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Starts the reactors: the first recovers its part of the data, the others theirs at the same time. Only then the
-  /// first opens the ports, so that no client waits meanwhile; the others join them, and all serve.
+  /// Starts the reactors. The first recovers its data, then the others recover theirs in parallel.
+  /// The ports open only after that, so that no client waits for recovery.
   private func launch() throws -> Phase {
-    // At the first script it would be too late: that is in the log, and would stop every replica.
+    // Checked now: the first script would already be in the log, and would stop every replica.
     if let fault = Script.runtimeFault {
       throw ServerError(
         .startFailed,
@@ -170,10 +172,12 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Serves until `stop` is called or the task is cancelled; starts first when that is still to do, and blocks no
-  /// thread of tasks for it.
+  /// Serves until ``stop()`` is called or the task is cancelled.
   ///
-  /// - Throws: what `start` throws, or `ServerError` with code `serving` when the reactor failed.
+  /// If the server has not started, this starts it without blocking the cooperative thread pool.
+  ///
+  /// - Throws: The errors of ``start()``, or ``ServerError`` with code `serving` if a reactor
+  ///   fails.
   public func run() async throws(ServerError) {
     try configuration.validate()
     if leaveIdle(for: .starting([])),
@@ -191,7 +195,7 @@ public final class StoreServer: Sendable {
     if let failure = clear() { throw failure }
   }
 
-  /// A node does not go on without one of its reactors.
+  /// Waits until any reactor ends, then stops the others and waits for them.
   private func ended(_ threads: [ReactorThread]) async {
     await withTaskGroup(of: Void.self) { group in
       for thread in threads { group.addTask { await thread.finished() } }
@@ -201,10 +205,11 @@ public final class StoreServer: Sendable {
     }
   }
 
-  /// Accepts no more clients, answers what is owed for at most `drainTimeout`, then stops.
+  /// Shuts down gracefully: accepts no more clients, completes pending commands for at most
+  /// ``StoreServerConfiguration/drainTimeout``, then stops.
   ///
-  /// Returns when everything is released. Safe to call from anywhere, and more than once; a server
-  /// that has not started never will.
+  /// Returns when everything is released. It is safe to call from any task, and more than once. A
+  /// server that has not started never will.
   public func stop() async {
     if leaveIdle(for: .stopped(failure: nil)) { return }
     await started()
@@ -214,7 +219,8 @@ public final class StoreServer: Sendable {
     _ = clear()
   }
 
-  /// Lets go of what is left when all threads have ended; returns why they did, if not as asked.
+  /// Releases the nodes after all threads have ended, and returns the failure that ended them, if
+  /// any.
   private func clear() -> ServerError? {
     phase.withLock { phase in
       switch phase {
@@ -246,7 +252,7 @@ public final class StoreServer: Sendable {
   private func beginStop(_ threads: [ReactorThread]) {
     for (thread, reactor) in zip(threads, reactors) {
       thread.mailbox.post { loop in
-        // The other reactors find the node until none of them has clients.
+        // The other reactors can reach the node until none of them has clients.
         reactor.node?.drain {
           reactor.node = nil
           loop.stop()

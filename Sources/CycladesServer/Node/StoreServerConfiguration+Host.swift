@@ -6,40 +6,37 @@ import CycladesTransport
 import Logging
 
 extension StoreServerConfiguration {
-  /// Where clients are told to go for this node: unless configured, to the host that its peers use.
-  ///
-  /// - Parameters: the ports that it listens at.
+  /// The client addresses to announce, given the bound ports. The host defaults to the peer host.
   func announcement(clusterPort: UInt16, plainPort: UInt16) -> NodeAnnouncement {
     NodeAnnouncement(
       host: announcedHost ?? peers[node]?.host ?? plainListen.host,
       clusterPort: announcedPort ?? clusterPort, plainPort: announcedPlainPort ?? plainPort)
   }
 
-  /// Which nodes hold which shard in a new cluster: a function of the founders' numbers and the shard
-  /// count alone, so that every node arrives at the same, which is the first plan of the cluster map.
+  /// The placement of a new cluster, which is the first plan of the cluster map. It depends only on
+  /// the founders' IDs and the shard count, so every node computes the same.
   func makeShardMap() throws -> ShardMap {
     try ShardMap(
       shardCount: shards, replicas: replicas,
       nodes: founders.sorted().map { CycladesRing.Member(id: String($0.rawValue)) })
   }
 
-  /// An empty shard. Its log begins with a seed for its table; logs from before there were any go by the name of
-  /// the cluster, which anybody may know.
+  /// An empty shard. Its log begins with a hash seed; the log of a build before the first release
+  /// may have none, and falls back to the cluster's name, which is not secret.
   func makeShard(_ shard: Int) -> StoreShard {
     StoreShard(
       seed: Ring.position(of: cluster), isSpare: shard >= shards, isAlone: shards == 1)
   }
 
-  /// What the data folder is made and checked by, for all reactors of the node.
+  /// The configuration with which the node's whole data folder is created and checked.
   func folderConfiguration(_ shards: ShardMap) -> HostConfiguration {
     var host = makeHostConfiguration(shards, HostShare(count: reactors))
     host.directory = directory
     return host
   }
 
-  /// What the replication layer is told of the cluster: a group for each shard, and one for the map.
-  ///
-  /// - Parameter share: which of the node's reactors it is for.
+  /// The replication layer's configuration for one reactor: a group for each shard, and one for the
+  /// map.
   func makeHostConfiguration(
     _ shards: ShardMap, _ share: HostShare = HostShare()
   ) -> HostConfiguration {
@@ -52,7 +49,7 @@ extension StoreServerConfiguration {
       } + [GroupConfiguration(id: UInt32(shardGroups), members: founders.sorted())])
     host.share = share
     host.limits = hostLimits
-    // What a restart has to read does not grow with the reactors.
+    // Divided, so that the log to replay at a restart does not grow with the number of reactors.
     host.limits.logBytesTarget = max(
       hostLimits.segmentBytes, hostLimits.logBytesTarget / share.count)
     host.lease = lease
@@ -61,8 +58,8 @@ extension StoreServerConfiguration {
     host.isJoining = isJoining
     host.supportedVersion = supportedVersion.rawValue
     host.architecture = architecture
-    // A command has other arguments beside its largest; more than that are refused as too large. Elements of
-    // collections may have been put together inside, and have to fit when a shard is split.
+    // The extra megabyte is for a command's other arguments. Collection elements may have been
+    // built up on the server, and must fit an entry when a shard is split.
     host.limits.commandBytesMax = max(maximumValueBytes, StoreShard.elementBytesMax) + (1 << 20)
     host.limits.expectedCommandBytesMax = maximumValueBytes + (1 << 20)
     host.limits.requestBytesPendingMax = max(
@@ -78,8 +75,8 @@ extension StoreServerConfiguration {
       : ClusterMap(founders: founders.map(\.rawValue), shardCount: shards)
   }
 
-  /// Opens the replication layer for every shard, or for those of one of the node's reactors: of the others when
-  /// the first has begun a life of the node.
+  /// Opens the replication layer for one reactor's shards. All reactors but the first are given the
+  /// `bootID` that the first has created.
   func makeHost(
     _ shards: ShardMap, _ slowLog: SlowLog,
     _ share: HostShare = HostShare(), _ bootID: BootID? = nil, reactor: Reactor, logger: Logger

@@ -2,9 +2,9 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What one reactor has for another at the end of a turn: handed over as one, however much it is.
+/// Everything that one reactor sends another at the end of an iteration, as a single message.
 struct CrossReactorBatch: Sendable {
-  /// Done first, in order.
+  /// These run first, in order.
   var calls: [@Sendable (StoreNode) -> Void] = []
   var commands = CommandBatch()
   var completions = CompletionBatch()
@@ -22,7 +22,7 @@ struct CommandBatch: Sendable {
   }
 
   private var items: [Item] = []
-  /// The commands one after the other, and room for more.
+  /// The concatenated commands, followed by spare capacity.
   private var bytes: [UInt8] = []
   private var byteCount = 0
 
@@ -54,7 +54,7 @@ struct CommandBatch: Sendable {
     }
   }
 
-  /// Submits the commands in order, each in the name of a connection of `reactor`.
+  /// Submits the commands in order, on behalf of the connections of `reactor`.
   func submit(to host: any ShardHost, from reactor: Int) {
     let bytes = bytes.rawSpan
     var start = 0
@@ -71,17 +71,17 @@ struct CommandBatch: Sendable {
   }
 }
 
-/// What became of commands that came from another reactor.
+/// The outcomes of commands that came from another reactor.
 struct CompletionBatch: Sendable {
-  /// Of commands that are done; their replies are `{ u32 size, bytes }` each.
+  /// The commands that are done. Each reply is `{ u32 size, bytes }`.
   private(set) var contexts: [RequestContext] = []
   private(set) var replies: [UInt8] = []
-  /// Of all others.
+  /// The commands with any other outcome.
   private(set) var failures: [(context: RequestContext, outcome: Outcome)] = []
-  /// Behind these: what became of commands whose outcome was unknown.
-  private(set) var settled: [(context: RequestContext, reply: [UInt8])] = []
+  /// Late replies to commands whose outcome was unknown; these are completed last.
+  private(set) var late: [(context: RequestContext, reply: [UInt8])] = []
 
-  var isEmpty: Bool { contexts.isEmpty && failures.isEmpty && settled.isEmpty }
+  var isEmpty: Bool { contexts.isEmpty && failures.isEmpty && late.isEmpty }
 
   mutating func append(_ contexts: ArraySlice<RequestContext>, _ replies: RawSpan) {
     for context in contexts { self.contexts.append(context.local) }
@@ -97,7 +97,7 @@ struct CompletionBatch: Sendable {
     replies += sized.bytes
   }
 
-  mutating func settle(_ context: RequestContext, _ reply: RawSpan) {
-    settled.append((context.local, [UInt8](copying: reply)))
+  mutating func completeLate(_ context: RequestContext, _ reply: RawSpan) {
+    late.append((context.local, [UInt8](copying: reply)))
   }
 }

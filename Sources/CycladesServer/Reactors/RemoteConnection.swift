@@ -1,16 +1,16 @@
 import CycladesReplication
 import CycladesTransport
 
-/// Connections as the other reactors of their node know them.
+/// Connection IDs that are valid across the reactors of a node.
 ///
-/// Every reactor numbers its connections by itself. For the others the number of the reactor stands in
-/// the upper byte of the slot, which none of a reactor's own connections has in use: so what belongs to
-/// a client elsewhere can stand beside what belongs to one here, and finds nobody if it is taken for that.
+/// Each reactor numbers its own connections. On other reactors an ID carries its reactor's number
+/// in the otherwise unused top byte of the slot. So local and remote IDs can share a table, and a
+/// remote ID never matches a local connection.
 extension ConnectionID {
   private static let reactorShift: UInt64 = 24
   private static let reactorMask: UInt64 = 0xff << reactorShift
 
-  /// The id under which others know this connection of `reactor`.
+  /// The ID under which other reactors know this connection of `reactor`.
   func qualified(by reactor: Int) -> ConnectionID {
     ConnectionID(rawValue: rawValue | UInt64(reactor + 1) << Self.reactorShift)
   }
@@ -25,7 +25,7 @@ extension ConnectionID {
   var local: ConnectionID { ConnectionID(rawValue: rawValue & ~Self.reactorMask) }
 }
 
-/// The first word is the connection that a command came from.
+/// The context's `a` is the connection that sent the command.
 extension RequestContext {
   func qualified(by reactor: Int) -> RequestContext {
     RequestContext(a: ConnectionID(rawValue: a).qualified(by: reactor).rawValue, b: b)

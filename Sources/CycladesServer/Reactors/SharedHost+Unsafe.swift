@@ -13,7 +13,7 @@ extension SharedHost {
       group, context, isWrite: true, byteCount: byteCount, encode)
   }
 
-  /// Another reactor cannot have memory of this one.
+  /// Buffers cannot be shared with another reactor, so its arguments are copied.
   func keep(_ argument: RawSpan, for group: UInt32) -> Bytes? {
     share.has(group) ? host.keep(argument, for: group) : nil
   }

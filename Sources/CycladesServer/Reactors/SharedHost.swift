@@ -4,25 +4,25 @@ import CycladesStore
 import CycladesTransport
 import Synchronization
 
-/// All shards of a node that runs several reactors, as one of them sees them.
+/// One reactor's access to all shards of a node with several reactors.
 ///
-/// Each reactor has clients, whichever the kernel gave it, and every `count`-th shard, with log, replica
-/// and table. What its clients ask of another reactor's shards is handed over at the end of the turn, all
-/// of it at once, and so are the answers:
+/// Each reactor has the clients that the kernel gave it, and every `count`-th shard with its log,
+/// replica and table. Commands for another reactor's shards are sent in one batch at the end of the
+/// event loop iteration, and so are the replies:
 ///
 /// ```
-///   reactor 0   client -> command ----------------+                    +--> reply, in order
-///                                        one CrossReactorBatch |                    | one CrossReactorBatch
-///   reactor 1                                     +--> host -> answer -+
+///   reactor 0   client -> command --+                      +--> reply, in order
+///                                   | CrossReactorBatch    | CrossReactorBatch
+///   reactor 1                       +--> host -> complete -+
 /// ```
 ///
-/// There is no lock and no atomic but those of the mailboxes, once a turn. Nothing that lives on one
-/// reactor is looked at by another: what one has to know of another's shards, it is told.
+/// Only the mailboxes synchronize, once per iteration, apart from a few atomic totals. A reactor
+/// never reads another's state: it is sent what it needs to know.
 final class SharedHost {
-  /// Has the shards of this reactor.
+  /// The host of this reactor's shards.
   let host: ReplicaHost
   let share: HostShare
-  /// Told of the outcomes for this reactor's clients.
+  /// Receives the outcomes for this reactor's clients.
   var delegate: (any ReplicaHostDelegate)? {
     didSet { batchDelegate = delegate as? any BatchDelegate }
   }
@@ -33,23 +33,23 @@ final class SharedHost {
   private var mailboxes: [Mailbox?]
   var outgoing: [CrossReactorBatch]
 
-  /// What is known of a shard beside where it is.
-  struct ShardNews: Sendable, Equatable {
-    /// The node that leads it, as far as the reactor knows that has the shard.
+  /// The state of a shard that its reactor shares with the others.
+  struct ShardState: Sendable, Equatable {
+    /// Its leader, as far as its reactor knows.
     var leader: NodeID?
-    /// Whether that reactor holds a copy.
+    /// Whether that reactor has a replica.
     var isHeld = false
   }
 
-  /// By group: of the other reactors' groups what they told; of the own ones what they were told.
-  private var news: [ShardNews]
-  /// The map of the cluster, which is a group of one of the reactors.
+  /// By group: the state last received for other reactors' groups, and last sent for this one's.
+  private var states: [ShardState]
+  /// A copy of the cluster map, whose group lives on one of the reactors.
   private var map: ClusterMap?
-  private var lookedAt: Instant?
+  private var publishedAt: Instant?
   private var drainedCount = 0
   private var whenAllDrained: (() -> Void)?
 
-  private static let newsInterval = Duration.milliseconds(100)
+  private static let stateInterval = Duration.milliseconds(100)
 
   init(_ host: ReplicaHost, _ reactors: [StoreReactor]) {
     self.host = host
@@ -57,12 +57,12 @@ final class SharedHost {
     share = host.configuration.share
     mailboxes = Array(repeating: nil, count: reactors.count)
     outgoing = Array(repeating: CrossReactorBatch(), count: reactors.count)
-    news = Array(repeating: ShardNews(), count: host.configuration.groups.count)
+    states = Array(repeating: ShardState(), count: host.configuration.groups.count)
     host.delegate = self
     host.siblings = self
   }
 
-  /// Lets go of what refers back.
+  /// Breaks the reference cycles.
   func release() {
     host.delegate = nil
     host.siblings = nil
@@ -70,14 +70,14 @@ final class SharedHost {
     whenAllDrained = nil
   }
 
-  /// Whether this node has a copy of a shard that can be waited for.
+  /// Whether any reactor of this node has a replica of a shard.
   func isHeld(_ group: UInt32) -> Bool {
-    share.has(group) ? host.machine(of: group) != nil : news[Int(group)].isHeld
+    share.has(group) ? host.machine(of: group) != nil : states[Int(group)].isHeld
   }
 
   // MARK: - The other reactors
 
-  /// Has another reactor do something, after everything it was told before.
+  /// Runs `body` on another reactor, after all earlier calls to it.
   func tell(_ reactor: Int, _ body: @escaping @Sendable (StoreNode) -> Void) {
     precondition(reactor != share.index, "a reactor does not write to itself")
     outgoing[reactor].calls.append(body)
@@ -87,7 +87,7 @@ final class SharedHost {
     for reactor in reactors.indices where reactor != share.index { tell(reactor, body) }
   }
 
-  /// Has another reactor answer something; `receive` is called in a later turn.
+  /// Runs `question` on another reactor, and `receive` here in a later iteration.
   func ask<Answer: Sendable>(
     _ reactor: Int, _ question: @escaping @Sendable (StoreNode) -> Answer,
     _ receive: @escaping (Answer) -> Void
@@ -100,7 +100,7 @@ final class SharedHost {
     }
   }
 
-  /// As `ask`, of all others: their answers in the order of the reactors.
+  /// Like `ask`, of all other reactors; the answers are in the order of the reactors.
   func askOthers<Answer: Sendable>(
     _ question: @escaping @Sendable (StoreNode) -> Answer, _ receive: @escaping ([Answer]) -> Void
   ) {
@@ -115,7 +115,7 @@ final class SharedHost {
 
   private func send() {
     for reactor in reactors.indices where !outgoing[reactor].isEmpty {
-      // One that has not started yet gets its batch when it has.
+      // A reactor that has not started yet gets its batch later.
       guard let mailbox = mailboxes[reactor] ?? reactors[reactor].mailbox else { continue }
       mailboxes[reactor] = mailbox
       let (batch, receiver, sender) = (outgoing[reactor], reactors[reactor], share.index)
@@ -134,38 +134,38 @@ final class SharedHost {
     for (context, outcome) in answers.failures {
       delegate?.completed(context, outcome, RawSpan())
     }
-    for (context, reply) in answers.settled { batchDelegate?.completeLate(context, reply.rawSpan) }
+    for (context, reply) in answers.late { batchDelegate?.completeLate(context, reply.rawSpan) }
   }
 
-  // MARK: - News
+  // MARK: - Shard state
 
-  /// Tells the others what has changed in what they cannot see.
-  private func tellNews() {
-    var changes: [(group: UInt32, news: ShardNews)] = []
-    for group in news.indices.map(UInt32.init) where share.has(group) {
-      let now = ShardNews(leader: host.leader(of: group), isHeld: isHeld(group))
-      if now == news[Int(group)] { continue }
-      news[Int(group)] = now
+  /// Sends the other reactors the changes of this one's shards and of the map.
+  private func publishStates() {
+    var changes: [(group: UInt32, state: ShardState)] = []
+    for group in states.indices.map(UInt32.init) where share.has(group) {
+      let now = ShardState(leader: host.leader(of: group), isHeld: isHeld(group))
+      if now == states[Int(group)] { continue }
+      states[Int(group)] = now
       changes.append((group, now))
     }
-    if !changes.isEmpty { tellOthers { [changes] in $0.siblings?.heard(changes) } }
+    if !changes.isEmpty { tellOthers { [changes] in $0.siblings?.adopt(changes) } }
     guard let map = host.machine(of: mapGroup) as? ClusterMap, map != self.map else { return }
     self.map = map
     tellOthers { $0.siblings?.map = map }
   }
 
-  private var mapGroup: UInt32 { UInt32(news.count - 1) }
+  private var mapGroup: UInt32 { UInt32(states.count - 1) }
 
-  private func heard(_ changes: [(group: UInt32, news: ShardNews)]) {
-    for (group, news) in changes {
-      self.news[Int(group)] = news
+  private func adopt(_ changes: [(group: UInt32, state: ShardState)]) {
+    for (group, state) in changes {
+      states[Int(group)] = state
       delegate?.leadershipChanged(group)
     }
   }
 
   // MARK: - Totals
 
-  /// Bytes of keys and values on all reactors; `own` of them here.
+  /// The bytes of keys and values on all reactors, given those on this one.
   func totalBytes(own: Int) -> Int {
     reactors[share.index].usedBytes.store(own, ordering: .relaxed)
     return reactors.reduce(0) { $0 + $1.usedBytes.load(ordering: .relaxed) }
@@ -174,15 +174,15 @@ final class SharedHost {
   /// Clients on all reactors.
   var clientCount: Int { reactors.reduce(0) { $0 + $1.clientCount.load(ordering: .relaxed) } }
 
-  /// Notes how many of them are here.
+  /// Publishes the number of clients on this reactor.
   func noteClients(_ count: Int) {
     reactors[share.index].clientCount.store(count, ordering: .relaxed)
   }
 
   // MARK: - Drain
 
-  /// This reactor has no client any more; calls `done` when none has, since until then they need its
-  /// shards.
+  /// Reports that this reactor has no more clients. Calls `done` when no reactor has any, because
+  /// until then they need its shards.
   func drained(_ done: @escaping () -> Void) {
     whenAllDrained = done
     tellOthers { $0.siblings?.noteDrained() }
@@ -200,7 +200,8 @@ final class SharedHost {
 extension SharedHost: RebalancerHost {
   func start() throws {
     try host.start()
-    // Behind the host's: what it answers at the end of a turn leaves in the same.
+    // After the host's observer, so that replies from the end of an iteration leave in the same
+    // one.
     host.reactor.addTurnObserver(self)
   }
 
@@ -220,15 +221,15 @@ extension SharedHost: RebalancerHost {
   }
 
   func leader(of group: UInt32) -> NodeID? {
-    share.has(group) ? host.leader(of: group) : news[Int(group)].leader
+    share.has(group) ? host.leader(of: group) : states[Int(group)].leader
   }
 
-  /// Of the groups of other reactors only where they began.
+  /// For other reactors' groups this has only the initial configuration.
   var groups: [GroupStatus] { host.groups }
 
   var peers: [PeerStatus] { host.peers }
 
-  /// Of this reactor.
+  /// The log of this reactor only.
   var logStatus: LogStatus { host.logStatus }
 
   var time: UInt64 { host.time }
@@ -285,7 +286,7 @@ extension SharedHost: RebalancerHost {
 }
 
 extension SharedHost: BatchDelegate {
-  /// Of one request, runs of commands belong to the clients of one reactor each.
+  /// Splits a batch into runs of commands from the same reactor, and completes each there.
   func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
     var runs: [(contexts: Range<Int>, bytes: Range<Int>)] = []
     var (index, offset) = (0, 0)
@@ -322,14 +323,14 @@ extension SharedHost: BatchDelegate {
 
   func completeLate(_ context: RequestContext, _ reply: RawSpan) {
     if let reactor = context.reactor {
-      outgoing[reactor].completions.settle(context, reply)
+      outgoing[reactor].completions.completeLate(context, reply)
     } else {
       batchDelegate?.completeLate(context, reply)
     }
   }
 
   func leadershipChanged(_ group: UInt32) {
-    lookedAt = nil
+    publishedAt = nil
     delegate?.leadershipChanged(group)
   }
 
@@ -338,7 +339,7 @@ extension SharedHost: BatchDelegate {
     passOn(notice, from: peer)
   }
 
-  /// A node does not go on without one of its logs.
+  /// A failed log stops all reactors of the node.
   func failed(_ error: ReplicationError) {
     tellOthers { $0.failed(error) }
     delegate?.failed(error)
@@ -348,11 +349,11 @@ extension SharedHost: BatchDelegate {
 extension SharedHost: TurnObserver {
   func turnEnding() {
     let now = host.reactor.now
-    if lookedAt.map({ now - $0 >= Self.newsInterval }) ?? true {
-      lookedAt = now
-      tellNews()
+    if publishedAt.map({ now - $0 >= Self.stateInterval }) ?? true {
+      publishedAt = now
+      publishStates()
     }
-    // What was written for other reactors may be what somebody waits for.
+    // Other reactors' commands may have written keys that blocked clients wait for.
     if outgoing.contains(where: { !$0.completions.isEmpty }) {
       reactors[share.index].node?.shardsMayHaveChanged()
     }

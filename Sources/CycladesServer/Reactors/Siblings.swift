@@ -2,7 +2,8 @@ import CycladesReplication
 
 /// A feature's way to its own instances on the node's other reactors.
 ///
-/// Calls leave in one batch at the end of the event loop iteration, and run in the order in which they were made.
+/// Calls leave in one batch at the end of the event loop iteration, and run in the order in which
+/// they were made.
 struct Siblings<Owner> {
   private let host: SharedHost
   private let owner: @Sendable (StoreNode) -> Owner

@@ -4,34 +4,34 @@ import Synchronization
 
 /// One reactor of a node, as the server's threads and the node's other reactors see it.
 ///
-/// Unchecked because the compiler cannot see it: `node` is only used on the reactor's thread, and by
-/// nobody else before that has ended.
+/// The conformance is unchecked: `node` is used only on the reactor's thread, or after that thread
+/// has ended.
 final class StoreReactor: @unchecked Sendable {
-  /// What lives on the reactor, from its start to its end.
+  /// The reactor's node, while it runs.
   var node: StoreNode?
-  /// Bytes of keys and values, as they were when a limit was last looked at.
+  /// The bytes of keys and values at the last memory check.
   let usedBytes = Atomic(0)
-  /// What the next snapshot here still takes, and what is in the log, as they were when the disk was last looked at.
+  /// The space that the next snapshot needs, and the size of the log, at the last disk check.
   let snapshotBytes = Atomic(0)
   let logBytes = Atomic(0)
-  /// Clients that are connected here.
+  /// The number of clients on this reactor.
   let clientCount = Atomic(0)
 
-  /// That of the node, once the reactor's part of the data is opened.
+  /// The node's boot ID, once the reactor's data is open.
   let bootID = Mutex<BootID?>(nil)
 
-  private let way = Mutex<Mailbox?>(nil)
+  private let lockedMailbox = Mutex<Mailbox?>(nil)
 
-  /// The way onto the reactor; `nil` until its node has started.
-  var mailbox: Mailbox? { way.withLock { $0 } }
+  /// The reactor's mailbox; `nil` until its node has started.
+  var mailbox: Mailbox? { lockedMailbox.withLock { $0 } }
 
-  /// Begins to serve, also the other reactors; on the thread of `reactor`. Returns where it listens: there the
-  /// others do, too.
+  /// Starts serving clients and other reactors; call on the thread of `reactor`. Returns the bound
+  /// addresses, which the other reactors share.
   func start(_ reactor: Reactor, at addresses: StoreServerAddresses?) throws -> StoreServerAddresses
   {
     let node = node!
     try node.start(at: addresses)
-    way.withLock { $0 = reactor.mailbox }
+    lockedMailbox.withLock { $0 = reactor.mailbox }
     return node.addresses
   }
 }

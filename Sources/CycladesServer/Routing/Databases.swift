@@ -1,15 +1,18 @@
 import CycladesReplication
 import CycladesStore
 
-/// Databases other than 0, which only the plain port has. Their keys are stored under a prefix: see ``KeyName``.
+/// Databases other than 0, which only the plain port has. Their keys are stored under a prefix: see
+/// ``KeyName``.
 struct Databases {
   private let parser: RequestParser
 
   init(_ configuration: StoreServerConfiguration) { parser = configuration.makeParser() }
 
-  /// Calls `start` with a copy of a request whose keys have their stored names, or rejects the request.
+  /// Calls `start` with a copy of a request whose keys have their stored names, or rejects the
+  /// request.
   ///
-  /// Returns false if the command must wait. Commands on database 0 do not come here, which saves the copy.
+  /// Returns false if the command must wait. Commands on database 0 do not come here, which saves
+  /// the copy.
   func withStoredKeys(
     _ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection,
     _ start: (borrowing Arguments) -> Bool

@@ -1,15 +1,15 @@
 import CycladesTransport
 
-/// Since when shards have been without a leader that this node knows.
+/// Tracks since when shards have had no known leader.
 ///
-/// A handover leaves a shard without one for a moment. What comes then is kept until the next is
-/// known, as on the plain port, since a client should not see an error for a move; after longer, a
-/// client is told at once, so that it can ask a node that may know more.
+/// A leadership transfer leaves a shard leaderless for a moment. Commands then wait for the next
+/// leader, as on the plain port, so that clients see no error. After a grace period they fail at
+/// once, so that the client can try a better informed node.
 struct Handovers {
   private static let grace = Duration.milliseconds(250)
   private var since: [UInt32: Instant] = [:]
 
-  /// Notes that what this node knows of a shard's leader changed.
+  /// Records a change of a shard's known leader.
   mutating func changed(_ group: UInt32, hasLeader: Bool, _ now: Instant) {
     since[group] = hasLeader ? nil : since[group] ?? now
   }

@@ -1,20 +1,19 @@
 import CycladesReplication
 import CycladesTransport
 
-/// Asks shards who leads them, where clients are told to go.
+/// Refreshes the known leader of shards to which clients are redirected.
 ///
-/// A node without a copy of a shard hears of no election there. What is submitted to the shard finds its way
-/// by itself, and shows who leads; but a client that is sent elsewhere submits nothing. So the node asks
-/// for nothing, on its own account.
+/// A node without a replica of a shard sees none of its elections. A forwarded command reveals the
+/// leader, but a redirected client submits none. So the node sends an empty read of its own.
 struct LeaderProbes {
   private static let interval = Duration.seconds(1)
   private var askedAt: [UInt32: Instant] = [:]
 
-  /// Asks a shard, unless that was done a moment ago.
+  /// Probes a shard, at most once per interval.
   mutating func ask(_ host: any ShardHost, _ group: UInt32, _ now: Instant) {
     if let last = askedAt[group], now - last < Self.interval { return }
     askedAt[group] = now
-    // Nobody waits for the answer.
+    // The reply is ignored.
     host.read(group, .ignored, RawSpan())
   }
 }

@@ -1,14 +1,14 @@
 import CycladesTransport
 
-/// Until when this node was the one to ask for the keys of shards that it does not lead.
+/// Remembers until when this node led, or was advertised for, shards that it does not lead now.
 ///
-/// A client of a Redis cluster has all keys listed by the nodes that lead, as far as it knows. MOVED corrects that
-/// only for single keys: a client that looked at the cluster before a shard moved goes on to ask the old leader
-/// alone, and would miss the shard's keys without a word. So a node lists also what it led when the client may have
-/// looked.
+/// A Redis Cluster client lists all keys by asking the masters that it knows. MOVED corrects its
+/// view only for single keys, so after a shard has moved it would ask only the old leader and
+/// silently miss that shard's keys. Hence a node also lists the shards that it led when the client
+/// may have read the topology.
 struct LeadershipHistory {
-  /// How much older than its connection to this node a client's picture of the cluster may be.
-  private static let memory = Duration.seconds(600)
+  /// How much older than its connection a client's view of the topology may be.
+  private static let topologyAgeMax = Duration.seconds(600)
 
   private var led: Set<UInt32> = []
   private var ends: [UInt32: Instant] = [:]
@@ -22,11 +22,11 @@ struct LeadershipHistory {
     }
   }
 
-  /// Notes that a client is told to ask this node for a shard that nobody leads.
-  mutating func named(_ group: UInt32, _ now: Instant) { ends[group] = now }
+  /// Records that this node was advertised for a leaderless shard.
+  mutating func advertised(_ group: UInt32, _ now: Instant) { ends[group] = now }
 
-  /// Whether a client that connected at some time may still take this node for the one to ask.
-  func mayCount(_ group: UInt32, connectedAt: Instant) -> Bool {
-    ends[group].map { connectedAt - $0 < Self.memory } ?? false
+  /// Whether a client that connected at this time may still expect this node to serve the shard.
+  func mayBeExpected(_ group: UInt32, connectedAt: Instant) -> Bool {
+    ends[group].map { connectedAt - $0 < Self.topologyAgeMax } ?? false
   }
 }

@@ -4,9 +4,9 @@ import CycladesTransport
 
 /// Redirects commands that a shard returned because a split has moved their keys away.
 ///
-/// The client does not notice. A returned command waits, typically a few milliseconds, until the new owner is
-/// known, and is then resubmitted in its original order. A connection's later commands wait until it has none in
-/// flight in the old shard (`ProgramOrder`).
+/// The client does not notice. A returned command waits, typically a few milliseconds, until the
+/// new owner is known, and is then resubmitted in its original order. A connection's later commands
+/// wait until it has none in flight in the old shard (`ProgramOrder`).
 final class ReturnedCommands {
   private struct Waiting {
     let context: RequestContext
@@ -54,7 +54,8 @@ final class ReturnedCommands {
   private func resubmit(_ command: ReturnedCommand, _ context: RequestContext) -> Bool {
     let owner = cluster.table.shard(of: command.slot)
     if owner == command.shard || isCancelled(command) { return false }
-    // Reads go through the log too, to stay ordered. One that avoids the log has waited for earlier writes.
+    // Reads go through the log too, to stay ordered. One that avoids the log has waited for earlier
+    // writes.
     if command.avoidsLog {
       cluster.host.read(UInt32(owner), context, command.packed.rawSpan)
     } else {

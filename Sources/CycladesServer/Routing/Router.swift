@@ -3,9 +3,11 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Submits clients' commands to the shards that own their keys, or redirects cluster clients with MOVED.
+/// Submits clients' commands to the shards that own their keys, or redirects cluster clients with
+/// MOVED.
 ///
-/// A method that returns `Bool` returns false when the command must wait; the connection then offers it again.
+/// A method that returns `Bool` returns false when the command must wait; the connection then
+/// offers it again.
 final class Router {
   let returned: ReturnedCommands
   private let cluster: ClusterView
@@ -34,7 +36,7 @@ final class Router {
     if completedSplits.isEmpty { return }
     for split in completedSplits {
       for client in clients.byAge {
-        client.order.handOver(from: UInt32(split.source), to: UInt32(split.target))
+        client.order.recordSplit(from: UInt32(split.source), to: UInt32(split.target))
       }
     }
     returned.resubmitWaiting()
@@ -55,7 +57,8 @@ final class Router {
 
   /// Submits a command to the shards that it concerns.
   ///
-  /// - Parameter toAllShards: if false, a keyless read or a scan covers only the shards that this node leads.
+  /// - Parameter toAllShards: if false, a keyless read or a scan covers only the shards that this
+  ///   node leads.
   func route(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
     toAllShards: Bool
@@ -91,7 +94,8 @@ final class Router {
     }
   }
 
-  /// The group to which this node may submit a cluster client's command; `nil` after CROSSSLOT or a redirect.
+  /// The group to which this node may submit a cluster client's command; `nil` after CROSSSLOT or a
+  /// redirect.
   func clusterGroup(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> UInt32? {
@@ -107,7 +111,8 @@ final class Router {
 
   /// Rejects a cluster client's command with MOVED or CLUSTERDOWN unless this node leads the group.
   ///
-  /// During a handover, and while the leader's client address is unknown, the command is forwarded instead.
+  /// During a handover, and while the leader's client address is unknown, the command is forwarded
+  /// instead.
   func redirects(_ client: ClientConnection, _ group: UInt32, _ slot: KeySlot) -> Bool {
     guard let leader = host.leader(of: group) else {
       if handovers.isUnderWay(group, cluster.reactor.now) { return false }
@@ -121,13 +126,14 @@ final class Router {
     return true
   }
 
-  /// The node that cluster clients are told to ask for a shard: its leader, or else a member that may become it.
+  /// The node that cluster clients are told to ask for a shard: its leader, or else a member that
+  /// may become it.
   func advertisedNode(for shard: Int) -> NodeID {
     if let leader = host.leader(of: UInt32(shard)) { return leader }
     let members = cluster.plannedMembers(of: shard)
     // This node is preferred, because it then knows that it was advertised.
     if members.contains(cluster.id) {
-      leadership.named(UInt32(shard), cluster.reactor.now)
+      leadership.advertised(UInt32(shard), cluster.reactor.now)
       return cluster.id
     }
     return members.first { cluster.directory.isConnected(to: $0) } ?? members[0]
@@ -135,11 +141,11 @@ final class Router {
 
   /// Whether this node lists a shard's keys to a cluster client, which asks every node for its own.
   ///
-  /// That includes shards which it led when the client may have read the topology. So a key may be listed by two
-  /// nodes, but none is missed.
+  /// That includes shards which it led when the client may have read the topology. So a key may be
+  /// listed by two nodes, but none is missed.
   private func listsKeys(of group: UInt32, to client: ClientConnection) -> Bool {
     host.leader(of: group) == cluster.id
-      || leadership.mayCount(group, connectedAt: client.connectedAt)
+      || leadership.mayBeExpected(group, connectedAt: client.connectedAt)
   }
 
   // MARK: - Submitting
@@ -158,8 +164,9 @@ final class Router {
         return packed
       } != nil
     }
-    guard let isWrite = passage(kind, to: group, for: client) else { return false }
-    // Count the value that the command creates too, or a whole pipeline would run before memory is checked.
+    guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
+    // Count the value that the command creates too, or a whole pipeline would run before memory is
+    // checked.
     let pending = client.pendingCommand(
       for: group, isWrite: isWrite,
       byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
@@ -174,7 +181,7 @@ final class Router {
     _ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection,
     _ packed: () -> [UInt8]
   ) -> UInt64? {
-    guard let isWrite = passage(kind, to: group, for: client) else { return nil }
+    guard let isWrite = usesLog(kind, to: group, for: client) else { return nil }
     let bytes = packed()
     let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: bytes.count)
     let sequence = client.replies.expect(pending)
@@ -193,19 +200,20 @@ final class Router {
     }
   }
 
-  /// Whether a command goes through the log; `nil` after pausing the connection to keep its program order.
+  /// Whether a command goes through the log; `nil` after pausing the connection to keep its program
+  /// order.
   @inline(__always)
-  func passage(_ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection) -> Bool? {
-    let passage = client.order.passage(for: group, kind)
-    guard passage == .hold else { return passage == .write }
+  func usesLog(_ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection) -> Bool? {
+    let path = client.order.path(for: group, kind)
+    guard path == .hold else { return path == .write }
     client.pauseReading(.order(group: group, kind))
     return nil
   }
 
   /// Submits a keyless command, such as FLUSHALL, to every shard.
   ///
-  /// A cluster client adds up the DBSIZE of all nodes, so each counts only the shards that it leads. KEYS covers
-  /// the same shards as SCAN.
+  /// A cluster client adds up the DBSIZE of all nodes, so each counts only the shards that it
+  /// leads. KEYS covers the same shards as SCAN.
   private func broadcast(
     _ command: Command, _ arguments: borrowing Arguments, _ join: Command.Join,
     for client: ClientConnection, toAllShards: Bool
@@ -232,7 +240,7 @@ final class Router {
     var commands: [[UInt8]] = []
     let kind = ProgramOrder.Kind(command)
     for (group, keys) in shares {
-      guard let isWrite = passage(kind, to: group, for: client) else { return false }
+      guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
       let command = packed(parts.count)
       let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: command.count)
       parts.append(Gather.Part(pending: pending, keys: keys))

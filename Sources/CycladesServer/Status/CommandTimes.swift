@@ -1,23 +1,23 @@
 import CycladesStore
 import CycladesTransport
 
-/// How often each command came to a node and was answered with an error, and how long the shards took for it.
+/// Per-command statistics: calls, errors and a latency histogram.
 ///
-/// The time is that from the turn in which a command came to the one in which its reply left, so it costs no
-/// look at the clock. What the server answers by itself takes part of one turn, and counts as no time.
+/// Latency runs from the iteration in which a command arrived to the one in which it completed, so
+/// it needs no extra clock read. Commands that the server answers itself count as zero. A
+/// percentile is at most 25% too high.
 ///
-/// A percentile is at most a quarter too high.
 /// Each command has a row, in the order of their codes:
 ///
 /// ```
-/// [ what came and was not timed | microseconds in all | errors | rejections | timed calls by bucket ... ]
+/// [ untimed calls | total microseconds | errors | rejections | timed calls by bucket ... ]
 /// ```
 struct CommandTimes: Sendable {
   private static let scale = HistogramScale(precisionBits: 2)
   private static let errors = 2
   private static let rejections = 3
   private static let buckets = 4
-  /// Enough for two minutes, which stand for all that took longer.
+  /// Enough for two minutes; the last bucket also counts anything slower.
   private static let bucketCount = 104
   private static let rowLength = buckets + bucketCount
 
@@ -28,17 +28,16 @@ struct CommandTimes: Sendable {
     rows = Array(repeating: 0, count: (Int(codeMax) + 1) * Self.rowLength)
   }
 
-  /// A command came that is not timed: it was rejected, no shard was asked, or it may wait for what other
-  /// clients do.
+  /// Counts an untimed call: one that was rejected, needs no shard, or may block.
   mutating func began(_ code: UInt16) { rows[Int(code) * Self.rowLength] += 1 }
 
-  /// A command was answered with an error.
-  mutating func erred(_ code: UInt16) { rows[Int(code) * Self.rowLength + Self.errors] += 1 }
+  /// Counts an error reply.
+  mutating func failed(_ code: UInt16) { rows[Int(code) * Self.rowLength + Self.errors] += 1 }
 
-  /// A command that came will not be started, which its error says.
+  /// Counts a command that was rejected before it started.
   mutating func rejected(_ code: UInt16) { rows[Int(code) * Self.rowLength + Self.rejections] += 1 }
 
-  /// A shard has answered a command, the last one if there were several.
+  /// Records the latency of a command whose last shard has replied.
   mutating func completed(_ code: UInt16, startedAt: UInt64, at now: Instant) {
     let row = Int(code) * Self.rowLength
     let microseconds = (now.nanoseconds - startedAt) / 1000
@@ -47,16 +46,16 @@ struct CommandTimes: Sendable {
     rows[row + Self.buckets + bucket] += 1
   }
 
-  /// What is known of one command.
+  /// The statistics of one command.
   struct Row {
     let command: Command
     /// How often it was started.
     let calls: UInt64
-    /// How often it was refused instead.
+    /// How often it was rejected instead.
     let rejections: UInt64
     /// How many of the calls were answered with an error.
     let failures: UInt64
-    /// What the timed ones took in all.
+    /// The total latency of the timed calls.
     let microseconds: UInt64
     /// How many calls were timed.
     let replyCount: UInt64
@@ -67,14 +66,14 @@ struct CommandTimes: Sendable {
       replies = cells.dropFirst(buckets)
       replyCount = replies.reduce(0, +)
       rejections = cells[cells.startIndex + CommandTimes.rejections]
-      // Whoever is rejected has come and was told so; but a slip in that must not end the server.
+      // Every rejection also counts as a call and an error; clamp so that a miscount cannot trap.
       let errors = cells[cells.startIndex + CommandTimes.errors]
       failures = max(errors, rejections) - rejections
       calls = max(cells[cells.startIndex] + replyCount, rejections) - rejections
       microseconds = cells[cells.startIndex + 1]
     }
 
-    /// A time that so many of a thousand replies did not exceed, in whole microseconds.
+    /// The latency at a quantile given in thousandths, in whole microseconds.
     func perMille(_ share: UInt64) -> UInt64 {
       let due = (replyCount * share + 999) / 1000
       var count: UInt64 = 0
@@ -85,7 +84,8 @@ struct CommandTimes: Sendable {
       return scale.upperBound(of: bucketCount - 1)
     }
 
-    /// How many replies took less than 1, 2, 4... us, as far as there are more each time.
+    /// The cumulative counts of replies below 1, 2, 4... microseconds, omitting steps that add
+    /// none.
     var histogram: [(microseconds: UInt64, count: UInt64)] {
       var steps: [(microseconds: UInt64, count: UInt64)] = []
       var count: UInt64 = 0
@@ -98,7 +98,7 @@ struct CommandTimes: Sendable {
     }
   }
 
-  /// The commands that have come, by name.
+  /// The commands that were called, sorted by name.
   var called: [Row] {
     Command.all.sorted { $0.name < $1.name }.map { command in
       let start = Int(command.code) * Self.rowLength
@@ -106,7 +106,7 @@ struct CommandTimes: Sendable {
     }.filter { $0.calls + $0.rejections > 0 }
   }
 
-  /// Adds what another reactor has seen.
+  /// Adds the counts of another reactor.
   mutating func add(_ other: CommandTimes) {
     for cell in rows.indices { rows[cell] += other.rows[cell] }
   }

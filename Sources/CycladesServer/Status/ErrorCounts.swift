@@ -2,15 +2,15 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// How many replies were errors, in all and by their first word, such as ERR or WRONGTYPE. Those within another
-/// reply, as that to EXEC, are not looked for.
+/// Counts error replies, in total and by code, such as ERR or WRONGTYPE. Errors nested in another
+/// reply, such as EXEC's, are not counted.
 struct ErrorCounts: Sendable {
   private(set) var total: UInt64 = 0
   private(set) var byCode: [String: UInt64] = [:]
 
-  /// Scripts make up words of their own: beyond so many, new ones only count for the total.
+  /// Scripts can invent codes. Beyond this many, new ones count only towards the total.
   private static let codesMax = 128
-  /// The first word ends within so many bytes, or there is none.
+  /// A longer first word counts as ERR.
   private static let codeBytesMax = 32
 
   mutating func note(_ error: RawSpan) {
@@ -24,7 +24,7 @@ struct ErrorCounts: Sendable {
     if byCode[code] != nil || byCode.count < Self.codesMax { byCode[code, default: 0] += count }
   }
 
-  /// Adds what another reactor has seen.
+  /// Adds the counts of another reactor.
   mutating func add(_ other: ErrorCounts) {
     total += other.total
     for (code, count) in other.byCode { add(count, of: code) }

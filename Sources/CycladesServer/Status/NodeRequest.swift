@@ -4,19 +4,21 @@ public import CycladesTransport
 import Logging
 import Synchronization
 
-/// One command to one node, from outside of the cluster: what the command line speaks.
+/// Sends a single command to one node from outside the cluster, as the command line does.
 public enum NodeRequest {
-  /// Sends a node one command that is answered with a simple or a bulk string, and returns that.
+  /// Sends a command whose reply is a simple or bulk string, and returns that string.
   ///
   /// - Parameters:
-  ///   - words: the command's name and arguments.
-  ///   - address: a client port of the node.
-  ///   - password: the password, if the server requires one; `nil` uses `CYCLADES_PASSWORD`, if it
-  ///     is set. The user is that of `CYCLADES_USER`, or `default`.
-  ///   - tls: the TLS settings, if the server uses TLS; `nil` uses the roots in `CYCLADES_TLS_ROOTS`.
-  ///   - timeout: how long to wait for the reply.
-  /// - Throws: `ServerError` with code `unreachable` when no answer came in time, or `refused` with
-  ///   the server's words when the answer is an error.
+  ///   - words: The command and its arguments.
+  ///   - address: Either client port of the node.
+  ///   - password: The password of the user in the environment variable `CYCLADES_USER`, or of
+  ///     `default`. `nil` uses `CYCLADES_PASSWORD`, if that is set.
+  ///   - tls: The TLS configuration. `nil` trusts the roots in `CYCLADES_TLS_ROOTS`, if that is
+  ///     set.
+  ///   - timeout: How long to wait for the reply.
+  /// - Returns: The bytes of the reply.
+  /// - Throws: ``ServerError`` with code `unreachable` if no reply arrives in time, or `refused`
+  ///   with the server's message if the reply is an error.
   public static func send(
     _ words: [String], to address: SocketAddress, password: String? = nil,
     tls: TLS? = nil, timeout: Duration = .seconds(2)
@@ -37,7 +39,7 @@ public enum NodeRequest {
           answer.withLock { $0 = result }
         }
         _ = reactor.connect(to: address, tls: tls, timeout: timeout, endpoint: request)
-        reactor.schedule(after: timeout) { request.giveUp() }
+        reactor.schedule(after: timeout) { request.timeOut() }
       }
       await thread.finished()
       if let failure = thread.failure { throw failure }
@@ -66,40 +68,40 @@ public enum NodeRequest {
   }
 }
 
-/// Sends a command, behind the password if there is one, and takes the one string that answers it.
+/// Sends AUTH if there is a password, then a command, and reads its string reply.
 private final class NodeExchange: Endpoint {
   typealias Answer = Result<[UInt8], ServerError>
 
   private let reactor: Reactor
   private let address: SocketAddress
   private let words: [String]
-  private let deliver: (Answer) -> Void
+  private let completion: (Answer) -> Void
   private let password: String?
-  /// Whether the next reply is the one to the password.
-  private var isIntroducing: Bool
-  private var isAnswered = false
+  /// Whether the next reply is that to AUTH.
+  private var isAuthenticating: Bool
+  private var isComplete = false
 
   init(
     _ reactor: Reactor, _ address: SocketAddress, _ words: [String], password: String?,
-    deliver: @escaping (Answer) -> Void
+    completion: @escaping (Answer) -> Void
   ) {
     self.password = password
-    isIntroducing = password != nil
+    isAuthenticating = password != nil
     self.reactor = reactor
     self.address = address
     self.words = words
-    self.deliver = deliver
+    self.completion = completion
   }
 
-  private func finish(_ answer: Answer) {
-    guard !isAnswered else { return }
-    isAnswered = true
-    deliver(answer)
+  private func complete(_ answer: Answer) {
+    guard !isComplete else { return }
+    isComplete = true
+    completion(answer)
     reactor.stop()
   }
 
-  /// There was no answer in time.
-  func giveUp() { finish(.failure(NodeRequest.unreachable(address, .timedOut))) }
+  /// Fails the request with a timeout.
+  func timeOut() { complete(.failure(NodeRequest.unreachable(address, .timedOut))) }
 
   func opened(_ connection: ConnectionID) {
     var text = ""
@@ -115,13 +117,13 @@ private final class NodeExchange: Endpoint {
   func received(_ connection: ConnectionID, _ bytes: RawSpan) -> Progress {
     let head = [UInt8](copying: bytes.extracting(first: 512))
     if head.first == 0x15 {  // An alert, which is all that TLS says to those who do not speak it.
-      finish(.failure(refusal("it speaks TLS; name the roots to trust in CYCLADES_TLS_ROOTS")))
+      complete(.failure(refusal("it speaks TLS; name the roots to trust in CYCLADES_TLS_ROOTS")))
       return Progress(consumed: bytes.byteCount)
     }
     guard let end = head.firstIndex(of: UInt8(ascii: "\r")) else { return Progress(consumed: 0) }
     let text = String(decoding: head[..<end].dropFirst(), as: UTF8.self)
-    if isIntroducing, head[0] == UInt8(ascii: "+") {
-      isIntroducing = false
+    if isAuthenticating, head[0] == UInt8(ascii: "+") {
+      isAuthenticating = false
       let next = end + 2
       guard bytes.byteCount > next else { return Progress(consumed: min(next, bytes.byteCount)) }
       let rest = received(connection, bytes.extracting(next..<bytes.byteCount))
@@ -130,12 +132,12 @@ private final class NodeExchange: Endpoint {
     let isBulk = head[0] == UInt8(ascii: "$")
     guard isBulk, let length = Int(text), length >= 0, length <= 64 << 20 else {
       let isSimple = head[0] == UInt8(ascii: "+")
-      finish(isSimple ? .success(Array(text.utf8)) : .failure(refusal(text)))
+      complete(isSimple ? .success(Array(text.utf8)) : .failure(refusal(text)))
       return Progress(consumed: bytes.byteCount)
     }
     let total = end + 2 + length + 2
     guard bytes.byteCount >= total else { return Progress(consumed: 0, needs: total) }
-    finish(.success([UInt8](copying: bytes.extracting(end + 2..<end + 2 + length))))
+    complete(.success([UInt8](copying: bytes.extracting(end + 2..<end + 2 + length))))
     return Progress(consumed: bytes.byteCount)
   }
 
@@ -146,6 +148,6 @@ private final class NodeExchange: Endpoint {
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    finish(.failure(NodeRequest.unreachable(address, reason)))
+    complete(.failure(NodeRequest.unreachable(address, reason)))
   }
 }

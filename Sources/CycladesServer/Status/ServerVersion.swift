@@ -1,4 +1,4 @@
-/// What the server calls itself.
+/// The versions that the server reports.
 enum ServerVersion {
   /// The version of Cyclades.
   static let cyclades = "0.1.0"

@@ -20,7 +20,7 @@ final class Statistics {
   /// Counts an error reply, and charges it to a command if its code is known.
   func record(error: RawSpan, of command: UInt16?) {
     counters.errors.note(error)
-    if let command { times.value.erred(command) }
+    if let command { times.value.failed(command) }
   }
 
   /// CONFIG RESETSTAT
@@ -30,23 +30,24 @@ final class Statistics {
   }
 }
 
-/// What the clients of a node did since it started, or since CONFIG RESETSTAT.
+/// The counters of one reactor since it started, or since CONFIG RESETSTAT.
 struct ServerCounters {
   var connections: UInt64 = 0
   var rejectedConnections: UInt64 = 0
   var protocolErrors: UInt64 = 0
-  /// Commands that were not executed for want of a leader, of time, or of room: through no fault of their clients.
+  /// Commands that were refused for lack of a leader, time or space, through no fault of the
+  /// client.
   var refusals: UInt64 = 0
   /// Messages that clients of this node published.
   var messages: UInt64 = 0
-  /// Elements that were popped for clients that had left, and were put back.
-  var popsPutBack: UInt64 = 0
-  /// Commands that came to a shard from which their keys had just left, and were taken there.
+  /// Pops whose elements were restored because their client was gone.
+  var restoredPops: UInt64 = 0
+  /// Commands that a shard returned after a split, and that were redirected.
   var returnedCommands: UInt64 = 0
-  /// Keys that shards led by this node removed to make room.
+  /// Keys evicted from the shards that this node leads.
   var evictedKeys: UInt64 = 0
-  /// Clients that were closed because they listened but did not read.
-  var slowListeners: UInt64 = 0
+  /// Subscribers that were disconnected for not reading.
+  var slowSubscribers: UInt64 = 0
   /// Commands answered with UNKNOWNOUTCOME.
   var unknownOutcomes: UInt64 = 0
   var errors = ErrorCounts()
@@ -60,19 +61,19 @@ struct ServerCounters {
   }
 }
 
-/// How fast a count grows, as of the last two times that somebody asked.
+/// The rate at which a counter grew between its last two samples.
 struct GrowthRate {
   private var last: (count: UInt64, at: Instant)
   private var rate: UInt64 = 0
 
-  /// Of a count that is 0 now.
+  /// Starts with a count of 0.
   init(at now: Instant) { last = (0, now) }
 
-  /// Asked again within a second, it answers the same.
+  /// Samples the counter. Within a second of the last sample, it returns the same rate.
   mutating func perSecond(_ count: UInt64, at now: Instant) -> UInt64 {
     let time = (now - last.at) / .milliseconds(1)
     guard time >= 1000 else { return rate }
-    // CONFIG RESETSTAT may have begun anew.
+    // CONFIG RESETSTAT may have reset the counter.
     rate = count < last.count ? 0 : (count - last.count) * 1000 / UInt64(time)
     last = (count, now)
     return rate

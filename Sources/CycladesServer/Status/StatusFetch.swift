@@ -1,16 +1,17 @@
 public import CycladesTransport
 
 extension StatusReport {
-  /// Asks a node for its report, at either of its client ports.
+  /// Fetches a node's status report.
   ///
   /// - Parameters:
-  ///   - address: a client port of the node.
-  ///   - password: the password, if the server requires one; `nil` uses `CYCLADES_PASSWORD`, if it
-  ///     is set.
-  ///   - tls: the TLS settings, if the server uses TLS; `nil` uses the roots in `CYCLADES_TLS_ROOTS`.
-  ///   - timeout: how long to wait for the report.
-  /// - Throws: `ServerError` with code `unreachable` when no answer came in time, `refused` when it
-  ///   is an error, or `badStatus` when it is not a report.
+  ///   - address: Either client port of the node.
+  ///   - password: `nil` uses the environment variable `CYCLADES_PASSWORD`, if that is set.
+  ///   - tls: The TLS configuration. `nil` trusts the roots in `CYCLADES_TLS_ROOTS`, if that is
+  ///     set.
+  ///   - timeout: How long to wait for the reply.
+  /// - Returns: The node's view of the cluster.
+  /// - Throws: ``ServerError`` with code `unreachable` if no reply arrives in time, `refused` if
+  ///   the reply is an error, or `badStatus` if it is not a report.
   public static func fetch(
     from address: SocketAddress, password: String? = nil, tls: TLS? = nil,
     timeout: Duration = .seconds(2)

@@ -1,35 +1,35 @@
 import FoundationEssentials
 
-/// What one node knows about its cluster, as `CYCLADES STATUS` answers it in JSON.
+/// One node's view of its cluster: the JSON reply to `CYCLADES STATUS`.
 ///
-/// A report is one node's view: it is exact about the replicas the node hosts and about the shards
-/// it leads, and only as fresh as the last message from the leader about the others.
+/// A report is exact about the node's own replicas and the shards that it leads. About other shards
+/// it is only as fresh as the last message from their leader.
 public struct StatusReport: Codable, Sendable, Equatable {
   /// A member of the cluster.
   public struct Node: Codable, Sendable, Equatable {
-    /// The node's number.
+    /// The node's ID.
     public var id: UInt32
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach it.
     public var peerAddress: String
-    /// Its share of the shards, in hundredths of the usual.
+    /// Its relative share of the shards; the default is 100.
     public var weight: UInt32
-    /// True when it should hold nothing.
+    /// Whether it is being drained of all its shards.
     public var isDraining: Bool
-    /// True when it was out of reach for so long that others get what it had.
+    /// Whether it was unreachable for so long that its shards are re-replicated elsewhere.
     public var isAway: Bool?
-    /// Where it stands; empty when it did not say.
+    /// Its failure zone; empty if it has none.
     public var zone: String?
-    /// Where cluster clients reach it; `nil` until the node was heard once.
+    /// The address of its cluster port; `nil` until it has connected once.
     public var clusterAddress: String?
-    /// Where any client reaches it; `nil` until the node was heard once.
+    /// The address of its plain port; `nil` until it has connected once.
     public var plainAddress: String?
-    /// True when the reporting node is connected to it, or is it.
+    /// Whether it is the reporting node or is connected to it.
     public var isConnected: Bool
-    /// True when its disk is almost full.
+    /// `true` if its disk is almost full.
     public var isDiskFull: Bool?
-    /// By how many seconds its clock is ahead, or behind, below zero; `nil` when it agrees with those of most nodes.
+    /// Its clock skew in seconds, positive if it is ahead; `nil` if it agrees with the majority.
     public var clockError: Int?
-    /// The highest cluster version that its build supports; `nil` until the node was heard once.
+    /// The highest cluster version that its build supports; `nil` until it has connected once.
     public var supportedVersion: UInt32?
   }
 
@@ -43,15 +43,16 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var lastSlot: Int
     /// The nodes that replicate it, the preferred leader first.
     public var members: [UInt32]
-    /// Those of them that do not vote yet, as they are still getting the keys, or will get them anew; `nil` is none.
+    /// The members that do not vote yet, because they are catching up or will be re-replicated;
+    /// `nil` if there are none.
     public var learners: [UInt32]?
     /// The nodes that should replicate it; `nil` while the reporting node has no map.
     public var planned: [UInt32]?
     /// The node that leads it; `nil` when none is known.
     public var leader: UInt32?
-    /// What the reporting node is in the shard: leader, candidate or follower.
+    /// The reporting node's role: `leader`, `candidate`, `follower`, or `none` without a replica.
     public var role: String
-    /// The ballot of that leader as `round.node`.
+    /// The leader's ballot, as `round.node`.
     public var ballot: String
     /// The last log slot known to be chosen.
     public var commit: UInt64
@@ -61,11 +62,11 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var lag: UInt64
     /// Keys in the reporting node's replica.
     public var keys: Int
-    /// The first slot that is on its way to another shard; `nil` when the shard is not being split.
+    /// The first key slot that is moving to another shard; `nil` unless the shard is being split.
     public var splitsAt: Int?
-    /// That shard.
+    /// The shard to which those slots are moving.
     public var splitsInto: UInt32?
-    /// By how many seconds the time of its log is ahead of most nodes' clocks; `nil` when it is not.
+    /// How many seconds its log time is ahead of the majority's clocks; `nil` if it is not ahead.
     public var secondsAhead: Int?
   }
 
@@ -73,9 +74,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public struct Memory: Codable, Sendable, Equatable {
     /// Bytes of keys and values.
     public var usedBytes: Int
-    /// What they may be; `nil` without a limit.
+    /// The limit on keys and values (`maxmemory`); `nil` if there is none.
     public var limitBytes: Int?
-    /// Bytes of the process in memory.
+    /// The resident set size of the process.
     public var residentBytes: Int
   }
 
@@ -85,63 +86,68 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var bytes: Int
     /// Segment files.
     public var segments: Int
-    /// Durable writes since the start.
+    /// The number of durable writes since the node started.
     public var syncs: UInt64
   }
 
   /// The cluster's name.
   public var cluster: String
-  /// A random number, in hexadecimal digits, that tells it from others of that name; `nil` until all its nodes
-  /// have been there together.
+  /// The cluster's origin ID: a random hexadecimal number that distinguishes it from others of the
+  /// same name. `nil` until all its nodes have been connected at the same time.
   public var origin: String?
-  /// How many changes led to the reporting node's copy of the cluster map; `nil` while it has none.
+  /// The number of changes in the reporting node's copy of the cluster map; `nil` while it has
+  /// none.
   public var epoch: UInt64?
-  /// The digest of that copy's ring, in hexadecimal digits: the same on all nodes at one epoch.
+  /// The hexadecimal digest of that copy's ring, which is the same on all nodes at one epoch.
   public var ring: String?
   /// The reporting node.
   public var node: UInt32
   /// The version of the server software.
   public var version: String
-  /// The cluster version in the reporting node's copy of the map; `nil` while it has none, and from a node of the
-  /// first release.
+  /// The cluster version in the reporting node's copy of the map; `nil` while it has none, and from
+  /// a node of the first release.
   public var clusterVersion: UInt32?
   /// Seconds since the reporting node started.
   public var uptimeSeconds: Int
   /// Connected clients of the reporting node.
   public var clients: Int
-  /// The nodes that the cluster began with.
+  /// The nodes that founded the cluster.
   public var founders: [UInt32]
-  /// All nodes, by number.
+  /// All nodes, sorted by ID.
   public var nodes: [Node]
-  /// How many shards the cluster began with; `nil` from a node of an earlier version: those that it has.
+  /// The number of shards at founding. `nil` from a build before the first release, where it equals
+  /// the current number.
   public var foundingShards: Int?
-  /// All shards with slots, by number.
+  /// All shards that own slots, sorted by ID.
   public var shards: [Shard]
-  /// Those without, into which others can be split; `nil` is none.
+  /// The spare shards, which own no slots and are the targets of splits; `nil` if there are none.
   public var spares: [Shard]?
-  /// The nodes without most of which the cluster cannot change; `nil` from a node of an earlier version.
+  /// The voters of the cluster map, a majority of which is needed to change the cluster; `nil` from
+  /// a build before the first release.
   public var mapVoters: [UInt32]?
-  /// Those of them that do not vote yet; `nil` is none that is known.
+  /// The map's voters that are still catching up; `nil` if none are known.
   public var mapLearners: [UInt32]?
-  /// The node that leads them; 0 when none is known, and `nil` from a node of an earlier version.
+  /// The leader of the cluster map; 0 if none is known, and `nil` from a build before the first
+  /// release.
   public var mapLeader: UInt32?
-  /// Where several nodes were asked: whether each shard's members, and the map's, are as its leader tells them.
-  /// Others may be behind, or have no copy and guess.
+  /// In a report merged from several nodes: whether the members of every shard and of the map come
+  /// from their leaders. Other nodes may lag, or have no replica and guess.
   public var isConfirmed: Bool?
   /// The reporting node's log.
   public var log: Log
-  /// The reporting node's memory; `nil` from a node of an earlier version.
+  /// The reporting node's memory; `nil` from a build before the first release.
   public var memory: Memory?
 
-  /// True when every shard has a leader that the reporting node knows.
+  /// Whether the reporting node knows a leader for every shard.
   public var isEveryShardLed: Bool { shards.allSatisfy { $0.leader != nil } }
 
-  /// The nodes that miss a vote which they are to have: until they have all, no other node can be spared.
+  /// The nodes that are learners in any group. Until all are promoted, no other node can be spared.
   package var voteless: [UInt32] {
     Set((shards + (spares ?? [])).flatMap { $0.learners ?? [] } + (mapLearners ?? [])).sorted()
   }
 
-  /// How many shards a node is a member of, how many spare ones, and whether it votes on the cluster map: 1 or 0.
+  /// The numbers of shards and spare shards of which a node is a member, and 1 if it votes on the
+  /// cluster map.
   package func held(by id: UInt32) -> (shards: Int, spares: Int, votes: Int) {
     (
       shards.count { $0.members.contains(id) },
@@ -160,7 +166,7 @@ extension StatusReport {
     return [UInt8](try! encoder.encode(self))
   }
 
-  /// Reads a report that another node sent.
+  /// Decodes a report from JSON.
   ///
   /// - Throws: `ServerError` with code `badStatus` when the bytes are not a report.
   public init(json: [UInt8]) throws(ServerError) {

@@ -1,10 +1,10 @@
 package import CycladesTransport
 
 extension StatusReport {
-  /// Asks a node, then the nodes that it is connected to, and has the members of each shard say who they are
-  /// and who leads them: of a shard that it does not hold, a node knows only where it should be.
+  /// Fetches the reports of a node and its connected peers, and merges them. A node knows only the
+  /// planned placement of shards that it does not hold.
   ///
-  /// - Throws: As `fetch` does, for the first node. Others that do not answer are left out.
+  /// - Throws: The errors of `fetch`, for the first node. Others that do not reply are skipped.
   package static func survey(
     from address: SocketAddress
   ) async throws(ServerError) -> StatusReport {
@@ -13,7 +13,7 @@ extension StatusReport {
     return report
   }
 
-  /// The reports of the nodes that the reporting one is connected to, as far as they answer.
+  /// The reports of the reporting node's connected peers that reply.
   package func others() async -> [StatusReport] {
     await withTaskGroup(of: StatusReport?.self) { group in
       for other in nodes where other.id != node && other.isConnected {
@@ -26,13 +26,13 @@ extension StatusReport {
     }
   }
 
-  /// Takes over from those who hold a shard, or the map, who its members are, and who leads it. And a node is
-  /// connected only when all others find it: what a leader has not heard of yet, it cannot tell.
+  /// Takes the members and leader of each shard, and of the map, from their replicas. A node counts
+  /// as connected only if all reports agree, since a leader cannot report what it has not seen.
   package mutating func correct(by reports: [StatusReport]) {
     func corrected(_ shard: Shard) -> Shard {
       var shard = shard
       guard let best = reports.views(of: shard.id).last else {
-        // What a node without a copy says is a guess: good enough only where no other node can be asked.
+        // A node without a replica only guesses the leader; keep that only if no other replied.
         if reports.count > 1 { shard.leader = nil }
         return shard
       }
@@ -60,7 +60,7 @@ extension StatusReport {
 }
 
 extension [StatusReport] {
-  /// What those who hold a shard say of it; last the one whose word is worth most, the latest leader.
+  /// The replicas' views of a shard, with the most authoritative (the latest leader's) last.
   package func views(of shard: UInt32) -> [StatusReport.Shard] {
     flatMap { $0.shards + ($0.spares ?? []) }.filter { $0.id == shard && $0.role != "none" }
       .sorted { $0.rank < $1.rank }

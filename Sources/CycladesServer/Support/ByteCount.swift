@@ -1,5 +1,5 @@
-/// Reads a size as `redis.conf` and `CONFIG SET` have it: bytes, or with k, m, g (thousands) or kb, mb, gb (1024)
-/// behind; `nil` when it is none.
+/// Parses a size as `redis.conf` and `CONFIG SET` write it: bytes, or with the suffix k, m, g
+/// (powers of 1000) or kb, mb, gb (powers of 1024). Returns `nil` if it is invalid.
 package func parseByteCount(_ text: String) -> Int? {
   let digits = text.prefix { $0.isASCII && $0.isNumber }
   let units: [String: Int] = [

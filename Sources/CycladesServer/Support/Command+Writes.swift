@@ -4,7 +4,8 @@ extension Command {
   /// The subcommands of FUNCTION that change the libraries.
   static let functionWrites: Set<String> = ["delete", "flush", "load", "restore"]
 
-  /// Whether CLIENT PAUSE WRITE holds a request back: it may change data, or Redis would replicate it.
+  /// Whether CLIENT PAUSE WRITE holds a request back: it may change data, or Redis would replicate
+  /// it.
   func mayWrite(_ arguments: borrowing Arguments) -> Bool {
     switch name {
     case "cyclades":

@@ -1,7 +1,7 @@
 import CycladesReplication
 import CycladesStore
 
-/// Why a command of the table cannot be carried out as it was given.
+/// Why a server command is invalid.
 enum CommandError: Error {
   case syntax
   case notAnInteger
@@ -13,7 +13,7 @@ enum CommandError: Error {
 }
 
 extension Reply {
-  /// Appends the error for a command that was given wrongly.
+  /// Appends the error for an invalid command.
   mutating func append(_ error: CommandError, _ command: Command, _ arguments: borrowing Arguments)
   {
     switch error {

@@ -1,6 +1,6 @@
 import CycladesReplication
 
-/// Finds where values end in replies that this server's own shards made.
+/// Reads replies from this server's own shards, which are trusted to be well-formed.
 enum RESPReader {
   /// Whether a reply is an error.
   static func isError(_ reply: RawSpan) -> Bool {
@@ -15,14 +15,14 @@ enum RESPReader {
       || ((mark == UInt8(ascii: "$") || mark == UInt8(ascii: "*")) && next == UInt8(ascii: "-"))
   }
 
-  /// Where the elements of an array begin; `nil` when it is none, or null.
+  /// The offset of an array's first element; `nil` for a null or another type.
   static func arrayStart(_ reply: RawSpan) -> Int? {
     guard reply.byteCount > 0, reply.byte(at: 0) == UInt8(ascii: "*") else { return nil }
     let (count, end) = head(of: reply, at: 0)
     return count >= 0 ? end : nil
   }
 
-  /// `nil` when it is something else.
+  /// The value of an integer reply; `nil` for another type.
   static func integer(_ reply: RawSpan) -> Int64? {
     guard reply.byteCount > 0, reply.byte(at: 0) == UInt8(ascii: ":") else { return nil }
     return Int64(head(of: reply, at: 0).0)
@@ -60,7 +60,7 @@ enum RESPReader {
     return strings
   }
 
-  /// The place behind the value that begins at an offset.
+  /// The offset after the value that begins at `start`.
   static func end(of reply: RawSpan, at start: Int) -> Int {
     var position = start
     var open = 1
@@ -80,7 +80,7 @@ enum RESPReader {
     return position
   }
 
-  /// The number on the line that begins at an offset, if it is one, and the place behind the line.
+  /// The number on the line that begins at `start`, if it has one, and the offset after the line.
   private static func head(of reply: RawSpan, at start: Int) -> (number: Int, end: Int) {
     var position = start + 1
     var number = 0

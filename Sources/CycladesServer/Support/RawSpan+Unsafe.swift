@@ -1,4 +1,4 @@
-// What the standard library offers for raw spans only through its unchecked interface.
+// Operations that the standard library offers only through its unsafe interface.
 
 extension RawSpan {
   /// The byte at an offset.
@@ -9,7 +9,7 @@ extension RawSpan {
 }
 
 extension Hasher {
-  /// Feeds all bytes at once; an array by itself does it one by one.
+  /// Hashes all bytes at once; an array hashes them one by one.
   mutating func combine(raw bytes: [UInt8]) {
     unsafe bytes.withUnsafeBytes { unsafe combine(bytes: $0) }
   }

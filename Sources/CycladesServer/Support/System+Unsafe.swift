@@ -7,7 +7,7 @@ func microsecondsSinceEpoch() -> Int {
   return now.tv_sec * 1_000_000 + now.tv_nsec / 1000
 }
 
-/// The time that processors have worked for this process, in its own code and in the system's, in microseconds.
+/// The user and system CPU time of this process, in microseconds.
 func processorTime() -> (own: Int, system: Int) {
   var usage = rusage()
   unsafe getrusage(Int32(RUSAGE_SELF.rawValue), &usage)
@@ -15,7 +15,7 @@ func processorTime() -> (own: Int, system: Int) {
   return (microseconds(usage.ru_utime), microseconds(usage.ru_stime))
 }
 
-/// The memory of this process that is in RAM, in bytes; 0 where the system does not tell.
+/// The resident set size of this process in bytes; 0 if unknown.
 func residentBytes() -> Int {
   // Pages: size, resident, shared, ...
   let fields = beginning(of: "/proc/self/statm").split(separator: " ")
@@ -23,12 +23,12 @@ func residentBytes() -> Int {
   return pages * Int(sysconf(Int32(_SC_PAGESIZE)))
 }
 
-/// The memory that this process may have: the machine's, or what its container or service is given, in bytes; `nil`
-/// where the system does not tell.
+/// The memory available to this process in bytes: the machine's, or its cgroup's limit if that is
+/// lower; `nil` if unknown.
 func memoryBytes() -> Int? {
   let pages = Int(sysconf(Int32(_SC_PHYS_PAGES)))
   var sizes = pages > 0 ? [pages * Int(sysconf(Int32(_SC_PAGESIZE)))] : []
-  // Each group of processes may have a limit, and those around it; before cgroups 2 memory had some of its own.
+  // The cgroup and each ancestor may have a limit. In cgroups v1 memory has its own hierarchy.
   for line in beginning(of: "/proc/self/cgroup").split(separator: "\n") {
     let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
     guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
@@ -44,7 +44,7 @@ func memoryBytes() -> Int? {
   return sizes.min()
 }
 
-/// The text of a small file; empty when it cannot be read.
+/// The first 4 KiB of a file; empty if it cannot be read.
 private func beginning(of path: String) -> String {
   let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
   guard file >= 0 else { return "" }

@@ -7,8 +7,8 @@ package enum TextFile {
     package let description: String
   }
 
-  /// Reads a UTF-8 file. Invalid bytes become U+FFFD, so that a Latin-1 comment does no harm; `encodingProblem`
-  /// finds them elsewhere.
+  /// Reads a UTF-8 file. Invalid bytes become U+FFFD, so that a Latin-1 comment does no harm;
+  /// `encodingProblem` finds them elsewhere.
   ///
   /// - Parameter kind: what the file is, for messages.
   package static func read(_ path: String, kind: String) throws(Failure) -> String {
@@ -24,7 +24,8 @@ package enum TextFile {
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// Splits at LF, CRLF and CR. Drops a byte order mark from each line, since files get concatenated.
+  /// Splits at LF, CRLF and CR. Drops a byte order mark from each line, since files get
+  /// concatenated.
   package static func lines(of text: String) -> [Substring] {
     text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
       .map { $0.drop { $0 == "\u{FEFF}" } }

@@ -344,7 +344,7 @@ extension ServerTests {
 
     @Test("with one node of three nothing is acknowledged, and all goes on when a second returns")
     func majorityLost() async throws {
-      try await withCluster(patience: .seconds(1)) { cluster in
+      try await withCluster(timeout: .seconds(1)) { cluster in
         let client = try cluster.client(of: NodeID(1))
         #expect(try client.ask("SET", "a", "1") == .ok)
         await cluster.stop(NodeID(2))
@@ -361,7 +361,7 @@ extension ServerTests {
     @Test(
       "a cluster keeps to the shards it began with: nobody takes part, or comes back, with others")
     func otherShards() async throws {
-      let cluster = try TestCluster(patience: .seconds(1))
+      let cluster = try TestCluster(timeout: .seconds(1))
       let (first, other, third) = (NodeID(1), NodeID(2), NodeID(3))
       do {
         try cluster.start(first)

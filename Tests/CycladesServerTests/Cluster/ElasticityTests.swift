@@ -300,7 +300,7 @@ extension ServerTests {
 
     @Test("when most nodes lost their data, they wait for the one that has it")
     func mostFoldersLost() async throws {
-      let cluster = try TestCluster(patience: .milliseconds(300))
+      let cluster = try TestCluster(timeout: .milliseconds(300))
       try await cluster.start()
       try await settle(cluster, [1, 2, 3]) { $0.origin != nil }
       let writer = try cluster.client(of: 3)

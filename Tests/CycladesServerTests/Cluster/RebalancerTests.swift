@@ -12,7 +12,7 @@ import Testing
 private final class LeadingHost: FakeHost, RebalancerHost {
   var map: ClusterMap?
   private(set) var steps: [ShardMove] = []
-  private(set) var favourite: NodeID?
+  private(set) var preferredLeader: NodeID?
   var role = Role.leader
   private(set) var origin: UInt64?
   var members = (1...4).map { Member(id: NodeID($0), kind: .voter) }
@@ -34,7 +34,7 @@ private final class LeadingHost: FakeHost, RebalancerHost {
 
   func transferLeadership(of group: UInt32, to node: NodeID) { steps.append(.transfer(to: node)) }
 
-  func favour(_ node: NodeID?, for group: UInt32) { favourite = node }
+  func favour(_ node: NodeID?, for group: UInt32) { preferredLeader = node }
 
   func canAgreeOnOrigin(with nodes: [NodeID]) -> Bool { true }
 
@@ -188,13 +188,13 @@ struct RebalancerTests {
     for node in 1...2 { stage.apply("drain \(node)") }
     stage.rebalancer.fullDisks = [4]
     for _ in 0..<5 {
-      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isBound: true) }
+      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isPinned: true) }
       try stage.run(for: .seconds(1))
     }
-    #expect(stage.host.favourite == NodeID(3))
+    #expect(stage.host.preferredLeader == NodeID(3))
     stage.rebalancer.fullDisks = []
     try stage.run(for: .seconds(1))
-    #expect(stage.host.favourite == NodeID(4))
+    #expect(stage.host.preferredLeader == NodeID(4))
     try stage.end()
   }
 
@@ -202,19 +202,19 @@ struct RebalancerTests {
   func soleShard() throws {
     let stage = try Stage()
     stage.apply("join 4 \(stage.address)")
-    // Only a node that should hold the shard can be its favourite.
+    // Only a node that should hold the shard can be its preferred leader.
     for node in 1...2 { stage.apply("drain \(node)") }
     for _ in 0..<5 {
-      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isBound: true) }
+      for _ in 0..<1000 { stage.rebalancer.shardLoad?.note(0, isPinned: true) }
       try stage.run(for: .seconds(1))
     }
-    #expect(stage.host.favourite == NodeID(4))
+    #expect(stage.host.preferredLeader == NodeID(4))
     // Once another node leads it, this one must not remember, or it would go to and fro.
     stage.host.role = .follower
     stage.apply("split 0 1 8192")
     stage.apply("moved 1")
     try stage.run(for: .seconds(1))
-    #expect(stage.host.favourite == nil)
+    #expect(stage.host.preferredLeader == nil)
     #expect(stage.rebalancer.shardLoad == nil)
     try stage.end()
   }

@@ -11,10 +11,10 @@ import Testing
 
   /// Counts for a second, on one of the nodes, and tells the others.
   private func count(
-    _ loads: inout [ShardLoad], on index: Int, bound: Int = 0, free: Int = 0, second: Int
+    _ loads: inout [ShardLoad], on index: Int, pinned: Int = 0, redirectable: Int = 0, second: Int
   ) {
-    for _ in 0..<bound { loads[index].note(3, isBound: true) }
-    for _ in 0..<free { loads[index].note(3, isBound: false) }
+    for _ in 0..<pinned { loads[index].note(3, isPinned: true) }
+    for _ in 0..<redirectable { loads[index].note(3, isPinned: false) }
     let now = start + .seconds(second)
     guard let notice = loads[index].measure(now: now) else { return }
     for other in loads.indices where other != index {
@@ -26,66 +26,67 @@ import Testing
     (1...3).map { ShardLoad(NodeID($0), reactor: 0, shardCount: 8, now: start) }
   }
 
-  @Test("a shard's favourite is where two thirds of its commands come in, on every node alike")
-  func favourite() {
+  @Test(
+    "a shard's preferred leader is where two thirds of its commands come in, on every node alike")
+  func preferredLeader() {
     var loads = loads()
     for second in 1...4 {
-      count(&loads, on: 0, bound: 200, second: second)
-      count(&loads, on: 1, bound: 900, second: second)
+      count(&loads, on: 0, pinned: 200, second: second)
+      count(&loads, on: 1, pinned: 900, second: second)
     }
-    #expect(favourites(&loads) == [2, 2, 2])
-    #expect(loads[0].favourite(of: 4) == nil)
+    #expect(preferredLeaders(&loads) == [2, 2, 2])
+    #expect(loads[0].preferredLeader(of: 4) == nil)
     for second in 5...9 {
-      count(&loads, on: 0, bound: 1000, second: second)
-      count(&loads, on: 1, bound: 900, second: second)
+      count(&loads, on: 0, pinned: 1000, second: second)
+      count(&loads, on: 1, pinned: 900, second: second)
     }
-    #expect(favourites(&loads) == [nil, nil, nil])
+    #expect(preferredLeaders(&loads) == [nil, nil, nil])
   }
 
-  private func favourites(_ loads: inout [ShardLoad]) -> [NodeID?] {
-    loads.indices.map { loads[$0].favourite(of: 3) }
+  private func preferredLeaders(_ loads: inout [ShardLoad]) -> [NodeID?] {
+    loads.indices.map { loads[$0].preferredLeader(of: 3) }
   }
 
-  @Test("a shard with just so many commands that it has a favourite does not go to and fro")
+  @Test("a shard with just so many commands that it has a preferred leader does not go to and fro")
   func threshold() {
     var loads = loads()
-    for second in 1...8 { count(&loads, on: 1, bound: 60, second: second) }
-    #expect(favourites(&loads) == [2, 2, 2])
+    for second in 1...8 { count(&loads, on: 1, pinned: 60, second: second) }
+    #expect(preferredLeaders(&loads) == [2, 2, 2])
     for second in 9...30 {
-      count(&loads, on: 1, bound: second % 4 < 2 ? 40 : 60, second: second)
-      count(&loads, on: 0, bound: second % 8 < 4 ? 10 : 35, second: second)
-      #expect(favourites(&loads) == [2, 2, 2])
+      count(&loads, on: 1, pinned: second % 4 < 2 ? 40 : 60, second: second)
+      count(&loads, on: 0, pinned: second % 8 < 4 ? 10 : 35, second: second)
+      #expect(preferredLeaders(&loads) == [2, 2, 2])
     }
     for second in 31...38 {
-      count(&loads, on: 1, bound: 20, second: second)
+      count(&loads, on: 1, pinned: 20, second: second)
       count(&loads, on: 0, second: second)
     }
-    #expect(favourites(&loads) == [nil, nil, nil])
-    for second in 39...46 { count(&loads, on: 1, bound: 40, second: second) }
-    #expect(favourites(&loads) == [nil, nil, nil])
+    #expect(preferredLeaders(&loads) == [nil, nil, nil])
+    for second in 39...46 { count(&loads, on: 1, pinned: 40, second: second) }
+    #expect(preferredLeaders(&loads) == [nil, nil, nil])
   }
 
   @Test("clients that go to the leader by themselves draw it nowhere, and hold others back")
-  func free() {
+  func redirectable() {
     var loads = loads()
-    for second in 1...4 { count(&loads, on: 2, free: 1000, second: second) }
-    #expect(loads[0].favourite(of: 3) == nil)
+    for second in 1...4 { count(&loads, on: 2, redirectable: 1000, second: second) }
+    #expect(loads[0].preferredLeader(of: 3) == nil)
     for second in 5...9 {
-      count(&loads, on: 2, free: 1000, second: second)
-      count(&loads, on: 1, bound: 400, second: second)
+      count(&loads, on: 2, redirectable: 1000, second: second)
+      count(&loads, on: 1, pinned: 400, second: second)
     }
-    #expect(loads[0].favourite(of: 3) == nil)
+    #expect(loads[0].preferredLeader(of: 3) == nil)
   }
 
   @Test("what is asked seldom, or was asked by a node that is gone, counts for nothing")
   func seldom() {
     var loads = loads()
-    for second in 1...4 { count(&loads, on: 1, bound: 20, second: second) }
-    #expect(loads[0].favourite(of: 3) == nil)
-    for second in 5...9 { count(&loads, on: 1, bound: 500, second: second) }
-    #expect(loads[0].favourite(of: 3) == 2)
+    for second in 1...4 { count(&loads, on: 1, pinned: 20, second: second) }
+    #expect(loads[0].preferredLeader(of: 3) == nil)
+    for second in 5...9 { count(&loads, on: 1, pinned: 500, second: second) }
+    #expect(loads[0].preferredLeader(of: 3) == 2)
     count(&loads, on: 0, second: 20)
-    #expect(loads[0].favourite(of: 3) == nil)
+    #expect(loads[0].preferredLeader(of: 3) == nil)
   }
 
   @Test("a truncated notice is ignored")
@@ -95,8 +96,8 @@ import Testing
     for length in 0..<notice.count {
       load.receive(Array(notice.prefix(length)).rawSpan, from: 2, now: start)
     }
-    #expect(load.favourite(of: 3) == nil)
+    #expect(load.preferredLeader(of: 3) == nil)
     load.receive(notice.rawSpan, from: 2, now: start)
-    #expect(load.favourite(of: 3) == 2)
+    #expect(load.preferredLeader(of: 3) == 2)
   }
 }

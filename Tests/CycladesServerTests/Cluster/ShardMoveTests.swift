@@ -5,13 +5,13 @@ import Testing
 
 @Suite("Shard moves")
 struct ShardMoveTests {
-  private func wish(_ nodes: [NodeID]) -> [ShardMove.Wish] {
-    nodes.map { ShardMove.Wish(node: $0, votes: true) }
+  private func wantedVoters(_ nodes: [NodeID]) -> [ShardMove.WantedMember] {
+    nodes.map { ShardMove.WantedMember(node: $0, votes: true) }
   }
 
   /// Where every node is there, but those that are `absent`.
   private func next(
-    _ current: [Member], wanted: [ShardMove.Wish], leader: NodeID, absent: Set<NodeID> = []
+    _ current: [Member], wanted: [ShardMove.WantedMember], leader: NodeID, absent: Set<NodeID> = []
   ) -> ShardMove? {
     ShardMove.next(
       current, wanted: wanted, leader: leader,
@@ -22,46 +22,47 @@ struct ShardMoveTests {
 
   @Test("where everything is in place, nothing moves")
   func inPlace() {
-    #expect(next(voters(1, 2, 3), wanted: wish([1, 2, 3]), leader: 2) == nil)
+    #expect(next(voters(1, 2, 3), wanted: wantedVoters([1, 2, 3]), leader: 2) == nil)
   }
 
   @Test("what is missing is added before what is too much is removed")
   func addFirst() {
     let added = voters(1, 2, 3) + [Member(id: 4, kind: .learner)]
     #expect(
-      next(voters(1, 2, 3), wanted: wish([1, 2, 4]), leader: 1) == .propose(added))
-    #expect(next(added, wanted: wish([1, 2, 4]), leader: 1) == nil)
+      next(voters(1, 2, 3), wanted: wantedVoters([1, 2, 4]), leader: 1) == .propose(added))
+    #expect(next(added, wanted: wantedVoters([1, 2, 4]), leader: 1) == nil)
     #expect(
-      next(voters(1, 2, 3, 4), wanted: wish([1, 2, 4]), leader: 1)
+      next(voters(1, 2, 3, 4), wanted: wantedVoters([1, 2, 4]), leader: 1)
         == .propose(voters(1, 2, 4)))
   }
 
   @Test("a leader that is not wanted hands over before it goes")
   func handOver() {
     #expect(
-      next(voters(1, 2, 3), wanted: wish([2, 3]), leader: 1) == .transfer(to: 2))
+      next(voters(1, 2, 3), wanted: wantedVoters([2, 3]), leader: 1) == .transfer(to: 2))
     #expect(
-      next(voters(1, 2, 3), wanted: wish([2, 3]), leader: 2) == .propose(voters(2, 3)))
+      next(voters(1, 2, 3), wanted: wantedVoters([2, 3]), leader: 2) == .propose(voters(2, 3)))
   }
 
   @Test("a group is handed to whoever is a member for longest, not to a newcomer")
   func handOverToSettled() {
     #expect(
-      next(voters(1, 2, 3, 4), wanted: wish([4, 3, 2]), leader: 1) == .transfer(to: 2))
+      next(voters(1, 2, 3, 4), wanted: wantedVoters([4, 3, 2]), leader: 1) == .transfer(to: 2))
   }
 
   @Test("a group is not handed to whoever is out of reach, while another can take it")
   func handOverToReachable() {
     let members = voters(1, 2, 3, 4)
-    #expect(next(members, wanted: wish([2, 3, 4]), leader: 1, absent: [2]) == .transfer(to: 3))
-    #expect(next(members, wanted: wish([2, 3, 4]), leader: 1, absent: [2, 3, 4]) == nil)
+    #expect(
+      next(members, wanted: wantedVoters([2, 3, 4]), leader: 1, absent: [2]) == .transfer(to: 3))
+    #expect(next(members, wanted: wantedVoters([2, 3, 4]), leader: 1, absent: [2, 3, 4]) == nil)
   }
 
   @Test("a learner that is not wanted any more is not waited for")
   func lateLearner() {
     let members = voters(1, 2, 3) + [Member(id: 9, kind: .learner)]
     #expect(
-      next(members, wanted: wish([1, 2, 4]), leader: 1) == .propose(voters(1, 2, 3)))
+      next(members, wanted: wantedVoters([1, 2, 4]), leader: 1) == .propose(voters(1, 2, 3)))
   }
 
   @Test("from anywhere to anywhere in few steps, never with too few votes", arguments: 0..<500)
@@ -72,7 +73,7 @@ struct ShardMoveTests {
     }
     var members = pick(Int.random(in: 1...5, using: &random)).map { Member(id: $0) }
     let wanted = pick(Int.random(in: 1...5, using: &random)).map {
-      ShardMove.Wish(node: $0, votes: Bool.random(using: &random))
+      ShardMove.WantedMember(node: $0, votes: Bool.random(using: &random))
     }
     guard wanted.contains(where: \.votes) else { return }
     let votesBefore = members.count

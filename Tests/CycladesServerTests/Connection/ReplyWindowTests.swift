@@ -26,13 +26,19 @@ struct ReplyWindowTests {
   }
 
   @Test("a connection without replies yet is charged what others get")
-  func usual() {
+  func typicalReplyBytes() {
     var window = ReplyWindow(limits)
     #expect(window.isOpen(Load(pendingCount: 60, parkedBytes: 0, queuedBytes: 0)))
-    #expect(window.isOpen(Load(pendingCount: 3, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
-    #expect(!window.isOpen(Load(pendingCount: 4, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
+    #expect(
+      window.isOpen(
+        Load(pendingCount: 3, parkedBytes: 0, queuedBytes: 0), typicalReplyBytes: 256 << 10))
+    #expect(
+      !window.isOpen(
+        Load(pendingCount: 4, parkedBytes: 0, queuedBytes: 0), typicalReplyBytes: 256 << 10))
     for _ in 0..<100 { window.recordReply(5) }
-    #expect(window.isOpen(Load(pendingCount: 60, parkedBytes: 0, queuedBytes: 0), usual: 256 << 10))
+    #expect(
+      window.isOpen(
+        Load(pendingCount: 60, parkedBytes: 0, queuedBytes: 0), typicalReplyBytes: 256 << 10))
   }
 
   @Test("one large reply makes the window small at once")

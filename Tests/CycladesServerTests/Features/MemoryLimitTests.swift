@@ -120,17 +120,17 @@ extension ServerTests {
       let policy = MemoryPolicy.volatileTTL.number
       let none = limit.measure(99 << 20, now: now)
       #expect(none == nil && limit.eviction == nil)
-      for (used, shortage) in [(101, MemoryLimit.Shortage.room), (117, .memory)] {
+      for (used, shortage) in [(101, MemoryLimit.Shortage.evicting), (117, .memory)] {
         let notice = limit.measure(used << 20, now: now) ?? []
         #expect(notice == [0x4d, shortage.rawValue, policy])
-        #expect(limit.eviction == .volatileTTL && limit.isShort == (shortage == .memory))
+        #expect(limit.eviction == .volatileTTL && limit.refusesCommands == (shortage == .memory))
         other.receive(notice.rawSpan, from: 1, now: now)
-        #expect(other.eviction == .volatileTTL && other.isShort == limit.isShort)
+        #expect(other.eviction == .volatileTTL && other.refusesCommands == limit.refusesCommands)
       }
       // With a lower limit there is much to go at first.
       limit.limit = 50 << 20
       _ = limit.measure(117 << 20, now: now)
-      #expect(limit.own == .room && limit.excess == 67 << 20)
+      #expect(limit.own == .evicting && limit.excess == 67 << 20)
       _ = limit.measure(60 << 20, now: now)
       _ = limit.measure(77 << 20, now: now)
       #expect(limit.own == .memory)
@@ -181,13 +181,13 @@ extension ServerTests {
       var isFull = false
       func look(_ seconds: Int) -> [UInt8]? {
         let now = start + .seconds(seconds)
-        limit.lookAtDisk(of: 1, now: now) { MemoryLimit.DiskReport(isFull: isFull) }
+        limit.checkDisk(of: 1, now: now) { MemoryLimit.DiskReport(isFull: isFull) }
         return limit.measure(0, now: now)
       }
       #expect(look(0) == nil && limit.shortage == nil)
       isFull = true
       let notice = look(2)
-      #expect(limit.shortage == .disk && limit.isShort)
+      #expect(limit.shortage == .disk && limit.refusesCommands)
       #expect(notice == [0x4d, 2])
       other.receive([0x4d, 2].rawSpan, from: 1, now: start + .seconds(2))
       #expect(other.shortage == .disk)
@@ -195,7 +195,7 @@ extension ServerTests {
       isFull = false
       #expect(look(4) == [0x4d, 0])
       other.receive([0x4d, 0].rawSpan, from: 1, now: start + .seconds(4))
-      #expect(!limit.isShort && !other.isShort)
+      #expect(!limit.refusesCommands && !other.refusesCommands)
     }
 
     @Test("one disk that stays full does not stop the others, as long as they are enough")
@@ -203,28 +203,28 @@ extension ServerTests {
       var disks = FullDisks()
       let start = Instant(nanoseconds: 1_000_000_000)
       /// Whether commands are refused after so many seconds.
-      func isShort(_ seconds: Int, full: [NodeID], away: Set<NodeID> = []) -> Bool {
+      func refusesCommands(_ seconds: Int, full: [NodeID], away: Set<NodeID> = []) -> Bool {
         let now = start + .seconds(seconds)
         for node in full { disks.note(node, isFull: true, now: now) }
-        disks.note(away: away, spareCount: 1, now: now)
-        return disks.isShort
+        disks.note(away: away, faultTolerance: 1, now: now)
+        return disks.refusesCommands
       }
       // A snapshot may make room.
-      for second in 0..<10 { #expect(isShort(second, full: [2])) }
-      #expect(!isShort(10, full: [2]))
+      for second in 0..<10 { #expect(refusesCommands(second, full: [2])) }
+      #expect(!refusesCommands(10, full: [2]))
       // It ends, and is started again and again.
-      #expect(!isShort(11, full: [], away: [2]))
-      #expect(!isShort(30, full: [2]))
+      #expect(!refusesCommands(11, full: [], away: [2]))
+      #expect(!refusesCommands(30, full: [2]))
       #expect(disks.nodes == [2])
       // Without another one it is needed.
-      #expect(isShort(31, full: [2], away: [3]))
-      #expect(!isShort(32, full: [2]))
-      #expect(isShort(33, full: [2, 1]))
-      #expect(isShort(50, full: [2, 1]))
+      #expect(refusesCommands(31, full: [2], away: [3]))
+      #expect(!refusesCommands(32, full: [2]))
+      #expect(refusesCommands(33, full: [2, 1]))
+      #expect(refusesCommands(50, full: [2, 1]))
       for node in [1, 2] as [NodeID] {
         disks.note(node, isFull: false, now: start + .seconds(51))
       }
-      #expect(!disks.isShort && disks.nodes.isEmpty)
+      #expect(!disks.refusesCommands && disks.nodes.isEmpty)
     }
 
     @Test("sizes are read as Redis reads them")

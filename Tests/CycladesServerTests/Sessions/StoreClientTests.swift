@@ -182,10 +182,10 @@ extension ServerTests {
     @Test(
       "without a majority a write is not done or unknown, in time, and a cancelled task goes on")
     func noMajority() async throws {
-      let cluster = try TestCluster(patience: .milliseconds(300))
+      let cluster = try TestCluster(timeout: .milliseconds(300))
       try await cluster.start()
       var configuration = StoreClientConfiguration()
-      configuration.patience = .seconds(1)
+      configuration.timeout = .seconds(1)
       let client = try await connect(cluster, configuration)
       try await client.set("k", "v")
       await cluster.stop(1)
@@ -213,7 +213,7 @@ extension ServerTests {
     @Test("nobody there: the error names the servers")
     func unreachable() async throws {
       var configuration = StoreClientConfiguration()
-      configuration.patience = .milliseconds(300)
+      configuration.timeout = .milliseconds(300)
       do throws(StoreClientError) {
         _ = try await StoreClient.connect(to: ["127.0.0.1:1"], configuration: configuration)
         Issue.record("connected to nobody")

@@ -6,10 +6,10 @@ final class TestClient {
   private var input: [UInt8] = []
   private var position = 0
 
-  /// Connects to a port of this machine; every later wait ends after `patience` seconds.
-  init(port: UInt16, patience: Int = 10) throws {
+  /// Connects to a port of this machine; every later wait ends after `timeout` seconds.
+  init(port: UInt16, timeout: Int = 10) throws {
     descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-    var limit = timeval(tv_sec: patience, tv_usec: 0)
+    var limit = timeval(tv_sec: timeout, tv_usec: 0)
     let size = socklen_t(MemoryLayout<timeval>.size)
     unsafe setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
     unsafe setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, size)

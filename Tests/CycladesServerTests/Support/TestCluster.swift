@@ -9,12 +9,12 @@ import Logging
 
 /// Runs a test against a fresh cluster and stops it whatever happens.
 func withCluster(
-  patience: Duration = .seconds(10), reactors: [NodeID: Int] = [:], shards: Int = 16,
+  timeout: Duration = .seconds(10), reactors: [NodeID: Int] = [:], shards: Int = 16,
   leadsNearClients: Bool = false, logBytes: Int? = nil, versions: [ClusterVersion] = [],
   _ body: (TestCluster) async throws -> Void
 ) async throws {
   let cluster = try TestCluster(
-    patience: patience, reactors: reactors, leadsNearClients: leadsNearClients)
+    timeout: timeout, reactors: reactors, leadsNearClients: leadsNearClients)
   cluster.shards = shards
   cluster.logBytes = logBytes
   for (node, version) in zip(TestCluster.nodes, versions) {
@@ -33,7 +33,7 @@ func withCluster(
 /// Three nodes in this process, and more that join, with data in a temporary folder that goes with `stop`.
 final class TestCluster {
   let folder: String
-  private let patience: Duration
+  private let timeout: Duration
   private let evictionGrace: Duration?
   private let reactors: [NodeID: Int]
   /// Of nodes that are started from now on.
@@ -58,12 +58,12 @@ final class TestCluster {
   static let nodes = [NodeID(1), NodeID(2), NodeID(3)]
 
   /// - Parameters:
-  ///   - patience: how long commands wait for a leader.
+  ///   - timeout: how long commands wait for a leader.
   ///   - reactors: how many a node has, where it is not one or what `CYCLADES_TEST_REACTORS` says.
   ///   - founders: the nodes that begin the cluster; the others join it.
   ///   - tls: what a node shows to clients and other nodes, if it does.
   init(
-    patience: Duration = .seconds(10), evictionGrace: Duration? = nil,
+    timeout: Duration = .seconds(10), evictionGrace: Duration? = nil,
     reactors: [NodeID: Int] = [:], spareShards: Int = 0, leadsNearClients: Bool = false,
     founders: [NodeID] = TestCluster.nodes, tls: [NodeID: TLS] = [:]
   ) throws {
@@ -72,7 +72,7 @@ final class TestCluster {
     self.reactors = reactors
     self.spareShards = spareShards
     self.leadsNearClients = leadsNearClients
-    self.patience = patience
+    self.timeout = timeout
     self.evictionGrace = evictionGrace
     folder = FileManager.default.temporaryDirectory.path + "/cyclades-test-\(UUID().uuidString)"
     let ports = try freePorts(3)
@@ -89,7 +89,7 @@ final class TestCluster {
     }
     configuration.founders = founders
     configuration.isJoining = rejoining.contains(node)
-    configuration.patience = patience
+    configuration.timeout = timeout
     configuration.evictionGrace = evictionGrace
     let usual = ProcessInfo.processInfo.environment["CYCLADES_TEST_REACTORS"].flatMap { Int($0) }
     configuration.reactors = reactors[node] ?? usual ?? 1

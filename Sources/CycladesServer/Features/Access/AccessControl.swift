@@ -33,21 +33,26 @@ final class AccessControl: Feature {
   }
 
   /// The user with this name and password; `nil` if either is wrong or the user is off.
-  func authenticate(_ name: String, _ password: RawSpan) -> User? { users.logIn(name, password) }
+  func authenticate(_ name: String, _ password: RawSpan) -> User? {
+    users.authenticate(name, password)
+  }
 
   /// Makes a connection a user's, or unauthenticated.
   func setUser(_ user: User?, of client: ClientConnection) {
     client.flags.subtract([.authenticated, .restricted])
     guard let user else { return _ = sessions.remove(client.connection) }
     sessions.insert(user, for: client.connection)
-    client.flags.formUnion(user.rights == nil ? .authenticated : [.authenticated, .restricted])
+    client.flags.formUnion(
+      user.permissions == nil ? .authenticated : [.authenticated, .restricted])
   }
 
-  /// Checks a request against the client's ACL. Returns the command to run, or `nil` after rejecting it.
+  /// Checks a request against the client's ACL. Returns the command to run, or `nil` after
+  /// rejecting it.
   func authorize(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Command? {
-    guard let refusal = sessions[client.connection]?.rights?.refusal(of: command, arguments) else {
+    guard let refusal = sessions[client.connection]?.permissions?.refusal(of: command, arguments)
+    else {
       return confined(command, for: client)
     }
     client.reject { $0.appendError(refusal.text) }
@@ -56,14 +61,16 @@ final class AccessControl: Feature {
 
   /// The variant of a script command that keeps to the client's ACL.
   ///
-  /// With key patterns, a script may use only its declared keys and may not publish. With other limits on
-  /// publishing, it only may not publish.
+  /// With key patterns, a script may use only its declared keys and may not publish. With other
+  /// limits on publishing, it only may not publish.
   func confined(_ command: Command, for client: ClientConnection) -> Command {
-    guard command.flags.contains(.script), let rights = sessions[client.connection]?.rights else {
+    guard command.flags.contains(.script),
+      let permissions = sessions[client.connection]?.permissions
+    else {
       return command
     }
-    if rights.areAboutKeys { return command.withKeysGiven ?? command }
-    return rights.mayPublishAnywhere ? command : command.withoutPublishing ?? command
+    if permissions.restrictsKeys { return command.withKeysGiven ?? command }
+    return permissions.mayPublishAnywhere ? command : command.withoutPublishing ?? command
   }
 
   // MARK: - Feature
@@ -94,7 +101,8 @@ final class AccessControl: Feature {
     }
   }
 
-  /// Reloads the users file if it has changed, and disconnects the clients of changed or removed users.
+  /// Reloads the users file if it has changed, and disconnects the clients of changed or removed
+  /// users.
   private func reload() {
     // Every reactor reads the file, but only the first logs.
     let logger = cluster.share.index == 0 ? cluster.logger : nil
@@ -106,7 +114,7 @@ final class AccessControl: Feature {
     }
     logger?.notice("users were read again", metadata: ["users": "\(users.all.count)"])
     for client in clients.byAge where !client.isKilled {
-      if let user = sessions[client.connection], !users.has(user) { client.kill() }
+      if let user = sessions[client.connection], !users.isCurrent(user) { client.kill() }
     }
   }
 }

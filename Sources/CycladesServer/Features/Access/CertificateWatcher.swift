@@ -10,7 +10,8 @@ final class CertificateWatcher: Feature {
   private var lastProblem: String?
   private var loggedProblem: String?
 
-  /// A problem is logged when two checks in a row find it: a certificate and its key are not replaced atomically.
+  /// A problem is logged when two checks in a row find it: a certificate and its key are not
+  /// replaced atomically.
   private static let interval = Duration.seconds(10)
 
   init(_ cluster: ClusterView) { self.cluster = cluster }

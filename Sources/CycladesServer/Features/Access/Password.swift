@@ -1,17 +1,17 @@
 import CycladesReplication
 import CycladesStore
 
-/// What a client must say before it is served.
+/// A password with which a client authenticates.
 struct Password: Equatable {
   private let bytes: [UInt8]
 
-  /// `nil` where there is no password.
+  /// `nil` for a missing or empty password.
   init?(_ text: String?) {
     guard let text, !text.isEmpty else { return nil }
     bytes = Array(text.utf8)
   }
 
-  /// Whether a client knows it. How long that takes tells nothing but the length of what it said.
+  /// Compares in constant time: the duration depends only on the length of the guess.
   func matches(_ guess: RawSpan) -> Bool {
     let guess = [UInt8](copying: guess)
     var difference = guess.count ^ bytes.count

@@ -1,7 +1,7 @@
 /// One line of a users file, split into words: `user NAME rule ... # comment`.
 ///
-/// Quotes may enclose a whole word (`">two words"`) or what follows a rule's prefix (`>"two words"`). Any other
-/// quote, and a `#` inside a word, is an ordinary character.
+/// Quotes may enclose a whole word (`">two words"`) or what follows a rule's prefix
+/// (`>"two words"`). Any other quote, and a `#` inside a word, is an ordinary character.
 struct UserLine {
   let name: String
   private(set) var rules: [Substring] = []
@@ -31,8 +31,8 @@ struct UserLine {
     }
   }
 
-  /// Whether a word that begins with `#` is a hash, whole or mistyped. Taking one for a comment would drop the
-  /// rules after it.
+  /// Whether a word that begins with `#` is a hash, whole or mistyped. Taking one for a comment
+  /// would drop the rules after it.
   private static func isPasswordHash(_ word: Substring) -> Bool {
     let digits = word.dropFirst().count(where: \.isHexDigit)
     return digits >= 32 || digits >= 6 && digits == word.count - 1 && word.contains { $0.isNumber }

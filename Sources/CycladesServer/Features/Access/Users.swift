@@ -1,14 +1,14 @@
 import CycladesStore
 import FoundationEssentials
 
-/// Somebody who may log in.
+/// An ACL user.
 final class User: Sendable {
   let name: String
-  /// Whether anybody may log in, or nobody: by `nopass` and `off`.
+  /// Set by `nopass`: any password is accepted. `isOn` is set by `on` and `off`.
   let needsNoPassword: Bool
   let isOn: Bool
-  /// `nil`: everything.
-  let rights: Rights?
+  /// `nil` allows everything.
+  let permissions: Permissions?
   /// The rules as they were given, without the passwords.
   let rules: String
   private let passwords: [Password]
@@ -18,12 +18,12 @@ final class User: Sendable {
     self.name = name
     needsNoPassword = password == nil
     isOn = true
-    rights = nil
+    permissions = nil
     rules = "on \(password == nil ? "nopass " : "")~* &* +@all"
     passwords = password.map { [$0] } ?? []
   }
 
-  /// Reads `on | off`, `nopass`, `>password`, and the rules of ``Rights``, in their order.
+  /// Parses `on`, `off`, `nopass`, `>password` and the rules of `Permissions`, in order.
   init(_ name: String, rules: [Substring]) throws(AccessError) {
     var (isOn, needsNoPassword, passwords, others) = (false, false, [Password](), [Substring]())
     var previous: Substring?
@@ -43,7 +43,7 @@ final class User: Sendable {
           )
         }
         // Error messages quote unknown rules, and must not quote a password.
-        guard Rights.isRule(rule) || rule.first == ">" || previous?.first != ">" else {
+        guard Permissions.isRule(rule) || rule.first == ">" || previous?.first != ">" else {
           throw AccessError(
             "the word after the password is no rule; write a password with spaces as >\"two words\""
           )
@@ -62,23 +62,24 @@ final class User: Sendable {
     }
     self.name = name
     (self.isOn, self.needsNoPassword, self.passwords) = (isOn, needsNoPassword, passwords)
-    rights = try Rights.reading(others)
+    permissions = try Permissions.parse(others)
     self.rules = ([isOn ? "on" : "off"] + (needsNoPassword ? ["nopass"] : []) + others)
       .joined(separator: " ")
   }
 
-  /// Whether two lines of a file say the same of a user.
+  /// Whether two definitions of a user are equal.
   func isSame(as other: User) -> Bool {
     name == other.name && rules == other.rules && passwords == other.passwords
   }
 
-  /// Whether one of the passwords is the right one; how long it takes does not tell which.
-  func knows(_ guess: RawSpan) -> Bool {
+  /// Whether a password is one of the user's; the duration does not reveal which.
+  func accepts(_ guess: RawSpan) -> Bool {
     passwords.reduce(needsNoPassword) { $1.matches(guess) || $0 }
   }
 }
 
-/// The users of a node: those of a file in the form of Redis' ACL files, or one that may do everything.
+/// The users of a node: those of a file in Redis' ACL format, or a default user with all
+/// permissions.
 ///
 /// ```
 /// user default off
@@ -86,12 +87,12 @@ final class User: Sendable {
 /// user reports on >other ~report:* +@read
 /// ```
 ///
-/// The file is read again when it has changed. Who is gone from it, or has other rules or passwords now, is no longer
-/// the user that its connections logged in as: see `AccessControl`. One that cannot be read changes nothing.
+/// The file is reloaded when it changes, and `AccessControl` disconnects the clients of users that
+/// were removed or changed. A file with errors changes nothing.
 ///
-/// Belongs to its reactor.
+/// Each reactor has its own instance.
 final class Users {
-  /// The one that connections have who give no name.
+  /// The user of connections that give no name.
   static let defaultName = "default"
 
   private let path: String?
@@ -99,7 +100,7 @@ final class Users {
   private(set) var all: [String: User]
   private var version: Version?
 
-  /// - Throws: ``ServerError`` with the line that cannot be read.
+  /// - Throws: ``ServerError``, naming the invalid line.
   init(_ configuration: StoreServerConfiguration) throws {
     path = configuration.usersFile
     password = Password(configuration.password)
@@ -113,23 +114,23 @@ final class Users {
     }
   }
 
-  /// Who a connection is before it logs in; `nil` when it has to.
+  /// The user of a new connection; `nil` if it must authenticate.
   var implicitUser: User? {
     all[Self.defaultName].flatMap { $0.isOn && $0.needsNoPassword ? $0 : nil }
   }
 
-  /// The user who says a password; `nil` when it is wrong, or there is no such user.
-  func logIn(_ name: String, _ password: RawSpan) -> User? {
-    guard let user = all[name], user.knows(password), user.isOn else { return nil }
+  /// The user with this name and password; `nil` if either is wrong or the user is off.
+  func authenticate(_ name: String, _ password: RawSpan) -> User? {
+    guard let user = all[name], user.accepts(password), user.isOn else { return nil }
     return user
   }
 
-  /// Whether somebody who logged in as `user` still may: nobody whose line in the file has changed.
-  func has(_ user: User) -> Bool { all[user.name] === user }
+  /// Whether a user is still current: its line in the file has not changed.
+  func isCurrent(_ user: User) -> Bool { all[user.name] === user }
 
-  /// Reads the file again if it has changed; false when it has not.
+  /// Reloads the file if it has changed; false if it has not.
   ///
-  /// - Throws: what is wrong with it, once; the users then stay as they were.
+  /// - Throws: `AccessError`, once per version of the file. The previous users stay in effect.
   func refresh() throws(AccessError) -> Bool {
     guard let path else { return false }
     let version = Self.version(of: path)
@@ -141,7 +142,7 @@ final class Users {
     return true
   }
 
-  /// What tells one state of a file from another: its date alone does not, as it has steps of milliseconds.
+  /// Identifies a version of the file. The modification time alone is too coarse.
   private struct Version: Equatable {
     var file: UInt64?
     var byteCount: UInt64?

@@ -2,23 +2,24 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// A pop (BLPOP and its kin), or a reader of streams that waits, of one connection, from its first try to its
-/// reply.
+/// One blocking command of a connection (BLPOP and its kin, or a stream read), from its first
+/// attempt to its reply.
 ///
-/// A shard never waits: it carries the pop out or answers null at once, as one entry of its log. The
-/// waiting is done here, by the node that has the client, and each further try is a fresh entry. So a
-/// shard holds nothing for a client, and a leader that goes away takes nobody's place in a queue along.
+/// A shard never blocks: each attempt is one log entry that pops or returns null. The client's node
+/// does the waiting. So a shard keeps no state for a client, and nobody loses a place in a queue at
+/// a failover.
 ///
-/// Nothing is popped for nobody, as far as a server can know it:
-///  - At most one try is under way, and a timeout that comes meanwhile waits for its outcome: a client
-///    is never told that it got nothing while it gets something.
-///  - A client that closes, or ends its input, while it waits is taken off the queue at once.
-///  - When it does so with a try under way, and the try succeeds, the elements are put back where they
-///    were taken from (`undo`). Until that is decided others see them missing, as if they had been
-///    popped and pushed. It keeps its place meanwhile: if the next in line popped before they are back,
-///    and its client were gone as well, they would change places.
-///  - The same when the client was told that the outcome is unknown.
-///  - What remains is what TCP cannot tell: a reply on its way to a client that is already gone.
+/// No element is lost, as far as a server can know:
+/// - At most one attempt is in flight, and a timeout waits for its outcome. So a client is never
+///   told that it got nothing when it got an element.
+/// - A client that closes or half-closes while it waits leaves the queue at once.
+/// - If an attempt is then in flight and succeeds, its elements are restored to where they were
+///   (`undo`). Until that commits, others see them as popped. The command keeps its place
+///   meanwhile: if the next waiter popped first and its client were gone too, the elements would be
+///   reordered.
+/// - The same happens when the client was told that the outcome is unknown.
+/// - One case remains, which TCP cannot detect: a reply in transit to a client that is already
+///   gone.
 final class BlockedPop {
   /// Why a wait ends without an element.
   enum Ending { case timeout, error }
@@ -28,24 +29,24 @@ final class BlockedPop {
   private(set) var pending: PendingCommand
   let command: Command
   let keys: [[UInt8]]
-  /// The command as it is tried.
+  /// The packed command that each attempt submits.
   private(set) var packed: [UInt8]
-  /// What is to be asked before the first try.
-  var question: StreamEnds?
+  /// The query that resolves `$` before the first attempt.
+  var endsQuery: StreamEnds?
   /// The side from which a list is popped, or the end of a sorted set.
   let isFromLeft: Bool
   let version: RESPVersion
-  /// Its place among all that wait, given when it joins them.
+  /// Its arrival number among all waiters.
   var number: UInt64 = 0
-  /// True while a try is under way, or what it popped for nobody is put back.
+  /// Whether an attempt is in flight, or its elements are being restored.
   var isInFlight = false
-  /// True once it has found nothing, or joined a queue in which others had.
+  /// Whether an attempt has found nothing, or it has queued behind other waiters.
   var hasWaited = false {
     didSet { if hasWaited { PackedCommand.noteWait(in: &packed) } }
   }
-  /// True when a key was written to during a try, whose outcome may precede it.
+  /// Whether a key was written during an attempt, possibly after the attempt was applied.
   var isStale = false
-  /// How the wait ends when the try under way finds nothing.
+  /// How the wait ends if the attempt in flight finds nothing.
   var ending: Ending?
   var timer: Timer?
 
@@ -65,19 +66,18 @@ final class BlockedPop {
 
   var context: RequestContext { RequestID(sequence: sequence).context(of: connection) }
 
-  /// Goes on with the command as it is to be tried, when what had to be asked is known: the wait began with
-  /// the question.
+  /// Continues with the command in which `$` is resolved. The wait began with that query.
   func begin(with packed: [UInt8]) {
-    question = nil
+    endsQuery = nil
     self.packed = packed
     hasWaited = true
   }
 
-  /// Its keys went to another group.
+  /// Follows its keys to another group after a split.
   func move(to group: UInt32) { pending.group = group }
 
-  /// The requests that put back what a try popped, in packed form; none when nothing was lost, since the
-  /// command moves elements to where they can be found.
+  /// The packed requests that restore what an attempt popped. There are none for commands such as
+  /// BLMOVE, which lose nothing.
   func undo(_ reply: RawSpan) -> [[UInt8]] {
     var words = RESPReader.strings(reply)
     guard words.count >= 2 else { return [] }
@@ -88,15 +88,15 @@ final class BlockedPop {
       // The element popped last is pushed first.
       return requests(isFromLeft ? "LPUSH" : "RPUSH", [key], words.reversed().map { [$0] })
     case "bzpopmin", "bzpopmax", "bzmpop":
-      // Scores and members change places. A member that was added again meanwhile stays.
+      // ZADD takes the score first. NX keeps a member that was added again meanwhile.
       let pairs = stride(from: 0, to: words.count - 1, by: 2).map { [words[$0 + 1], words[$0]] }
       return requests("ZADD", [key, Array("NX".utf8)], pairs)
     default: return []
     }
   }
 
-  /// The most that one request puts back, in bytes, unless one element is more: all that was popped may be more
-  /// than a request can have.
+  /// The size in bytes at which restoring starts another request: all popped elements together may
+  /// not fit into one.
   private static let undoBytesMax = 1 << 20
 
   private func requests(_ name: String, _ head: [[UInt8]], _ items: [[[UInt8]]]) -> [[UInt8]] {

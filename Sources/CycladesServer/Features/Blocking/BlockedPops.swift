@@ -2,17 +2,17 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// The pops of a node's clients that wait, by key, those that wait longest first.
+/// The blocked commands of a reactor's clients, in FIFO queues by key.
 ///
-/// The order holds among the clients of one reactor. Between reactors, of one node or of several, whoever's
-/// try is decided first gets the element.
+/// The order holds within one reactor. Between reactors or nodes, the attempt that commits first
+/// gets the element.
 struct BlockedPops {
   private struct Key: Hashable {
     var group: UInt32
     var bytes: [UInt8]
   }
 
-  /// Who waits for a list is not in the way of who waits for a sorted set, nor the other way round.
+  /// Waiters for different types queue separately, so that they do not block each other.
   private struct Queue: Hashable {
     var key: Key
     var kind: Command.Group
@@ -24,27 +24,27 @@ struct BlockedPops {
   private var lastNumber: UInt64 = 0
   /// Other reactors with clients that wait for keys of this one's shards.
   private var watchers: [Key: Set<Int>] = [:]
-  /// Pops and watched keys, per group.
+  /// The number of pops and watched keys in each group.
   private(set) var groups: [UInt32: Int] = [:]
-  /// Which copy of a shard knows that somebody waits; another takes its place after a snapshot.
+  /// The replica that knows of each group's waiters; installing a snapshot replaces it.
   var replicas: [UInt32: ObjectIdentifier] = [:]
-  /// Pops under way whose client has left, or was told that their outcome is unknown.
+  /// Pops in flight whose client has disconnected or was told UNKNOWNOUTCOME.
   private var orphans: [RequestContext: BlockedPop] = [:]
-  /// Pops whose elements are being put back.
+  /// The number of pops whose elements are being restored.
   var restoringCount = 0
   private(set) var count = 0
-  /// Keys that lost their last waiter, which a shard has not been told yet.
-  private var forgotten: Set<Key> = []
-  /// True while a look at the shards is due.
-  var isRetryDue = false
+  /// Keys that have lost their last waiter but are still watched in their shard.
+  private var unwatched: Set<Key> = []
+  /// Whether a wake-up is scheduled.
+  var isWakeUpScheduled = false
 
-  /// Whether something was popped, or may have been, for nobody.
+  /// Whether an element was, or may have been, popped for a client that is gone.
   var hasElementsToRestore: Bool { !orphans.isEmpty || restoringCount > 0 }
 
-  /// Whether there is nobody to look at the shards for.
+  /// Whether no key is waited for, on this reactor or another.
   var isEmpty: Bool { groups.isEmpty }
 
-  /// Whether anybody waits for what a command pops from a key.
+  /// Whether a key has waiters for the type that a command pops.
   func hasWaiters(_ group: UInt32, _ key: [UInt8], like command: Command) -> Bool {
     queues[Queue(key: Key(group: group, bytes: key), kind: command.group)] != nil
   }
@@ -70,7 +70,7 @@ struct BlockedPops {
       queues[queue]?.remove(pop)
       guard queues[queue]?.count == 0 else { continue }
       queues[queue] = nil
-      forgotten.insert(key)
+      unwatched.insert(key)
     }
   }
 
@@ -94,7 +94,7 @@ struct BlockedPops {
     guard watchers[key]?.remove(reactor) != nil else { return }
     if watchers[key]!.isEmpty {
       watchers[key] = nil
-      forgotten.insert(key)
+      unwatched.insert(key)
     }
     leave(group)
   }
@@ -104,22 +104,22 @@ struct BlockedPops {
     watchers.isEmpty ? [] : watchers[Key(group: group, bytes: key)] ?? []
   }
 
-  /// The keys that nobody waits for any more.
-  mutating func takeForgotten() -> [(group: UInt32, key: [UInt8])] {
-    if forgotten.isEmpty { return [] }
-    defer { forgotten = [] }
-    return forgotten.filter { firsts(of: $0).isEmpty && watchers[$0] == nil }.map {
+  /// Removes and returns the keys that no longer have waiters.
+  mutating func takeUnwatched() -> [(group: UInt32, key: [UInt8])] {
+    if unwatched.isEmpty { return [] }
+    defer { unwatched = [] }
+    return unwatched.filter { nextWaiters(of: $0).isEmpty && watchers[$0] == nil }.map {
       ($0.group, $0.bytes)
     }
   }
 
-  /// Whose turn it is when there is something under a key, whatever it is: nobody takes it from who reads a
-  /// stream, so it is everybody's.
+  /// The pops to wake for a key: the first waiter of each type, and all stream readers, since a
+  /// read removes nothing.
   func next(_ group: UInt32, _ key: [UInt8]) -> [BlockedPop] {
-    firsts(of: Key(group: group, bytes: key))
+    nextWaiters(of: Key(group: group, bytes: key))
   }
 
-  private func firsts(of key: Key) -> [BlockedPop] {
+  private func nextWaiters(of key: Key) -> [BlockedPop] {
     Self.kinds.flatMap { kind in
       guard let line = queues[Queue(key: key, kind: kind)] else { return [BlockedPop]() }
       return kind == .stream ? line.pops : [line.first].compactMap(\.self)
@@ -132,7 +132,7 @@ struct BlockedPops {
       .sorted { $0.sequence < $1.sequence }
   }
 
-  /// The keys of a group that somebody waits for.
+  /// The keys of a group that have waiters.
   func keys(of group: UInt32) -> [[UInt8]] {
     Set(queues.keys.map(\.key)).union(watchers.keys).filter { $0.group == group }.map(\.bytes)
   }

@@ -4,8 +4,8 @@ import CycladesTransport
 
 /// Blocking commands: BLPOP and its kin, and XREAD and XREADGROUP with BLOCK.
 ///
-/// It attempts a client's command, and again whenever one of its keys is written, until it succeeds or times out.
-/// ``BlockedPop`` explains how no element is lost.
+/// It attempts a client's command, and again whenever one of its keys is written, until it succeeds
+/// or times out. ``BlockedPop`` explains how no element is lost.
 final class Blocking: Feature, BlockingHandler {
   /// Called after an element that was popped for a departed client has been restored.
   var onRestored: (() -> Void)?
@@ -55,7 +55,7 @@ final class Blocking: Feature, BlockingHandler {
       return true
     }
     guard let group = group(of: command, arguments, for: client) else { return true }
-    guard router.passage(.write, to: group, for: client) != nil else { return false }
+    guard router.usesLog(.write, to: group, for: client) != nil else { return false }
     let version = client.session.version
     let packed = PackedCommand.pack(command, arguments, version)
     let pending = client.pendingCommand(for: group, isWrite: true, byteCount: packed.count)
@@ -69,7 +69,7 @@ final class Blocking: Feature, BlockingHandler {
       connection: client.connection, sequence: client.replies.expect(pending), pending: pending,
       command: command, keys: keys, packed: packed, isFromLeft: command.isFromLeft(arguments),
       version: version)
-    if command.group == .stream { pop.question = StreamEnds(arguments, keys) }
+    if command.group == .stream { pop.endsQuery = StreamEnds(arguments, keys) }
     let timeout = command.timeout(arguments)
     let mustQueue = timeout != nil && isBehindOthers(pop)
     pop.hasWaited = mustQueue
@@ -111,7 +111,8 @@ final class Blocking: Feature, BlockingHandler {
       }
   }
 
-  /// Ends a client's wait without an element, unless the attempt in flight finds one. False if it is not blocked.
+  /// Ends a client's wait without an element, unless the attempt in flight finds one. False if it
+  /// is not blocked.
   @discardableResult
   func unblock(_ client: ClientConnection, _ ending: BlockedPop.Ending) -> Bool {
     guard let pop = current[client.connection] else { return false }
@@ -136,8 +137,8 @@ final class Blocking: Feature, BlockingHandler {
       }
       return
     }
-    if outcome == .done, let question = pop.question, !RESPReader.isError(reply) {
-      pop.begin(with: question.resolved(reply, pop.command, pop.version))
+    if outcome == .done, let endsQuery = pop.endsQuery, !RESPReader.isError(reply) {
+      pop.begin(with: endsQuery.resolved(reply, pop.command, pop.version))
       if let ending = pop.ending { return conclude(pop, ending, for: client) }
       return attempt(pop)
     }
@@ -207,7 +208,7 @@ final class Blocking: Feature, BlockingHandler {
 
   /// Wakes the longest waiter of each key that was written.
   func iterationEnding() {
-    for (group, key) in queues.takeForgotten() { unwatch(key, of: group) }
+    for (group, key) in queues.takeUnwatched() { unwatch(key, of: group) }
     guard !queues.isEmpty else { return }
     for group in queues.groups.keys.sorted() {
       guard let shard = cluster.host.shard(group) else {
@@ -223,7 +224,8 @@ final class Blocking: Feature, BlockingHandler {
     }
   }
 
-  /// Attempts the commands that wait in a split shard, which moves them to the new owner of their keys.
+  /// Attempts the commands that wait in a split shard, which moves them to the new owner of their
+  /// keys.
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {
     for split in completedSplits { queues.pops(in: UInt32(split.source)).forEach(wake) }
   }
@@ -241,9 +243,9 @@ final class Blocking: Feature, BlockingHandler {
 
   /// Makes sure that another iteration follows soon, because a watched key may have been written.
   func scheduleWakeUp() {
-    guard !queues.isEmpty, !queues.isRetryDue else { return }
-    queues.isRetryDue = true
-    reactor.schedule(after: .zero) { [weak self] in self?.queues.isRetryDue = false }
+    guard !queues.isEmpty, !queues.isWakeUpScheduled else { return }
+    queues.isWakeUpScheduled = true
+    reactor.schedule(after: .zero) { [weak self] in self?.queues.isWakeUpScheduled = false }
   }
 
   // MARK: - Waiting
@@ -303,7 +305,8 @@ final class Blocking: Feature, BlockingHandler {
     if pop.isInFlight { pop.isStale = true } else { attempt(pop) }
   }
 
-  /// Wakes the waiters after a pop that has left its queues. Stream readers are all woken by every write.
+  /// Wakes the waiters after a pop that has left its queues. Stream readers are all woken by every
+  /// write.
   private func wakeSuccessors(of pop: BlockedPop) {
     if pop.command.group == .stream { return }
     for key in pop.keys { wake(pop.pending.group, key) }
@@ -319,7 +322,7 @@ final class Blocking: Feature, BlockingHandler {
     pop.isInFlight = true
     pop.isStale = false
     client.began(pop.pending)
-    let packed = pop.question?.packed ?? pop.packed
+    let packed = pop.endsQuery?.packed ?? pop.packed
     cluster.host.write(pop.pending.group, pop.context, packed.rawSpan)
   }
 
@@ -343,7 +346,8 @@ final class Blocking: Feature, BlockingHandler {
 
   // MARK: - Restoring elements
 
-  /// Completes a command whose client is gone or was told UNKNOWNOUTCOME. If it was a pop, restores its elements.
+  /// Completes a command whose client is gone or was told UNKNOWNOUTCOME. If it was a pop, restores
+  /// its elements.
   func completeOrphan(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     // An unknown outcome is reported again once the shard is reachable.
     guard outcome != .unknown, let pop = queues.takeOrphan(context) else { return }
@@ -353,13 +357,14 @@ final class Blocking: Feature, BlockingHandler {
 
   private func restore(_ pop: BlockedPop, _ outcome: Outcome, _ reply: RawSpan) {
     let requests = outcome == .done ? pop.undo(reply) : []
-    if !requests.isEmpty { clients.statistics.counters.popsPutBack += 1 }
+    if !requests.isEmpty { clients.statistics.counters.restoredPops += 1 }
     pop.isInFlight = true
     queues.restoringCount += 1
     submit(requests[...], restoring: pop)
   }
 
-  /// Submits the requests one at a time to keep their order. The elements exist nowhere else, so it retries.
+  /// Submits the requests one at a time to keep their order. The elements exist nowhere else, so it
+  /// retries.
   private func submit(_ requests: ArraySlice<[UInt8]>, restoring pop: BlockedPop) {
     guard let request = requests.first else {
       queues.restoringCount -= 1

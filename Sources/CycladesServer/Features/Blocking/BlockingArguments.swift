@@ -2,8 +2,8 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What XREAD has to ask before it waits for what is new: behind which entries that is. Later it would be
-/// behind others.
+/// Resolves each `$` of an XREAD to its stream's last ID. That is done once, before the wait,
+/// because `$` would later mean a newer entry.
 struct StreamEnds {
   let packed: [UInt8]
   private let words: [[UInt8]]
@@ -20,7 +20,7 @@ struct StreamEnds {
     (self.words, self.places) = (words, places)
   }
 
-  /// The request with the names that a shard answered.
+  /// The packed request with the IDs from a shard's reply in place of `$`.
   func resolved(_ reply: RawSpan, _ command: Command, _ version: RESPVersion) -> [UInt8] {
     var words = words
     for (place, name) in zip(places, RESPReader.strings(reply)) { words[place] = name }
@@ -29,7 +29,7 @@ struct StreamEnds {
 }
 
 extension Command {
-  /// Whether a blocking command is to wait: a reader of streams says so.
+  /// Whether a blocking command may block: a stream read does only with BLOCK.
   func mayWait(_ arguments: borrowing Arguments) -> Bool {
     group != .stream || blockPosition(arguments) != nil
   }
@@ -37,8 +37,8 @@ extension Command {
   /// Thirty years, in seconds.
   private static let timeoutMax = 1e9
 
-  /// How long a blocking command waits, in seconds, 0 for ever; `nil` when the argument is none, which
-  /// a shard then says.
+  /// The timeout of a blocking command in seconds, 0 for none; `nil` if the argument is invalid,
+  /// which the shard then reports.
   func timeout(_ arguments: borrowing Arguments) -> Double? {
     if group == .stream {
       guard let position = blockPosition(arguments), let time = arguments.integer(position + 1),

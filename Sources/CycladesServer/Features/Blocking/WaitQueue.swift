@@ -1,27 +1,27 @@
-/// Pops that wait for one key, those that wait longest first.
+/// The FIFO queue of pops that wait for one key.
 ///
-/// Thousands may wait for the same, and leave together. So who leaves from the middle leaves a gap, and gaps
-/// go when they are as many as those who wait.
+/// Thousands may wait for one key and leave together. So a removal leaves a gap, and the gaps are
+/// compacted once they outnumber the waiters.
 struct WaitQueue {
   private var places: [(number: UInt64, pop: BlockedPop?)] = []
-  /// Gaps before it are forgotten soon.
+  /// The index of the first waiter; only gaps precede it.
   private var head = 0
   private(set) var count = 0
 
-  /// Who waits longest.
+  /// The longest waiter.
   var first: BlockedPop? { count == 0 ? nil : places[head].pop }
 
-  /// All who wait, in order.
+  /// All waiters, in order.
   var pops: [BlockedPop] { places[head...].compactMap(\.pop) }
 
-  /// Puts a pop behind the others, whose numbers are lower.
+  /// Appends a pop, whose number must be the highest.
   mutating func append(_ pop: BlockedPop) {
     precondition(places.last.map { $0.number < pop.number } ?? true, "who comes last waits last")
     places.append((pop.number, pop))
     count += 1
   }
 
-  /// Takes a pop out, if it is there.
+  /// Removes a pop, if it is queued.
   ///
   /// - Complexity: O(log *n*), amortised.
   mutating func remove(_ pop: BlockedPop) {

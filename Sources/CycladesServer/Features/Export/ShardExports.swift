@@ -10,10 +10,11 @@ import CycladesTransport
 ///     CYCLADES EXPORT HOLD      holds back this node's writes, for half a second at most
 ///     CYCLADES EXPORT RELEASE   ends the hold; 1 if it had not timed out
 ///
-/// A linearizable read first confirms the leadership, so the copy has every write acknowledged before. Copies that
-/// begin while all nodes hold are of one instant. A connection has one export at a time, which ends with the
-/// connection, with the next export, or after an idle minute. It yields to a snapshot that the node cannot postpone:
-/// NEXT then fails with TRYAGAIN, and the shard must be exported again.
+/// A linearizable read first confirms the leadership, so the copy has every write acknowledged
+/// before. Copies that begin while all nodes hold are of one instant. A connection has one export
+/// at a time, which ends with the connection, with the next export, or after an idle minute. It
+/// yields to a snapshot that the node cannot postpone: NEXT then fails with TRYAGAIN, and the shard
+/// must be exported again.
 final class ShardExports: Feature {
   private struct Export {
     let copy: ShardCopy
@@ -141,7 +142,8 @@ final class ShardExports: Feature {
     }
   }
 
-  /// Runs `body` on the reactor of a shard, with the connection's ID there, and `receive` in a later iteration.
+  /// Runs `body` on the reactor of a shard, with the connection's ID there, and `receive` in a
+  /// later iteration.
   private func onReactor<Answer: Sendable>(
     of group: UInt32, _ connection: ConnectionID,
     _ body: @escaping @Sendable (ShardExports, ConnectionID) -> Answer,

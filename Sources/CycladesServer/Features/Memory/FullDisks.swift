@@ -1,60 +1,63 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// Whose disks are almost full, and whether commands that may need more room are refused because of that.
+/// Tracks which nodes' disks are almost full, and decides whether commands that may need space are
+/// refused.
 ///
-/// All nodes hold the same, so their disks fill up together: then what is left is kept for the snapshots behind which
-/// logs can be cut, and for deletions. But where one disk stays full while the others have room, it is smaller, or
-/// something else fills it, and to refuse commands does not help it. So after some seconds the others go on, if they
-/// are enough for a quorum without that node. It ends when nothing is left of its disk, which they take like any other
-/// end, and gets what it missed once it is started with room.
+/// Nodes hold the same data, so their disks usually fill together. The remaining space is then
+/// reserved for deletions and for the snapshots that let logs be truncated. But if one disk stays
+/// full while the others have space, it is smaller or something else fills it, and refusing
+/// commands does not help. So after a grace period the others go on, if they have a quorum without
+/// that node. It stops when its disk is exhausted, which they treat like any other failure, and it
+/// catches up once it is restarted with free space.
 struct FullDisks {
-  /// What a node said: for how long it has been so, and when that was last heard.
+  /// Since when a node has reported a full disk, and when it last did.
   private struct Report {
     var since: Instant
     var heardAt: Instant
   }
 
   private var reports: [NodeID: Report] = [:]
-  /// Nodes out of reach.
+  /// The unreachable nodes.
   private var away: Set<NodeID> = []
-  /// Without how many nodes every shard has a quorum.
-  private var spareCount = 0
-  /// The nodes that have said lately that their disk is almost full.
+  /// How many nodes every shard can lose and still have a quorum.
+  private var faultTolerance = 0
+  /// The nodes that have recently reported an almost full disk.
   private(set) var nodes: Set<NodeID> = []
-  /// Whether commands are refused for them.
-  private(set) var isShort = false
+  /// Whether commands are refused because of them.
+  private(set) var refusesCommands = false
 
-  /// For how long a node is believed, which repeats itself once a second.
+  /// How long a report holds; nodes repeat theirs once a second.
   private static let validity = Duration.seconds(3)
-  /// For how long all nodes wait for one disk.
+  /// How long all nodes refuse commands for a single full disk.
   private static let grace = Duration.seconds(10)
-  /// A node that is started again whenever it ends is heard with pauses: it is not waited for each time.
-  private static let memory = Duration.seconds(60)
+  /// How long a report is remembered, so that a node in a restart loop does not get a new grace
+  /// period each time.
+  private static let retention = Duration.seconds(60)
 
-  /// Hears whether the disk of a node is almost full.
+  /// Records whether a node's disk is almost full.
   mutating func note(_ node: NodeID, isFull: Bool, now: Instant) {
     if !isFull, reports[node] == nil { return }
     reports[node] =
       isFull ? Report(since: reports[node]?.since ?? now, heardAt: now) : nil
-    judge(now)
+    update(now)
   }
 
-  /// Learns who is out of reach, and without how many nodes every shard has a quorum; to be told once a second.
-  mutating func note(away: Set<NodeID>, spareCount: Int, now: Instant) {
+  /// Records the unreachable nodes and the shards' fault tolerance; call once a second.
+  mutating func note(away: Set<NodeID>, faultTolerance: Int, now: Instant) {
     self.away = away
-    self.spareCount = spareCount
-    judge(now)
+    self.faultTolerance = faultTolerance
+    update(now)
   }
 
-  private mutating func judge(_ now: Instant) {
+  private mutating func update(_ now: Instant) {
     if reports.isEmpty, nodes.isEmpty { return }
-    reports = reports.filter { now - $0.value.heardAt < Self.memory }
+    reports = reports.filter { now - $0.value.heardAt < Self.retention }
     let valid = reports.filter { now - $0.value.heardAt < Self.validity }
     nodes = Set(valid.keys)
-    isShort =
+    refusesCommands =
       !nodes.isEmpty
-      && (nodes.union(away).count > spareCount
+      && (nodes.union(away).count > faultTolerance
         || valid.values.contains { now - $0.since < Self.grace })
   }
 }

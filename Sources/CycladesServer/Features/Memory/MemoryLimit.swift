@@ -3,60 +3,60 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Whether this node, or another that said so lately, has as many keys and values as it may: because of its
-/// memory, or of a disk that is almost full.
+/// Tracks whether this node, or another that has recently reported it, is out of memory or disk
+/// space.
 ///
-/// What a full disk means for all nodes is up to ``FullDisks``.
+/// `FullDisks` decides what a full disk means for the cluster.
 ///
-/// Where a policy lets keys go, those who lead shards remove some as soon as a node is over its limit. Commands
-/// are taken meanwhile, unless memory grows in spite of it by more than a margin.
+/// With an eviction policy, shard leaders evict keys as soon as any node is over its limit.
+/// Commands are still accepted, unless memory grows by more than a margin despite that.
 ///
-/// All that is asked before a command is under way. What it makes of a few bytes is looked at when it is carried
-/// out, and ``growth(ofEachOf:used:)`` bounds it.
+/// These checks happen before a command is submitted. Commands that turn a few bytes into large
+/// values are checked when they are applied, against `growth(ofEachOf:used:)`.
 struct MemoryLimit {
-  /// What there is too little of; its number is told to other nodes.
+  /// What a node is short of. The raw values are part of the wire format.
   enum Shortage: UInt8 {
     case memory = 1
     case disk = 2
-    /// Of memory, but keys are going.
-    case room = 3
+    /// Over the memory limit, but keys are being evicted.
+    case evicting = 3
   }
 
-  /// What another node said, and when.
+  /// Another node's latest report.
   private struct Report {
     var shortage: Shortage
     var policy: MemoryPolicy
     var time: Instant
   }
 
-  /// In bytes; `nil` is none.
+  /// In bytes; `nil` for no limit.
   var limit: Int? {
     didSet { if limit != oldValue { excess = -1 } }
   }
-  /// Which keys may go when there is no more room.
+  /// Which keys are evicted at the limit.
   var policy: MemoryPolicy
-  /// What there is memory for whatever the limit; `nil` when that is not known.
+  /// The memory available for data regardless of the limit; `nil` if unknown.
   private let ceiling: Int?
-  /// What this node has too little of.
+  /// This node's shortage.
   private(set) var own: Shortage?
-  /// The bytes that were used above the limit when that was last measured; below 0 when there was room.
+  /// The bytes above the limit at the last measurement; negative if below it.
   private(set) var excess = -1
-  /// The least that this was since there was no room.
+  /// The lowest `excess` since the limit was reached.
   private var leastExcess = 0
   private var others: [NodeID: Report] = [:]
-  private var toldAt: Instant?
+  private var broadcastAt: Instant?
   private var measuredAt: Instant?
-  /// Whether the disk was almost full when it was last looked at.
+  /// Whether this node's disk was almost full at the last check.
   private(set) var isDiskFull = false
-  private var diskSeenAt: Instant?
+  private var diskCheckedAt: Instant?
   /// The disks of all nodes.
   private(set) var disks = FullDisks()
 
-  /// How often a node that is full says so, and for how long it is believed.
+  /// How often a shortage is broadcast, and how long a report holds.
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
 
-  /// What may be taken above the limit while keys are going, at least: the longest value, as it comes.
+  /// The minimum margin above the limit during eviction: the default size limit of a value.
   private static let marginMin = 16 << 20
 
   init(_ limit: Int?, policy: MemoryPolicy = .noEviction, ceiling: Int? = nil) {
@@ -65,17 +65,17 @@ struct MemoryLimit {
     self.ceiling = ceiling
   }
 
-  /// What commands may make of keys and values that take more than they bring: the limit, or what there was above it
-  /// already. Where keys can go, these make room afterwards, and so there may be as much again. `nil` is without a
-  /// bound.
+  /// The size to which commands that create more than they carry may grow the data: the limit plus
+  /// any excess that existed already. With eviction, which frees memory afterwards, it is twice
+  /// that. `nil` for no bound.
   private var bytesMax: Int? {
     guard let limit else { return ceiling }
     let kept = min(limit, .max / 4) + max(leastExcess, 0)
     return min(kept + (policy == .noEviction ? 0 : max(margin, kept)), ceiling ?? .max)
   }
 
-  /// By how much such commands may let each of so many shards grow until the next measurement: by all that is left, if
-  /// there is memory for it even when all of them do.
+  /// How much such commands may grow each shard until the next measurement: by all that is left, if
+  /// memory suffices even when every shard does so.
   func growth(ofEachOf shardCount: Int, used: Int) -> Int? {
     guard let bytesMax else { return nil }
     let left = bytesMax - used
@@ -85,46 +85,46 @@ struct MemoryLimit {
   private var margin: Int { max(Self.marginMin, (limit ?? 0) / 16) }
 
   /// Whether commands that may need more memory are refused.
-  var isShort: Bool { shortage != nil }
+  var refusesCommands: Bool { shortage != nil }
 
-  /// Why they are.
+  /// Why commands are refused.
   var shortage: Shortage? {
     if own == .memory || others.values.contains(where: { $0.shortage == .memory }) {
       return .memory
     }
-    return disks.isShort ? .disk : nil
+    return disks.refusesCommands ? .disk : nil
   }
 
-  /// Whether this node or another has too little of something, be commands refused or not.
-  var isConcerned: Bool { own != nil || !others.isEmpty }
+  /// Whether any node has a shortage, even one that refuses no commands.
+  var hasAnyShortage: Bool { own != nil || !others.isEmpty }
 
-  /// By which policy the shards that this node leads are to make room now, if at all.
+  /// The policy by which the shards that this node leads must evict now, if any.
   var eviction: MemoryPolicy? {
     if excess >= 0, policy != .noEviction { return policy }
     return others.values.first { $0.policy != .noEviction }?.policy
   }
 
-  /// What there is to know about disks beside what other nodes say of theirs.
+  /// The local inputs to `FullDisks`.
   struct DiskReport {
-    /// Whether that of this node is almost full.
+    /// Whether this node's disk is almost full.
     var isFull: Bool
     /// See ``FullDisks``.
     var away: Set<NodeID> = []
-    var spareCount = 0
+    var faultTolerance = 0
   }
 
-  /// Asks for a report now and then; `node` is this one.
-  mutating func lookAtDisk(of node: NodeID, now: Instant, _ report: () -> DiskReport) {
-    if let diskSeenAt, now - diskSeenAt < Self.interval { return }
-    diskSeenAt = now
+  /// Calls `report` if a disk check is due; `node` is this node.
+  mutating func checkDisk(of node: NodeID, now: Instant, _ report: () -> DiskReport) {
+    if let diskCheckedAt, now - diskCheckedAt < Self.interval { return }
+    diskCheckedAt = now
     let report = report()
     isDiskFull = report.isFull
     disks.note(node, isFull: report.isFull, now: now)
-    disks.note(away: report.away, spareCount: report.spareCount, now: now)
+    disks.note(away: report.away, faultTolerance: report.faultTolerance, now: now)
   }
 
-  /// Whether it is time to ask so many shards how much they use: of a few each turn, or that would take longer than
-  /// what the turn is for.
+  /// Whether a measurement is due. A few shards are measured in every iteration; many would take
+  /// longer than the iteration's own work.
   func isDue(_ shardCount: Int, now: Instant) -> Bool {
     shardCount <= Self.shardsAtOnce
       || measuredAt.map { now - $0 >= Self.measureInterval } ?? true
@@ -133,8 +133,8 @@ struct MemoryLimit {
   private static let shardsAtOnce = 32
   private static let measureInterval = Duration.milliseconds(20)
 
-  /// Takes in how much is used; returns what the other nodes are to be told, if anything: the mark, the
-  /// shortage or 0, and where keys are to go by which policy.
+  /// Records the memory in use, and returns the notice to broadcast, if any: the `NoticeKind`, the
+  /// shortage or 0, and the policy if keys must be evicted.
   mutating func measure(_ used: Int, now: Instant) -> [UInt8]? {
     if !others.isEmpty { others = others.filter { now - $0.value.time < Self.validity } }
     measuredAt = now
@@ -143,9 +143,11 @@ struct MemoryLimit {
     excess = limit.map { used - $0 } ?? -1
     leastExcess = wasFull ? max(min(excess, leastExcess), 0) : excess
     let isTooMuch = excess >= (policy == .noEviction ? 0 : leastExcess + margin)
-    own = isTooMuch ? .memory : isDiskFull ? .disk : excess >= 0 ? .room : nil
-    guard own != before || own != nil && now - (toldAt ?? now) >= Self.interval else { return nil }
-    toldAt = now
+    own = isTooMuch ? .memory : isDiskFull ? .disk : excess >= 0 ? .evicting : nil
+    guard own != before || own != nil && now - (broadcastAt ?? now) >= Self.interval else {
+      return nil
+    }
+    broadcastAt = now
     let notice = [NoticeKind.memory.rawValue, own?.rawValue ?? 0]
     return excess >= 0 && policy != .noEviction ? notice + [policy.number] : notice
   }

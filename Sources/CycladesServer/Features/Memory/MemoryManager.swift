@@ -4,7 +4,8 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// Enforces `maxmemory` and the disk reserve: measures the shards, evicts keys, and has commands refused.
+/// Enforces `maxmemory` and the disk reserve: measures the shards, evicts keys, and has commands
+/// refused.
 final class MemoryManager: Feature {
   private let cluster: ClusterView
   private let statistics: Statistics
@@ -60,12 +61,13 @@ final class MemoryManager: Feature {
 
   // MARK: - Measuring
 
-  /// Keys that a split has copied exist twice for a while. They count once, so nothing is evicted for them.
+  /// Keys that a split has copied exist twice for a while. They count once, so nothing is evicted
+  /// for them.
   private func measure() {
     let now = cluster.reactor.now
     countDepartingKeys()
     checkDisk(now)
-    let isLimited = limit != nil || state.value.isConcerned || isDiskFull
+    let isLimited = limit != nil || state.value.hasAnyShortage || isDiskFull
     guard
       isLimited && state.value.isDue(cluster.configuration.shardGroups, now: now)
         || now - boundedAt >= Self.boundInterval
@@ -86,7 +88,8 @@ final class MemoryManager: Feature {
     cluster.rebalancer?.fullDisks = fullDisks
   }
 
-  /// Counts some of the keys that leave a splitting shard, and asks for another iteration if more remain.
+  /// Counts some of the keys that leave a splitting shard, and asks for another iteration if more
+  /// remain.
   private func countDepartingKeys() {
     for split in cluster.table.splits
     where cluster.host.shard(UInt32(split.source))?.countDeparting() == true {
@@ -97,7 +100,7 @@ final class MemoryManager: Feature {
   private func checkDisk(_ now: Instant) {
     let wasFull = isDiskFull
     var hasChecked = false
-    state.value.lookAtDisk(of: cluster.id, now: now) {
+    state.value.checkDisk(of: cluster.id, now: now) {
       hasChecked = true
       return diskReport
     }
@@ -122,12 +125,13 @@ final class MemoryManager: Feature {
     return MemoryLimit.DiskReport(
       isFull: cluster.host.logStatus.isDiskFull,
       away: Set(nodes.filter { !cluster.directory.isConnected(to: $0) }),
-      spareCount: (replicas - 1) / 2)
+      faultTolerance: (replicas - 1) / 2)
   }
 
   /// Evicts keys from the shards that this reactor leads, from each in proportion to its size.
   private func evict(_ policy: MemoryPolicy, used: Int) {
-    // A thousandth of the limit more than needed, so that not every write is followed by an eviction.
+    // A thousandth of the limit more than needed, so that not every write is followed by an
+    // eviction.
     let excess = Double(state.value.excess + (limit ?? 0) / 1024 + 1)
     for group in 0..<UInt32(cluster.configuration.shardGroups)
     where cluster.host.leader(of: group) == cluster.id && !evicting.contains(group) {

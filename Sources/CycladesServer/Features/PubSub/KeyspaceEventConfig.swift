@@ -2,10 +2,11 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// The value of `notify-keyspace-events`: that of the configuration, or of the latest CONFIG SET on any node.
+/// The value of `notify-keyspace-events`: that of the configuration, or of the latest CONFIG SET on
+/// any node.
 ///
-/// A shard's leader publishes its events, and any node may lead. So every node that knows of a CONFIG SET
-/// rebroadcasts it, for nodes that start later.
+/// A shard's leader publishes its events, and any node may lead. So every node that knows of a
+/// CONFIG SET rebroadcasts it, for nodes that start later.
 struct KeyspaceEventConfig {
   private(set) var kinds: KeyEvents.Kinds
   /// The time of the CONFIG SET in milliseconds since 1970; 0 if there was none.

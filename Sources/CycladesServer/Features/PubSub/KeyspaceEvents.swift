@@ -16,10 +16,11 @@ protocol KeyChangeObserver: AnyObject {
   func changesNotReported()
 }
 
-/// Collects key events from this reactor's replicas. A shard's leader publishes them as keyspace notifications,
-/// and every replica reports them to the observer.
+/// Collects key events from this reactor's replicas. A shard's leader publishes them as keyspace
+/// notifications, and every replica reports them to the observer.
 ///
-/// As in Redis, delivery is best-effort: around a failover an event may be published twice or not at all.
+/// As in Redis, delivery is best-effort: around a failover an event may be published twice or not
+/// at all.
 final class KeyspaceEvents: Feature {
   var config: KeyspaceEventConfig {
     didSet { if config.kinds != oldValue.kinds { sweptAt = nil } }
@@ -33,7 +34,8 @@ final class KeyspaceEvents: Feature {
   private let signal = KeyEvents.Signal()
   private var sweptAt: Instant?
 
-  /// How often all shards are visited, not only those with events: replicas may be new, and leaders lost.
+  /// How often all shards are visited, not only those with events: replicas may be new, and leaders
+  /// lost.
   private static let sweepInterval = Duration.milliseconds(50)
 
   init(_ cluster: ClusterView, pubSub: PubSub) {

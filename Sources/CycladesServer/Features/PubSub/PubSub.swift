@@ -5,8 +5,8 @@ import CycladesTransport
 
 /// Publish/subscribe and MONITOR.
 ///
-/// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a client may subscribe
-/// and publish at any node.
+/// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a
+/// client may subscribe and publish at any node.
 final class PubSub: Feature {
   /// Whether any client of this node runs MONITOR.
   private(set) var isMonitored = false
@@ -52,7 +52,8 @@ final class PubSub: Feature {
 
   // MARK: - Subscribing
 
-  /// Subscribes a client to the names in a request, and confirms each. Returns false if it must wait.
+  /// Subscribes a client to the names in a request, and confirms each. Returns false if it must
+  /// wait.
   func subscribe(
     _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
   ) -> Bool {
@@ -62,7 +63,7 @@ final class PubSub: Feature {
         client.respond { $0.appendError("ERR the pattern is longer than 1 KiB") }
         continue
       }
-      let most = cluster.configuration.listenerBytesMax
+      let most = cluster.configuration.subscriberBytesMax
       let retained = subscribers[client.connection]?.byteCount ?? 0
       guard retained + arguments[index].byteCount <= most else {
         client.respond {
@@ -78,7 +79,8 @@ final class PubSub: Feature {
     return true
   }
 
-  /// Unsubscribes a client from the names in a request, or from all of a kind. Returns false if it must wait.
+  /// Unsubscribes a client from the names in a request, or from all of a kind. Returns false if it
+  /// must wait.
   func unsubscribe(
     _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
   ) -> Bool {
@@ -134,7 +136,8 @@ final class PubSub: Feature {
     broadcast(kind, name, of: client.connection, isSubscribed: false)
   }
 
-  /// Records a change on all reactors of this node, and tells the other nodes, which count subscribers.
+  /// Records a change on all reactors of this node, and tells the other nodes, which count
+  /// subscribers.
   private func broadcast(
     _ kind: Subscriptions.Kind, _ name: [UInt8], of connection: ConnectionID, isSubscribed: Bool
   ) {
@@ -166,7 +169,8 @@ final class PubSub: Feature {
     return publishCounted(message)
   }
 
-  /// Delivers a message here and broadcasts it to the other nodes. Returns the number of local receivers.
+  /// Delivers a message here and broadcasts it to the other nodes. Returns the number of local
+  /// receivers.
   @discardableResult
   func broadcast(_ message: PublishedMessage) -> Int {
     cluster.host.notify(message.bytes.rawSpan)

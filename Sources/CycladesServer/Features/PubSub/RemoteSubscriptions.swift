@@ -3,20 +3,23 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// How many clients listen to what through other nodes.
+/// The subscriber counts of the other nodes.
 ///
-/// Messages get to them without that, as every node hears of each. But PUBLISH and PUBSUB say how many there are,
-/// and some applications wait for as many answers.
+/// Delivery does not need them, because every message is broadcast. But PUBLISH and PUBSUB report
+/// them, and some applications wait for that many responses.
 ///
-/// Every reactor tells all nodes when one of its clients begins or stops to listen, and numbers what it tells. As
-/// long as somebody listens, it repeats the last number once a second; who has missed something asks for all, and
-/// is told that alone, for it may be hundreds of thousands of names:
+/// Every reactor broadcasts a numbered change when one of its clients subscribes or unsubscribes.
+/// While it has subscribers, it repeats the last number once a second as a heartbeat. A node that
+/// has missed a change requests a snapshot, which is sent only to it, since it may hold hundreds of
+/// thousands of names:
 ///
 /// ```
-/// | mark u8 | 0 | reactor u8 | number u64 | begins u8 | kind u8 | name |                  a change
-/// | mark u8 | 1 | reactor u8 | number u64 |                                               the last number
-/// | mark u8 | 2 | reactor u8 | number u64 | { kind u8, clients u32, length u32, name } … | all there is
-/// | mark u8 | 3 | reactor u8 | node u32 |                                                 asks one for that
+/// | NoticeKind u8 | 0 | reactor u8 | number u64 | begins u8 | kind u8 | name |   a change
+/// | NoticeKind u8 | 1 | reactor u8 | number u64 |                                a heartbeat
+/// | NoticeKind u8 | 2 | reactor u8 | number u64 | entry ... |                    a snapshot
+/// | NoticeKind u8 | 3 | reactor u8 | node u32 |                                  a request for one
+///
+/// entry: | kind u8 | clients u32 | length u32 | name |
 /// ```
 struct RemoteSubscriptions {
   private struct Name: Hashable {
@@ -35,48 +38,49 @@ struct RemoteSubscriptions {
     var reactor: UInt8
   }
 
-  /// What a reactor has told.
-  private struct Account {
+  /// The subscriptions of one remote reactor.
+  private struct SourceState {
     var number: UInt64
     var counts: [Name: Int]
     var heardAt: Instant
   }
 
   private enum Form: UInt8 {
-    case change, number, all, question
+    case change, heartbeat, snapshot, request
   }
 
   private let own: Source
-  /// Of what was told last. It begins with the time, so that a node that is started again repeats none.
+  /// The number of the last change. It starts at the current time, so that a restarted node reuses
+  /// none.
   private var number: UInt64
-  /// How often clients of this reactor listen to something.
+  /// The number of subscriptions on this reactor.
   private var ownCount = 0
-  private var repeatedAt: Instant
+  private var heartbeatAt: Instant
 
-  private var accounts: [Source: Account] = [:]
+  private var sources: [Source: SourceState] = [:]
   private var askedAt: [Source: Instant] = [:]
-  /// Of all accounts together.
+  /// The totals over all sources.
   private var counts: [Name: Int] = [:]
   private var patterns: [[UInt8]: GlobPattern] = [:]
 
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
 
-  /// Made on the reactor `reactor` of `node`.
+  /// Creates the instance of one reactor of `node`.
   init(_ node: NodeID, reactor: Int, now: Instant) {
     own = Source(node: node, reactor: UInt8(truncatingIfNeeded: reactor))
     number = now.nanoseconds
-    repeatedAt = now
+    heartbeatAt = now
   }
 
-  // MARK: Who listens elsewhere
+  // MARK: - Counts
 
-  /// How many clients listen to a name.
+  /// The number of remote subscribers of a name.
   func count(_ kind: Subscriptions.Kind, _ name: [UInt8]) -> Int {
     counts.isEmpty ? 0 : counts[Name(kind: kind, bytes: name)] ?? 0
   }
 
-  /// How many times a message is delivered.
+  /// The number of remote deliveries of a message.
   func count(of message: PublishedMessage) -> Int {
     let direct = count(message.kind, message.channel)
     guard message.kind == .channel else { return direct }
@@ -85,14 +89,15 @@ struct RemoteSubscriptions {
     }
   }
 
-  /// The names of a kind that have listeners.
+  /// The names of a kind that have remote subscribers.
   func names(_ kind: Subscriptions.Kind) -> [[UInt8]] {
     counts.keys.filter { $0.kind == kind }.map(\.bytes)
   }
 
-  // MARK: Telling
+  // MARK: - Sending
 
-  /// Notes that a client of this reactor begins or stops to listen; returns what the others are to be told.
+  /// Records that a client of this reactor subscribes or unsubscribes, and returns the notice to
+  /// broadcast.
   mutating func change(_ kind: Subscriptions.Kind, _ name: [UInt8], begins: Bool) -> [UInt8] {
     number += 1
     ownCount += begins ? 1 : -1
@@ -103,14 +108,14 @@ struct RemoteSubscriptions {
     return notice.bytes
   }
 
-  /// What the others are to be told now, if anything. Forgets those that have said nothing for long.
+  /// Returns the heartbeat if one is due, and expires the sources that have gone silent.
   mutating func tick(now: Instant) -> [UInt8]? {
-    guard now - repeatedAt >= Self.interval else { return nil }
-    repeatedAt = now
-    for (source, account) in accounts where now - account.heardAt > Self.validity {
-      settle(source, nil)
+    guard now - heartbeatAt >= Self.interval else { return nil }
+    heartbeatAt = now
+    for (source, state) in sources where now - state.heardAt > Self.validity {
+      replace(source, nil)
     }
-    return ownCount == 0 ? nil : head(.number).bytes
+    return ownCount == 0 ? nil : head(.heartbeat).bytes
   }
 
   private func head(_ form: Form) -> Reply {
@@ -122,9 +127,9 @@ struct RemoteSubscriptions {
     return notice
   }
 
-  /// All that clients of this reactor listen to.
-  private func all(_ subscriptions: Subscriptions) -> [UInt8] {
-    var notice = head(.all)
+  /// The snapshot of this reactor's subscriptions.
+  private func snapshot(_ subscriptions: Subscriptions) -> [UInt8] {
+    var notice = head(.snapshot)
     subscriptions.forEachOwn { kind, name, count in
       notice.append(kind.rawValue)
       notice.append(littleEndian: UInt32(count))
@@ -134,24 +139,23 @@ struct RemoteSubscriptions {
     return notice.bytes
   }
 
-  // MARK: Hearing
+  // MARK: - Receiving
 
-  /// Takes in what another reactor told.
+  /// Handles a notice from another reactor.
   ///
-  /// - Parameters:
-  ///   - subscriptions: of this reactor, for those who ask.
-  ///   - tell: tells a node something in turn; `nil` is all, and this node's other reactors.
+  /// A request for a snapshot is answered from `subscriptions`. `send` sends a notice to one node,
+  /// or for `nil` to all nodes and this node's other reactors.
   mutating func receive(
     _ notice: RawSpan, from node: NodeID, now: Instant, _ subscriptions: Subscriptions,
-    tell: ([UInt8], NodeID?) -> Void
+    send: ([UInt8], NodeID?) -> Void
   ) {
     guard notice.byteCount >= 7, let form = Form(rawValue: notice.byte(at: 1))
     else { return }
-    if form == .question {
+    if form == .request {
       let asked = notice.littleEndianInteger(at: 3, as: UInt32.self)
       let source = Source(node: NodeID(asked ?? 0), reactor: notice.byte(at: 2))
-      if source == own { tell(all(subscriptions), node) }
-      // What another reactor of this node asks for, all of them get.
+      if source == own { send(snapshot(subscriptions), node) }
+      // All reactors of this node receive the snapshot that one of them requests.
       if node == own.node { askedAt[source] = now }
       return
     }
@@ -161,34 +165,35 @@ struct RemoteSubscriptions {
     guard let number = notice.littleEndianInteger(at: 3, as: UInt64.self) else { return }
     let rest = notice.extracting(11..<notice.byteCount)
     switch form {
-    case .all: settle(source, Account(number: number, counts: Self.counts(rest), heardAt: now))
-    case .change where accounts[source].map { $0.number &+ 1 == number } == true:
-      accounts[source]!.number = number
-      accounts[source]!.heardAt = now
-      take(rest, of: source)
-    case .number where accounts[source]?.number == number: accounts[source]!.heardAt = now
+    case .snapshot:
+      replace(source, SourceState(number: number, counts: Self.counts(rest), heardAt: now))
+    case .change where sources[source].map { $0.number &+ 1 == number } == true:
+      sources[source]!.number = number
+      sources[source]!.heardAt = now
+      apply(rest, of: source)
+    case .heartbeat where sources[source]?.number == number: sources[source]!.heardAt = now
     default:
       if let last = askedAt[source], now - last < Self.interval / 2 { return }
       askedAt[source] = now
-      var question = Reply()
-      for byte in [NoticeKind.subscriptions.rawValue, Form.question.rawValue, source.reactor] {
-        question.append(byte)
+      var request = Reply()
+      for byte in [NoticeKind.subscriptions.rawValue, Form.request.rawValue, source.reactor] {
+        request.append(byte)
       }
-      question.append(littleEndian: node.rawValue)
-      tell(question.bytes, nil)
+      request.append(littleEndian: node.rawValue)
+      send(request.bytes, nil)
     }
   }
 
-  /// Takes in a change, from its `begins` on.
-  private mutating func take(_ change: RawSpan, of source: Source) {
+  /// Applies a change, given from its `begins` byte on.
+  private mutating func apply(_ change: RawSpan, of source: Source) {
     guard change.byteCount >= 2, let kind = Subscriptions.Kind(rawValue: change.byte(at: 1)) else {
       return
     }
     let name = Name(
       kind: kind, bytes: [UInt8](copying: change.extracting(2..<change.byteCount)))
     let step = change.byte(at: 0) == 1 ? 1 : -1
-    let count = accounts[source]!.counts[name, default: 0] + step
-    accounts[source]!.counts[name] = count > 0 ? count : nil
+    let count = sources[source]!.counts[name, default: 0] + step
+    sources[source]!.counts[name] = count > 0 ? count : nil
     add(step, to: name)
   }
 
@@ -208,12 +213,12 @@ struct RemoteSubscriptions {
     return counts
   }
 
-  /// Puts an account in the place of what the source told before; `nil` is none.
-  private mutating func settle(_ source: Source, _ account: Account?) {
-    for (name, count) in accounts[source]?.counts ?? [:] { add(-count, to: name) }
-    accounts[source] = account
-    if account == nil { askedAt[source] = nil }
-    for (name, count) in account?.counts ?? [:] { add(count, to: name) }
+  /// Replaces the subscriptions of a source; `nil` removes them.
+  private mutating func replace(_ source: Source, _ state: SourceState?) {
+    for (name, count) in sources[source]?.counts ?? [:] { add(-count, to: name) }
+    sources[source] = state
+    if state == nil { askedAt[source] = nil }
+    for (name, count) in state?.counts ?? [:] { add(count, to: name) }
   }
 
   private mutating func add(_ count: Int, to name: Name) {

@@ -2,28 +2,28 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Which clients of this node listen to what, those of its other reactors included.
+/// The subscriptions of this node's clients, on all its reactors.
 ///
-/// Every node is told of every message and delivers it to its own clients, so a client may listen through any
-/// node. How many listen elsewhere is in ``RemoteSubscriptions``.
+/// Every node receives every message and delivers it to its own subscribers. `RemoteSubscriptions`
+/// counts those of other nodes.
 struct Subscriptions {
-  /// What a client can listen to; each has names of its own.
+  /// The kinds of subscription, each with its own namespace.
   enum Kind: UInt8, CaseIterable {
     case channel, pattern, shardChannel
-    /// What clients of this node ask for, which MONITOR shows. It has one name, the empty one.
+    /// MONITOR, whose only name is the empty one.
     case monitor
   }
 
   private var byName: [[[UInt8]: Set<ConnectionID>]] = Kind.allCases.map { _ in [:] }
   private var patterns: [[UInt8]: GlobPattern] = [:]
 
-  /// How many names of a kind have listeners.
+  /// The number of names of a kind that have subscribers.
   func count(_ kind: Kind) -> Int { byName[Int(kind.rawValue)].count }
 
-  /// How many clients listen to a name.
+  /// The number of subscribers of a name.
   func count(_ kind: Kind, _ name: [UInt8]) -> Int { byName[Int(kind.rawValue)][name]?.count ?? 0 }
 
-  /// The names of a kind that have listeners, in order.
+  /// The names of a kind that have subscribers, sorted.
   func names(_ kind: Kind) -> [[UInt8]] {
     byName[Int(kind.rawValue)].keys.sorted { $0.lexicographicallyPrecedes($1) }
   }
@@ -43,7 +43,7 @@ struct Subscriptions {
     }
   }
 
-  /// Visits what clients of this reactor listen to, in no particular order, with how many do.
+  /// Visits the names that this reactor's clients subscribe to, unordered, with their counts.
   func forEachOwn(_ body: (Kind, [UInt8], Int) -> Void) {
     for kind in Kind.allCases where kind != .monitor {
       for (name, clients) in byName[Int(kind.rawValue)] {
@@ -53,12 +53,12 @@ struct Subscriptions {
     }
   }
 
-  /// Visits who listens to a name.
+  /// Visits the subscribers of a name.
   func forEach(_ kind: Kind, _ name: [UInt8], _ body: (ConnectionID) -> Void) {
     byName[Int(kind.rawValue)][name]?.forEach(body)
   }
 
-  /// Visits who listens to patterns that match a channel, with the pattern.
+  /// Visits each pattern that matches a channel, with its subscribers.
   func forEachMatch(of channel: [UInt8], _ body: ([UInt8], Set<ConnectionID>) -> Void) {
     for (name, pattern) in patterns where pattern.matches(channel) {
       body(name, byName[Int(Kind.pattern.rawValue)][name] ?? [])
@@ -66,12 +66,12 @@ struct Subscriptions {
   }
 }
 
-/// What one connection listens to.
+/// The subscriptions of one connection.
 final class ClientSubscriptions {
   private var names: [Set<[UInt8]>] = []
-  /// Of all names.
+  /// The total length of the names.
   private(set) var byteCount = 0
-  /// As above, with what each name takes in tables.
+  /// `byteCount` plus the table overhead of each name.
   var memoryBytes: Int { names.reduce(byteCount) { $0 + $1.count * Self.nameBytes } }
 
   private static let nameBytes = 128
@@ -86,7 +86,7 @@ final class ClientSubscriptions {
     names.isEmpty ? [] : names[Int(kind.rawValue)]
   }
 
-  /// The number that confirmations of a kind tell: channels and patterns count together.
+  /// The count in a confirmation of this kind: channels and patterns count together.
   func count(_ kind: Subscriptions.Kind) -> Int {
     kind == .shardChannel ? shardChannels.count : channels.count + patterns.count
   }

@@ -1,20 +1,20 @@
 import CycladesReplication
 import CycladesStore
 
-/// The scripts that a node has seen, for clients that call them by name.
+/// The scripts that a node has seen, by SHA-1, for EVALSHA.
 ///
-/// Shards know nothing of it: they get every script as a text. A name that a node does not know it asks the others
-/// for; see ``ScriptDirectory``.
+/// Shards do not use it: they get the source of every script. `ScriptDirectory` asks other nodes
+/// for scripts that are missing.
 struct ScriptCache {
   private var texts: [String: [UInt8]] = [:]
   private var byteCount = 0
 
-  /// In bytes of all texts. Behind that the node begins anew, as after SCRIPT FLUSH.
+  /// The limit on all sources, in bytes. Beyond it the cache is emptied, as by SCRIPT FLUSH.
   private static let bytesMax = 16 << 20
 
   subscript(name: String) -> [UInt8]? { texts[name.lowercased()] }
 
-  /// Remembers a script; returns its name, and whether it is new.
+  /// Caches a script, and returns its SHA-1 and whether it is new.
   @discardableResult
   mutating func note(_ text: RawSpan) -> (name: String, isNew: Bool) {
     let name = Script.name(of: text)

@@ -5,8 +5,8 @@ import CycladesTransport
 
 /// Finds scripts by their SHA-1, in this node's cache or at other nodes.
 ///
-/// Applications load a script through one node and call it through any. So before a node replies NOSCRIPT, it asks
-/// the nodes that it is connected to, with these notices:
+/// Applications load a script through one node and call it through any. So before a node replies
+/// NOSCRIPT, it asks the nodes that it is connected to, with these notices:
 ///
 /// ```
 /// | NoticeKind u8 | 0 | reactor u8 | number u64 | SHA-1 [40] ... |   a lookup
@@ -63,8 +63,8 @@ final class ScriptDirectory: Feature {
     cluster.host.notify(Self.notice(.flush).bytes.rawSpan)
   }
 
-  /// Pauses a client's command while other nodes are asked for the scripts whose digests are at `positions`.
-  /// Returns whether it paused.
+  /// Pauses a client's command while other nodes are asked for the scripts whose digests are at
+  /// `positions`. Returns whether it paused.
   func pausesForLookup(
     _ client: ClientConnection, _ arguments: borrowing Arguments, positions: Range<Int>
   ) -> Bool {

@@ -1,10 +1,11 @@
 import CycladesReplication
 import CycladesStore
 
-/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL: a call by name is rewritten to one with the source.
+/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL: a call by name is rewritten to one with
+/// the source.
 ///
-/// Function libraries are in the cluster map, so every node has them. A new library is usable everywhere at once;
-/// a replaced one may still run for a moment for clients of other nodes.
+/// Function libraries are in the cluster map, so every node has them. A new library is usable
+/// everywhere at once; a replaced one may still run for a moment for clients of other nodes.
 final class Scripts {
   let directory: ScriptDirectory
   private let cluster: ClusterView
@@ -23,8 +24,8 @@ final class Scripts {
   /// The cluster's function libraries; `nil` until this node has a cluster map.
   var libraries: FunctionLibraries? { cluster.map?.functions }
 
-  /// The error for a script that is refused whatever it does. A long one could take minutes to compile, on every
-  /// replica.
+  /// The error for a script that is refused whatever it does. A long one could take minutes to
+  /// compile, on every replica.
   static func refusal(of source: RawSpan) -> String? {
     if !Script.isSupported { return Refusals.withoutScripts }
     return source.byteCount > 256 << 10
@@ -61,7 +62,8 @@ final class Scripts {
     return directory.pausesForLookup(client, arguments, positions: 1..<2)
   }
 
-  /// Calls `body` with the EVAL that a call by name stands for. Returns `nil` after responding with an error.
+  /// Calls `body` with the EVAL that a call by name stands for. Returns `nil` after responding with
+  /// an error.
   func withSource(
     _ arguments: borrowing Arguments, for client: ClientConnection,
     _ body: (Command, borrowing Arguments) -> Bool
@@ -90,7 +92,8 @@ final class Scripts {
     return body(access.confined(Command.named(whole[0])!, for: client), whole)
   }
 
-  /// Whether CLIENT PAUSE WRITE holds a request back, given that a script may declare `flags=no-writes`.
+  /// Whether CLIENT PAUSE WRITE holds a request back, given that a script may declare
+  /// `flags=no-writes`.
   func mayWrite(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
     command.mayWrite(arguments) && !(command.flags.contains(.script) && declaresNoWrites(arguments))
   }

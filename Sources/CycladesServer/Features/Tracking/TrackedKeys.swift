@@ -1,18 +1,18 @@
 import CycladesTransport
 
-/// Which clients of a reactor read which keys, and are to be told when they change.
+/// The invalidation table: which clients of a reactor have read which keys.
 struct TrackedKeys {
   private var readers: [[UInt8]: Set<ConnectionID>] = [:]
-  /// Everybody who read something.
+  /// All clients that have read a key.
   private(set) var clients: Set<ConnectionID> = []
   private var byteCount = 0
   private static let overhead = 128
   private static let readerBytes = 16
-  /// More than the longest key has.
+  /// The size limit of the table, which exceeds the longest key.
   private static let bytesMax = 64 << 20
 
-  /// Notes that a client may keep what a key holds; false when there are too many keys and readers. Those who
-  /// have left are among these until the key changes.
+  /// Records that a client may cache a key; false if the table is now full. A disconnected client
+  /// stays in it until the key changes.
   mutating func note(_ key: [UInt8], _ client: ConnectionID) -> Bool {
     clients.insert(client)
     if let place = readers.index(forKey: key) {
@@ -25,7 +25,8 @@ struct TrackedKeys {
     return byteCount <= Self.bytesMax
   }
 
-  /// Who may have kept what the key held; they are told once, until they read it again.
+  /// Removes and returns the readers of a key: each is invalidated once, until it reads the key
+  /// again.
   mutating func take(_ key: [UInt8]) -> Set<ConnectionID> {
     guard let clients = readers.removeValue(forKey: key) else { return [] }
     byteCount -= key.count + Self.overhead + (clients.count - 1) * Self.readerBytes

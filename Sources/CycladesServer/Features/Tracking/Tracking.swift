@@ -3,17 +3,19 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Client-side caching (CLIENT TRACKING): sends invalidations for the keys that clients may have cached.
+/// Client-side caching (CLIENT TRACKING): sends invalidations for the keys that clients may have
+/// cached.
 ///
-/// The node that a client reads from invalidates, when its own replica applies a change; a follower does so within
-/// a heartbeat. Reads are linearizable, so a change before a read is in its reply, and a later one finds the key
-/// tracked. An invalidation is queued after the pending replies, or the client would cache a stale value for ever.
+/// The node that a client reads from invalidates, when its own replica applies a change; a follower
+/// does so within a heartbeat. Reads are linearizable, so a change before a read is in its reply,
+/// and a later one finds the key tracked. An invalidation is queued after the pending replies, or
+/// the client would cache a stale value for ever.
 ///
 /// Where the node could miss changes, it invalidates in advance:
-///  - For a shard of which it has no replica: a key as soon as it is read, and all keys of BCAST clients once a
-///    second.
-///  - All keys when a replica is replaced, when slots move, and when a shard has had no known leader for a while,
-///    because the other nodes may have elected one.
+///  - For a shard of which it has no replica: a key as soon as it is read, and all keys of BCAST
+///    clients once a second.
+///  - All keys when a replica is replaced, when slots move, and when a shard has had no known
+///    leader for a while, because the other nodes may have elected one.
 final class Tracking: Feature, KeyChangeObserver {
   /// A shard as the source of invalidations.
   private struct Source {
@@ -85,7 +87,8 @@ final class Tracking: Feature, KeyChangeObserver {
     trackers[client.connection]?.caching = isCaching
   }
 
-  /// Reports changes here on behalf of another reactor, which has or is about to have a tracking client.
+  /// Reports changes here on behalf of another reactor, which has or is about to have a tracking
+  /// client.
   func observeChangesForSibling() {
     siblingsTrackUntil = now + Self.validity
     observeChanges()
@@ -174,7 +177,8 @@ final class Tracking: Feature, KeyChangeObserver {
     if mayHaveMissed { invalidateOnAllReactors(nil) }
   }
 
-  /// Invalidates all keys of BCAST clients periodically while this node lacks a replica of some shard.
+  /// Invalidates all keys of BCAST clients periodically while this node lacks a replica of some
+  /// shard.
   private func flushBroadcastClients() {
     guard flushedAt.map({ now - $0 >= Self.interval }) ?? true,
       cluster.table.shards.contains(where: { !cluster.host.isHeld(UInt32($0)) })

@@ -2,31 +2,31 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// What a client asked for with CLIENT TRACKING: to be told when keys change whose values it may have kept.
+/// The options of CLIENT TRACKING.
 struct TrackingOptions {
-  /// Which reads count.
+  /// Which reads are tracked.
   enum Choice {
     case all
-    /// OPTIN: those behind CLIENT CACHING YES.
-    case chosen
-    /// OPTOUT: all but those behind CLIENT CACHING NO.
-    case notDeclined
+    /// OPTIN: only those after CLIENT CACHING YES.
+    case optIn
+    /// OPTOUT: all but those after CLIENT CACHING NO.
+    case optOut
   }
 
   private(set) var choice = Choice.all
-  /// Of BCAST: how the keys begin of which the client is told, whoever reads them; one empty prefix is all.
-  /// `nil` for those that it reads.
+  /// The key prefixes of BCAST mode; an empty prefix matches all keys. `nil` in the default mode.
   private(set) var prefixes: [[UInt8]]?
-  /// NOLOOP, which is only reported: to be told of one's own changes costs another read, and misses nothing.
-  private(set) var isLoopless = false
-  /// The client that is told in place of this one.
+  /// NOLOOP, which is only reported: invalidating a client's own writes costs it another read, but
+  /// is safe.
+  private(set) var isNoLoop = false
+  /// The ID of the client that receives the invalidations instead (REDIRECT).
   private(set) var redirection: UInt64?
-  /// That client is gone.
+  /// Whether that client has disconnected.
   var isBroken = false
-  /// What CLIENT CACHING said of the next command, or of the transaction that it begins.
+  /// The CLIENT CACHING choice for the next command or transaction.
   var caching: Bool?
 
-  /// Reads the options of CLIENT TRACKING ON, which go on from what was asked for `before`.
+  /// Parses the options of CLIENT TRACKING ON, which extend the client's options `before`.
   init(_ arguments: borrowing Arguments, before: TrackingOptions?) throws(CommandError) {
     var isBroadcast = false
     var given: [[UInt8]] = []
@@ -47,11 +47,11 @@ struct TrackingOptions {
       } else if arguments.equals(index, "BCAST") {
         isBroadcast = true
       } else if arguments.equals(index, "OPTIN") {
-        choices.append(.chosen)
+        choices.append(.optIn)
       } else if arguments.equals(index, "OPTOUT") {
-        choices.append(.notDeclined)
+        choices.append(.optOut)
       } else if arguments.equals(index, "NOLOOP") {
-        isLoopless = true
+        isNoLoop = true
       } else {
         throw .syntax
       }
@@ -103,27 +103,27 @@ struct TrackingOptions {
         + "overlap.")
   }
 
-  /// Whether the client may keep what the next command reads.
+  /// Whether the client may cache what the next command reads.
   var countsReads: Bool {
     switch choice {
     case .all: prefixes == nil
-    case .chosen: caching == true
-    case .notDeclined: caching != false
+    case .optIn: caching == true
+    case .optOut: caching != false
     }
   }
 
-  /// Whether the client is told of a key, whoever reads it.
+  /// Whether a key matches a BCAST prefix.
   func covers(_ key: [UInt8]) -> Bool {
     prefixes?.contains { key.starts(with: $0) } ?? false
   }
 
-  /// What CLIENT TRACKINGINFO says.
+  /// The flags for CLIENT TRACKINGINFO.
   var flags: [String] {
     var flags = ["on"]
     if prefixes != nil { flags.append("bcast") }
-    if choice == .chosen { flags += caching == true ? ["optin", "caching-yes"] : ["optin"] }
-    if choice == .notDeclined { flags += caching == false ? ["optout", "caching-no"] : ["optout"] }
-    if isLoopless { flags.append("noloop") }
+    if choice == .optIn { flags += caching == true ? ["optin", "caching-yes"] : ["optin"] }
+    if choice == .optOut { flags += caching == false ? ["optout", "caching-no"] : ["optout"] }
+    if isNoLoop { flags.append("noloop") }
     if isBroken { flags.append("broken_redirect") }
     return flags
   }

@@ -1,28 +1,31 @@
 import CycladesReplication
 import CycladesStore
 
-/// What a connection has watched and queued, from the first WATCH or MULTI to EXEC or DISCARD.
+/// A connection's watched keys and queued commands, from the first WATCH or MULTI to EXEC or
+/// DISCARD.
 ///
-/// All keys, watched or queued, must be in one shard: EXEC sends them there as one entry of its log,
-/// which is carried out as one step. Watched keys travel along with the versions they had, and are
-/// compared when the entry is applied; so nothing is locked, and no node can go away with a lock.
+/// All keys must be in one shard: EXEC submits one log entry, which is applied atomically. Watched
+/// keys travel with their versions, which are compared when the entry is applied. So nothing is
+/// locked, and a failed node leaves no lock behind.
 final class ClientTransaction {
   /// One queued command.
   enum Step {
-    /// Carried out by the shard; the next element of its reply.
+    /// Runs in the shard; its reply is the next element of the shard's.
     case shard
-    /// Carried out by the server once the shard has answered: the request as it was received.
+    /// A saved request that the server runs once the shard has replied.
     case server([UInt8])
   }
 
-  /// What EXEC will say for certain, decided while commands were queued.
+  /// Whether EXEC will fail with EXECABORT.
   private(set) var isAborted = false
-  /// Whether a WATCH was refused: what it was to guard may have changed.
+  /// Whether a WATCH failed, so that its keys may have changed unnoticed.
   private(set) var hasMissedWatch = false
-  /// A slot of its keys, which are all in one shard: 0 with a command for all keys. That slot stays where
-  /// it is when a shard is split, and who lost some of all keys refuses the whole.
+  /// A slot that identifies the transaction's shard; 0 with a command for all keys. That slot stays
+  /// in its shard at a split, and a shard that has lost some of the keys refuses the whole
+  /// transaction.
   private(set) var slot: KeySlot?
-  /// On the cluster port: the slot of the first command that has keys, and whether a later one has another.
+  /// On the cluster port: the slot of the first command that has keys, and whether a later one has
+  /// another.
   private var firstSlot: KeySlot?
   private(set) var crossesSlots = false
   private(set) var steps: [Step] = []
@@ -30,25 +33,25 @@ final class ClientTransaction {
   private(set) var watchedCount = 0
   /// Whether one of its commands makes EXEC wait while CLIENT PAUSE holds back writes.
   var mayWrite = false
-  /// Keys that its commands read, for who tracks them.
+  /// The keys that its commands read, for CLIENT TRACKING.
   private(set) var reads: [[UInt8]] = []
   private var otherBytes = 0
 
-  /// What a key, or a command of the server's, takes beside its own bytes.
+  /// The overhead of a key or a server command, in bytes.
   static let itemBytes = 32
 
-  /// Bytes that are kept for keys and commands.
+  /// The bytes retained for keys and commands.
   var byteCount: Int { builder.byteCount + otherBytes }
 
   func missWatch() { hasMissedWatch = true }
 
-  /// Notes the slot of a command on the cluster port, where EXEC refuses those of several.
+  /// Records the slot of a command on the cluster port, where EXEC refuses more than one.
   func note(_ slot: KeySlot) {
     firstSlot = firstSlot ?? slot
     if slot != firstSlot { crossesSlots = true }
   }
 
-  /// Notes a command that could not be queued: EXEC will refuse the whole, so nothing of it is kept.
+  /// Marks the transaction as failed and drops its contents, since EXEC will refuse it.
   func abort() {
     if isAborted { return }
     isAborted = true
@@ -86,23 +89,23 @@ final class ClientTransaction {
   }
 }
 
-/// A transaction that was sent, or that needs no shard: how the reply to EXEC is put together.
+/// A transaction that was submitted or needs no shard; it assembles the reply to EXEC.
 struct PendingTransaction {
   var steps: [ClientTransaction.Step]
 
-  /// The commands of the server's among them.
+  /// Its server commands.
   var requests: [[UInt8]] {
     steps.compactMap { if case .server(let request) = $0 { request } else { nil } }
   }
 
-  /// Whether the shard's reply is the reply to EXEC as it is.
-  var isOfShardAlone: Bool {
+  /// Whether it has no server commands, so that the shard's reply is the reply to EXEC.
+  var hasOnlyShardCommands: Bool {
     steps.allSatisfy { if case .shard = $0 { true } else { false } }
   }
 
-  /// Appends the reply to EXEC: what the shard answered, with what the server answers in its places.
+  /// Appends the reply to EXEC: the shard's array, interleaved with the server commands' replies.
   ///
-  /// - Parameter shard: the shard's array, or anything else, which then is the reply.
+  /// If `shard` is not an array, it is the whole reply.
   func append(
     _ shard: RawSpan, to reply: inout Reply, serve: (inout Reply) -> Void
   ) {

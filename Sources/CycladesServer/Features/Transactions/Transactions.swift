@@ -126,7 +126,8 @@ final class Transactions: Feature {
     return true
   }
 
-  /// Whether the transaction can grow and still fit a log entry and memory; if not, rejects the command.
+  /// Whether the transaction can grow and still fit a log entry and memory; if not, rejects the
+  /// command.
   private func fits(_ byteCount: Int, for client: ClientConnection) -> Bool {
     let retained = transaction(of: client).byteCount
     guard retained + byteCount <= cluster.configuration.maximumValueBytes else {
@@ -280,7 +281,7 @@ final class Transactions: Feature {
       let sequence = router.submit(
         .write, to: group, for: client, { transaction.builder.finish(version) })
     else { return false }
-    if !pending.isOfShardAlone {
+    if !pending.hasOnlyShardCommands {
       client.wait(
         for: .shard(
           sequence: sequence,
@@ -305,7 +306,8 @@ final class Transactions: Feature {
     }
   }
 
-  /// Completes EXEC in a later iteration, by merging the shard's replies with those of the server commands.
+  /// Completes EXEC in a later iteration, by merging the shard's replies with those of the server
+  /// commands.
   private func complete(
     _ sequence: UInt64, _ pending: PendingTransaction, _ shardReply: [UInt8],
     for client: ClientConnection

@@ -199,7 +199,7 @@ extension ServerTests {
 
     @Test("a listener that does not read is closed before it takes much memory; others go on")
     func slowListener() throws {
-      try withServer(configure: { $0.listenerBytesMax = 1 << 20 }) { server in
+      try withServer(configure: { $0.subscriberBytesMax = 1 << 20 }) { server in
         let (slow, listener, publisher) = (
           try server.client(), try server.client(), try server.client()
         )
@@ -222,7 +222,7 @@ extension ServerTests {
 
     @Test("neither one large message nor large replies are too much for a listener")
     func largeMessage() throws {
-      try withServer(configure: { $0.listenerBytesMax = 1 << 20 }) { server in
+      try withServer(configure: { $0.subscriberBytesMax = 1 << 20 }) { server in
         let (listener, publisher) = (try server.client(), try server.client())
         let large = String(repeating: "m", count: 12 << 20)
         #expect(try publisher.ask("SET", "large", large) == .ok)

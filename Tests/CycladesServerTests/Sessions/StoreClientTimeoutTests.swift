@@ -8,7 +8,7 @@ extension ServerTests {
   /// What a client makes of replies that come late, in pieces or not at all. The node is a script:
   /// a real one gives such replies on bad days only.
   @Suite("StoreClient and bad days", .timeLimit(.minutes(2)))
-  struct StoreClientPatienceTests {
+  struct StoreClientTimeoutTests {
     private typealias Answer = @Sendable ([String], inout Connection) async throws -> Void
 
     /// Runs `body` with a client of one node, whose replies to data commands `answer` writes.
@@ -56,7 +56,7 @@ extension ServerTests {
     func refusedRepetition(refusal: String) async throws {
       let attempts = Shared()
       var configuration = StoreClientConfiguration()
-      configuration.patience = .seconds(1)
+      configuration.timeout = .seconds(1)
       try await withClient(configuration) { words, connection in
         // The first attempt is carried out, and its reply lost.
         if attempts.add() == 1 { throw Lost() }

@@ -1,12 +1,12 @@
 import CycladesReplication
 import CycladesStore
 
-/// What a user may do: which commands, with which keys, on which channels.
+/// A user's ACL: the commands, keys and channels that it may use.
 ///
-/// Commands are allowed one by one, those with subcommands by `command|subcommand`. Rules are those of Redis'
-/// access control lists, and take effect in their order. What travels within another request, as the commands
-/// of ``StoreClient`` do, is judged by itself.
-final class Rights: Sendable {
+/// Commands are allowed individually, and subcommands as `command|subcommand`. The rules are those
+/// of Redis' ACLs and apply in order. A command nested in another request, as `StoreClient` sends
+/// them, is checked by itself.
+final class Permissions: Sendable {
   private struct KeyPattern {
     let pattern: GlobPattern
     let uses: Command.KeyUse
@@ -17,12 +17,12 @@ final class Rights: Sendable {
     case command(String)
     case key
     case channel
-    /// SORT looks at keys that are not among its arguments.
+    /// SORT would read keys that are not among its arguments.
     case sorting
-    /// A script could run this command, which the user may not.
+    /// A script could call this command, which the user may not run.
     case script(String)
 
-    /// In Redis' words, where it has some.
+    /// The error reply, in Redis' words if it has any.
     var text: String {
       switch self {
       case .command(let name):
@@ -38,19 +38,19 @@ final class Rights: Sendable {
     }
   }
 
-  /// The names of what may be run.
+  /// The names of the allowed commands and subcommands.
   private let names: Set<String>
-  /// The same by command code, of commands without subcommands.
+  /// Whether each command without subcommands is allowed, by its code.
   private let codes: [Bool]
   /// How the keys of each command are used, by its code.
   private let uses: [[Command.KeyUse]]
-  /// `nil`: all.
+  /// `nil` allows all.
   private let keys: [KeyPattern]?
   private let channels: [GlobPattern]?
   private let channelNames: Set<[UInt8]>
-  /// Why the user may run no scripts; `nil` when it may.
+  /// Why the user may not run scripts; `nil` if it may.
   private let scriptRefusal: Refusal?
-  /// The same for scripts that only read.
+  /// The same for read-only scripts.
   private let readingScriptRefusal: Refusal?
 
   /// All names that can be allowed.
@@ -61,7 +61,7 @@ final class Rights: Sendable {
     return subcommands.isEmpty ? [command.name] : subcommands.map { "\(command.name)|\($0)" }
   }
 
-  /// What changes or reveals how the server runs, among subcommands that are mostly harmless.
+  /// The subcommands in `@admin` and `@dangerous` whose parent commands are mostly harmless.
   private static let dangerous: Set<String> = [
     "acl|getuser", "acl|list", "acl|users", "client|kill", "client|list", "client|no-evict",
     "client|pause", "client|unblock", "client|unpause",
@@ -70,10 +70,10 @@ final class Rights: Sendable {
     "slowlog|len", "slowlog|reset",
   ]
 
-  /// What changes what others run, among subcommands that mostly read.
+  /// The subcommands in `@write` whose parent command mostly reads.
   private static let writing = Command.functionWrites.map { "function|\($0)" }
 
-  // MARK: Rules
+  // MARK: - Parsing
 
   /// Whether a word has the form of a rule about commands, keys or channels.
   static func isRule(_ word: Substring) -> Bool {
@@ -83,10 +83,10 @@ final class Rights: Sendable {
     return word.first.map("~%&+-".contains) == true || keywords.contains(word.lowercased())
   }
 
-  /// Reads rules; `nil` when they allow everything.
+  /// Parses rules; `nil` if they allow everything.
   ///
-  /// - Throws: ``AccessError`` for a word that is no rule about commands, keys or channels.
-  static func reading(_ rules: [Substring]) throws(AccessError) -> Rights? {
+  /// - Throws: `AccessError` for a word that is not a command, key or channel rule.
+  static func parse(_ rules: [Substring]) throws(AccessError) -> Permissions? {
     var names: Set<String> = []
     var keys: [KeyPattern]? = []
     var channels: [Substring]? = []
@@ -113,7 +113,7 @@ final class Rights: Sendable {
       }
     }
     if names == allNames, keys == nil, channels == nil { return nil }
-    return Rights(names, keys, channels)
+    return Permissions(names, keys, channels)
   }
 
   private static func keyPattern(_ rule: Substring) throws(AccessError) -> KeyPattern {
@@ -132,7 +132,7 @@ final class Rights: Sendable {
     return KeyPattern(pattern: GlobPattern(String(parts[1])), uses: uses)
   }
 
-  /// What a rule about commands is about.
+  /// The names that a command or `@category` in a rule stands for.
   private static func named(_ name: String) throws(AccessError) -> Set<String> {
     if name == "@all" { return allNames }
     if name.hasPrefix("@") {
@@ -162,12 +162,12 @@ final class Rights: Sendable {
     var codes = [Bool](repeating: false, count: count)
     var uses = [[Command.KeyUse]](repeating: [], count: count)
     for command in Command.all {
-      // Whoever is there may always log in as somebody else.
+      // Any user may authenticate as another.
       codes[Int(command.code)] = names.contains(command.name) || command.flags.contains(.noAuth)
       uses[Int(command.code)] = command.keyUses
     }
     (self.codes, self.uses) = (codes, uses)
-    // SORT and KEYS are called dangerous for what they may cost, which a script pays for in steps.
+    // SORT and KEYS are `@dangerous` only for their cost, which a script's step budget bounds.
     let missing = Command.all.filter { command in
       command.isForScripts && !command.accessCategories.contains("dangerous")
         && !names.isSuperset(of: Self.names(of: command))
@@ -176,13 +176,13 @@ final class Rights: Sendable {
     readingScriptRefusal = missing.first(where: \.isReadOnly).map { .script($0.name) }
   }
 
-  // MARK: Judgement
+  // MARK: - Checking
 
-  /// Whether the user may publish to every channel. Who may not, has scripts that do not publish.
+  /// Whether the user may publish to every channel. If not, its scripts may not publish at all.
   var mayPublishAnywhere: Bool { channels == nil && names.isSuperset(of: ["publish", "spublish"]) }
 
-  /// Whether there are keys that the user may not use. Its scripts use those that they are given, and no other.
-  var areAboutKeys: Bool { keys != nil }
+  /// Whether some keys are off limits. If so, the user's scripts may use only their declared keys.
+  var restrictsKeys: Bool { keys != nil }
 
   /// Why a request is refused; `nil` when it is not.
   func refusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
@@ -195,7 +195,7 @@ final class Rights: Sendable {
     }
     if let keys, command.hasKeys {
       var uses = uses[code]
-      // The table says what SET may do; only with GET does it read.
+      // The command table lists all that SET may do, but it reads only with GET.
       if command.name == "set", !Self.has("GET", arguments, from: 3) { uses = [.changes] }
       for (index, position) in command.keyPositions(of: arguments).enumerated() {
         let key = [UInt8](copying: arguments[position])
@@ -213,12 +213,12 @@ final class Rights: Sendable {
     return nil
   }
 
-  /// The name under which a command is not allowed.
+  /// The name of the forbidden command or subcommand; `nil` if it is allowed.
   private func refusedName(of command: Command, _ arguments: borrowing Arguments) -> String? {
     guard !command.subcommands.isEmpty, arguments.count > 1 else { return command.name }
     let subcommand = String(arguments.string(1).prefix(32)).lowercased()
     let name = "\(command.name)|\(subcommand)"
-    // Whoever may run a command may send it in these, too.
+    // These only wrap another command, which is checked by itself.
     let isEnvelope = ["cyclades|once", "cyclades|session", "cyclades|all"].contains(name)
     return isEnvelope || names.contains(name) ? nil : name
   }
@@ -243,7 +243,7 @@ final class Rights: Sendable {
     }
     for index in 1..<last + 1 {
       let name = [UInt8](copying: arguments[index])
-      // What one pattern matches need not be all that another one does: it must be among the rules.
+      // A pattern can match more than a rule that matches it, so it must equal a rule.
       let isAllowed =
         command.name == "psubscribe"
         ? channelNames.contains(name) : channels.contains { $0.matches(name) }
@@ -253,7 +253,7 @@ final class Rights: Sendable {
   }
 }
 
-/// Why the users of a node cannot be read.
+/// An error in the users file.
 struct AccessError: Error, CustomStringConvertible {
   let description: String
 
