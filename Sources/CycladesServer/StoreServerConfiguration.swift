@@ -178,52 +178,55 @@ public struct StoreServerConfiguration: Sendable {
     let known = peers.keys.sorted().map { String($0.rawValue) }.joined(separator: ", ")
     try require(peers[node] != nil, "node \(node.rawValue) is not among the peers (\(known))")
     try require(
-      peers.keys.allSatisfy { $0.rawValue > 0 }, "node numbers begin with 1; a peer has number 0")
+      peers.keys.allSatisfy { $0.rawValue > 0 }, "a peer has the node ID 0; node IDs start at 1")
     try require(
       Set(peers.values).count == peers.count, "two peers have the same address; each needs its own")
     let host = peers[node]!.host
     try require(
       host != "0.0.0.0" && host != "::",
-      "others cannot reach node \(node.rawValue) at \(host): give its address or name")
+      "other nodes cannot reach node \(node.rawValue) at \(host); use its real address or name")
     try require(
       clusterListen != .loopback() || announcedHost != nil || host.hasPrefix("127.")
         || host == "::1",
-      "cluster clients are sent to \(host), but clusterListen is not set: listen there")
+      "cluster clients are sent to \(host), but clusterListen is not set; set it to that address")
     try require(
       announcedHost.map { (1...255).contains($0.utf8.count) && !$0.contains(where: \.isWhitespace) }
         ?? true,
-      "the announced host '\(announcedHost ?? "")' is no name or address")
-    try require(!founders.isEmpty, "a cluster needs founders")
-    try require(!cluster.isEmpty, "the cluster needs a name")
-    try require(!directory.isEmpty, "the data folder needs a path")
+      "the announced host '\(announcedHost ?? "")' must be 1 to 255 bytes without whitespace")
+    try require(!founders.isEmpty, "the list of founders is empty")
+    try require(!cluster.isEmpty, "the cluster name is empty")
+    try require(!directory.isEmpty, "the path of the data folder is empty")
     try require(
       shards > 0 && shards <= 1024 && shards & (shards - 1) == 0,
       "\(shards) shards: the number must be a power of two from 1 to 1024")
     try require(
       shardGroups >= shards && shardGroups <= 2048,
-      "\(shardGroups - shards) spare shards: with the others they must be no more than 2048")
+      "\(shardGroups - shards) spare shards: the number must be 0 or more, and at most 2048 with the other shards"
+    )
     try require(
       (1...min(shardGroups, Self.reactorsMax)).contains(reactors),
-      "\(reactors) reactors: there must be at least 1, and at most \(Self.reactorsMax) or as "
-        + "many as shards, spare ones included (\(shardGroups))")
+      "\(reactors) reactors: the number must be from 1 to \(Self.reactorsMax), and at most "
+        + "the number of shards, including spare ones (\(shardGroups))")
     try require(
       maximumValueBytes > 0 && maximumValueBytes <= 512 << 20,
-      "a value limit of \(maximumValueBytes) bytes: it must be from 1 to 512 MiB")
+      "the value limit of \(maximumValueBytes) bytes must be from 1 byte to 512 MiB")
     try require(
-      maximumMemoryBytes.map { $0 > 0 } ?? true, "a memory limit is above 0, or there is none")
+      maximumMemoryBytes.map { $0 > 0 } ?? true, "the memory limit must be greater than 0, or unset"
+    )
     try require(
       zone.utf8.count <= 64 && !zone.contains(where: \.isWhitespace),
-      "the zone '\(zone)' is longer than 64 bytes or has blanks")
+      "the zone '\(zone)' is longer than 64 bytes or contains whitespace")
     try require(
-      evictionGrace.map { $0 > .zero } ?? true, "nodes are given some time to come back")
+      evictionGrace.map { $0 > .zero } ?? true, "the eviction grace period must be greater than 0")
     try require(
       password.map { (1...512).contains($0.utf8.count) } ?? true,
-      "a password has 1 to 512 bytes, or there is none")
+      "the password must be 1 to 512 bytes long, or unset")
     try require(
       KeyEvents.Kinds(keyspaceEvents) != nil,
-      "the events '\(keyspaceEvents)' are not letters of '\(KeyEvents.Kinds.known)'")
-    try require(timeout > .zero, "commands need some patience with their shard")
-    try require(subscriberBytesMax > 0, "listeners need some room for messages")
-    try require(maximumClients > 0, "at least one client must be allowed")
+      "the keyspace events '\(keyspaceEvents)' may contain only the letters '\(KeyEvents.Kinds.known)'"
+    )
+    try require(timeout > .zero, "the request timeout must be greater than 0")
+    try require(subscriberBytesMax > 0, "subscriberBytesMax must be greater than 0")
+    try require(maximumClients > 0, "the client limit must be at least 1")
   }
 }

@@ -58,7 +58,8 @@ final class PeerResolver {
     for (peer, address) in found where unreachable[peer] != nil && addresses[peer] != address {
       addresses[peer] = address
       logger.info(
-        "a peer's name has another address", metadata: ["peer": "\(peer)", "address": "\(address)"])
+        "peer's host name resolves to a new address",
+        metadata: ["peer": "\(peer)", "address": "\(address)"])
       host.setPeer(peer, address)
     }
   }

@@ -123,7 +123,7 @@ final class Rebalancer {
     if let own = map?.node(configuration.node.rawValue) {
       if own.address == address, own.zone == configuration.zone, announcedAt != nil {
         hasJoinedMap = true
-        if isJoinWaitLogged { logger.notice("taken into the cluster map") }
+        if isJoinWaitLogged { logger.notice("added to the cluster map") }
         isJoinWaitLogged = false
         return
       }
@@ -147,7 +147,7 @@ final class Rebalancer {
     else { return }
     isJoinWaitLogged = true
     logger.warning(
-      "waiting to be taken into the cluster map: most of the nodes that vote on it must be there")
+      "waiting to be added to the cluster map, which needs a majority of its voters to be up")
   }
 
   /// On the map's leader: marks nodes as away after the grace period, and as back when they return.
@@ -163,7 +163,7 @@ final class Rebalancer {
       map, own: configuration.node.rawValue, connected: connected, now: reactor.now, grace: grace)
     guard let change else { return }
     logger.notice(
-      "a node is taken for away, or back again",
+      "marking a node as away (unreachable beyond the grace period) or as back",
       metadata: ["change": "\(change)", "grace": "\(grace)"])
     submit(change)
   }
@@ -287,14 +287,15 @@ final class Rebalancer {
         logger.info("moving a shard", metadata: ["shard": "\(group)", "members": "\(members)"])
       case .transfer(let node):
         try host.transferLeadership(of: group, to: node)
-        logger.info("handing a shard over", metadata: ["shard": "\(group)", "to": "\(node)"])
+        logger.info(
+          "transferring a shard's leadership", metadata: ["shard": "\(group)", "to": "\(node)"])
       }
       refusals[group] = nil
       return true
     } catch {
       // It will be retried, so each reason is logged once.
       if refusals[group] != error.message {
-        logger.info("a shard waits", metadata: ["shard": "\(group)", "reason": "\(error)"])
+        logger.info("shard move postponed", metadata: ["shard": "\(group)", "reason": "\(error)"])
       }
       refusals[group] = error.message
       return false

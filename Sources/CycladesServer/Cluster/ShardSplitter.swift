@@ -129,7 +129,7 @@ final class ShardSplitter {
         startedAt: cluster.reactor.now,
         move: SlotMove(from: split.slot, round: split.round))
       logger.info(
-        split.isCancelled ? "taking a split back" : "splitting a shard",
+        split.isCancelled ? "rolling back a shard split" : "splitting a shard",
         metadata: ["shard": "\(split.source)", "into": "\(split.target)", "slot": "\(split.slot)"])
       return
     }
@@ -202,7 +202,7 @@ final class ShardSplitter {
     let isTooLarge = step.isMoveStep && outcome == .notDone(.tooLarge)
     if isTooLarge {
       logger.error(
-        "a shard cannot be split while a key of it has an element of more than 32 MiB: remove it, or cancel the split",
+        "cannot split the shard: a key has an element larger than 32 MiB. Remove the element, or cancel the split",
         metadata: ["shard": "\(step.source)"])
     }
     // The host may be applying entries, so shards are inspected only later.

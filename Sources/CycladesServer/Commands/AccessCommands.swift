@@ -32,7 +32,7 @@ extension ServerCommands {
     case "HELP" where count == 2: reply.appendHelp(accessHelp)
     case "SETUSER", "DELUSER", "LOAD", "SAVE":
       throw .other(
-        "ERR users are those of --users-file: change it on all nodes, and it is read within a second"
+        "ERR users are defined in --users-file; edit it on all nodes, which reload it within a second"
       )
     default: throw .badSubcommand
     }
@@ -61,8 +61,8 @@ extension ServerCommands {
   private static let accessHelp = [
     "ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CAT [<category>]", "    List all categories, or the commands of one.",
-    "DRYRUN <username> <command> [<arg> ...]", "    Tell whether a user may run a command.",
-    "LIST", "    Show the users with their rules.", "USERS", "    List the names of the users.",
-    "WHOAMI", "    Return who this connection is.",
+    "DRYRUN <username> <command> [<arg> ...]", "    Check whether a user may run a command.",
+    "LIST", "    Show the users with their rules.", "USERS", "    List the user names.",
+    "WHOAMI", "    Return the user name of the current connection.",
   ]
 }

@@ -22,7 +22,8 @@ extension ServerCommands {
     case "KEYSLOT" where count == 3:
       reply.appendInteger(Int64(KeySlot(arguments[2]).rawValue))
     case "COUNTKEYSINSLOT" where count == 3, "GETKEYSINSLOT" where count == 4:
-      reply.appendError("ERR keys of slots are not listed inside a transaction")
+      reply.appendError(
+        "ERR CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT cannot be part of a transaction")
     case "HELP" where count == 2: reply.appendHelp(clusterHelp)
     default:
       throw .badSubcommand
@@ -56,11 +57,11 @@ extension ServerCommands {
 
   private static let clusterHelp = [
     "CLUSTER <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "SLOTS", "    Return slot ranges with the nodes that lead them, and those that follow these.",
-    "SHARDS", "    Return nodes with the slots that each leads, and those that follow it.",
+    "SLOTS", "    Return the slot ranges, each with its master and replicas.",
+    "SHARDS", "    Return the masters, each with its slots and replicas.",
     "NODES", "    Return the nodes with the slots that each leads.",
     "INFO", "    Return the state of the cluster.",
-    "MYID", "    Return the id of this node.",
+    "MYID", "    Return the ID of this node.",
     "KEYSLOT <key>", "    Return the slot of a key.",
     "COUNTKEYSINSLOT <slot>", "    Return the number of keys in a slot.",
     "GETKEYSINSLOT <slot> <count>", "    Return keys of a slot.",

@@ -28,10 +28,10 @@ extension ServerCommands {
     case "HELP" where count == 2:
       reply.appendHelp([
         "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "GET <pattern> [<pattern> ...]", "    Return settings whose names match.",
+        "GET <pattern> [<pattern> ...]", "    Return the parameters that match the patterns.",
         "SET <name> <value> ...",
-        "    Set maxmemory, maxmemory-policy, maxclients, what SLOWLOG keeps, or notify-keyspace-events,",
-        "    which is set on all nodes; others only to what they are.",
+        "    Set maxmemory, maxmemory-policy, maxclients or slowlog-* on this node, or",
+        "    notify-keyspace-events on all nodes. Others accept only their current value.",
         "RESETSTAT", "    Reset the statistics reported by INFO.",
       ])
     default:
@@ -75,7 +75,7 @@ extension ServerCommands {
         }
         let most = client.node.cluster.configuration.clientsPossible
         guard count <= most else {
-          throw failure(name, "the system lets this node have \(most) clients at most")
+          throw failure(name, "the open-file limit allows at most \(most) clients")
         }
         limits.clients = count
       case "slowlog-log-slower-than":

@@ -160,10 +160,10 @@ extension ServerCommands {
     let name = arguments.string(1).uppercased()
     if name == "HELP" {
       return reply.appendHelp(
-        ["DEBUG <subcommand> [<arg> ...]. These are accepted, and change nothing:"] + tunings)
+        ["DEBUG <subcommand> [<arg> ...]. These subcommands are accepted and ignored:"] + tunings)
     }
     guard tunings.contains(name) else {
-      throw .other("ERR DEBUG command not allowed. DEBUG HELP has the subcommands that are.")
+      throw .other("ERR DEBUG command not allowed. DEBUG HELP lists the supported subcommands.")
     }
     reply.appendOK()
   }

@@ -32,7 +32,7 @@ extension ServerCommands {
       return client.node.router.route(command, request, for: client, toAllShards: true)
     default:
       client.respond {
-        $0.appendError("ERR the command '\(command.name)' does not concern all shards")
+        $0.appendError("ERR '\(command.name)' is not a command for all shards")
       }
       return true
     }

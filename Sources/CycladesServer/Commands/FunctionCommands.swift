@@ -16,7 +16,7 @@ extension ServerCommands {
       return true
     }
     guard client.node.scripts.libraries != nil else {
-      client.respond { $0.appendError("ERR this node has no map of the cluster yet, ask another") }
+      client.respond { $0.appendError("ERR this node has no cluster map yet; try another node") }
       return true
     }
     let sequence = client.waitForTask()
@@ -52,7 +52,7 @@ extension ServerCommands {
     case "HELP" where arguments.count == 2:
       reply.appendHelp(functionHelp)
     case _ where Command.functionWrites.contains(subcommand.lowercased()):
-      throw .other("ERR functions are not changed inside a transaction")
+      throw .other("ERR functions cannot be changed inside a transaction")
     default: throw .badSubcommand
     }
   }
@@ -128,14 +128,14 @@ extension ServerCommands {
 
   private static let functionHelp = [
     "FUNCTION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "LOAD [REPLACE] <code>", "    Keep a library of functions, on all nodes, and return its name.",
+    "LOAD [REPLACE] <code>", "    Load a function library on all nodes, and return its name.",
     "DELETE <library>", "    Remove a library.",
     "FLUSH [ASYNC|SYNC]", "    Remove all libraries.",
     "LIST [LIBRARYNAME <pattern>] [WITHCODE]", "    Show the libraries with their functions.",
-    "DUMP", "    Return all libraries in one piece, for RESTORE.",
+    "DUMP", "    Return all libraries serialized, for RESTORE.",
     "RESTORE <dump> [FLUSH|APPEND|REPLACE]", "    Add the libraries of a dump.",
     "STATS", "    Count libraries and functions.",
-    "KILL", "    Does nothing: functions end by themselves.",
+    "KILL", "    Has no effect: functions stop at their step limit.",
   ]
 }
 

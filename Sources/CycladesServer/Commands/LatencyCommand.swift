@@ -41,9 +41,9 @@ extension ServerCommands {
       reply.appendHelp([
         "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "HISTOGRAM [<command> ...]",
-        "    Return how many replies of shards took less than 1, 2, 4... us.",
+        "    Return cumulative latency histograms, in buckets of 1, 2, 4... microseconds.",
         "LATEST, HISTORY <event>, RESET [<event> ...]",
-        "    Events are not monitored: there are none.",
+        "    Return nothing: the latency monitor is off.",
       ])
     default:
       throw .badSubcommand

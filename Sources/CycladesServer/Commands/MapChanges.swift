@@ -15,19 +15,19 @@ struct MapChanges {
   /// Submits a change of the cluster map if the local copy accepts it.
   func submit(_ words: [String], _ reply: inout Reply) {
     guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
-      return reply.appendError("ERR this node has no map of the cluster yet, ask another")
+      return reply.appendError("ERR this node has no cluster map yet; try another node")
     }
     if words[0] == "remove", let id = UInt32(words[1]),
       ClusterStatus(node).isMember(NodeID(rawValue: id))
     {
       return reply.appendError(
-        "ERR node \(id) still holds shards, or votes on the cluster map: drain it, and wait")
+        "ERR node \(id) still holds shards or votes on the cluster map; drain it and wait")
     }
     guard words.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
       return reply.appendError("ERR syntax error")
     }
     guard !["join", "away", "back", "moved", "kept", "origin", "version"].contains(words[0]) else {
-      return reply.appendError("ERR nodes see to that by themselves")
+      return reply.appendError("ERR '\(words[0])' is an internal change that only nodes submit")
     }
     var change = words.joined(separator: " ")
     if words[0] == "split" {
@@ -48,7 +48,7 @@ struct MapChanges {
   /// Replies with the placement that the changes would produce, without making them.
   func plan(_ changes: [String], _ reply: inout Reply) {
     guard let rebalancer = cluster.rebalancer, var map = rebalancer.map else {
-      return reply.appendError("ERR this node has no map of the cluster yet, ask another")
+      return reply.appendError("ERR this node has no cluster map yet; try another node")
     }
     for change in changes {
       var result = Reply()

@@ -114,11 +114,11 @@ extension ServerCommands {
 
   private static let pubsubHelp = [
     "PUBSUB <subcommand> [<arg> ...]. Subcommands are:",
-    "CHANNELS [<pattern>]", "    Return the channels that have listeners.",
-    "NUMSUB [<channel> ...]", "    Return how many listen to each channel.",
-    "NUMPAT", "    Return how many patterns have listeners.",
-    "SHARDCHANNELS [<pattern>]", "    Return the sharded channels that have listeners.",
-    "SHARDNUMSUB [<channel> ...]", "    Return how many listen to each sharded channel.",
+    "CHANNELS [<pattern>]", "    Return the channels that have subscribers.",
+    "NUMSUB [<channel> ...]", "    Return the number of subscribers of each channel.",
+    "NUMPAT", "    Return the number of patterns that have subscribers.",
+    "SHARDCHANNELS [<pattern>]", "    Return the shard channels that have subscribers.",
+    "SHARDNUMSUB [<channel> ...]", "    Return the number of subscribers of each shard channel.",
   ]
 
   private static func appendNames(

@@ -40,10 +40,10 @@ extension ServerCommands {
 
   private static let scriptHelp = [
     "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "LOAD <script>", "    Remember a script without running it, and return its name.",
-    "EXISTS <sha1> [<sha1> ...]", "    Return which scripts are known.",
-    "FLUSH [ASYNC|SYNC]", "    Forget all scripts.",
-    "KILL", "    Does nothing: scripts end by themselves.",
+    "LOAD <script>", "    Cache a script without running it, and return its SHA-1.",
+    "EXISTS <sha1> [<sha1> ...]", "    Return which scripts are cached.",
+    "FLUSH [ASYNC|SYNC]", "    Empty the script cache on all nodes.",
+    "KILL", "    Has no effect: scripts stop at their step limit.",
   ]
 
   static func evaluateByName(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {

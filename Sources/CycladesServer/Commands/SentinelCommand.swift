@@ -51,11 +51,11 @@ extension ServerCommands {
 
   private static let sentinelHelp = [
     "SENTINEL <subcommand> [<arg> ...]. Subcommands are:",
-    "GET-MASTER-ADDR-BY-NAME <name>", "    Return where this node serves any client.",
-    "MASTER <name>", "    Return the same with what else clients look at.",
-    "MASTERS", "    Return that in a list.",
-    "MYID", "    Return the id of this node.",
-    "REPLICAS <name>", "    Return nothing: any node can be read.",
+    "GET-MASTER-ADDR-BY-NAME <name>", "    Return the address of this node's plain port.",
+    "MASTER <name>", "    Return the state of this node as a master.",
+    "MASTERS", "    Return the same as a list of masters.",
+    "MYID", "    Return the ID of this node.",
+    "REPLICAS <name>", "    Return an empty list: any node serves reads.",
     "SENTINELS <name>", "    Return the other nodes.",
   ]
 }

@@ -124,7 +124,7 @@ struct ServerCommands {
     switch actions[Int(command.code)] {
     case .sync(let only): handler = only
     case .partial(_, let others): handler = others
-    case .async, nil: return reply.appendError("ERR the command '\(command.name)' is not served")
+    case .async, nil: return reply.appendError("ERR the command '\(command.name)' is not supported")
     }
     do throws(CommandError) {
       try handler(client, arguments, &reply)

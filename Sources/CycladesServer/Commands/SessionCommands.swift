@@ -36,7 +36,7 @@ struct Sessions {
       let last = slot(arguments.count - 1), first <= last
     else {
       client.respond {
-        $0.appendError("ERR a session begins in the shard of slots from 0 to 16383")
+        $0.appendError("ERR CYCLADES SESSION takes a slot or a slot range from 0 to 16383")
       }
       return true
     }

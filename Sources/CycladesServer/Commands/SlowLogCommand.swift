@@ -34,8 +34,8 @@ extension ServerCommands {
       reply.appendHelp([
         "SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "GET [<count>]", "    Return the latest slow commands (default: 10, -1 means all):",
-        "    id, time, microseconds, the command, and two fields that are empty here.",
-        "LEN", "    Return how many there are.", "RESET", "    Forget them.",
+        "    ID, timestamp, microseconds, arguments, and two empty client fields.",
+        "LEN", "    Return the number of entries.", "RESET", "    Clear the slow log.",
       ])
     } else {
       throw .badSubcommand

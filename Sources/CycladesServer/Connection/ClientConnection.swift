@@ -203,7 +203,8 @@ final class ClientConnection {
     if clients.retainedBytes + more <= clients.retainedBytesMax { return true }
     clients.statistics.counters.refusals += 1
     return reject {
-      $0.appendError("OOM clients have queued, or listen to, as much as this node has memory for")
+      $0.appendError(
+        "OOM this node's memory for queued transactions and subscriptions is exhausted")
     }
   }
 

@@ -29,7 +29,7 @@ final class Gather {
 
   /// Completes one part, with its reply if it is done. Returns true for the last part.
   func complete(part: Int, _ outcome: Outcome, _ reply: RawSpan) -> Bool {
-    precondition(outstanding > 0, "every part answers once")
+    precondition(outstanding > 0, "every part completes once")
     outstanding -= 1
     switch outcome {
     case .done where reply.isRetry:

@@ -18,7 +18,7 @@ enum Refusals {
       case .overloaded:
         reply.appendError("TRYAGAIN the shard has too many commands in flight; not executed")
       case .tooLarge:
-        reply.appendError("ERR the command is larger than a log entry may be; not executed")
+        reply.appendError("ERR the command exceeds the size limit of a log entry; not executed")
       case .noSuchGroup: noLeader(&reply)
       case .stopping:
         reply.appendError("TRYAGAIN this node is stopping; not executed")
@@ -34,7 +34,7 @@ enum Refusals {
 
   static func executedInPart(_ reply: inout Reply) {
     reply.appendError(
-      "UNKNOWNOUTCOME the command was executed for the keys of some shards only: the others refused"
+      "UNKNOWNOUTCOME the command was executed on some shards, but the others refused it"
     )
   }
 
@@ -70,14 +70,15 @@ enum Refusals {
 
   static func everyShard(_ command: Command, _ reply: inout Reply) {
     reply.appendError(
-      "ERR '\(command.name)' concerns all shards and cannot be part of a transaction")
+      "ERR '\(command.name)' needs all shards, so a transaction can include it only in a cluster "
+        + "with one shard")
   }
 
   static func crossShard(_ reply: inout Reply) {
     reply.appendError(
-      "CROSSSLOT Keys in request are in different shards; put the same {tag} into them, or "
+      "CROSSSLOT Keys in request are in different shards; give them the same {tag}, or "
         + "use a cluster with one shard")
   }
 
-  static let withoutScripts = "ERR this server was built without the trait Scripts"
+  static let withoutScripts = "ERR this node was built without the Scripts trait"
 }

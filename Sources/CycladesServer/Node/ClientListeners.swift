@@ -30,7 +30,7 @@ final class ClientListeners {
     maximumClients = min(configured, possible)
     if cluster.share.index == 0, possible < configured {
       cluster.logger.notice(
-        "fewer clients are served at once than configured: the process may not open more files",
+        "maxclients lowered to fit the open-file limit; raise that limit (ulimit -n) to serve more",
         metadata: ["clients": "\(possible)", "configured": "\(configured)"])
     }
   }
@@ -90,7 +90,7 @@ final class ClientListeners {
     if let last = warnedOfHTTPAt, now - last < .seconds(60) { return }
     warnedOfHTTPAt = now
     cluster.logger.warning(
-      "closed a connection that speaks HTTP: a web page may try to run commands here",
+      "closed a connection that sent an HTTP request: possible cross-protocol scripting attack",
       metadata: ["client.address": "\(address)"])
   }
 }

@@ -178,7 +178,8 @@ final class StoreNode {
     for feature in features { feature.connectionClosed(client) }
     client.closed()
     cluster.logger.trace(
-      "client gone", metadata: ["client.address": "\(client.address)", "reason": "\(reason)"])
+      "client disconnected",
+      metadata: ["client.address": "\(client.address)", "reason": "\(reason)"])
     finishDrainIfPossible()
   }
 

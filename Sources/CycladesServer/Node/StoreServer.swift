@@ -71,7 +71,8 @@ public final class StoreServer: Sendable {
   public func start() throws(ServerError) {
     try configuration.validate()
     guard leaveIdle(for: .starting([])) else {
-      throw ServerError(.badConfiguration, "a server starts once; make another")
+      throw ServerError(
+        .badConfiguration, "this server was already started or stopped; create a new one")
     }
     if let failure = finishStart() { throw failure }
   }
@@ -121,7 +122,7 @@ public final class StoreServer: Sendable {
       throw ServerError(
         .startFailed,
         "scripts cannot run: \(fault). Build Cyclades with Lua 5.1.5 and lua-cjson 2.1.0, or "
-          + "without the trait Scripts")
+          + "without the Scripts trait")
     }
     var configuration = configuration
     configuration.memoryCeiling = memoryBytes().map { $0 / 4 * 3 }

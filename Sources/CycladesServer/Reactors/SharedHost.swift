@@ -79,7 +79,7 @@ final class SharedHost {
 
   /// Runs `body` on another reactor, after all earlier calls to it.
   func tell(_ reactor: Int, _ body: @escaping @Sendable (StoreNode) -> Void) {
-    precondition(reactor != share.index, "a reactor does not write to itself")
+    precondition(reactor != share.index, "a reactor sends no calls to itself")
     outgoing[reactor].calls.append(body)
   }
 

@@ -35,7 +35,10 @@ struct Databases {
     for word in words { request.appendBulk(word) }
     let bytes = request.bytes
     guard case .request = parser.parse(bytes.rawSpan) else {
-      client.reject { $0.appendError("ERR the request is larger than one may be") }
+      client.reject {
+        $0.appendError(
+          "ERR the request exceeds the size limit once its keys have their database prefix")
+      }
       return true
     }
     return start(parser.arguments(of: bytes.rawSpan))

@@ -44,7 +44,7 @@ public enum NodeRequest {
       await thread.finished()
       if let failure = thread.failure { throw failure }
     } catch {
-      throw ServerError(.unreachable, "cannot ask \(address)", error)
+      throw ServerError(.unreachable, "cannot query \(address)", error)
     }
     return try answer.withLock { $0 }.get()
   }
@@ -54,17 +54,17 @@ public enum NodeRequest {
   ) -> ServerError {
     let advice =
       switch reason {
-      case .endOfInput: "; if it speaks TLS, name the roots to trust in CYCLADES_TLS_ROOTS"
+      case .endOfInput: "; if it uses TLS, set CYCLADES_TLS_ROOTS to the trusted CA certificates"
       case .tlsFailed where reason.description.hasSuffix("mismatch"):
         "; the certificate must be valid for the name in CYCLADES_TLS_SERVER_NAME if that is set, "
           + "otherwise for \(address.hostName ?? address.host). Connect by a name that it has, or set "
           + "that variable to one"
       case .tlsFailed:
-        "; CYCLADES_TLS_ROOTS names the roots to trust, and where clients have to show a certificate, "
-          + "CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY name that"
+        "; set CYCLADES_TLS_ROOTS to the trusted CA certificates and, if a client certificate is required, "
+          + "set CYCLADES_TLS_CERTIFICATE and CYCLADES_TLS_KEY"
       default: ""
       }
-    return ServerError(.unreachable, "cannot ask \(address): \(reason)\(advice)")
+    return ServerError(.unreachable, "cannot query \(address): \(reason)\(advice)")
   }
 }
 
@@ -117,7 +117,8 @@ private final class NodeExchange: Endpoint {
   func received(_ connection: ConnectionID, _ bytes: RawSpan) -> Progress {
     let head = [UInt8](copying: bytes.extracting(first: 512))
     if head.first == 0x15 {  // An alert, which is all that TLS says to those who do not speak it.
-      complete(.failure(refusal("it speaks TLS; name the roots to trust in CYCLADES_TLS_ROOTS")))
+      complete(
+        .failure(refusal("it uses TLS; set CYCLADES_TLS_ROOTS to the trusted CA certificates")))
       return Progress(consumed: bytes.byteCount)
     }
     guard let end = head.firstIndex(of: UInt8(ascii: "\r")) else { return Progress(consumed: 0) }

@@ -173,7 +173,7 @@ extension StatusReport {
     do {
       self = try JSONDecoder().decode(StatusReport.self, from: Data(json))
     } catch {
-      throw ServerError(.badStatus, "the node's status is not a report this version reads", error)
+      throw ServerError(.badStatus, "cannot decode the node's status report", error)
     }
   }
 }

@@ -158,10 +158,10 @@ struct RebalancerTests {
     #expect(notes.messages.isEmpty)
     try stage.run(for: .seconds(20))
     #expect(notes.messages.count == 1)
-    #expect(notes.messages.first?.hasPrefix("waiting to be taken into the cluster map") == true)
+    #expect(notes.messages.first?.hasPrefix("waiting to be added to the cluster map") == true)
     stage.apply("join 4 \(stage.address)")
     try stage.run(for: .seconds(5))
-    #expect(notes.messages.last == "taken into the cluster map")
+    #expect(notes.messages.last == "added to the cluster map")
     try stage.end()
   }
 

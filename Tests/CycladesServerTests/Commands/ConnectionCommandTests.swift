@@ -231,7 +231,7 @@ extension ServerTests {
         let words = Array(repeating: "x", count: max(abs(command.arity) - 1, 0))
         try client.send([command.name] + words)
         let reply = try client.read()
-        #expect(!(reply.text ?? "").contains("is not served"), "\(command.name): \(reply)")
+        #expect(!(reply.text ?? "").contains("is not supported"), "\(command.name): \(reply)")
       }
       #expect(
         try client.ask("FROB", "1")

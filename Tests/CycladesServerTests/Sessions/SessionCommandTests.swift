@@ -40,10 +40,11 @@ extension ServerTests {
       try await cluster.start()
       let client = try cluster.client(of: 1)
       for (words, text) in [
-        (["SESSION"], "ERR a session begins"), (["SESSION", "16384"], "ERR a session begins"),
-        (["SESSION", "x"], "ERR a session begins"), (["SESSION", "0", "16383"], "CROSSSLOT"),
-        (["SESSION", "2", "1"], "ERR a session begins"),
-        (["SESSION", "1", "1", "1"], "ERR a session begins"),
+        (["SESSION"], "ERR CYCLADES SESSION takes"),
+        (["SESSION", "16384"], "ERR CYCLADES SESSION takes"),
+        (["SESSION", "x"], "ERR CYCLADES SESSION takes"), (["SESSION", "0", "16383"], "CROSSSLOT"),
+        (["SESSION", "2", "1"], "ERR CYCLADES SESSION takes"),
+        (["SESSION", "1", "1", "1"], "ERR CYCLADES SESSION takes"),
         (["ONCE", "1", "1", "1"], "ERR wrong number"),
         (["ONCE", "1", "1", "1", "NOSUCH"], "ERR unknown command"),
         (["ONCE", "1", "1", "1", "GET"], "ERR wrong number"),
@@ -54,7 +55,7 @@ extension ServerTests {
         (["ONCE", "1", "1", "1", "INCR", "n"], "NOSESSION"),
         (
           ["ONCE", "1", "1", "1", "EVAL", String(repeating: " ", count: 300_000), "0"],
-          "ERR a script may have 256 KiB"
+          "ERR the script is longer than"
         ),
         (["ONCE", "1", "1", "1", "EXEC"], "ERR syntax"),
         (["ONCE", "1", "1", "1", "EXEC", "0"], "ERR syntax"),

@@ -109,10 +109,10 @@ final class AccessControl: Feature {
     do {
       guard try users.refresh() else { return }
     } catch {
-      logger?.error("users stay as they were: \(error)")
+      logger?.error("cannot reload the users file, so the previous users stay: \(error)")
       return
     }
-    logger?.notice("users were read again", metadata: ["users": "\(users.all.count)"])
+    logger?.notice("users file reloaded", metadata: ["users": "\(users.all.count)"])
     for client in clients.byAge where !client.isKilled {
       if let user = sessions[client.connection], !users.isCurrent(user) { client.kill() }
     }

@@ -38,6 +38,7 @@ final class CertificateWatcher: Feature {
     guard problem == lastProblem, problem != loggedProblem else { return }
     loggedProblem = problem
     cluster.logger.error(
-      "the certificates stay as they were; fix the renewed files before a restart: \(problem)")
+      "cannot load the renewed certificates; keeping the previous ones. Fix the files before a restart: \(problem)"
+    )
   }
 }

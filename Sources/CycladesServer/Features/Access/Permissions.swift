@@ -107,7 +107,7 @@ final class Permissions: Sendable {
         case "-": names.subtract(try named(rest.lowercased()))
         default:
           throw AccessError(
-            "'\(rule)' is no rule; rules look like on, >password, ~keys, &channels or +command, and "
+            "'\(rule)' is not a rule; rules look like on, >password, ~keys, &channels or +command, and "
               + "a comment begins with '#'")
         }
       }
@@ -138,7 +138,7 @@ final class Permissions: Sendable {
     if name.hasPrefix("@") {
       let category = String(name.dropFirst())
       guard Command.accessCategories.contains(category) else {
-        throw AccessError("there is no category '\(name)'")
+        throw AccessError("unknown category '\(name)'")
       }
       var names = Set(
         Command.all.filter { $0.accessCategories.contains(category) }.flatMap { self.names(of: $0) }
@@ -149,7 +149,7 @@ final class Permissions: Sendable {
     }
     if allNames.contains(name) { return [name] }
     let names = allNames.filter { $0.hasPrefix(name + "|") }
-    guard !names.isEmpty else { throw AccessError("there is no command '\(name)'") }
+    guard !names.isEmpty else { throw AccessError("unknown command '\(name)'") }
     return names
   }
 

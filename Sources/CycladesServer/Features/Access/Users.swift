@@ -45,7 +45,7 @@ final class User: Sendable {
         // Error messages quote unknown rules, and must not quote a password.
         guard Permissions.isRule(rule) || rule.first == ">" || previous?.first != ">" else {
           throw AccessError(
-            "the word after the password is no rule; write a password with spaces as >\"two words\""
+            "the word after the password is not a rule; write a password with spaces as >\"two words\""
           )
         }
         guard rule.first != "<" else {
@@ -171,7 +171,7 @@ final class Users {
       do throws(AccessError) {
         guard let line = try UserLine(text) else { continue }
         let name = line.name
-        guard users[name] == nil else { throw AccessError("'\(name)' is there already") }
+        guard users[name] == nil else { throw AccessError("user '\(name)' is defined twice") }
         users[name] = try User(name, rules: line.rules)
         if name.lowercased() == defaultName { lookalike = (name, index + 1) }
       } catch {
@@ -187,7 +187,7 @@ final class Users {
       }
       guard let password else {
         throw AccessError(
-          "\(path) does not say what those may do who give no name: add 'user default off', or set a password"
+          "\(path) does not define the default user: add 'user default off', or set a password"
         )
       }
       users[defaultName] = User(defaultName, password)

@@ -16,7 +16,8 @@ struct WaitQueue {
 
   /// Appends a pop, whose number must be the highest.
   mutating func append(_ pop: BlockedPop) {
-    precondition(places.last.map { $0.number < pop.number } ?? true, "who comes last waits last")
+    precondition(
+      places.last.map { $0.number < pop.number } ?? true, "pops are appended in arrival order")
     places.append((pop.number, pop))
     count += 1
   }

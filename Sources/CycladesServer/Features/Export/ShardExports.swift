@@ -62,7 +62,7 @@ final class ShardExports: Feature {
       return confirmLeadership(of: UInt32(shard), for: client)
     } else {
       client.respond {
-        $0.appendError("ERR CYCLADES EXPORT takes the number of a shard, NEXT, HOLD or RELEASE")
+        $0.appendError("ERR CYCLADES EXPORT takes a shard ID, NEXT, HOLD or RELEASE")
       }
     }
     return true
@@ -165,7 +165,7 @@ final class ShardExports: Feature {
       else { return appendNotLeader(group, &reply) }
       let end = cluster.table.slots(of: Int(group)).upperBound
       guard shard.endOfSlots ?? end == end else {
-        return reply.appendError("TRYAGAIN the shard is just being split")
+        return reply.appendError("TRYAGAIN the shard is being split")
       }
       guard let copy = shard.copy() else {
         return reply.appendError("TRYAGAIN another snapshot of the shard is being read")
@@ -190,7 +190,7 @@ final class ShardExports: Feature {
       if copy.isWhole {
         reply.appendNull(version)
       } else {
-        reply.appendError("TRYAGAIN the node needed a snapshot of the shard itself")
+        reply.appendError("TRYAGAIN a snapshot interrupted the export; export the shard again")
       }
     }
   }
@@ -208,6 +208,6 @@ final class ShardExports: Feature {
 
   private func appendNotLeader(_ group: UInt32, _ reply: inout Reply) {
     guard let leader = cluster.host.leader(of: group) else { return Refusals.noLeader(&reply) }
-    reply.appendError("TRYAGAIN node \(leader) leads shard \(group): ask it")
+    reply.appendError("TRYAGAIN node \(leader) leads shard \(group); export it there")
   }
 }

@@ -109,8 +109,8 @@ final class MemoryManager: Feature {
     guard isDiskFull, !wasFull else { return }
     cluster.logger.warning(
       """
-      the disk is almost full: all nodes refuse commands that may need more room, for some seconds at least. Make \
-      room, or stop this node: the others can go on without it when they are most of the nodes
+      the disk is almost full: all nodes reject commands that may need more space, for at \
+      least ten seconds. Free some space, or stop this node if the others are a majority
       """,
       metadata: ["folder": "\(cluster.configuration.directory)"])
   }

@@ -67,7 +67,8 @@ final class PubSub: Feature {
       let retained = subscribers[client.connection]?.byteCount ?? 0
       guard retained + arguments[index].byteCount <= most else {
         client.respond {
-          $0.appendError("ERR what a client listens to may have \(most) bytes of names")
+          $0.appendError(
+            "ERR a client's channel names and patterns may total at most \(most) bytes")
         }
         continue
       }

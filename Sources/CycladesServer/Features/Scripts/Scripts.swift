@@ -29,7 +29,7 @@ final class Scripts {
   static func refusal(of source: RawSpan) -> String? {
     if !Script.isSupported { return Refusals.withoutScripts }
     return source.byteCount > 256 << 10
-      ? "ERR a script may have 256 KiB, and this one has more" : nil
+      ? "ERR the script is longer than the limit of 256 KiB" : nil
   }
 
   /// EVAL and EVAL_RO. Returns false if the command must wait.
@@ -84,7 +84,7 @@ final class Scripts {
     let bytes = request.bytes
     guard case .request = parser.parse(bytes.rawSpan) else {
       client.respond {
-        $0.appendError("ERR the script and its arguments are larger than a request may be")
+        $0.appendError("ERR the script and its arguments exceed the size limit of a request")
       }
       return nil
     }

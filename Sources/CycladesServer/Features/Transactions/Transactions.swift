@@ -132,7 +132,7 @@ final class Transactions: Feature {
     let retained = transaction(of: client).byteCount
     guard retained + byteCount <= cluster.configuration.maximumValueBytes else {
       return client.reject {
-        $0.appendError("ERR the transaction is larger than a log entry may be")
+        $0.appendError("ERR the transaction exceeds the size limit of a log entry")
       }
     }
     return client.mayRetain(byteCount, besides: retained)
