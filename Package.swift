@@ -151,8 +151,8 @@ let package = Package(
     library(
       "CycladesStore",
       [
-        "CycladesRing", "CycladesTransport", "CycladesReplication", "CCycladesRESP",
-        "CCycladesScript", "CCycladesTable", deque,
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
+        "CCycladesRESP", "CCycladesScript", "CCycladesTable", deque,
       ]),
     library(
       "CycladesServer",
@@ -199,7 +199,7 @@ let package = Package(
     tests("CycladesPaxos", ["CycladesSimulator"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
     tests("CycladesSimulator", ["CycladesTransport", logging]),
-    tests("CycladesStore", ["CycladesRing", "CycladesReplication"]),
+    tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(
       "CycladesServer",
       [

@@ -1,7 +1,7 @@
 /// The SplitMix64 generator: small, seedable, and identical on every platform.
 ///
 /// It is the only source of randomness in the protocol and its simulator, so a seed determines a
-/// whole run.
+/// whole run. The store's replicated state depends on the sequence too, so it never changes.
 public struct SplitMix: RandomNumberGenerator, Sendable {
   private var state: UInt64
 

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesTransport
 import Testing
 
@@ -141,7 +142,7 @@ struct DriverServerTests {
 
   @Test("a worker reads a file of many pieces, from any place, as if it were here")
   func stream() throws {
-    var random = SplitMix(state: 4)
+    var random = SplitMix(seed: 4)
     let text = (0..<3_000_000).map { _ in UInt8.random(in: 0...255, using: &random) }
     for start in [0, 1, 777_777, 2_999_999] {
       let table = try DriverHarness(text)
@@ -166,7 +167,7 @@ struct DriverServerTests {
 
   @Test("a split is cut into the same windows here and from afar, also where records are large")
   func windows() throws {
-    var random = SplitMix(state: 9)
+    var random = SplitMix(seed: 9)
     var text: [UInt8] = []
     while text.count < 6_000_000 {
       let isLarge = Int.random(in: 0..<3000, using: &random) == 0

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import Glibc
 import Testing
@@ -95,7 +96,7 @@ struct FormatTests {
   @Test("records of separated fields end where Python sees their ends", arguments: seeds(4))
   func separated(seed: UInt64) throws {
     let folder = try TemporaryFolder()
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for separator in ",;" {
       let text = (0..<20_000).map { _ in "ab,;\"\"\n".utf8.randomElement(using: &random) ?? 0 }
       let path = try folder.write("text", text)
@@ -179,7 +180,7 @@ struct FormatTests {
 
   @Test("numbers read eight bytes at a time are those read byte by byte")
   func fixedPointByWord() {
-    var random = SplitMix(state: 1)
+    var random = SplitMix(seed: 1)
     let alphabet = Array("0123456789012345678901234567890123456789-..x/:".utf8)
     var numbers = 0
     for _ in 0..<300_000 {
@@ -201,7 +202,7 @@ struct FormatTests {
 
   @Test("a byte is found where it is first, from wherever one looks")
   func firstOffset() {
-    var random = SplitMix(state: 2)
+    var random = SplitMix(seed: 2)
     for _ in 0..<100_000 {
       let text = (0..<Int.random(in: 0...40, using: &random)).map { _ in
         UInt8.random(in: 58...63 + UInt8.random(in: 0...190, using: &random), using: &random)

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesMapReduce
@@ -10,7 +11,7 @@ import Testing
 struct GoldenTests {
   /// A hundred thousand lines "user number words…", the same ones always.
   private func text(_ folder: TemporaryFolder) throws -> String {
-    var random = SplitMix(state: 42)
+    var random = SplitMix(seed: 42)
     func draw(_ limit: Int) -> Int { Int(random.next() % UInt64(limit)) }
     let lines = (0..<100_000).map { _ in
       "u\(draw(500)) \(draw(20_000) - 10_000) w\(draw(1 + draw(60_000))) \(draw(9)) é\(draw(70))\n"

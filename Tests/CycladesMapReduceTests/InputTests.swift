@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesMapReduce
@@ -40,7 +41,7 @@ struct InputTests {
   @Test("every record is read once, however the file is cut", arguments: seeds(6))
   func boundaries(seed: UInt64) throws {
     let folder = try TemporaryFolder()
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for _ in 0..<25 {
       let size = Int.random(in: 1...120, using: &random)
       let separators = Int.random(in: 0...6, using: &random)

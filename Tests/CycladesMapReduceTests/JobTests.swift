@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesMapReduce
@@ -113,7 +114,7 @@ struct JobTests {
 
   @Test("a value of several words is folded by the job's own combiner")
   func extremes() throws {
-    var random = SplitMix(state: 5)
+    var random = SplitMix(seed: 5)
     var expected: [String: Extremes] = [:]
     let lines = (0..<30_000).map { _ in
       let station = "s\(Int.random(in: 0..<300, using: &random))"
@@ -179,7 +180,7 @@ struct JobTests {
 
   @Test("a reducer sees all values of a key, in order of input")
   func index() throws {
-    var random = SplitMix(state: 9)
+    var random = SplitMix(seed: 9)
     var expected: [String: [String]] = [:]
     let lines = (0..<8000).map { number in
       let words = (0..<Int.random(in: 0...12, using: &random)).map { _ in

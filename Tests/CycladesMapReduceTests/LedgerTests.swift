@@ -355,7 +355,7 @@ struct LedgerTests {
   @Test("a snapshot of a ledger restores it")
   func snapshot() throws {
     var machine = JobLedger()
-    var random = SplitMix(state: 4)
+    var random = SplitMix(seed: 4)
     let context = ApplyContext(group: 0, slot: 1, time: 0)
     for _ in 0..<50 {
       var writer = PayloadWriter()

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Glibc
 import Testing
 
@@ -100,7 +101,7 @@ struct OrderTests {
   @Test("sort gives what sort gives, over all parts in order", arguments: [1, 2, 7])
   func sort(partitions: Int) throws {
     let folder = try TemporaryFolder()
-    var random = SplitMix(state: 3)
+    var random = SplitMix(seed: 3)
     let lines = (0..<40_000).map { _ in
       String(Int.random(in: 0..<30_000, using: &random), radix: 7)
     }
@@ -182,7 +183,7 @@ struct OrderTests {
   @Test("the greatest of each group come first, in order")
   func topK() throws {
     let folder = try TemporaryFolder()
-    var random = SplitMix(state: 8)
+    var random = SplitMix(seed: 8)
     var expected: [String: [Int]] = [:]
     let lines = (0..<9000).map { _ in
       let (host, size) = (
@@ -279,7 +280,7 @@ struct OrderTests {
   @Test("what is spilled is written a few times, however often memory was full")
   func merges() throws {
     let folder = try TemporaryFolder()
-    var random = SplitMix(state: 4)
+    var random = SplitMix(seed: 4)
     let filling = String(repeating: "x", count: 980)
     var configuration = try configuration(
       "sort", folder, (0..<32_000).map { _ in "\(random.next()) \(filling)" })

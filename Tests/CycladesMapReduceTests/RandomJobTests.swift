@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesMapReduce
@@ -32,7 +33,7 @@ struct RandomJobTests {
 
   @Test("one thread, several, little memory and worker processes agree", arguments: seeds(8))
   func agreement(seed: Int) throws {
-    var random = SplitMix(state: UInt64(seed))
+    var random = SplitMix(seed: UInt64(seed))
     let folder = try TemporaryFolder()
     let (job, arguments) = RandomJobTests.arguments[seed % RandomJobTests.arguments.count]
     let inputs = try (0..<Int.random(in: 1...3, using: &random)).map {

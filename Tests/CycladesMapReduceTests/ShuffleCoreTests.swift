@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CCycladesShuffle
 import Testing
 
@@ -52,7 +53,7 @@ private func randomKey(_ random: inout SplitMix, _ variety: Int) -> [UInt8] {
 struct AggregationTableTests {
   @Test("it counts like a dictionary", arguments: seeds(2))
   func counts(seed: UInt64) throws {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     let table = try unsafe #require(cyc_shuffle_table_create(1, 1 << 26))
     defer { unsafe cyc_shuffle_table_destroy(table) }
     // The second round uses the memory of the first.
@@ -185,7 +186,7 @@ struct AggregationTableTests {
 struct SortTests {
   @Test("keys are sorted by bytes, equal ones in order of arrival", arguments: seeds(3))
   func sort(seed: UInt64) throws {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for count in [0, 1, 2, 50, 129, 5000] {
       let log = try unsafe #require(cyc_shuffle_log_create(8, 1 << 26))
       defer { unsafe cyc_shuffle_log_destroy(log) }
@@ -271,7 +272,7 @@ struct SortTests {
 
   @Test("a merge gives all records of all runs in order", arguments: seeds(6))
   func merge(seed: UInt64) throws {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     let runs = [0, 1, 2, 3, 7, 20][Int(seed)]
     var blocks: [(run: Int, bytes: [UInt8])] = []
     var expected: [(key: [UInt8], run: Int)] = []
@@ -374,7 +375,7 @@ struct FrameTests {
 
   @Test("random bytes are no records, or records within the bytes", arguments: seeds(4))
   func malformedRecords(seed: UInt64) {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     var refused = 0
     for _ in 0..<3000 {
       let count = Int.random(in: 0...60, using: &random)
@@ -402,7 +403,7 @@ struct FrameTests {
 
   @Test("payload readers survive random bytes", arguments: seeds(4))
   func malformedPayloads(seed: UInt64) throws {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     var refused = 0
     for _ in 0..<2000 {
       let bytes = (0..<Int.random(in: 0...80, using: &random)).map { _ in

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesTransport
 import Testing
 
@@ -54,7 +55,7 @@ struct ShuffleFetchTests {
   @Test(
     "blocks come in order of map and sequence, whatever order they arrive in", arguments: seeds(20))
   func order(seed: UInt64) throws {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     let outputs = try (0..<6).map {
       try output(map: $0, pairs: Int.random(in: 0...40, using: &random))
     }

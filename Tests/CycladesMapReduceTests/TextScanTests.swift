@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CCycladesShuffle
 import Testing
 
@@ -37,7 +38,7 @@ struct TextScanTests {
 
   @Test("the vectorised words are those found byte by byte", arguments: seeds(8))
   func words(seed: UInt64) {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for _ in 0..<300 {
       let text = text(Int.random(in: 0...400, using: &random), &random)
       let limit = Int.random(in: 64...200, using: &random)
@@ -52,7 +53,7 @@ struct TextScanTests {
 
   @Test("lines end at newlines alone, and the last one needs none", arguments: seeds(4))
   func lines(seed: UInt64) {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for _ in 0..<300 {
       let text = text(Int.random(in: 0...400, using: &random), &random)
       let limit = Int.random(in: 64...200, using: &random)
@@ -73,7 +74,7 @@ struct TextScanTests {
 
   @Test("a substring is found where a plain search finds it", arguments: seeds(4))
   func find(seed: UInt64) {
-    var random = SplitMix(state: seed)
+    var random = SplitMix(seed: seed)
     for _ in 0..<500 {
       let text = (0..<Int.random(in: 0...150, using: &random)).map { _ in
         UInt8.random(in: 0x61...0x62, using: &random)

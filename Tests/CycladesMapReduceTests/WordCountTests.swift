@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesMapReduce
@@ -119,7 +120,7 @@ struct OddText: Sendable, CustomTestStringConvertible {
 
   /// All bytes but zero, which sort and uniq cannot have in a line on every system.
   private static let garbage: [UInt8] = {
-    var random = SplitMix(state: 1)
+    var random = SplitMix(seed: 1)
     return (0..<200_000).map { _ in UInt8.random(in: 1...255, using: &random) }
   }()
 }

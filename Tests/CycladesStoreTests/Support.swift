@@ -1,20 +1,15 @@
+import CycladesPaxos
 import CycladesReplication
 
 @testable import CycladesStore
 
 /// A small deterministic random source (SplitMix64), so that a failing seed can be run again.
 struct SeededRandom: RandomNumberGenerator {
-  private var state: UInt64
+  private var generator: SplitMix
 
-  init(_ seed: UInt64) { state = seed }
+  init(_ seed: UInt64) { generator = SplitMix(seed: seed) }
 
-  mutating func next() -> UInt64 {
-    state &+= 0x9e37_79b9_7f4a_7c15
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-    return z ^ (z >> 31)
-  }
+  mutating func next() -> UInt64 { generator.next() }
 
   mutating func bytes(_ count: Int) -> [UInt8] {
     var bytes: [UInt8] = []

@@ -1,3 +1,5 @@
+import CycladesPaxos
+
 /// Counts random draws, because many commands may draw from the same state within one log slot and
 /// one millisecond.
 struct DrawCount {
@@ -29,28 +31,19 @@ extension Shard {
   }
 }
 
-/// A seeded SplitMix64 generator. Its sequence affects the replicated state, so it must never
-/// change.
+/// Draws from a seeded generator. The results affect the replicated state, so they must never change.
 struct DeterministicRandom {
-  private var state: UInt64
+  private var generator: SplitMix
 
-  init(seed: UInt64) { state = seed }
-
-  private mutating func next() -> UInt64 {
-    state &+= 0x9e37_79b9_7f4a_7c15
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-    return z ^ (z >> 31)
-  }
+  init(seed: UInt64) { generator = SplitMix(seed: seed) }
 
   /// A number below `bound`.
   mutating func below(_ bound: Int) -> Int {
-    Int(next().multipliedFullWidth(by: UInt64(bound)).high)
+    Int(generator.next().multipliedFullWidth(by: UInt64(bound)).high)
   }
 
   /// Any 64 bits.
-  mutating func bits() -> UInt64 { next() }
+  mutating func bits() -> UInt64 { generator.next() }
 
   /// `count` different numbers below `bound`, in random order.
   ///

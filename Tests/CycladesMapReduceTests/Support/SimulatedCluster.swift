@@ -1,3 +1,4 @@
+import CycladesPaxos
 @testable import CycladesMapReduce
 
 /// A coordinator and its workers in virtual time: workers die, freeze and come back, messages are
@@ -98,7 +99,7 @@ struct SimulatedCluster {
 
   init(_ plan: Plan) {
     self.plan = plan
-    random = SplitMix(state: plan.seed)
+    random = SplitMix(seed: plan.seed)
     record = JobRecord(
       name: "job", incarnation: 1, maps: plan.maps, partitions: plan.partitions)
     coordinator = Coordinator(

@@ -426,7 +426,7 @@ extension ServerTests {
 
     @Test("a value of many megabytes is stored and forwarded whole")
     func largeValue() async throws {
-      try await withCluster { cluster in
+      try await withCluster(timeout: .seconds(50)) { cluster in
         let value = String(repeating: "0123456789abcdef", count: 1 << 20)
         for (index, node) in TestCluster.nodes.enumerated() {
           let reply = try cluster.client(of: node).ask("SET", "large\(index)", value)

@@ -30,14 +30,14 @@ extension ServerTests {
     private struct Load {
       private let client: TestClient
       private let number: Int
-      private var generator: Generator
+      private var generator: SplitMix
       private var model: [String: Int] = [:]
       private var expected: [(command: [String], reply: Value)] = []
 
       init(_ port: UInt16, _ number: Int) throws {
         client = try TestClient(port: port)
         self.number = number
-        generator = Generator(seed: UInt64(number))
+        generator = SplitMix(seed: UInt64(number))
       }
 
       mutating func send() throws {

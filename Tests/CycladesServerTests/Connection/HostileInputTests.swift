@@ -1,3 +1,4 @@
+import CycladesPaxos
 import Testing
 
 @testable import CycladesServer
@@ -46,7 +47,7 @@ extension ServerTests {
     func garbage(seed: Int) throws {
       let server = try FakeServer()
       defer { server.stop() }
-      var generator = Generator(seed: UInt64(seed))
+      var generator = SplitMix(seed: UInt64(seed))
       let other = try server.client()
       for _ in 0..<10 {
         let client = try server.client()

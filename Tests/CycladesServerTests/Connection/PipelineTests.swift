@@ -13,7 +13,7 @@ extension ServerTests {
       let server = try FakeServer()
       defer { server.stop() }
       let client = try server.client()
-      var generator = Generator(seed: 1)
+      var generator = SplitMix(seed: 1)
       var commands: [[String]] = []
       var expected: [Value] = []
       var model: [String: Int] = [:]

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import Testing
@@ -31,7 +32,7 @@ struct ReplyQueueTests {
 
   @Test("replies that come in any order leave in the order of the commands", arguments: 0..<50)
   func anyOrder(seed: Int) {
-    var generator = Generator(seed: UInt64(seed))
+    var generator = SplitMix(seed: UInt64(seed))
     var queue = ReplyQueue()
     var expected: [String] = []
     var out: [String] = []
@@ -88,20 +89,5 @@ struct ReplyQueueTests {
       Issue.record("a cell that never was waits for nothing")
       return
     }
-  }
-}
-
-/// SplitMix64: the same numbers for the same seed.
-struct Generator: RandomNumberGenerator {
-  private var state: UInt64
-
-  init(seed: UInt64) { state = seed }
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9e37_79b9_7f4a_7c15
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-    return z ^ (z >> 31)
   }
 }

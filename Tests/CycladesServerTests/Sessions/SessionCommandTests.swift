@@ -90,7 +90,7 @@ extension ServerTests {
         ["EXEC", "3"] + increment + increment + increment,
       ]
       let noise = ["EXEC", "INCR", "GET", "n", "x", "", "1", "2", "3", "-1", "\(Int64.max)"]
-      var generator = Generator(seed: 1)
+      var generator = SplitMix(seed: 1)
       /// What was added up, as answered to each number.
       var answers: [String: [Value]] = [:]
       for step in 1...100 {

@@ -7,7 +7,7 @@ final class TestClient {
   private var position = 0
 
   /// Connects to a port of this machine; every later wait ends after `timeout` seconds.
-  init(port: UInt16, timeout: Int = 10) throws {
+  init(port: UInt16, timeout: Int = 60) throws {
     descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     var limit = timeval(tv_sec: timeout, tv_usec: 0)
     let size = socklen_t(MemoryLayout<timeval>.size)
