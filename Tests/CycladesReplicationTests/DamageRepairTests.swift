@@ -102,6 +102,17 @@ struct DamageRepairTests {
     }
   }
 
+  /// The path of a stopped replica's newest snapshot. Deletes the previous one, which remains if
+  /// the replica stopped just after finishing the newest.
+  private func soleSnapshot(_ configuration: ReplicaConfiguration) throws -> String {
+    let paths = try Files.names(in: configuration.directory)
+      .filter { SnapshotFormat.parse($0) != nil }.sorted().map {
+        configuration.directory + "/" + $0
+      }
+    for path in paths.dropLast() { try Files.remove(path) }
+    return try #require(paths.last)
+  }
+
   @Test("of a group of one any sector of the snapshot may be damaged")
   func snapshotAlone() async throws {
     let cluster = try CounterCluster(1)
@@ -119,7 +130,7 @@ struct DamageRepairTests {
       count += 20
     }
     await replica.stop()
-    let path = configuration.directory + "/" + (try #require(try snapshot()))
+    let path = try soleSnapshot(configuration)
     let size = try used(path)
     // No newer snapshot must replace it.
     configuration.limits.logBytesTarget = 64 << 20
@@ -172,23 +183,21 @@ struct DamageRepairTests {
       }
       return replicas
     }
-    func snapshots(_ node: Int) throws -> [String] {
-      try Files.names(in: configurations[node].directory)
-        .filter { SnapshotFormat.parse($0) != nil }
+    func isCompacted() throws -> Bool {
+      try !Files.names(in: configurations[1].directory).contains(LogSegment.name(1))
     }
     var replicas = try await start()
     var count: UInt64 = 0
-    for _ in 0..<2000 where try snapshots(1).isEmpty {
+    for _ in 0..<2000 where try !isCompacted() {
       for _ in 0..<20 { _ = try await replicas[0].propose(bytes(1)) }
       count += 20
     }
     for replica in replicas { await replica.stop() }
-    let name = try #require(try snapshots(1).first)
-    let path = configurations[1].directory + "/" + name
+    let path = try soleSnapshot(configurations[1])
     try overwrite(path, 0..<used(path))
     replicas = try await start()
     let found = try #require(await replicas[1].logStatus()?.recovery)
-    #expect(found[.snapshotDamaged] == 1 && found[.stateLost] == 1)
+    #expect([found[.snapshotDamaged], found[.stateLost]] == [1, 1])
     for replica in replicas { #expect(integer(try await replica.read([])) == count) }
     #expect(integer(try await replicas[1].propose(bytes(1))) == count + 1)
     for replica in replicas { await replica.stop() }

@@ -409,13 +409,13 @@ extension ServerTests {
         let client = try node.client()
         for key in Self.keys { #expect(try client.ask("GET", key) == .bulk("a")) }
         await node.stop()
-        #expect(refusal(1).contains("was made for 3 reactors: start the node with --reactors 3"))
-        #expect(refusal(2).contains("was made for 3 reactors"))
+        #expect(refusal(1).contains("was created for 3 reactors: start the node with --reactors 3"))
+        #expect(refusal(2).contains("was created for 3 reactors"))
         try FileManager.default.removeItem(atPath: node.folder + "/reactors-3/1")
         #expect(refusal(3).contains("reactors-3/1 is missing"))
         try FileManager.default.removeItem(atPath: node.folder)
         try await write(1, "b")
-        #expect(refusal(3).contains("was made for 1 reactor:"))
+        #expect(refusal(3).contains("was created for 1 reactor:"))
         #expect(refusal(17).contains("at most"))
       } catch {
         await node.clear()
