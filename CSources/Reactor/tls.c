@@ -72,7 +72,8 @@ static void explain(char *error, size_t capacity, const char *what, const char *
   // Of a file that is not there, OpenSSL only says "system lib".
   const char *why = access(path, R_OK) < 0 ? strerror(errno)
                                            : ERR_reason_error_string(ERR_peek_last_error());
-  snprintf(error, capacity, "%s %s: %s", what, path, why ? why : "not a PEM file of the expected kind");
+  snprintf(error, capacity, "%s %s: %s", what, path,
+           why ? why : "not a PEM file of the expected kind");
   ERR_clear_error();
 }
 
