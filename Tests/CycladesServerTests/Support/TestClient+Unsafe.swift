@@ -5,6 +5,10 @@ final class TestClient {
   private let descriptor: Int32
   private var input: [UInt8] = []
   private var position = 0
+  /// A value for which `read` throws `Interruption`.
+  var interruption: Value?
+
+  struct Interruption: Error {}
 
   /// Connects to a port of this machine; every later wait ends after `timeout` seconds.
   init(port: UInt16, timeout: Int = 60) throws {
@@ -88,6 +92,12 @@ final class TestClient {
 
   /// Reads one value.
   func read() throws -> Value {
+    let value = try readValue()
+    if let interruption, value == interruption { throw Interruption() }
+    return value
+  }
+
+  private func readValue() throws -> Value {
     let line = try readLine()
     let rest = String(decoding: line.dropFirst(), as: UTF8.self)
     switch UInt8(line.first ?? 0) {
@@ -104,9 +114,9 @@ final class TestClient {
       return .bulk(String(decoding: bytes, as: UTF8.self))
     case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: ">"):
       let count = try number(rest)
-      return count < 0 ? .null : .array(try (0..<count).map { _ in try read() })
+      return count < 0 ? .null : .array(try (0..<count).map { _ in try readValue() })
     case UInt8(ascii: "%"):
-      return .map(try (0..<2 * number(rest)).map { _ in try read() })
+      return .map(try (0..<2 * number(rest)).map { _ in try readValue() })
     default: throw Failure("not a RESP value: \(line)")
     }
   }

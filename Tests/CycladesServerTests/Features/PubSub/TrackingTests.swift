@@ -9,6 +9,22 @@ extension ServerTests {
   /// know of changes.
   @Suite("Client-side caching")
   struct TrackingTests {
+    private let flush = Value.array([.bulk("invalidate"), .null])
+
+    /// Runs a test, and again on a new cluster if a reader's whole cache was invalidated. A node
+    /// rightly does that when an election takes long, as it may on a busy machine.
+    private func withStableCluster(
+      reactors: [NodeID: Int] = [:], _ body: (TestCluster) async throws -> Void
+    ) async throws {
+      for _ in 0..<3 {
+        do {
+          return try await withCluster(reactors: reactors, body)
+        } catch is TestClient.Interruption {}
+      }
+      try await withCluster(reactors: reactors, body)
+    }
+
+    /// A tracking client that throws when its whole cache is invalidated.
     private func reader(
       _ cluster: TestCluster, _ node: NodeID, _ options: String...
     ) throws -> TestClient {
@@ -16,6 +32,7 @@ extension ServerTests {
       _ = try client.ask("HELLO", "3")
       try client.send(["CLIENT", "TRACKING", "ON"] + options)
       #expect(try client.read() == .ok)
+      client.interruption = flush
       return client
     }
 
@@ -45,30 +62,31 @@ extension ServerTests {
 
     @Test("who read a key is told that it changed, on any node, however it changes")
     func reads() async throws {
-      try await withCluster(reactors: [2: 2]) { cluster in
+      try await withStableCluster(reactors: [2: 2]) { cluster in
         let writer = try cluster.client(of: NodeID(1))
         for node in TestCluster.nodes {
           let client = try reader(cluster, node)
           for change in [
-            ["SET", "a", "2"], ["DEL", "a"], ["SET", "a", "1", "PX", "60"], ["APPEND", "a", "x"],
+            ["SET", "a", "2"], ["DEL", "a"], ["SET", "a", "1", "PX", "300"], ["APPEND", "a", "x"],
             ["RENAME", "a", "{a}b"], ["SADD", "a", "m"], ["EXPIRE", "a", "100"],
           ] {
             _ = try answer(client, "TYPE", "a")
             try writer.send(change)
             _ = try writer.read()
             #expect(try client.read() == told("a"), "\(change)")
-            if change.contains("PX") {
-              // It ends by itself.
-              _ = try answer(client, "GET", "a")
+            // If it is read in time, its expiry is reported too.
+            if change.contains("PX"), try answer(client, "GET", "a") != .null {
               #expect(try client.read() == told("a"))
             }
           }
           _ = try answer(client, "TYPE", "a")
+          client.interruption = nil
           #expect(try writer.ask("FLUSHALL") == .ok)
-          while try client.read() != .array([.bulk("invalidate"), .null]) {}
+          while try client.read() != flush {}
           // A copy that is behind the leader's may have had more to tell of, but not for long.
           client.pause(milliseconds: 200)
           #expect(try answer(client, "PING") == .simple("PONG"))
+          client.interruption = flush
           #expect(try writer.ask("SET", "a", "1") == .ok)
           client.pause(milliseconds: 200)
           #expect(try client.ask("PING") == .simple("PONG"), "nothing was read since")
@@ -83,6 +101,7 @@ extension ServerTests {
       try await withCluster { cluster in
         let writer = try cluster.client(of: NodeID(1))
         let clients = try TestCluster.nodes.map { try reader(cluster, $0) }
+        for client in clients { client.interruption = nil }
         var caches: [String?] = [nil, nil, nil]
         for round in 0..<60 {
           try writer.send(["SET", "k", "\(round)"])
@@ -108,7 +127,7 @@ extension ServerTests {
 
     @Test("OPTIN and OPTOUT are about the next command, or the next transaction")
     func choices() async throws {
-      try await withCluster { cluster in
+      try await withStableCluster { cluster in
         let writer = try cluster.client(of: NodeID(1))
         let optIn = try reader(cluster, NodeID(2), "OPTIN")
         _ = try optIn.ask("GET", "a")
@@ -147,18 +166,20 @@ extension ServerTests {
         try await Task.sleep(for: .milliseconds(50))
       }
       let client = try reader(cluster, 4, "BCAST")
-      for _ in 0..<2 { #expect(try client.read() == .array([.bulk("invalidate"), .null])) }
+      client.interruption = nil
+      for _ in 0..<2 { #expect(try client.read() == flush) }
       await cluster.stop()
     }
 
     @Test("BCAST tells of all keys that begin so; a RESP2 client hears through another connection")
     func broadcasts() async throws {
-      try await withCluster(reactors: [1: 2]) { cluster in
+      try await withStableCluster(reactors: [1: 2]) { cluster in
         let writer = try cluster.client(of: NodeID(3))
         let client = try reader(cluster, NodeID(2), "BCAST", "PREFIX", "a:", "PREFIX", "b:")
         let listener = try cluster.client(of: NodeID(1))
         guard case .integer(let id) = try listener.ask("CLIENT", "ID") else { return }
         _ = try listener.ask("SUBSCRIBE", "__redis__:invalidate")
+        listener.interruption = .array([.bulk("message"), .bulk("__redis__:invalidate"), .null])
         let old = try cluster.client(of: NodeID(1))
         #expect(try old.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "\(id)") == .ok)
         #expect(try old.ask("CLIENT", "GETREDIR") == .integer(id))
@@ -183,10 +204,11 @@ extension ServerTests {
     func lostLeader() async throws {
       try await withCluster { cluster in
         let client = try reader(cluster, NodeID(1))
-        _ = try client.ask("GET", "a")
+        client.interruption = nil
+        _ = try answer(client, "GET", "a")
         await cluster.stop(NodeID(2))
         await cluster.stop(NodeID(3))
-        #expect(try client.read() == .array([.bulk("invalidate"), .null]))
+        #expect(try client.read() == flush)
       }
     }
 
