@@ -184,7 +184,9 @@ struct DamageRepairTests {
       return replicas
     }
     func isCompacted() throws -> Bool {
-      try !Files.names(in: configurations[1].directory).contains(LogSegment.name(1))
+      let names = try Files.names(in: configurations[1].directory)
+      return names.contains { SnapshotFormat.parse($0) != nil }
+        && !names.contains(LogSegment.name(1))
     }
     var replicas = try await start()
     var count: UInt64 = 0
