@@ -205,6 +205,8 @@ struct DriverServerTests {
   @Test("a worker beside it gets the files of its plan open, and opens none by itself")
   func openFiles() throws {
     let table = try DriverHarness(Array(0..<200))
+    // The reactor never runs, so nothing else releases its endpoint, which refers back to it.
+    defer { table.reactor.end() }
     let session = UInt64.random(in: 1...(.max))
     var server: OpenFileServer? = try OpenFileServer(
       session, token: 9, inputs: table.driver.inputs)

@@ -109,7 +109,7 @@ extension TransportTests {
       }
       defer { for reactor in reactors { reactor.end() } }
       let (server, client) = (Recorder(), Recorder())
-      server.onReceived = { connection, bytes in
+      server.onReceived = { [unowned server] connection, bytes in
         guard bytes.byteCount < 2 else { return Progress(consumed: 2) }
         if server.log.value.calls == 0 {
           reactors[0].pauseReading(connection)
