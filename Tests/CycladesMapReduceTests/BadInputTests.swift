@@ -47,7 +47,10 @@ struct BadInputTests {
     #expect(Files.names(in: out) == nil)
   }
 
-  @Test("a folder that a full disk did not take is free when there is room again")
+  // ThreadSanitizer crashes at start under a file size limit of 0.
+  @Test(
+    "a folder that a full disk did not take is free when there is room again",
+    .disabled(if: isSanitized))
   func fullAtOnce() throws {
     let folder = try TemporaryFolder()
     let (text, out) = (try folder.write("text", "a\n"), folder.file("out"))
