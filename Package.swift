@@ -59,6 +59,7 @@ let package = Package(
     .library(name: "CycladesRing", targets: ["CycladesRing"]),
     .library(name: "CycladesTransport", targets: ["CycladesTransport"]),
     .library(name: "CycladesPaxos", targets: ["CycladesPaxos"]),
+    .library(name: "CycladesStateMachine", targets: ["CycladesStateMachine"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
     .library(name: "CycladesStore", targets: ["CycladesStore"]),
     .library(name: "CycladesServer", targets: ["CycladesServer"]),
@@ -145,9 +146,13 @@ let package = Package(
       "CycladesTransport",
       ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
     library("CycladesPaxos", ["CCycladesWire"]),
+    library("CycladesStateMachine"),
     library(
       "CycladesReplication",
-      ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging, deque, lifecycle]),
+      [
+        "CycladesStateMachine", "CycladesTransport", "CycladesPaxos", "CCycladesWire", logging,
+        deque, lifecycle,
+      ]),
     library(
       "CycladesStore",
       [

@@ -68,9 +68,8 @@ enum Applier {
 
   /// Appends `{ u32 size, bytes }`, the bytes being what `body` appends.
   static func sized(_ reply: inout Reply, _ body: (inout Reply) -> Void) {
-    let start = reply.byteCount
-    reply.append(littleEndian: UInt32(0))
+    let start = reply.beginSized()
     body(&reply)
-    reply.patch(at: start, UInt32(reply.byteCount - start - 4))
+    reply.endSized(at: start)
   }
 }

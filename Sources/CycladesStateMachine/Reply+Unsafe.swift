@@ -110,10 +110,17 @@ public struct Reply {
     append(contentsOf: fragment.bytes)
   }
 
-  /// Overwrites four bytes with a little-endian value, to fill in a length prefix.
-  mutating func patch(at position: Int, _ value: UInt32) {
+  /// Appends a length prefix for `endSized` to fill in, and returns its position.
+  package mutating func beginSized() -> Int {
+    append(littleEndian: UInt32(0))
+    return bytes.count - 4
+  }
+
+  /// Sets the length prefix at `position` to the number of bytes after it.
+  package mutating func endSized(at position: Int) {
+    let size = UInt32(bytes.count - position - 4)
     unsafe bytes.withUnsafeMutableBytes {
-      unsafe $0.storeBytes(of: value.littleEndian, toByteOffset: position, as: UInt32.self)
+      unsafe $0.storeBytes(of: size.littleEndian, toByteOffset: position, as: UInt32.self)
     }
   }
 
