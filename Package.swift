@@ -60,6 +60,7 @@ let package = Package(
     .library(name: "CycladesTransport", targets: ["CycladesTransport"]),
     .library(name: "CycladesPaxos", targets: ["CycladesPaxos"]),
     .library(name: "CycladesStateMachine", targets: ["CycladesStateMachine"]),
+    .library(name: "CycladesState", targets: ["CycladesState"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
     .library(name: "CycladesStore", targets: ["CycladesStore"]),
     .library(name: "CycladesServer", targets: ["CycladesServer"]),
@@ -147,6 +148,7 @@ let package = Package(
       ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
     library("CycladesPaxos", ["CCycladesWire"]),
     library("CycladesStateMachine"),
+    library("CycladesState", ["CycladesStateMachine", "CycladesPaxos"]),
     library(
       "CycladesReplication",
       [

@@ -1,0 +1,85 @@
+public import CycladesStateMachine
+
+/// A value that every replica keeps, and changes by applying the same commands in the same order.
+///
+/// ```swift
+/// struct Counter: ReplicatedState, Codable {
+///   var count = 0
+///   mutating func apply(_ amount: Int, _ context: ApplyContext) -> Int {
+///     count &+= amount
+///     return count
+///   }
+/// }
+/// ```
+///
+/// The state must have value semantics, because snapshots and streams hold copies of it. Types that
+/// are `Codable` need no codec.
+public protocol ReplicatedState: Sendable {
+  /// A request to change the state.
+  associatedtype Command: Sendable
+  /// What a command returns; may be `Void`.
+  associatedtype Output: Sendable
+  /// What a command throws; `Never` if `apply` does not throw.
+  associatedtype Failure: Error
+
+  /// Applies a decided command, on every replica.
+  ///
+  /// It must be deterministic: take the time from `context`, use no random source, and do not
+  /// depend on the order of a dictionary or set. Throwing does not undo changes, so validate first.
+  /// A trap stops every replica, and again after a restart; see ``CommandPosition``.
+  mutating func apply(_ command: Command, _ context: ApplyContext) throws(Failure) -> Output
+
+  /// The earliest log time, in milliseconds since 1970, at which something in the state expires;
+  /// `nil` by default. It is read after every log entry, so it must be fast.
+  var nextDeadline: UInt64? { get }
+
+  /// Removes what has expired. Called when log time has reached ``nextDeadline``, before the
+  /// commands of that time. Afterwards `nextDeadline` must be `nil` or later than `time`.
+  mutating func advance(to time: UInt64)
+
+  /// Encodes the state for snapshots and digests.
+  static var stateCodec: StateCodec<Self> { get }
+  /// Encodes commands for the log.
+  static var commandCodec: StateCodec<Command> { get }
+  /// Encodes what `apply` returns.
+  static var outputCodec: StateCodec<Output> { get }
+  /// Encodes what `apply` throws.
+  static var failureCodec: StateCodec<Failure> { get }
+}
+
+extension ReplicatedState {
+  /// By default nothing expires.
+  public var nextDeadline: UInt64? { nil }
+
+  /// By default time changes nothing.
+  public mutating func advance(to time: UInt64) {}
+}
+
+extension ReplicatedState where Self: Codable {
+  /// The deterministic `Codable` encoding.
+  public static var stateCodec: StateCodec<Self> { .codable() }
+}
+
+extension ReplicatedState where Command: Codable {
+  /// The deterministic `Codable` encoding.
+  public static var commandCodec: StateCodec<Command> { .codable() }
+}
+
+extension ReplicatedState where Output: Codable {
+  /// The deterministic `Codable` encoding.
+  public static var outputCodec: StateCodec<Output> { .codable() }
+}
+
+extension ReplicatedState where Output == Void {
+  /// No bytes.
+  public static var outputCodec: StateCodec<Void> {
+    StateCodec { _, _ in
+    } decode: { _ in
+    }
+  }
+}
+
+extension ReplicatedState where Failure: Codable {
+  /// The deterministic `Codable` encoding.
+  public static var failureCodec: StateCodec<Failure> { .codable() }
+}
