@@ -67,13 +67,35 @@ def public_api(modules: Modules) -> dict[str, Node]:
 
     def pruned(node: Node) -> Node:
         lists = [key for key in ("children", "accessors", "conformances") if key in node]
-        return node | {key: [pruned(child) for child in node[key] if is_public(child)] for key in lists}
+        node = node | {key: [pruned(child) for child in node[key] if is_public(child)] for key in lists}
+        if node.get("isExternal") and "conformances" in node:
+            # An extension of Array also lists the conformances that Foundation adds, if the library imports it.
+            node["conformances"] = [each for each in node["conformances"] if "Foundation" not in each["usr"]]
+        return node
 
     return {name: pruned(root) for name, root in roots.items()}
 
 
 def reexports(root: Node) -> set[str]:
     return {node["name"] for node in root.get("children", []) if node["kind"] == "Import"}
+
+
+def with_reexports(name: str, libraries: dict[str, Node], names: set[str]) -> Node | None:
+    """A library together with those of `names` that it re-exports, to which its declarations may have moved."""
+    if (root := libraries.get(name)) is None:
+        return None
+    children = list(root.get("children", []))
+    for other in sorted(reexports(root) & names):
+        moved = json.dumps(libraries[other].get("children", [])).replace(f"{other}.", f"{name}.")
+        for node in json.loads(moved):
+            # Each library has its own node for its extensions of a foreign type.
+            twin = next((own for own in children if node.get("isExternal") and own.get("usr") == node["usr"]), None)
+            if twin is not None:
+                children.remove(twin)
+                children.append(twin | {"children": twin.get("children", []) + node.get("children", [])})
+            elif node["kind"] != "Import":
+                children.append(node)
+    return root | {"children": children} if children else root
 
 
 def breaks(old: Node, new: Node | None) -> list[str]:
@@ -99,7 +121,8 @@ def main(revision: str) -> None:
         before = public_api(Modules(old, old_traits, old.folder / label, dependencies))
         after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
         for name, api in before.items():
-            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, after.get(name))]
+            current = with_reexports(name, after, after.keys() - before.keys())
+            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current)]
     if errors:
         sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. Restore these declarations."]))
     print(f"The public API of {len(old.libraries)} libraries is compatible with {revision}.")

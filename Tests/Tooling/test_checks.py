@@ -71,6 +71,15 @@ class CheckTests(ScratchRepository):
         self.change("package func tune", "public func added")
         self.output(".ci/check_api.py", "HEAD", succeeds=True)
 
+    def test_api_check_follows_declarations_into_a_reexported_library(self):
+        self.replace("Package.swift", "products: [", 'products: [.library(name: "Low", targets: ["Low"]), ')
+        self.replace("Package.swift", '(name: "Base")', '(name: "Low"), .target(name: "Base", dependencies: ["Low"])')
+        self.write("Sources/Low/Low.swift", BASE)
+        self.write("Sources/Base/Base.swift", "@_exported import Low\n")
+        self.output(".ci/check_api.py", "HEAD", succeeds=True)
+        self.replace("Sources/Low/Low.swift", "public func open() {}", "")
+        self.assertIn("Func Thing.open() has been removed", self.output(".ci/check_api.py", "HEAD", succeeds=False))
+
     def test_api_check_reports_breaks(self):
         self.change("public func open() {}", "")
         self.change("public func extra() {}", "public func close() {}")
