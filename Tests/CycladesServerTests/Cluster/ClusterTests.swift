@@ -103,11 +103,6 @@ extension ServerTests {
     @Test("MOVED on the cluster port leads to the leader in one step")
     func moved() async throws {
       try await withCluster { cluster in
-        // On a busy machine another node may lead in its place for a while.
-        let deadline = ContinuousClock.now + .seconds(20)
-        while try await !cluster.status(of: NodeID(1)).shards.contains(where: { $0.leader == 1 }),
-          ContinuousClock.now < deadline
-        {}
         let client = try TestClient(port: cluster.clusterPort(of: NodeID(1)))
         var moves = 0
         for key in 0..<100 {
@@ -157,11 +152,14 @@ extension ServerTests {
         }
         for node in TestCluster.nodes {
           let own = Value.array([.bulk("127.0.0.1"), .bulk("\(cluster.plainPort(of: node))")])
-          #expect(try master(node) == own)
+          // During an election a node names no master, and clients ask again.
+          #expect(try eventually { try master(node) == own })
           let client = try cluster.client(of: node)
-          let masters = try client.ask("SENTINEL", "MASTERS").elements
-          #expect(masters.count == 2)
-          #expect(masters.allSatisfy { $0.elements.contains(.bulk("master")) })
+          #expect(
+            try eventually {
+              try client.ask("SENTINEL", "MASTERS").elements
+                .map { $0.elements.contains(.bulk("master")) } == [true, true]
+            })
           #expect(try client.ask("SENTINEL", "SENTINELS", "mymaster").elements.count == 2)
           #expect(try client.ask("SENTINEL", "REPLICAS", "mymaster") == .array([]))
           #expect(try client.ask("SENTINEL", "MASTERS", "x").isError("ERR wrong number"))
@@ -171,9 +169,7 @@ extension ServerTests {
         // Alone, a node serves nobody, and says so.
         await cluster.stop(NodeID(1))
         await cluster.stop(NodeID(2))
-        let deadline = ContinuousClock.now + .seconds(20)
-        while try master(NodeID(3)) != .null, ContinuousClock.now < deadline {}
-        #expect(try master(NodeID(3)) == .null)
+        #expect(try eventually { try master(NodeID(3)) == .null })
       }
     }
 
@@ -227,10 +223,7 @@ extension ServerTests {
     @Test("a copy for a backup puts a snapshot off, until the log is twice as long as it should be")
     func putsOff() async throws {
       try await withCluster(shards: 1, logBytes: 4 << 20) { cluster in
-        var report = try await cluster.status(of: 1)
-        while report.shards[0].leader != report.shards[0].planned?.first {
-          report = try await cluster.status(of: 1)
-        }
+        let report = try await cluster.status(of: 1)
         let leader = NodeID(try #require(report.shards[0].leader))
         let (backup, writer) = (try cluster.client(of: leader), try cluster.client(of: leader))
         let value = String(repeating: "v", count: 64 << 10)

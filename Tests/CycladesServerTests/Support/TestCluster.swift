@@ -30,6 +30,15 @@ func withCluster(
   await cluster.stop()
 }
 
+/// Whether a condition that asks a server becomes true within a minute.
+func eventually(_ condition: () throws -> Bool) rethrows -> Bool {
+  let deadline = ContinuousClock.now + .seconds(60)
+  while ContinuousClock.now < deadline {
+    if try condition() { return true }
+  }
+  return false
+}
+
 /// Three nodes in this process, and more that join, with data in a temporary folder that goes with `stop`.
 final class TestCluster {
   let folder: String
@@ -167,6 +176,7 @@ final class TestCluster {
   func start() async throws {
     for node in Self.nodes { try start(node) }
     try await settle()
+    if founders == Self.nodes { try await awaitPreferredLeaders() }
   }
 
   /// Waits until the nodes that run know a leader of every shard, and each other.
@@ -186,13 +196,23 @@ final class TestCluster {
     }
   }
 
-  /// Waits until each of the first nodes leads its share of the shards, so that no leader is about to change.
-  func spread() async throws {
-    while true {
-      let leaders = try await status(of: Self.nodes[0]).shards.compactMap(\.leader)
-      let share = leaders.count / Self.nodes.count
-      if (1...3).allSatisfy({ node in leaders.count { $0 == node } >= share }) { return }
-      try await Task.sleep(for: .milliseconds(50))
+  /// Waits until all nodes see every shard led by its preferred node.
+  ///
+  /// On a busy machine the first two nodes elect leaders before the third is up. They hand its
+  /// shards over seconds later, in the middle of a test, and each is leaderless for a moment.
+  func awaitPreferredLeaders() async throws {
+    let deadline = ContinuousClock.now + .seconds(60)
+    for node in Self.nodes {
+      while true {
+        let report = try? await status(of: node)
+        if report?.shards.allSatisfy({ $0.leader == ($0.planned ?? $0.members).first }) == true {
+          break
+        }
+        guard ContinuousClock.now < deadline else {
+          throw TestClient.Failure("no preferred leaders in time: \(String(describing: report))")
+        }
+        try await Task.sleep(for: .milliseconds(20))
+      }
     }
   }
 
