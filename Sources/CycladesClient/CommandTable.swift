@@ -1,8 +1,16 @@
-/// The cluster's command table: which commands write, and where their keys are.
-struct CommandTable {
+/// The cluster's command table: which commands write or block, and where their keys are.
+final class CommandTable: Sendable {
   struct Entry: Equatable {
     var isReadOnly = false
     var isWrite = false
+    /// Whether it may wait at the server. A stream read does only with BLOCK.
+    var isBlocking = false
+    /// Whether it changes the state of its connection.
+    var isStateful = false
+    /// Whether the reply combines the results of all shards.
+    var concernsAllShards = false
+    /// Whether it may be split into one command per shard.
+    var isSplittable = false
     /// Keys at `first`, `first + step` ... up to `last`, which counts from the end when negative;
     /// none when `first` is 0.
     var first = 0
@@ -10,13 +18,11 @@ struct CommandTable {
     var step = 0
     /// The position of the word that gives the number of keys that follow it.
     var count: Int?
-    /// Why the command cannot be sent over a shared connection; `nil` if it can.
-    var unsupportedReason: String?
-    /// Whether the reply combines the results of all shards.
-    var concernsAllShards = false
+    /// The position from which to search for STREAMS, after which half of the words are keys.
+    var streams: Int?
 
     /// The positions of the keys among a command's words.
-    func keys(_ words: [[UInt8]]) -> [Int] {
+    func keys(_ words: [ArraySlice<UInt8>]) -> [Int] {
       var keys: [Int] = []
       if first > 0 {
         let end = last < 0 ? words.count + last : min(last, words.count - 1)
@@ -28,19 +34,56 @@ struct CommandTable {
       {
         keys += count + 1..<count + 1 + min(number, words.count - count - 1)
       }
+      if let keyword = streamsPosition(words) {
+        keys += keyword + 1..<keyword + 1 + (words.count - keyword - 1) / 2
+      }
       return keys
+    }
+
+    func streamsPosition(_ words: [ArraySlice<UInt8>]) -> Int? {
+      streams.flatMap { words.dropFirst($0).firstIndex { $0.isKeyword("STREAMS") } }
+    }
+
+    /// The position of a blocking command's timeout; `nil` if the command does not wait.
+    func timeoutPosition(_ words: [ArraySlice<UInt8>]) -> Int? {
+      guard isBlocking, words.count > 1 else { return nil }
+      guard let streams else { return count == nil ? words.count - 1 : 1 }
+      let options = words[..<(streamsPosition(words) ?? 0)].dropFirst(streams)
+      return options.dropLast().lastIndex { $0.isKeyword("BLOCK") }.map { $0 + 1 }
     }
   }
 
-  private var entries: [String: Entry] = [:]
+  /// A name of up to 16 bytes with its letters in lower case, which needs no allocation.
+  private struct Name: Hashable {
+    private var bits: UInt128 = 0
 
-  /// Commands that change the state of their connection, or would block the commands pipelined
-  /// after them.
-  private static let connectionCommands: Set<String> = [
-    "multi", "exec", "discard", "watch", "unwatch", "select", "hello", "auth", "reset", "quit",
-    "client", "readonly", "readwrite", "asking", "subscribe", "unsubscribe", "psubscribe",
-    "punsubscribe", "ssubscribe", "sunsubscribe", "monitor",
-  ]
+    init?(_ bytes: ArraySlice<UInt8>) {
+      guard bytes.count <= 16, bytes.first != 0 else { return nil }
+      for byte in bytes { bits = bits << 8 | UInt128(byte &- 65 < 26 ? byte | 0x20 : byte) }
+    }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(UInt64(truncatingIfNeeded: bits)) }
+  }
+
+  private let entries: [Name: Entry]
+  /// The commands whose names are longer.
+  private let longEntries: [String: Entry]
+
+  /// Commands that change the state of their connection, and what to use instead.
+  private static let statefulCommands: [String: String] = {
+    let groups = [
+      "use transaction(_:)": "multi exec discard",
+      "use watch(_:) and unwatch() within withConnection(_:)": "watch unwatch",
+      "use subscribe(to:)":
+        "subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe",
+      "set the credentials in StoreClientConfiguration": "hello auth",
+      "use a Redis client for it": "select reset quit client readonly readwrite asking monitor",
+    ]
+    return Dictionary(
+      uniqueKeysWithValues: groups.flatMap { advice, names in
+        names.split(separator: " ").map { (String($0), advice) }
+      })
+  }()
 
   /// The tips with which COMMAND marks a command that covers all shards.
   private static let policiesForAll: Set<String> = [
@@ -49,6 +92,7 @@ struct CommandTable {
 
   /// Parses the reply to COMMAND.
   init(_ reply: StoreReply) {
+    var (entries, longEntries) = ([Name: Entry](), [String: Entry]())
     for element in reply.array ?? [] {
       guard let fields = element.array, fields.count >= 6, let name = fields[0].string else {
         continue
@@ -58,37 +102,70 @@ struct CommandTable {
       entry.isReadOnly = flags.contains("readonly")
       // A script may write, although COMMAND does not flag it.
       entry.isWrite = flags.contains("write") || name == "eval"
+      entry.isBlocking = flags.contains("blocking")
+      entry.isStateful = Self.statefulCommands[name] != nil
       entry.first = fields[3].integer ?? 0
       entry.last = fields[4].integer ?? 0
       entry.step = fields[5].integer ?? 0
-      if flags.contains("blocking") {
-        entry.unsupportedReason = "it may block the shared connection; use a Redis client for it"
-      } else if Self.connectionCommands.contains(name) {
-        entry.unsupportedReason =
-          "it changes the state of the shared connection; use a Redis client for it"
-      }
       let tips = fields.count > 7 ? (fields[7].array ?? []).compactMap(\.string) : []
       entry.concernsAllShards = !Self.policiesForAll.isDisjoint(with: tips)
-      if fields.count > 8 { entry.count = Self.count(fields[8]) }
-      entries[name] = entry
+      entry.isSplittable = tips.contains("request_policy:multi_shard")
+      for specification in fields.count > 8 ? fields[8].array ?? [] : [] {
+        let search = specification["begin_search"]?["spec"]
+        if specification["find_keys"]?["type"]?.string == "keynum" {
+          entry.count = search?["index"]?.integer.map { max($0, 0) }
+        } else if search?["keyword"]?.string == "STREAMS" {
+          entry.streams = search?["startfrom"]?.integer.map { max($0, 1) }
+        }
+      }
+      if let short = Name(Array(name.utf8)[...]) {
+        entries[short] = entry
+      } else {
+        longEntries[name] = entry
+      }
     }
-  }
-
-  /// The position of the key count, according to the key specifications.
-  private static func count(_ specifications: StoreReply) -> Int? {
-    for specification in specifications.array ?? [] {
-      guard specification["find_keys"]?["type"]?.string == "keynum",
-        let index = specification["begin_search"]?["spec"]?["index"]?.integer
-      else { continue }
-      return index
-    }
-    return nil
+    (self.entries, self.longEntries) = (entries, longEntries)
   }
 
   var isEmpty: Bool { entries.isEmpty }
 
-  /// Looks up a command by name, ignoring case.
-  subscript(_ name: [UInt8]) -> Entry? {
-    entries[String(decoding: name, as: UTF8.self).lowercased()]
+  /// Looks up a command by its name, ignoring case.
+  subscript(_ command: StoreCommand) -> Entry? {
+    guard let name = Name(command.encoded[command.word(at: 0)]) else {
+      return longEntries[command.shortName.lowercased()]
+    }
+    return entries[name]
+  }
+
+  /// Where a command goes. Throws if it must not be sent.
+  func route(_ command: StoreCommand) throws(StoreClientError) -> Route {
+    // Send an unknown command anyway, so that the caller gets the server's error.
+    guard let entry = self[command] else { return Route(effect: .other) }
+    if entry.isStateful {
+      let advice = Self.statefulCommands[command.name.lowercased()] ?? ""
+      throw StoreClientError(
+        .unsupported, .notDone,
+        "\(command.name) would change the state of a shared connection; \(advice)")
+    }
+    var route = Route(effect: entry.isReadOnly ? .none : .other)
+    route.concernsAllShards = entry.concernsAllShards
+    route.mayCrossShards = entry.isSplittable
+    route.isStreamRead = entry.streams != nil
+    if entry.first == 1, entry.last == 1, entry.count == nil, !entry.isBlocking,
+      command.wordCount > 1
+    {
+      let slot = KeySlot.of(command.encoded[command.word(after: command.word(at: 0))])
+      route.slots = slot...slot
+    } else {
+      let words = command.words
+      for position in entry.keys(words) {
+        let slot = KeySlot.of(words[position])
+        route.include(slot...slot)
+      }
+      route.needsPlainPort = route.slots.map { $0.count > 1 } ?? false
+      route.isBlocking = entry.timeoutPosition(words) != nil
+    }
+    if entry.isWrite, !entry.isBlocking, route.slots != nil { route.effect = .numbered }
+    return route
   }
 }

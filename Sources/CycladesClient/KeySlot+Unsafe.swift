@@ -5,7 +5,7 @@ internal import CCycladesRESP
 enum KeySlot {
   static let count = 16384
 
-  static func of(_ key: [UInt8]) -> Int {
+  static func of(_ key: ArraySlice<UInt8>) -> Int {
     unsafe key.withUnsafeBufferPointer { Int(unsafe cyc_slot_of($0.baseAddress, $0.count)) }
   }
 }

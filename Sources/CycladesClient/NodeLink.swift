@@ -20,6 +20,8 @@ final class NodeLink {
   /// The bytes to write, in chunks of whole requests, and the task that writes them. A single write
   /// of everything could exceed the connection's send limit.
   private var outgoing: Deque<[UInt8]> = []
+  /// The chunk that is being filled, after those of `outgoing`.
+  private var chunk: [UInt8] = []
   var writing: Task<Void, Never>?
   private static let chunkBytes = 1 << 20
   /// The total bytes ever queued, and how many of them had been sent at the last check.
@@ -47,32 +49,41 @@ final class NodeLink {
   /// The first call without a reply.
   var oldest: Call? { sent.first }
 
-  /// Queues a call, whose request `append` encodes.
-  func send(_ call: Call, _ append: (inout [UInt8]) -> Void) {
-    if outgoing.last.map({ $0.count >= Self.chunkBytes }) ?? true { outgoing.append([]) }
-    let last = outgoing.count - 1
-    let before = outgoing[last].count
-    append(&outgoing[last])
-    requestedBytes += outgoing[last].count - before
+  /// Queues a call's request.
+  func send(_ call: Call) {
+    if chunk.count >= Self.chunkBytes, let full = takeChunk() { outgoing.append(full) }
+    let before = chunk.count
+    call.append(to: &chunk)
+    requestedBytes += chunk.count - before
     call.requestEnd = requestedBytes
-    call.sentAt = .now
+    call.isInFlight = true
+    if sent.isEmpty { progressAt = .now }
     sent.append(call)
   }
 
-  /// Removes and returns the next chunk to write.
-  func takeOutgoing() -> [UInt8]? { outgoing.popFirst() }
+  private func takeChunk() -> [UInt8]? {
+    if chunk.isEmpty { return nil }
+    let taken = chunk
+    chunk = []
+    chunk.reserveCapacity(min(taken.count, 64 << 10))
+    return taken
+  }
 
-  func dropOutgoing() { outgoing = [] }
+  /// Removes and returns the next chunk to write.
+  func takeOutgoing() -> [UInt8]? { outgoing.popFirst() ?? takeChunk() }
+
+  func dropOutgoing() { (outgoing, chunk) = ([], []) }
 
   /// Since when the oldest call has made no progress; `nil` if no call is pending. Call this often:
   /// it detects progress in sending by comparing with the previous call.
   func stalledSince(_ now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
-    let sentNow = requestedBytes - outgoing.reduce(0) { $0 + $1.count } - (writer?.queuedBytes ?? 0)
+    let unwritten = outgoing.reduce(chunk.count) { $0 + $1.count }
+    let sentNow = requestedBytes - unwritten - (writer?.queuedBytes ?? 0)
     defer { sentBytes = sentNow }
-    guard let call = oldest, let sentAt = call.sentAt else { return nil }
+    guard let call = oldest else { return nil }
     // Later requests do not count: the kernel buffers them whether or not the server is alive.
     if sentBytes < call.requestEnd, sentNow > sentBytes { progressAt = now }
-    return max(sentAt, progressAt)
+    return progressAt
   }
 
   func addToBacklog(_ call: Call) { backlog.append(call) }

@@ -78,14 +78,15 @@ package struct ReplyParser {
     switch mark {
     case UInt8(ascii: "+"):
       advance(to: end + 2)
-      try add(.status(text(line)), &items)
+      let isOK = line.count == 2 && pending[end - 2] == 0x4f && pending[end - 1] == 0x4b
+      try add(.status(isOK ? "OK" : text(line)), &items)
     case UInt8(ascii: "-"):
       advance(to: end + 2)
       try add(.error(StoreServerError(text(line))), &items)
     case UInt8(ascii: ":"):
-      guard let number = Int64(text(line)) else { throw Violation(description: "invalid integer") }
+      guard let number = integer(line) else { throw Violation(description: "invalid integer") }
       advance(to: end + 2)
-      try add(.integer(number), &items)
+      try add(.integer(Int64(number)), &items)
     case UInt8(ascii: ","):
       guard let number = Double(text(line)) else { throw Violation(description: "invalid double") }
       advance(to: end + 2)
@@ -114,7 +115,7 @@ package struct ReplyParser {
   private mutating func bulk(
     _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
   ) throws(Violation) -> Bool {
-    guard let length = Int(text(line)), (-1...Self.bulkBytesMax).contains(length) else {
+    guard let length = integer(line), (-1...Self.bulkBytesMax).contains(length) else {
       throw Violation(description: "invalid string length")
     }
     let start = line.upperBound + 2
@@ -145,7 +146,7 @@ package struct ReplyParser {
   private mutating func begin(
     _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
   ) throws(Violation) {
-    guard let count = Int(text(line)), (-1...Self.elementsMax).contains(count) else {
+    guard let count = integer(line), (-1...Self.elementsMax).contains(count) else {
       throw Violation(description: "invalid array length")
     }
     advance(to: line.upperBound + 2)
@@ -213,6 +214,18 @@ package struct ReplyParser {
     searched = index - position
     needed = pending.count - position + 1
     return nil
+  }
+
+  private func integer(_ range: Range<Int>) -> Int? {
+    // Most are a few digits, which cannot overflow and need no string.
+    guard (1...18).contains(range.count) else { return Int(text(range)) }
+    var number = 0
+    for index in range {
+      let digit = pending[index] &- UInt8(ascii: "0")
+      guard digit < 10 else { return Int(text(range)) }
+      number = number * 10 + Int(digit)
+    }
+    return number
   }
 
   private func text(_ range: Range<Int>) -> String {

@@ -5,17 +5,21 @@ internal import DequeModule
 /// Isolated to its client's actor.
 final class ShardView {
   let slots: ClosedRange<Int>
-  var leader: NodeAddress
+  var leader: NodeAddress { didSet { if leader != oldValue { link = nil } } }
+  /// The connection to the leader, cached because a look-up by address hashes a string.
+  var link: NodeLink?
 
   /// The session ID, once the shard has assigned one.
   private(set) var session: UInt64?
   var isOpening = false
   /// Calls that wait for the session, or for room in its window.
   var waiting: Deque<Call> = []
-  /// The sequence numbers of the session's first command and of its next one.
-  private var (first, next): (UInt64, UInt64) = (1, 1)
-  /// The sequence numbers that have no reply yet, in ascending order.
-  private var outstanding: [UInt64] = []
+  /// The sequence number of the session's first command.
+  private var first: UInt64 = 1
+  /// Every sequence number below this one has completed or was abandoned.
+  private(set) var floor: UInt64 = 1
+  /// For each assigned sequence number from `floor` on, whether it has completed.
+  private var window: Deque<Bool> = []
 
   /// The maximum number of unacknowledged commands in a session: half of what a shard allows.
   static let windowMax: UInt64 = 512
@@ -25,19 +29,16 @@ final class ShardView {
     self.leader = leader
   }
 
-  /// Every sequence number below this one has completed or was abandoned.
-  var floor: UInt64 { outstanding.first ?? next }
-
   /// Whether the session can take another command.
-  var hasRoom: Bool { session != nil && next - floor < Self.windowMax }
+  var hasRoom: Bool { session != nil && window.count < Self.windowMax }
 
   func begin(_ session: UInt64) {
     self.session = session
     isOpening = false
     // A random start keeps other clients from guessing this session's sequence numbers.
     first = .random(in: 1..<1 << 62)
-    next = first
-    outstanding = []
+    floor = first
+    window = []
   }
 
   /// Forgets a session that the shard has expired.
@@ -48,15 +49,19 @@ final class ShardView {
   /// Assigns the next sequence number.
   func number() -> SessionNumber? {
     guard hasRoom, let session else { return nil }
-    defer { next += 1 }
-    outstanding.append(next)
+    let next = floor + UInt64(window.count)
+    window.append(false)
     return SessionNumber(shard: self, session: session, first: first, sequence: next)
   }
 
   /// Marks a command as completed or abandoned.
   func complete(_ number: SessionNumber) {
-    guard number.session == session else { return }
-    if let index = outstanding.firstIndex(of: number.sequence) { outstanding.remove(at: index) }
+    guard number.first == first, number.sequence >= floor else { return }
+    window[Int(number.sequence - floor)] = true
+    while window.first == true {
+      window.removeFirst()
+      floor += 1
+    }
   }
 }
 

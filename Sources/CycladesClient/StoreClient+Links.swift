@@ -26,13 +26,10 @@ extension StoreClient {
     link.state = .connecting
     link.parser = ReplyParser()
     link.dropOutgoing()
-    let (address, executor, logger) = (link.address, executor, logger)
-    let (tls, timeout) = (configuration.tls?.naming(address.host), configuration.connectTimeout)
+    let (address, executor, configuration, logger) = (link.address, executor, configuration, logger)
     link.task = Task(executorPreference: executor) { [weak self] in
       do {
-        let addresses = try await SocketAddress.resolve(host: address.host, port: address.port)
-        var connection = try await Connection.connect(
-          to: addresses, on: executor, tls: tls, timeout: timeout)
+        var connection = try await configuration.connect(to: address, on: executor)
         await self?.opened(address, connection.writer)
         while let bytes = try await connection.next() {
           try await self?.received(bytes, from: address)
@@ -81,30 +78,17 @@ extension StoreClient {
     guard let link = ownLink(to: address) else { return }
     link.state = .ready
     link.writer = writer
-    var hello = ["HELLO", "3"]
-    if let password = configuration.password { hello += ["AUTH", configuration.user, password] }
-    if !configuration.name.isEmpty { hello += ["SETNAME", configuration.name] }
-    let greeting = Call(
-      id: 0, words: [Array("HELLO".utf8)], slot: nil, effect: .none,
-      deadline: .now + configuration.connectTimeout
-    ) { [logger] result in
+    let greeting = Call(configuration.greeting, Route(effect: .none))
+    greeting.handler = { [logger] result in
       guard case .failure(let error) = result else { return }
       logger.warning(
         "server rejected HELLO; check the user, password and name",
         metadata: ["server": "\(address)", "error": "\(error)"])
     }
-    link.send(greeting) { bytes in
-      RequestEncoding.appendHead(hello.count, to: &bytes)
-      for word in hello { RequestEncoding.append(word, to: &bytes) }
-    }
+    link.send(greeting)
     writeSoon(link)
-    for call in link.takeBacklog() { dispatchAgain(call) }
-  }
-
-  /// Routes a call that waited for a connection again, because its leader may have changed.
-  private func dispatchAgain(_ call: Call) {
-    guard !call.isComplete else { return }
-    dispatch(call)
+    // Route the calls that waited again, because their leaders may have changed.
+    for call in link.takeBacklog() { dispatch(call) }
   }
 
   /// Schedules one write for all requests that are queued by the time it runs.
@@ -146,9 +130,8 @@ extension StoreClient {
     let kept = link.takeBacklog()
     guard !isClosed else { return }
     refresh()
-    for call in sent where !call.isComplete && call.id != 0 {
-      call.link = nil
-      call.sentAt = nil
+    for call in sent where !call.isComplete && call.index != nil {
+      call.isInFlight = false
       if !isUnread { call.mayHaveRun = true }
       if call.mayRetry { dispatch(call) } else { retryLater(call) }
     }

@@ -6,15 +6,19 @@ import Logging
 extension StoreClient {
   /// The delay before retrying a call that was refused because a shard has no leader or is
   /// overloaded.
-  private static let retryDelay = Duration.milliseconds(20)
+  static let retryDelay = Duration.milliseconds(20)
 
   /// Routes a call to its node, first assigning a sequence number if it needs one.
   func dispatch(_ call: Call) {
     guard !call.isComplete else { return }
-    guard let slot = call.slot else { return send(call, to: anyNode()) }
-    guard let shard = topology.shard(of: slot) else {
+    guard let slots = call.route.slots else { return send(call, to: call.route.node ?? anyNode()) }
+    guard let shard = topology.shard(of: slots.lowerBound) else {
       refresh()
       return retryLater(call)
+    }
+    let isGathered = call.route.mayCrossShards && !call.route.isSplittable
+    guard slots.upperBound <= shard.slots.upperBound || isGathered else {
+      return fail(call, .crossSlot, Self.crossShardReason)
     }
     if call.effect == .numbered, call.number == nil {
       // Queue after the calls that are already waiting.
@@ -25,6 +29,13 @@ extension StoreClient {
       }
       call.number = number
     }
+    send(call, to: shard)
+  }
+
+  private func send(_ call: Call, to shard: ShardView) {
+    if call.route.needsPlainPort { return send(call, to: plainPort(near: shard.leader)) }
+    if let link = shard.link, link.isReady { return put(call, on: link) }
+    shard.link = links[shard.leader]
     send(call, to: node(for: shard))
   }
 
@@ -36,9 +47,9 @@ extension StoreClient {
   }
 
   /// A connected node, chosen round-robin; otherwise one that is not backing off, if any.
-  private func anyNode() -> NodeAddress {
+  func anyNode(of candidates: [NodeAddress]? = nil) -> NodeAddress {
     roundRobin += 1
-    let nodes = topology.nodes
+    let nodes = candidates ?? topology.nodes
     let ready = nodes.filter { links[$0]?.isReady == true }
     if !ready.isEmpty { return ready[roundRobin % ready.count] }
     let open = nodes.filter { links[$0]?.isBackingOff != true }
@@ -56,8 +67,7 @@ extension StoreClient {
 
   private func put(_ call: Call, on link: NodeLink) {
     if call.mayHaveRun { statistics.repetitions += 1 }
-    link.send(call) { call.append(to: &$0) }
-    call.link = link
+    link.send(call)
     writeSoon(link)
   }
 
@@ -76,9 +86,10 @@ extension StoreClient {
     guard !shard.isOpening else { return }
     shard.isOpening = true
     let slot = shard.slots.lowerBound
-    let words = ["CYCLADES", "SESSION", String(slot)].map { Array($0.utf8) }
     // This is safe to retry, because the shard eventually expires unused sessions.
-    begin(words, slot: slot, .none, by: .now + configuration.timeout) { result in
+    let route = Route(effect: .none, slots: slot...slot)
+    begin(StoreCommand("CYCLADES", "SESSION", slot), route, within: configuration.timeout) {
+      result in
       shard.isOpening = false
       let waiting = shard.waiting
       switch result {
@@ -110,7 +121,7 @@ extension StoreClient {
       if !call.isComplete {
         guard let number = shard.number() else { break }
         call.number = number
-        send(call, to: node(for: shard))
+        send(call, to: shard)
       }
       shard.waiting.removeFirst()
     }
@@ -127,8 +138,7 @@ extension StoreClient {
         "received a reply without a pending command", metadata: ["server": "\(link.address)"])
       return
     }
-    call.link = nil
-    call.sentAt = nil
+    call.isInFlight = false
     // After a protocol error, such as an oversized value, the server stops reading, so the calls
     // pipelined after this one did not run. A script can return the same text without that effect.
     if case .failure(let error) = item, error.description.hasPrefix("ERR Protocol error"),
@@ -141,18 +151,21 @@ extension StoreClient {
     guard !call.isComplete else { return }
     switch item {
     case .reply(let reply): complete(call, .success(reply))
-    case .failure(let error): handleError(call, error)
+    case .failure(let error): handleError(call, error, from: link.address)
     case .push: break
     }
   }
 
-  private func handleError(_ call: Call, _ error: StoreServerError) {
+  private func handleError(_ call: Call, _ error: StoreServerError, from node: NodeAddress) {
     switch error.kind {
     case "MOVED":
       followRedirect(error, call)
     case "CLUSTERDOWN", "TRYAGAIN", "LOADING":
       refresh()
       call.retryAt = .now + Self.retryDelay
+    // A script may have written before it returned this error.
+    case "CROSSSLOT" where call.route.needsPlainPort || !call.runsScript:
+      handleCrossSlot(call, error, from: node)
     case "UNKNOWNOUTCOME":
       call.mayHaveRun = true
       refresh()
@@ -197,16 +210,10 @@ extension StoreClient {
 
   /// Follows a MOVED redirection.
   private func followRedirect(_ error: StoreServerError, _ call: Call) {
-    let words = error.description.split(separator: " ")
-    guard words.count == 3, let slot = Int(words[1]), let address = NodeAddress(words[2]) else {
+    guard let address = learn(fromRedirect: error) else {
       return completeWithServerError(call, error)
     }
-    topology.learn(address)
-    topology.shard(of: slot)?.leader = address
     call.redirections += 1
-    statistics.redirections += 1
-    // Other slots may have moved with this one: after a split, half of a shard's.
-    refresh()
     // During an election, two nodes may each redirect to the other.
     if call.redirections % 4 == 0 {
       call.retryAt = .now + Self.retryDelay
@@ -217,12 +224,27 @@ extension StoreClient {
     }
   }
 
+  /// Records the leader that a MOVED reply names, and returns it; `nil` if the reply is malformed.
+  @discardableResult
+  func learn(fromRedirect error: StoreServerError) -> NodeAddress? {
+    let words = error.description.split(separator: " ")
+    guard words.count == 3, let slot = Int(words[1]), let address = NodeAddress(words[2]) else {
+      return nil
+    }
+    topology.learn(address)
+    topology.shard(of: slot)?.leader = address
+    statistics.redirections += 1
+    // Other slots may have moved with this one: after a split, half of a shard's.
+    refresh()
+    return address
+  }
+
   /// Refreshes the slot map from any node.
   func refresh() {
     guard !isRefreshing, !isClosed else { return }
     isRefreshing = true
-    let words = ["CLUSTER", "SLOTS"].map { Array($0.utf8) }
-    begin(words, slot: nil, .none, by: .now + .seconds(2)) { result in
+    if plainPorts.isKnown { learnPlainPorts() }
+    begin(StoreCommand("CLUSTER", "SLOTS"), Route(effect: .none), within: .seconds(2)) { result in
       if case .success(let reply) = result { _ = self.topology.update(reply) }
       // Rate-limit refreshes: many calls discover a stale map at the same time.
       Task { [weak self, executor = self.executor] in

@@ -2,24 +2,14 @@
 extension StoreClient {
   /// Commands for one shard that run together as one request.
   private struct Step {
-    let slot: Int
+    let route: Route
     /// The commands' positions in the caller's array.
     var indices: [Int] = []
-    var words: [[UInt8]] = []
     var byteCount = 0
 
     /// The limits are small enough not to delay other clients of the shard.
     static let (commandsMax, bytesMax) = (64, 64 << 10)
     var isFull: Bool { indices.count == Self.commandsMax || byteCount > Self.bytesMax }
-
-    mutating func append(_ index: Int, _ command: StoreCommand, _ size: Int) {
-      indices.append(index)
-      words.append(Array(String(command.words.count).utf8))
-      words += command.words
-      byteCount += size
-    }
-
-    var request: [[UInt8]] { [Array("EXEC".utf8), Array(String(indices.count).utf8)] + words }
   }
 
   /// Like ``sendAll(_:)``, but with several commands per request. Each request costs a sequence
@@ -29,36 +19,37 @@ extension StoreClient {
   ) async -> [Result<StoreReply, StoreClientError>] {
     var (steps, open, single) = ([Step](), [Int: Step](), [Int]())
     for (index, command) in commands.enumerated() {
-      let size = command.words.reduce(0) { $0 + $1.count }
-      // A command that cannot be routed is sent alone, and gets its error that way.
-      guard size < Step.bytesMax, let slot = try? route(command).slot,
-        let shard = topology.shard(of: slot)
+      // A command that cannot be routed, or needs more than its shard's connection, is sent alone.
+      guard command.encoded.count < Step.bytesMax, let route = try? route(command),
+        !route.needsPlainPort, !route.isStreamRead, !route.isBlocking, let slots = route.slots,
+        let shard = topology.shard(of: slots.lowerBound)
       else {
         single.append(index)
         continue
       }
-      var step = open[shard.slots.lowerBound] ?? Step(slot: slot)
-      step.append(index, command, size)
+      var step =
+        open.removeValue(forKey: shard.slots.lowerBound)
+        ?? Step(route: Route(effect: .numbered, slots: slots))
+      step.indices.append(index)
+      step.byteCount += command.encoded.count
       open[shard.slots.lowerBound] = step.isFull ? nil : step
       if step.isFull { steps.append(step) }
     }
     steps += open.values
     var results = [Result<StoreReply, StoreClientError>?](repeating: nil, count: commands.count)
-    let deadline = ContinuousClock.now + configuration.timeout
-    let replies = steps.map { step in
-      let reply = PendingReply(of: self)
-      reply.call =
-        begin(step.request, slot: step.slot, .numbered, by: deadline) { reply.complete($0) }?.id
-      return reply
+    let calls = steps.map { step in
+      Call(StoreCommand(transaction: step.indices.map { commands[$0] }), step.route)
     }
-    for (step, reply) in zip(steps, replies) {
-      switch await result(of: reply) {
+    for (step, result) in zip(steps, await perform(calls)) {
+      switch result {
       case .success(let reply):
         for (index, reply) in zip(step.indices, reply.array ?? []) {
           if case .error = reply { single.append(index) } else { results[index] = .success(reply) }
         }
       // The shard was split meanwhile, or the server rejected one of the commands.
-      case .failure(let error) where error.code == .server: single += step.indices
+      case .failure(let error)
+      where error.code == .server || (error.code == .crossSlot && error.outcome == .notDone):
+        single += step.indices
       case .failure(let error): for index in step.indices { results[index] = .failure(error) }
       }
     }

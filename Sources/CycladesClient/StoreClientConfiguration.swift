@@ -28,3 +28,20 @@ public struct StoreClientConfiguration: Sendable {
   /// Makes a configuration with the defaults.
   public init() {}
 }
+
+extension StoreClientConfiguration {
+  /// Opens a connection to a node, which must then be sent `greeting`.
+  func connect(to address: NodeAddress, on executor: ReactorExecutor) async throws -> Connection {
+    try await Connection.connect(
+      to: SocketAddress.resolve(host: address.host, port: address.port), on: executor,
+      tls: tls?.naming(address.host), timeout: connectTimeout)
+  }
+
+  /// The first command of every connection: it selects RESP3 and authenticates.
+  var greeting: StoreCommand {
+    var hello = StoreCommand("HELLO", 3)
+    if let password { hello.append(contentsOf: ["AUTH", user, password]) }
+    if !name.isEmpty { hello.append(contentsOf: ["SETNAME", name]) }
+    return hello
+  }
+}

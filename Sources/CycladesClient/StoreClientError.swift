@@ -16,7 +16,7 @@ public struct StoreClientError: Error, Sendable, Hashable, CustomStringConvertib
   public struct Code: Sendable, Hashable, CustomStringConvertible {
     private enum Kind: String {
       case server, timedOut, cancelled, closed, unsupported, crossSlot, overloaded, replyLost
-      case unreachable, badReply
+      case unreachable, badReply, messagesLost, invalidArgument, undecodable, lockBusy, leaseLost
     }
     private let kind: Kind
 
@@ -29,11 +29,11 @@ public struct StoreClientError: Error, Sendable, Hashable, CustomStringConvertib
     public static var cancelled: Code { Code(kind: .cancelled) }
     /// The client was closed.
     public static var closed: Code { Code(kind: .closed) }
-    /// The command cannot be sent over a shared connection; not done.
+    /// The command cannot be sent this way, and the message names another; not done.
     public static var unsupported: Code { Code(kind: .unsupported) }
-    /// The keys of the command belong to different slots; not done.
+    /// The keys of the command belong to different shards; not done.
     public static var crossSlot: Code { Code(kind: .crossSlot) }
-    /// Too many commands are waiting for replies; not done.
+    /// Too many commands are waiting for replies, or too many connections are open; not done.
     public static var overloaded: Code { Code(kind: .overloaded) }
     /// The command ran, but its reply is lost.
     public static var replyLost: Code { Code(kind: .replyLost) }
@@ -41,6 +41,16 @@ public struct StoreClientError: Error, Sendable, Hashable, CustomStringConvertib
     public static var unreachable: Code { Code(kind: .unreachable) }
     /// The reply is unreadable or of an unexpected type; the command ran.
     public static var badReply: Code { Code(kind: .badReply) }
+    /// A subscription may have missed messages. It is still subscribed: iterate over it again.
+    public static var messagesLost: Code { Code(kind: .messagesLost) }
+    /// An argument is out of range or cannot be encoded; not done.
+    public static var invalidArgument: Code { Code(kind: .invalidArgument) }
+    /// A value is not of the requested type; the command ran. See ``StoreClientError/reply``.
+    public static var undecodable: Code { Code(kind: .undecodable) }
+    /// Another client held the lock until the wait limit; not done.
+    public static var lockBusy: Code { Code(kind: .lockBusy) }
+    /// The lease of a lock ran out before its body returned. The outcome is that of the body.
+    public static var leaseLost: Code { Code(kind: .leaseLost) }
 
     /// The code's name.
     public var description: String { kind.rawValue }
@@ -54,6 +64,8 @@ public struct StoreClientError: Error, Sendable, Hashable, CustomStringConvertib
   public let message: String
   /// The server's error reply, if there was one.
   public let serverError: StoreServerError?
+  /// The reply that could not be decoded, so that a popped value is not lost.
+  public internal(set) var reply: StoreReply?
 
   init(_ code: Code, _ outcome: Outcome, _ message: String, _ server: StoreServerError? = nil) {
     self.code = code

@@ -98,23 +98,28 @@ struct ShardViewTests {
         command("zunion", flags("readonly", "movablekeys"), 0, 0, 0, counted),
         command("blpop", flags("write", "blocking"), 1, -2, 1), command("multi", flags(), 0, 0, 0),
       ]))
-    func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
-    #expect(table[Array("GET".utf8)]?.isReadOnly == true)
-    #expect(table[Array("GET".utf8)]?.keys(words("get a")) == [1])
-    #expect(table[Array("mset".utf8)]?.keys(words("mset a 1 b 2")) == [1, 3])
-    #expect(table[Array("zunion".utf8)]?.keys(words("zunion 2 a b WEIGHTS 1 2")) == [2, 3])
-    #expect(table[Array("zunion".utf8)]?.keys(words("zunion 9 a b")) == [2, 3])
-    #expect(table[Array("zunion".utf8)]?.keys(words("zunion x a b")) == [])
-    #expect(table[Array("blpop".utf8)]?.unsupportedReason != nil)
-    #expect(table[Array("multi".utf8)]?.unsupportedReason != nil)
-    #expect(table[Array("nosuch".utf8)] == nil)
+    func parsed(_ line: String) -> StoreCommand {
+      StoreCommand(words: line.split(separator: " ").map { Array($0.utf8) })
+    }
+    func keys(_ line: String) -> [Int]? { table[parsed(line)]?.keys(parsed(line).words) }
+    #expect(table[parsed("GET")]?.isReadOnly == true)
+    #expect(keys("get a") == [1])
+    #expect(keys("mset a 1 b 2") == [1, 3])
+    #expect(keys("zunion 2 a b WEIGHTS 1 2") == [2, 3])
+    #expect(keys("zunion 9 a b") == [2, 3])
+    #expect(keys("zunion x a b") == [])
+    #expect(table[parsed("blpop")]?.isBlocking == true)
+    #expect(throws: StoreClientError.self) { try table.route(parsed("MULTI")) }
+    #expect(table[parsed("nosuch")] == nil)
     #expect(CommandTable(.null).isEmpty)
   }
 
   @Test("slots are those of the Redis cluster specification")
   func slots() {
-    #expect(KeySlot.of(Array("123456789".utf8)) == 0x31c3)
-    #expect(KeySlot.of(Array("{user1000}.following".utf8)) == KeySlot.of(Array("user1000".utf8)))
+    #expect(KeySlot.of(ArraySlice("123456789".utf8)) == 0x31c3)
+    #expect(
+      KeySlot.of(ArraySlice("{user1000}.following".utf8)) == KeySlot.of(ArraySlice("user1000".utf8))
+    )
     #expect(KeySlot.of([]) == 0)
   }
 }

@@ -139,8 +139,8 @@ extension ServerTests {
       #expect(wrong?.serverError?.kind == "ERR")
       #expect(await failure(StoreCommand("NOSUCH", "a"))?.code == .server)
       #expect(await failure(StoreCommand("CYCLADES", "ALL"))?.code == .server)
-      #expect(await failure(StoreCommand("MGET", "a", "b"))?.code == .crossSlot)
-      for name in ["MULTI", "SUBSCRIBE", "BLPOP", "select"] {
+      #expect(await failure(StoreCommand("RENAME", "a", "b"))?.code == .crossSlot)
+      for name in ["MULTI", "SUBSCRIBE", "WATCH", "select"] {
         #expect(await failure(StoreCommand(name, "a", "0"))?.code == .unsupported, "\(name)")
       }
       do throws(StoreClientError) {

@@ -1,0 +1,29 @@
+/// Where a command goes, and how.
+struct Route {
+  var effect: Call.Effect
+  /// The lowest and highest hash slot of its keys; `nil` when any node will do. A shard's slots are
+  /// contiguous, so these two tell whether it has all the keys.
+  var slots: ClosedRange<Int>?
+  /// The one node that a command without keys is meant for.
+  var node: NodeAddress?
+  /// Whether one command has keys of several slots, which the cluster port refuses.
+  var needsPlainPort = false
+  /// Whether its keys may belong to several shards, as those of MGET, MSET and DEL may.
+  var mayCrossShards = false
+  /// Whether its reply combines the results of all shards.
+  var concernsAllShards = false
+  /// Whether it may wait at the server, and so needs a connection of its own.
+  var isBlocking = false
+  /// Whether it is XREAD or XREADGROUP, which sessions do not take even without BLOCK.
+  var isStreamRead = false
+
+  /// Whether the client splits it by shard. The plain port splits a read itself, but takes a write
+  /// into a session only whole.
+  var isSplittable: Bool { mayCrossShards && effect == .numbered }
+
+  /// Adds the slots of more keys.
+  mutating func include(_ more: ClosedRange<Int>) {
+    let known = slots ?? more
+    slots = min(known.lowerBound, more.lowerBound)...max(known.upperBound, more.upperBound)
+  }
+}

@@ -1,0 +1,165 @@
+import CycladesTransport
+import Logging
+import Synchronization
+
+/// The life of a call: submission, cancellation, timeout and completion.
+extension StoreClient {
+  /// Performs a call from any task, which stays on its own executor. The calls that arrive before
+  /// the actor next runs share one wake-up of its thread.
+  nonisolated(nonsending) func submit(_ call: Call) async -> CallResult {
+    await withTaskCancellationHandler {
+      await Call.Caller.suspend { caller in
+        call.caller = caller
+        let isFirst = inbox.withLock { calls in
+          calls.append(call)
+          return calls.count == 1
+        }
+        if isFirst { Task.detached(executorPreference: executor) { await self.drainInbox() } }
+      }
+    } onCancel: {
+      Task { await self.cancel([call]) }
+    }
+  }
+
+  private func drainInbox() {
+    var batch: [Call] = []
+    batch.reserveCapacity(256)
+    inbox.withLock { swap(&$0, &batch) }
+    let deadline = ContinuousClock.now + configuration.timeout
+    for call in batch { begin(call, by: deadline) }
+  }
+
+  /// Performs calls together, and returns their results in the same order.
+  func perform(_ calls: [Call], by deadline: ContinuousClock.Instant? = nil) async -> [CallResult] {
+    if calls.isEmpty { return [] }
+    return await withTaskCancellationHandler {
+      await results(of: calls, by: deadline ?? .now + configuration.timeout)
+    } onCancel: {
+      Task { await self.cancel(calls) }
+    }
+  }
+
+  /// A method, because a closure that does not capture the actor would run on another thread.
+  private func results(of calls: [Call], by deadline: ContinuousClock.Instant) async -> [CallResult]
+  {
+    var results = [CallResult](repeating: .success(.null), count: calls.count)
+    var missing = calls.count
+    await withCheckedContinuation { continuation in
+      for (index, call) in calls.enumerated() {
+        call.isCancelled = Task.isCancelled
+        call.handler = { result in
+          results[index] = result
+          missing -= 1
+          if missing == 0 { continuation.resume() }
+        }
+        begin(call, by: deadline)
+      }
+    }
+    return results
+  }
+
+  private func cancel(_ calls: [Call]) {
+    for call in calls {
+      call.isCancelled = true
+      if call.index != nil { fail(call, .cancelled, "the task was cancelled") }
+    }
+  }
+
+  /// Starts a command of the client's own.
+  func begin(
+    _ command: StoreCommand, _ route: Route, within limit: Duration,
+    _ handler: @escaping (CallResult) -> Void
+  ) {
+    let call = Call(command, route)
+    call.handler = handler
+    begin(call, by: .now + limit)
+  }
+
+  private func begin(_ call: Call, by deadline: ContinuousClock.Instant) {
+    if isClosed { return call.complete(.failure(.closedClient)) }
+    if call.isCancelled { return fail(call, .cancelled, "the task was cancelled") }
+    guard calls.count < configuration.commandsMax else {
+      let message =
+        "\(calls.count) commands are already waiting for replies; "
+        + "send fewer at once or raise commandsMax"
+      return call.complete(.failure(StoreClientError(.overloaded, .notDone, message)))
+    }
+    call.deadline = deadline
+    call.index = calls.count
+    calls.append(call)
+    if !isTicking { startTicking() }
+    dispatch(call)
+  }
+
+  /// Fails a call with an error that carries its outcome.
+  func fail(
+    _ call: Call, _ code: StoreClientError.Code, _ reason: String,
+    _ serverError: StoreServerError? = nil
+  ) {
+    let mayHaveRun = call.mayHaveRun || call.isInFlight
+    let outcome: StoreClientError.Outcome =
+      mayHaveRun && call.effect != .none ? .unknown : .notDone
+    complete(
+      call, .failure(StoreClientError(code, outcome, "\(call.name): \(reason)", serverError)))
+  }
+
+  func complete(_ call: Call, _ result: CallResult) {
+    if call.isComplete { return }
+    if let index = call.index.take() {
+      let last = calls.removeLast()
+      if last !== call {
+        last.index = index
+        calls[index] = last
+      }
+    }
+    statistics.commands += 1
+    call.complete(result)
+    guard let number = call.number.take() else { return }
+    number.shard.complete(number)
+    admitWaiting(number.shard)
+  }
+
+  /// Runs the timer for retries and timeouts while calls are pending.
+  private func startTicking() {
+    isTicking = true
+    Task(executorPreference: executor) { [weak self, executor] in
+      while await self?.tick() == true {
+        guard (try? await executor.sleep(for: .milliseconds(10))) != nil else {
+          // Without the reactor no timer fires and no connection is served.
+          await self?.close(because: "the client's reactor has stopped")
+          return
+        }
+      }
+    }
+  }
+
+  /// Retries the calls that are due, and times out late calls and stalled connections. Returns
+  /// false when no call is pending.
+  private func tick() -> Bool {
+    let now = ContinuousClock.now
+    for call in calls {
+      if let deadline = call.deadline, deadline <= now {
+        let hint = call.route.needsPlainPort ? plainPorts.hint : ""
+        fail(call, .timedOut, "no reply within \(configuration.timeout)\(hint)")
+      } else if let due = call.retryAt, due <= now {
+        call.retryAt = nil
+        dispatch(call)
+      }
+    }
+    for link in links.values {
+      guard let since = link.stalledSince(now), now - since > configuration.replyTimeout else {
+        continue
+      }
+      logger.debug(
+        "closing a connection to an unresponsive server", metadata: ["server": "\(link.address)"])
+      link.task?.cancel()
+      connectionLost(link)
+    }
+    isTicking = !calls.isEmpty && !isClosed
+    return isTicking
+  }
+}
+
+extension StoreClientError {
+  static var closedClient: Self { Self(.closed, .notDone, "the client was closed") }
+}

@@ -1,0 +1,110 @@
+import Synchronization
+
+/// The entry points for commands.
+extension StoreClient: StoreCommandSender {
+  /// Sends a command with its arguments and returns the reply.
+  ///
+  /// The client gets each command's key positions and flags from the cluster, so it needs no
+  /// built-in knowledge of the command. The keys of a command must belong to one shard, except
+  /// those of MGET, MSET, DEL, UNLINK, EXISTS and TOUCH, which are then atomic per shard.
+  ///
+  /// A blocking command, such as BLPOP, waits for as long as its own timeout says. If its task is
+  /// cancelled after it has taken an element, it returns the element.
+  ///
+  /// - Throws: ``StoreClientError``, with code `server` for an error reply.
+  @discardableResult
+  public nonisolated(nonsending) func send(
+    _ name: String, _ arguments: any StoreArgument...
+  ) async throws(StoreClientError) -> StoreReply {
+    try await send(StoreCommand(name, arguments: arguments))
+  }
+
+  /// Sends a command; see ``send(_:_:)``.
+  @discardableResult
+  public nonisolated(nonsending) func send(
+    _ command: StoreCommand
+  ) async throws(StoreClientError) -> StoreReply {
+    let route = try route(command)
+    if route.isBlocking { throw Self.blocks(command) }
+    let result = await submit(Call(command, route))
+    guard route.isSplittable, result.isCrossShard else { return try result.get() }
+    return try await sendInParts(command).get()
+  }
+
+  /// Pipelines commands and returns their results in the same order. The commands may take effect
+  /// in any order, and each succeeds or fails on its own. Blocking commands are refused.
+  public func sendAll(
+    _ commands: [StoreCommand]
+  ) async -> [Result<StoreReply, StoreClientError>] {
+    var results = [CallResult](repeating: .success(.null), count: commands.count)
+    var (indices, calls) = ([Int](), [Call]())
+    for (index, command) in commands.enumerated() {
+      do throws(StoreClientError) {
+        let route = try route(command)
+        if route.isBlocking { throw Self.blocks(command) }
+        indices.append(index)
+        calls.append(Call(command, route))
+      } catch {
+        results[index] = .failure(error)
+      }
+    }
+    for ((index, call), result) in zip(zip(indices, calls), await perform(calls)) {
+      let mustSplit = call.route.isSplittable && result.isCrossShard
+      results[index] = mustSplit ? await sendInParts(call.command) : result
+    }
+    return results
+  }
+
+  /// Runs commands atomically and exactly once, like MULTI and EXEC in a single request.
+  ///
+  /// All keys must belong to one shard: in a cluster with several, give them the same `{tag}`. As
+  /// in Redis, a command that fails yields ``StoreReply/error(_:)`` at its position, and the other
+  /// commands still run.
+  ///
+  /// - Throws: ``StoreClientError``; `crossSlot` when the keys do not belong to one shard.
+  public nonisolated(nonsending) func transaction(
+    _ commands: [StoreCommand]
+  ) async throws(StoreClientError) -> [StoreReply] {
+    if commands.isEmpty { return [] }
+    var whole = Route(effect: .numbered)
+    for command in commands {
+      let route = try route(command)
+      if route.isBlocking { throw Self.blocks(command) }
+      guard let slots = route.slots else {
+        throw StoreClientError(
+          .unsupported, .notDone,
+          "\(command.shortName) has no key, so it cannot be part of a transaction")
+      }
+      whole.include(slots)
+      if route.needsPlainPort { whole.needsPlainPort = true }
+    }
+    let reply = try await submit(Call(StoreCommand(transaction: commands), whole)).get()
+    return try reply.replies(toTransactionOf: commands.count)
+  }
+
+  /// Where a command goes. Throws if it must not be sent.
+  nonisolated func route(_ command: StoreCommand) throws(StoreClientError) -> Route {
+    if Task.isCancelled {
+      throw StoreClientError(.cancelled, .notDone, "\(command.shortName): the task was cancelled")
+    }
+    return try table.route(command)
+  }
+
+  /// The command table, which `connect` has set before it returns the client.
+  nonisolated var table: CommandTable { commandTable.load()! }
+
+  private static func blocks(_ command: StoreCommand) -> StoreClientError {
+    StoreClientError(
+      .unsupported, .notDone,
+      "\(command.name) may block, so it cannot be part of a pipeline or transaction; send it alone")
+  }
+}
+
+extension StoreReply {
+  func replies(toTransactionOf count: Int) throws(StoreClientError) -> [StoreReply] {
+    guard let replies = array, replies.count == count else {
+      throw StoreClientError(.badReply, .done, "unexpected reply to a transaction: \(self)")
+    }
+    return replies
+  }
+}

@@ -1,0 +1,154 @@
+import FoundationEssentials
+
+/// The plain port of each node, by its cluster port.
+///
+/// As in Redis Cluster, the cluster port refuses a command with keys of several slots, even of one
+/// shard. The plain port takes it, and a session is valid at both. The ports are learnt when they
+/// are first needed, so a client that uses hash tags never connects to them.
+struct PlainPorts {
+  private(set) var addresses: [NodeAddress: NodeAddress] = [:]
+  /// What waits for the query that is under way; `nil` if none is.
+  var waiters: [(StoreClientError?) -> Void]?
+
+  var isKnown: Bool { !addresses.isEmpty }
+
+  /// What to add to the message of a timeout.
+  var hint: String {
+    let names = addresses.values.map(\.description).sorted().joined(separator: ", ")
+    return isKnown ? "; keys of several slots need a plain port, so check \(names)" : ""
+  }
+
+  /// Applies a reply to CYCLADES STATUS. Returns false if it names no plain port.
+  mutating func update(_ reply: StoreReply) -> Bool {
+    struct Status: Decodable {
+      struct Node: Decodable { let clusterAddress, plainAddress: String? }
+      let nodes: [Node]
+    }
+    let status = try? JSONDecoder().decode(Status.self, from: Data(reply.bytes ?? []))
+    var found: [NodeAddress: NodeAddress] = [:]
+    for node in status?.nodes ?? [] {
+      guard let cluster = node.clusterAddress.flatMap({ NodeAddress($0[...]) }) else { continue }
+      found[cluster] = node.plainAddress.flatMap { NodeAddress($0[...]) }
+    }
+    if !found.isEmpty { addresses = found }
+    return !found.isEmpty
+  }
+}
+
+/// Commands whose keys have several slots.
+extension StoreClient {
+  static let crossShardReason = "the keys belong to different shards; give them the same {tag}"
+
+  /// The plain port of a node or, while that is unreachable, of another. Until the ports are known
+  /// it is the given address, which is a plain port already if the client was connected to one.
+  func plainPort(near node: NodeAddress) -> NodeAddress {
+    let address = plainPorts.addresses[node] ?? node
+    let isPlain = !plainPorts.isKnown || plainPorts.addresses.values.contains(address)
+    if isPlain, links[address]?.isBackingOff != true { return address }
+    // The node may have restarted with other ports.
+    if !isPlain { refresh() }
+    return anyNode(of: plainPorts.isKnown ? Array(plainPorts.addresses.values) : nil)
+  }
+
+  /// Asks any node for the plain ports of all, then calls `done` with the failure, if any.
+  func learnPlainPorts(then done: @escaping (StoreClientError?) -> Void = { _ in }) {
+    let isUnderWay = plainPorts.waiters != nil
+    if !isUnderWay { plainPorts.waiters = [] }
+    plainPorts.waiters?.append(done)
+    if isUnderWay { return }
+    let status = StoreCommand("CYCLADES", "STATUS")
+    begin(status, Route(effect: .none), within: configuration.timeout) { result in
+      var failure: StoreClientError?
+      switch result {
+      case .success(let reply) where self.plainPorts.update(reply): break
+      case .success: failure = StoreClientError(.badReply, .notDone, "it names no plain port")
+      case .failure(let error): failure = error
+      }
+      for waiter in self.plainPorts.waiters.take() ?? [] { waiter(failure) }
+    }
+  }
+
+  func handleCrossSlot(_ call: Call, _ error: StoreServerError, from node: NodeAddress) {
+    let isAtPlainPort = plainPorts.addresses.values.contains(node)
+    guard error.isOfClusterPort, !isAtPlainPort, call.route.slots != nil else {
+      // A shard may have been split.
+      refresh()
+      return fail(call, .crossSlot, Self.crossShardReason, error)
+    }
+    // The client does not find all keys of every command: not the destination of SORT, for one.
+    call.route.needsPlainPort = true
+    if plainPorts.isKnown { return dispatch(call) }
+    learnPlainPorts { failure in
+      guard let failure else { return self.dispatch(call) }
+      let isRefused = failure.code == .server || failure.code == .badReply
+      guard isRefused else { return self.retryLater(call) }
+      self.fail(call, .crossSlot, Self.noPlainPortReason(failure), error)
+    }
+  }
+
+  static func noPlainPortReason(_ failure: StoreClientError) -> String {
+    "keys of several slots need a plain port, and CYCLADES STATUS did not give one "
+      + "(\(failure.message)); connect to the plain ports, or give the keys the same {tag}"
+  }
+
+  /// Sends MSET, DEL or the like as one command per shard, each exactly once.
+  func sendInParts(_ command: StoreCommand) async -> CallResult {
+    var parts = split(command) { topology.shard(of: $0)?.slots.lowerBound ?? $0 }
+    var results = await perform(parts)
+    // The slots of a shard that is being split are apart already, whatever the slot map says.
+    parts = zip(parts, results).filter { $1.isCrossShard }.flatMap { part, _ in
+      split(part.command) { $0 }
+    }
+    results = results.filter { !$0.isCrossShard } + (await perform(parts))
+    var (replies, errors) = ([StoreReply](), [StoreClientError]())
+    for result in results {
+      switch result {
+      case .success(let reply): replies.append(reply)
+      case .failure(let error): errors.append(error)
+      }
+    }
+    guard let error = errors.first else {
+      guard case .integer = replies[0] else { return .success(replies[0]) }
+      return .success(.integer(Int64(replies.reduce(0) { $0 + ($1.integer ?? 0) })))
+    }
+    if replies.isEmpty, errors.allSatisfy({ $0.outcome == .notDone }) { return .failure(error) }
+    return .failure(
+      StoreClientError(
+        error.code, .unknown,
+        "\(error.message); the keys belong to several shards, and \(replies.count) of "
+          + "\(results.count) parts are known to be done", error.serverError))
+  }
+
+  /// Splits a write whose words are keys, each with its values, into one call per group of slots.
+  private func split(_ command: StoreCommand, by group: (_ slot: Int) -> Int) -> [Call] {
+    let (words, step) = (command.words, max(table[command]?.step ?? 1, 1))
+    // The server reports a missing value, before any part has run.
+    if (words.count - 1) % step != 0 { return [Call(command, Route(effect: .other))] }
+    var parts: [Int: (command: StoreCommand, route: Route)] = [:]
+    for position in stride(from: 1, to: words.count, by: step) {
+      let slot = KeySlot.of(words[position])
+      var part =
+        parts.removeValue(forKey: group(slot))
+        ?? (StoreCommand(command.name), Route(effect: .numbered))
+      part.command.append(contentsOf: words[position..<position + step].map(Array.init))
+      part.route.include(slot...slot)
+      part.route.needsPlainPort = part.route.slots != slot...slot
+      parts[group(slot)] = part
+    }
+    return parts.values.map { Call($0.command, $0.route) }
+  }
+}
+
+extension CallResult {
+  /// Whether a write was refused because its keys belong to several shards.
+  var isCrossShard: Bool {
+    guard case .failure(let error) = self else { return false }
+    return error.code == .crossSlot && error.outcome == .notDone
+      && error.serverError?.isOfClusterPort != true
+  }
+}
+
+extension StoreServerError {
+  /// Whether a CROSSSLOT reply is about slots, not shards, so that a plain port may take the command.
+  var isOfClusterPort: Bool { description.hasSuffix("the same slot") }
+}
