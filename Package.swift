@@ -62,6 +62,7 @@ let package = Package(
     .library(name: "CycladesStateMachine", targets: ["CycladesStateMachine"]),
     .library(name: "CycladesState", targets: ["CycladesState"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
+    .library(name: "CycladesReplicated", targets: ["CycladesReplicated"]),
     .library(name: "CycladesStore", targets: ["CycladesStore"]),
     .library(name: "CycladesServer", targets: ["CycladesServer"]),
     .library(name: "CycladesClient", targets: ["CycladesClient"]),
@@ -156,6 +157,12 @@ let package = Package(
         deque, lifecycle,
       ]),
     library(
+      "CycladesReplicated",
+      [
+        "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
+        "CycladesReplication", logging, lifecycle,
+      ]),
+    library(
       "CycladesStore",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
@@ -205,6 +212,7 @@ let package = Package(
     tests("CycladesTransport", ["CCycladesTesting", logging]),
     tests("CycladesPaxos", ["CycladesSimulator"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
+    tests("CycladesReplicated", ["CycladesTransport", lifecycle]),
     tests("CycladesSimulator", ["CycladesTransport", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(

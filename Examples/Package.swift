@@ -26,6 +26,7 @@ let package = Package(
     example(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
+    example("ScheduledJob", "CycladesReplicated"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
     example("Echo", "CycladesTransport", "Logging"),
     example("EchoHandler", "CycladesTransport", "Logging"),

@@ -406,8 +406,10 @@ struct MembershipTests {
     for configuration in configurations[..<3] { replicas.append(try await start(configuration)) }
     _ = try await replicas[0].propose(bytes(1))
     let leader = try await leader(replicas)
-    for replica in replicas where await replica.status()?.role != .leader {
-      let error = await #expect(throws: ReplicationError.self) { try await replica.remove(1) }
+    for (node, address) in [(NodeID(0), "localhost:1"), (4, "no port")] {
+      let error = await #expect(throws: ReplicationError.self) {
+        try await replicas[1].add(node, at: address)
+      }
       #expect(error?.code == .notDone)
     }
     await leader.stop()

@@ -2,7 +2,6 @@ import CycladesPaxos
 import CycladesTransport
 import Glibc
 import Logging
-import Synchronization
 import Testing
 
 @testable import CycladesReplication
@@ -214,33 +213,19 @@ struct ReplicaTests {
 
   @Test("a replica whose disk fails refuses what is proposed, and says why")
   func failedDisk() async throws {
-    let cluster = try CounterCluster(1)
-    let configuration = cluster.configurations[0]
-    let told = Mutex<[Result<[UInt8], ReplicationError>]>([])
-    let thread = try ReactorThread.start(name: "test", logger: quietLogger()) { reactor in
-      let host = try ReplicaHost(
-        HostConfiguration(
-          cluster: "counter", node: 1, peers: configuration.peers,
-          peerListen: .loopback(), directory: configuration.directory,
-          groups: [GroupConfiguration(id: 0, members: [1])]),
-        reactor: reactor, logger: quietLogger()
-      ) { _ in Counter() }
-      try host.start()
-      let core = ReplicaCore(host)
-      core.write(bytes(1)) { result in told.withLock { $0.append(result) } }
-      host.logFailed(ReplicationError(.ioFailed, "the disk is on fire"))
-      core.write(bytes(1)) { result in told.withLock { $0.append(result) } }
-      core.read([], from: .leader) { result in told.withLock { $0.append(result) } }
-    }
-    let results = told.withLock { $0 }
-    #expect(results.count == 3, "the one before the failure and the two behind it")
-    for result in results {
-      let error = #expect(throws: ReplicationError.self) { try result.get() }
-      #expect(error?.code == .notDone)
-    }
-    #expect("\(results[2])".contains("on fire"))
-    thread.stop()
-    await thread.finished()
+    // Alone it has no quorum: what is proposed waits.
+    let cluster = try CounterCluster()
+    let replica = try await cluster.start(0)
+    let waiting = Task { try await replica.propose(bytes(1)) }
+    while await replica.withCore({ $0.host.forwarders[0].isIdle }) == true { await Task.yield() }
+    replica.post { $0.host.logFailed(ReplicationError(.ioFailed, "the disk is on fire")) }
+    let before = await #expect(throws: ReplicationError.self) { try await waiting.value }
+    let write = await #expect(throws: ReplicationError.self) { try await replica.propose(bytes(1)) }
+    let read = await #expect(throws: ReplicationError.self) { try await replica.read([]) }
+    #expect([before, write, read].allSatisfy { $0?.code == .notDone })
+    #expect(read?.message.contains("on fire") == true)
+    await replica.stop()
+    withExtendedLifetime(cluster) {}
   }
 
   @Test("who waits for the end of a replica hears that its disk failed, and may start another")

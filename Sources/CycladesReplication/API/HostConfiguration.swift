@@ -116,6 +116,10 @@ public struct HostConfiguration: Sendable {
   package var share = HostShare()
   /// The node's boot ID, if another of its hosts has already created it.
   package var bootID: BootID?
+  /// The founders for the data folder to remember, if any; see `stored(in:)`.
+  package var founders: [NodeID]?
+  /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
+  var isOfReplica = false
 
   /// Makes a configuration with default timing and limits.
   public init(

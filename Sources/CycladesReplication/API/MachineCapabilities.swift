@@ -43,3 +43,10 @@ package protocol ExpiringMachine: AnyObject {
   /// Whether the last entry left expired keys behind.
   var hasExpiryBacklog: Bool { get }
 }
+
+/// A machine that can meet a decided command which it cannot apply, although other replicas can.
+///
+/// The host then stops with the failure, before it uses any reply, digest or snapshot of the machine.
+package protocol HaltingMachine: AnyObject {
+  var failure: ReplicationError? { get }
+}

@@ -9,16 +9,29 @@ public struct ReplicaConfiguration: Sendable {
   public var node: NodeID
   /// The address at which the others reach each replica.
   public var peers: [NodeID: SocketAddress]
+  /// The `HOST:PORT` names of replicas, which are resolved again while a replica is unreachable.
+  /// Only this replica needs an entry in `peers` as well.
+  public var peerNames: [NodeID: String] = [:]
   /// The address to listen on, if it differs from the one in `peers`, as behind NAT or in a
   /// container.
   public var listen: SocketAddress?
-  /// The founding members, identical on all replicas; by default all of `peers`. A replica that
-  /// joins later is not among them.
-  public var founders: [NodeID]
+  /// The founding members, identical on all replicas. A replica that joins later is not among them.
+  ///
+  /// Unless it is set, the replica uses the founders that its data folder remembers. With a new
+  /// folder it asks its peers for them if it `isJoining`, and otherwise takes all of `peers`.
+  public var founders: [NodeID] {
+    get { givenFounders ?? initialPeers.union(peerNames.keys).sorted() }
+    set { givenFounders = newValue }
+  }
+  private(set) var givenFounders: [NodeID]?
+  private let initialPeers: Set<NodeID>
   /// Whether the group is already running, so that a replica with a new data folder waits for its
-  /// state. Set it when a replica has lost its folder: a founder that was the only one, or cannot
-  /// reach the others, would otherwise found the group again.
+  /// state. Set it for a replica that will be added, and for one that has lost its folder: a founder
+  /// that was the only one, or cannot reach the others, would otherwise found the group again.
   public var isJoining = false
+  /// Whether a joining replica fails to start, rather than assume the default, if no peer tells it
+  /// the founders.
+  package var requiresFounders = false
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
   /// for a majority. Identical on all replicas. See `Membership.acceptances`.
   public var acceptances: Int?
@@ -41,7 +54,24 @@ public struct ReplicaConfiguration: Sendable {
     self.node = node
     self.peers = peers
     self.directory = directory
-    founders = peers.keys.sorted()
+    initialPeers = Set(peers.keys)
+  }
+
+  /// The configuration of the host of this replica's one group.
+  package func host(founders: [NodeID]) throws(ReplicationError) -> HostConfiguration {
+    guard let address = peers[node] else {
+      throw ReplicationError(.badConfiguration, "node \(node) is not in the list of peers")
+    }
+    var host = HostConfiguration(
+      cluster: cluster, node: node, peers: peers, peerListen: listen ?? address,
+      directory: directory,
+      groups: [GroupConfiguration(id: 0, members: founders, acceptances: acceptances)])
+    host.timing = timing
+    host.limits = limits
+    host.lease = lease
+    host.isJoining = isJoining
+    host.founders = founders
+    return host
   }
 }
 

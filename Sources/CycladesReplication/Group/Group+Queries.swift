@@ -25,6 +25,9 @@ struct Queries {
   /// Confirmed batches that wait for log time to pass a deadline, earliest first. Each has its own
   /// deadline: a shared one would move with every read and never be reached.
   var overdue: Deque<(until: UInt64, queries: [Query])> = []
+  /// The ID of the last barrier that was begun, and of the last that a quorum confirmed. They are
+  /// above the ID of every batch.
+  var barriers: (begun: UInt64, passed: UInt64) = (1 << 63, 1 << 63)
 
   var isEmpty: Bool {
     incoming.isEmpty && incomingHere.isEmpty && confirming.isEmpty && overdue.isEmpty
@@ -85,10 +88,23 @@ extension Group {
     if !queries.incomingHere.isEmpty { step(.readHere(id: queries.confirmIncomingHere())) }
   }
 
+  /// Begins a read without a query. Once it `hasPassed`, this node has led since the call and has
+  /// applied everything that was decided before it. It never passes if leadership is lost first.
+  func beginBarrier() -> UInt64 {
+    queries.barriers.begun += 1
+    let barrier = queries.barriers.begun
+    step(.read(id: barrier))
+    return barrier
+  }
+
+  func hasPassed(_ barrier: UInt64) -> Bool { barrier <= queries.barriers.passed }
+
   /// Completes a confirmed batch.
   func complete(read id: UInt64) {
     guard var confirmed = queries.remove(id) else {
-      preconditionFailure("a read was confirmed that nobody asked for")
+      precondition(id > queries.barriers.passed, "a read was confirmed that nobody asked for")
+      queries.barriers.passed = id
+      return
     }
     // The state may have become suspect since the core confirmed them.
     guard leads || !core.isStateSuspect else { return redirect(confirmed) }

@@ -12,6 +12,8 @@ final class Group {
   let index: Int
   /// The replica is being dropped; the core gets no more events.
   var isLeaving = false
+  /// Keeps the group from quiescing, so that its leader notices a lost quorum sooner.
+  var staysAwake = false
   private let guardedCore: Guarded<Paxos>
   private(set) var core: Paxos {
     _read { yield guardedCore.value }
@@ -24,6 +26,8 @@ final class Group {
   private var bounded: (any BoundedMachine)?
   /// The machine, if it removes expired keys incrementally.
   private var expiring: (any ExpiringMachine)?
+  /// The machine, if it can halt.
+  private var halting: (any HaltingMachine)?
   unowned let host: any GroupHost
   private let provider: EntryProvider
 
@@ -91,6 +95,8 @@ final class Group {
     warming = recovered.machine as? any WarmingMachine
     bounded = recovered.machine as? any BoundedMachine
     expiring = recovered.machine as? any ExpiringMachine
+    halting = recovered.machine as? any HaltingMachine
+    if let failure = halting?.failure { throw failure }
     promisedAtStart = recovered.paxos.promised
     sessions = recovered.sessions
     chain = recovered.chain
@@ -122,6 +128,9 @@ final class Group {
 
   /// Whether this node leads the group.
   var leads: Bool { core.role == .leader }
+
+  /// Whether the machine has halted, so that its state and replies must not be used.
+  var isHalted: Bool { halting?.failure != nil }
 
   // MARK: Events
 
@@ -157,7 +166,9 @@ final class Group {
   func tick(now: UInt64, present: [NodeID]) {
     if core.leader != nil { ledAt = now }
     step(.tick(now: now))
-    if leads, !drainExpired(), !hasWork, !expireIfDue() { step(.idle(present: present)) }
+    if leads, !drainExpired(), !hasWork, !expireIfDue(), !staysAwake {
+      step(.idle(present: present))
+    }
   }
 
   /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
@@ -223,6 +234,7 @@ final class Group {
     warming = state.machine as? any WarmingMachine
     bounded = state.machine as? any BoundedMachine
     expiring = state.machine as? any ExpiringMachine
+    halting = state.machine as? any HaltingMachine
     sessions = state.head.sessions
     logTime = state.head.logTime
     chain = state.head.chain
@@ -489,7 +501,7 @@ extension Group {
       request, verdict in
       let origin = NodeID(rawValue: request.origin)
       // The leader's reply reaches the origin too, so a suspect follower need not give its own.
-      guard leads || origin == host.node && !core.isStateSuspect else { return }
+      guard leads || origin == host.node && !core.isStateSuspect, !isHalted else { return }
       switch verdict {
       case .replay(let replies):
         host.complete(
@@ -502,6 +514,7 @@ extension Group {
       case .early, .apply, .forgotten: break
       }
     }
+    if let failure = halting?.failure { return host.halt(failure) }
     if leads { host.noteDecision() }
     noteState(after: entry.slot)
     completeOverdue()

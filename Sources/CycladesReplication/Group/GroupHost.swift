@@ -38,6 +38,8 @@ protocol GroupHost: AnyObject {
   /// Whether a peer's snapshot of the group is arriving.
   func isReceivingSnapshot(_ group: Int) -> Bool
   func stateDiffers(_ group: Int, after slot: Slot, isOutvoted: Bool)
+  /// Stops the host, because a machine has halted.
+  func halt(_ error: ReplicationError)
   /// Counts copied command bytes.
   func copied(_ byteCount: Int)
 }

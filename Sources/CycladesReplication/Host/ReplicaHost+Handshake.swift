@@ -9,24 +9,8 @@ extension ReplicaHost {
   /// Unknown peers are refused once this many are known.
   private static let peersMax = 1024
 
-  /// The body of a hello: this node's peer address, then the announcement.
   private var helloBody: [UInt8] {
-    let address = Array("\(configuration.peers[node] ?? configuration.peerListen)".utf8)
-    var body = Reply()
-    body.append(littleEndian: UInt16(address.count))
-    body.append(contentsOf: address)
-    body.append(contentsOf: announcement)
-    return body.bytes
-  }
-
-  private func decodeHello(_ body: RawSpan) -> (SocketAddress, [UInt8])? {
-    var input = ByteReader(body)
-    guard let size = input.read(UInt16.self), let text = input.read(byteCount: Int(size)),
-      let announcement = input.read(byteCount: body.byteCount - 2 - Int(size)),
-      announcement.count <= 1024,
-      let address = try? SocketAddress(parsing: String(decoding: text, as: UTF8.self))
-    else { return nil }
-    return (address, announcement)
+    HelloBody.encode(configuration.peers[node] ?? configuration.peerListen, announcement)
   }
 
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
@@ -76,12 +60,15 @@ extension ReplicaHost {
   func validateHello(
     _ frame: Bytes, isVouchedFor: Bool = false
   ) -> Result<(PeerIdentity, hasChanged: Bool), PeerRefusal> {
+    var announced: [UInt8] = []
     func refuse(
       _ reason: String, _ conflict: BootConflict? = nil, isOfFirstRelease: Bool = false
     ) -> Result<(PeerIdentity, hasChanged: Bool), PeerRefusal> {
       counters.peersRefused += 1
       return .failure(
-        PeerRefusal(reason: reason, conflict: conflict, isOfFirstRelease: isOfFirstRelease))
+        PeerRefusal(
+          reason: reason, conflict: conflict, isOfFirstRelease: isOfFirstRelease,
+          announcement: announced))
     }
     let header: WireHeader
     do {
@@ -93,9 +80,12 @@ extension ReplicaHost {
     }
     let peer = header.sender
     guard header.kind == .hello, peer.rawValue != 0, header.bodyByteCount <= 2048,
-      let (address, announcement) = decodeHello(
-        frame.span.extracting(WireHeader.byteCount..<frame.byteCount))
+      let (address, announcement) = HelloBody.decode(frame)
     else { return refuse("the first frame is not a valid handshake") }
+    announced = announcement
+    if header.token == 0, header.extra == 0 {
+      return .failure(PeerRefusal(reason: "node \(peer) has no data folder yet", isProbe: true))
+    }
     guard peer != node else {
       return refuse("another node also has ID \(peer): give each node its own ID")
     }
@@ -107,6 +97,10 @@ extension ReplicaHost {
     guard header.extra == folder.identity.placement,
       configuration.mayShareState(with: header.chain)
     else {
+      if configuration.isOfReplica, let own = configuration.founders {
+        let other = ReplicaAnnouncement(decoding: announcement)?.founders
+        return refuse(Founders.mismatch(own, of: node, other, of: peer))
+      }
       return refuse(
         "node \(peer) has different shards or founding members from this node: start both "
           + "with the same settings")
@@ -150,7 +144,9 @@ extension ReplicaHost {
     switch conflict {
     case nil: break
     case .overlapping:
-      return refuse("an earlier process of node \(peer) still seems to be running")
+      return refuse("an earlier process of node \(peer) still seems to be running").mapError {
+        PeerRefusal(reason: $0.reason, announcement: announcement, isTransient: true)
+      }
     case let conflict?:
       return refuse("node \(peer) is refused: \(BootID.advice)", conflict)
     }

@@ -1,18 +1,26 @@
-import CycladesPaxos
+package import CycladesPaxos
 
 extension ReplicaHost {
   /// All groups as this node sees them.
-  public var groups: [GroupStatus] {
-    replicas.indices.map { index in
-      let core = member(index)?.core
-      return GroupStatus(
-        id: UInt32(index), members: members(index), membership: core?.schedule.current,
-        nextMembership: core?.schedule.next, leader: leader(of: UInt32(index)), role: core?.role,
-        ballot: core?.ballot ?? .zero, commit: core?.commit ?? 0, applied: core?.applied ?? 0,
-        last: core?.last ?? 0, isQuiet: core?.isQuiet ?? true,
-        forgetful: core.map { forgetful($0.schedule.newest) } ?? [],
-        secondsAhead: member(index)?.secondsAhead ?? 0)
-    }
+  public var groups: [GroupStatus] { replicas.indices.map { status(of: UInt32($0)) } }
+
+  /// One element of ``groups``.
+  package func status(of group: UInt32) -> GroupStatus {
+    let index = Int(group)
+    let core = member(index)?.core
+    return GroupStatus(
+      id: group, members: members(index), membership: core?.schedule.current,
+      nextMembership: core?.schedule.next, leader: leader(of: group), role: core?.role,
+      ballot: core?.ballot ?? .zero, commit: core?.commit ?? 0, applied: core?.applied ?? 0,
+      last: core?.last ?? 0, isQuiet: core?.isQuiet ?? true,
+      forgetful: core.map { forgetful($0.schedule.newest) } ?? [],
+      secondsAhead: member(index)?.secondsAhead ?? 0)
+  }
+
+  /// Why the last handshake with a peer was refused, and its announcement if that was readable;
+  /// `nil` once a handshake has succeeded.
+  package func refusal(of peer: NodeID) -> (reason: String, announcement: [UInt8])? {
+    peerDirectory.link(to: peer)?.lastRefusal.map { ($0.refusal.reason, $0.refusal.announcement) }
   }
 
   private func forgetful(_ membership: Membership) -> [NodeID] {

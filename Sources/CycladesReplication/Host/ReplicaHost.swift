@@ -65,7 +65,7 @@ public final class ReplicaHost {
   private var awake: WorkList
   let retired: RetiredMachines
   var counters = HostCounters()
-  var isStopping = false
+  package internal(set) var isStopping = false
 
   private static let tickInterval = Duration.milliseconds(10)
   /// About as many bytes as recovery reads in a second.
@@ -420,6 +420,10 @@ extension ReplicaHost: GroupHost {
   func copied(_ byteCount: Int) { counters.copiedBytes += UInt64(byteCount) }
 
   var isLastAppend: Bool { reactor.isAtLastFrame && busy.groups.isEmpty && !storage.isWriting }
+
+  func halt(_ error: ReplicationError) {
+    if !isStopping { fail(error, "stopping: the state machine cannot apply the log") }
+  }
 
   func noteDecision() { counters.decisions += 1 }
 

@@ -46,6 +46,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var pulledAt: [SnapshotID: UInt64] = [:]
   private var writer: SnapshotWriter?
   private var writeAgainAt: UInt64 = 0
+  /// Why the last snapshot was not written.
+  private var lastError: ReplicationError?
   /// Peers that wait for the snapshot that is being written.
   private var waiting: Set<NodeID> = []
   private(set) var space: DiskSpace
@@ -190,12 +192,23 @@ final class Snapshots: SnapshotWriterOwner {
     if now >= writeAgainAt, isDue || space.isLogLong { write(group, now) }
   }
 
+  /// Whether a durable snapshot covers a group's entries through `slot`. If not, begins to write
+  /// one as soon as that is possible.
+  /// - Throws: The error of the last attempt, until it is time to retry.
+  func require(_ group: Int, through slot: Slot, now: UInt64) throws(ReplicationError) -> Bool {
+    if stored[group]?.slot ?? 0 >= slot { return true }
+    guard writer == nil else { return false }
+    if now >= writeAgainAt { write(group, now) } else if let lastError { throw lastError }
+    return false
+  }
+
   private func isLent(_ group: Int) -> Bool {
     (host.replica(group)?.machine as? any LendingMachine)?.isLent == true
   }
 
   private func write(_ group: Int, _ now: UInt64) {
-    guard let replica = host.replica(group), !replica.core.isOutvoted, receivers[group] == nil
+    guard let replica = host.replica(group), !replica.core.isOutvoted, !replica.isHalted,
+      receivers[group] == nil
     else { return }
     guard replica.core.applied > stored[group]?.slot ?? 0 else {
       // The group waits for a quorum, perhaps for days, and must not pin the log of all others, so
@@ -227,6 +240,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   func written(_ snapshot: StoredSnapshot) {
     writer = nil
+    lastError = nil
     counters.written += 1
     host.logger.debug(
       "snapshot written",
@@ -251,6 +265,7 @@ final class Snapshots: SnapshotWriterOwner {
   func notWritten(_ id: SnapshotID, _ error: ReplicationError) {
     // This only costs disk space: the log keeps the entries.
     writer = nil
+    lastError = error
     counters.failed += 1
     writeAgainAt = host.reactor.now.nanoseconds + Self.retryInterval
     host.logger.error(

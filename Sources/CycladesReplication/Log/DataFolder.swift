@@ -29,6 +29,11 @@ struct Identity: Equatable {
   var requiredVersion: UInt32 = 1
   /// The architecture that applied the log, if that matters to its state machines.
   var architecture: Architecture?
+  /// See `HostConfiguration`. Release f7f63ae drops this and the addresses.
+  var founders: [NodeID]?
+  /// The addresses of a `Replica`'s peers, and its own as it was last configured.
+  var addresses: [NodeID: AddressRecord] = [:]
+  var ownAddress: String?
 
   private static let head = "cyclades-data 1"
   /// The required version is stored after the cluster's name, between these strings. The first
@@ -55,6 +60,13 @@ struct Identity: Equatable {
     }
     if isCopy { lines.append("refused copy") }
     for node in declaredLost.sorted() { lines.append("given-up \(node.rawValue)") }
+    if let founders {
+      lines.append("founders " + founders.map(\.description).joined(separator: " "))
+    }
+    if let ownAddress { lines.append("address \(ownAddress)") }
+    for (node, record) in addresses.sorted(by: { $0.key < $1.key }) {
+      lines.append("address-of \(node) \(record.version) \(record.text)")
+    }
     lines.append("end")
     return lines.joined(separator: "\n") + "\n"
   }
@@ -80,6 +92,12 @@ struct Identity: Equatable {
           let record = BootRecord(parts.dropFirst())
         else { return nil }
         bootRecords[NodeID(rawValue: id)] = record
+      } else if words[0] == "address-of" {
+        let parts = words[1].split(separator: " ", maxSplits: 2)
+        guard parts.count == 3, let id = UInt32(parts[0]), let version = UInt64(parts[1]) else {
+          return nil
+        }
+        addresses[NodeID(id)] = AddressRecord(version: version, text: String(parts[2]))
       } else if words[0] == "given-up" {
         guard let id = UInt32(words[1]) else { return nil }
         declaredLost.insert(NodeID(rawValue: id))
@@ -102,6 +120,10 @@ struct Identity: Equatable {
     origin = strings["origin"].flatMap { UInt64($0) }
     bootNumber = strings["life"].flatMap { UInt32($0) } ?? 0
     isCopy = strings["refused"] != nil
+    founders = strings["founders"]?.split(separator: " ").compactMap { UInt32($0) }.map {
+      NodeID($0)
+    }
+    ownAddress = strings["address"].map(String.init)
   }
 
   private static func nameAndVersion(in text: Substring) -> (String, UInt32) {
@@ -121,6 +143,7 @@ struct Identity: Equatable {
     placement = DataFolder.placement(of: configuration.groups)
     initialState = configuration.initialState
     architecture = configuration.architecture
+    founders = configuration.founders
   }
 }
 
@@ -163,7 +186,11 @@ final class DataFolder {
     do {
       if isKnown {
         superblock = try Superblock.open(in: path, groups: configuration.groups.count)
+        if configuration.isOfReplica, superblock.content.isUnused {
+          superblock.content.identity.placement = DataFolder.placement(of: configuration.groups)
+        }
         try DataFolder.check(superblock.content.identity, against: configuration, path)
+        if let founders = configuration.founders { superblock.content.identity.founders = founders }
         if configuration.initialState > 0 {
           superblock.content.identity.initialState = configuration.initialState
         }
@@ -235,6 +262,10 @@ final class DataFolder {
     guard identity.placement == placement(of: configuration.groups),
       configuration.mayShareState(with: identity.initialState)
     else {
+      if configuration.isOfReplica, let given = configuration.founders {
+        throw ReplicationError(
+          .foreignFolder, Founders.mismatch(given, stored: identity.founders, in: path))
+      }
       throw ReplicationError(
         .foreignFolder,
         "\(path) was created with different shards or founding members: start the node with "

@@ -395,6 +395,14 @@ extension Log {
     storeSuperblock(done)
   }
 
+  /// Stores the addresses of a `Replica`'s peers, and its own.
+  func remember(addresses: [NodeID: AddressRecord], own: String) {
+    if isStopping || failed { return }
+    folder.superblock.content.identity.addresses = addresses
+    folder.superblock.content.identity.ownAddress = own
+    storeSuperblock {}
+  }
+
   /// Stores the cluster's origin.
   func remember(origin: UInt64) {
     if isStopping || failed { return }

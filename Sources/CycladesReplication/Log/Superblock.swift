@@ -55,6 +55,10 @@ final class Superblock: FileCompletion {
     var identity: Identity
     var position = LogPosition()
     var groups: [GroupMark]
+
+    /// Whether the node has never met a peer or promised a ballot, so that nothing depends on the
+    /// groups that the folder was created for.
+    var isUnused: Bool { identity.peers.isEmpty && groups.allSatisfy { $0 == GroupMark() } }
   }
 
   /// A write of two copies in parallel, followed by an fsync.
@@ -122,6 +126,18 @@ final class Superblock: FileCompletion {
     try Files.replace(path, in: folder, with: file)
     superblock.descriptor = try Files.open(path, O_RDWR)
     return superblock
+  }
+
+  /// The newest content in a folder, without locking or changing it; `nil` if none is readable.
+  static func peek(in folder: String) -> Content? {
+    let path = folder + "/" + name
+    guard let descriptor = try? Files.open(path, O_RDONLY) else { return nil }
+    defer { Files.close(descriptor) }
+    let stride = Files.size(of: path) / copies
+    return (0..<copies).compactMap { copy in
+      (try? Files.read(descriptor, path, at: copy * stride, count: stride))
+        .flatMap { read($0, copy)?.content }
+    }.max { $0.sequence < $1.sequence }
   }
 
   /// Opens the file, and makes all copies equal to the newest one when any is damaged.

@@ -45,4 +45,10 @@ struct PeerRefusal: Error {
   var conflict: BootConflict?
   /// The peer is too old, and predates cluster versions: it cannot tell that from a handshake.
   var isOfFirstRelease = false
+  /// The peer's announcement, if the hello could be read that far.
+  var announcement: [UInt8] = []
+  /// The same hello may be accepted a moment later.
+  var isTransient = false
+  /// The sender only wants this node's hello, so the refusal is not worth a warning.
+  var isProbe = false
 }

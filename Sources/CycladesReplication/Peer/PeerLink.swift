@@ -17,6 +17,10 @@ final class PeerLink: Endpoint {
   private var mismatches = 0
   private var connection: ConnectionID?
   private(set) var isReady = false
+  /// Why the last handshake was refused, and when; `nil` once one has succeeded.
+  private(set) var lastRefusal: (refusal: PeerRefusal, at: Instant)?
+  /// Why the last connection ended, and when.
+  private(set) var lastClose: (reason: CloseReason, at: Instant)?
   private var isStopped = false
   private var delay = PeerLink.delayMin
   private var readyAt = Instant(nanoseconds: 0)
@@ -164,6 +168,7 @@ final class PeerLink: Endpoint {
       }
       mismatches = 0
       failedHandshakes = 0
+      lastRefusal = nil
       isReady = true
       isPresumedAlive = true
       readyAt = host.reactor.now
@@ -172,13 +177,16 @@ final class PeerLink: Endpoint {
     case .success(let identity):
       refuse(
         connection,
-        "expected node \(peer) at \(address), but found node \(identity.node): check the "
-          + "peer addresses")
-    case .failure(let refusal): refuse(connection, refusal.reason)
+        PeerRefusal(
+          reason: "expected node \(peer) at \(address), but found node \(identity.node): check the "
+            + "peer addresses"))
+    case .failure(let refusal): refuse(connection, refusal)
     }
   }
 
-  private func refuse(_ connection: ConnectionID, _ reason: String) {
+  private func refuse(_ connection: ConnectionID, _ refusal: PeerRefusal) {
+    lastRefusal = (refusal, host.reactor.now)
+    let reason = refusal.reason
     if refusals.shouldLog(reason, now: host.reactor.now) {
       host.logger.error("peer refused", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
     }
@@ -188,6 +196,7 @@ final class PeerLink: Endpoint {
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     self.connection = nil
+    lastClose = (reason, host.reactor.now)
     if isReady {
       isReady = false
       host.logger.debug("peer disconnected", metadata: ["peer": "\(peer)", "reason": "\(reason)"])

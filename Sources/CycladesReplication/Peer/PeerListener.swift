@@ -60,7 +60,7 @@ final class PeerListener: Endpoint {
       peers[connection] = peer
       host.sendHello(connection, refusing: nil)
     case .failure(let refusal):
-      if refusals.shouldLog(refusal.reason, now: host.reactor.now) {
+      if !refusal.isProbe, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
           "refused a peer connection",
           metadata: [

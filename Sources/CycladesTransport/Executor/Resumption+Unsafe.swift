@@ -1,13 +1,19 @@
 /// A suspended task, which is to be resumed exactly once.
-@safe struct Resumption<Outcome: Sendable>: Sendable {
-  private let continuation: UnsafeContinuation<Outcome, Never>
+@safe @usableFromInline package struct Resumption<Outcome: Sendable>: Sendable {
+  @usableFromInline let continuation: UnsafeContinuation<Outcome, Never>
 
-  /// Suspends the current task until its resumption, which `body` gets, is used.
-  nonisolated(nonsending) static func wait(
-    _ body: (Resumption<Outcome>) -> Void
-  ) async -> Outcome {
-    await unsafe withUnsafeContinuation { body(unsafe Resumption(continuation: $0)) }
+  @inlinable init(_ continuation: UnsafeContinuation<Outcome, Never>) {
+    unsafe self.continuation = continuation
   }
 
-  func resume(_ outcome: Outcome) { unsafe continuation.resume(returning: outcome) }
+  /// Suspends the current task until its resumption, which `body` gets, is used.
+  @inlinable package nonisolated(nonsending) static func wait(
+    _ body: (Resumption<Outcome>) -> Void
+  ) async -> Outcome {
+    await unsafe withUnsafeContinuation { body(unsafe Resumption($0)) }
+  }
+
+  @inlinable package func resume(_ outcome: consuming Outcome) {
+    unsafe continuation.resume(returning: outcome)
+  }
 }

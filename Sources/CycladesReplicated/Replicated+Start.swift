@@ -1,0 +1,80 @@
+import CycladesPaxos
+import CycladesReplication
+public import CycladesState
+public import CycladesStateMachine
+
+extension Replicated {
+  /// Recovers the state from the data folder and takes part in the group.
+  ///
+  /// Returns when the log is replayed and the replica listens; a leader may not be elected yet.
+  /// Call `stop()` when done, or use ``withReplica(_:_:_:)``.
+  ///
+  /// - Parameters:
+  ///   - initial: The state before the first command, which must be the same on all nodes.
+  ///   - configuration: This node and its peers.
+  /// - Throws: If the folder, the address or the configuration is not usable. Nothing is left
+  ///   running then.
+  public static func start(
+    _ initial: State, _ configuration: ReplicatedConfiguration
+  ) async throws(ReplicationError) -> Replicated {
+    var resolved = try await configuration.resolved()
+    // Handing leadership back to a preferred node would only interrupt `whileLeading`.
+    resolved.timing.returnDelay = 0
+    let link = ReplicaLink<State>()
+    let replica = try await Replica.start(resolved, logger: configuration.logger) {
+      TypedMachine(initial, skipping: configuration.skippedCommands, link: link)
+    }
+    let relay = Task.detached {
+      for await now in replica.leadership {
+        link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))
+      }
+      link.finish(replica.failure)
+    }
+    return Replicated(
+      backend: ReplicaBackend(node: configuration.node, replica: replica, relay: relay), link: link)
+  }
+
+  /// Starts a replica like ``start(_:_:)``, runs `body`, and stops the replica however `body` ends.
+  public nonisolated(nonsending) static func withReplica<Value>(
+    _ initial: State, _ configuration: ReplicatedConfiguration,
+    _ body: nonisolated(nonsending) (Replicated) async throws -> Value
+  ) async throws -> Value {
+    let replica = try await start(initial, configuration)
+    do {
+      let value = try await body(replica)
+      await replica.stop()
+      return value
+    } catch {
+      await replica.stop()
+      throw error
+    }
+  }
+}
+
+extension TypedMachine: HaltingMachine {}
+
+/// A `Replica` as the backend of a `Replicated`.
+struct ReplicaBackend: ReplicatedBackend {
+  let node: NodeID
+  let replica: Replica
+  /// Passes leadership changes to the link, and ends once it has told it of the stop.
+  let relay: Task<Void, Never>
+
+  func propose(_ command: [UInt8]) async throws(ReplicationError) -> [UInt8] {
+    try await replica.propose(command)
+  }
+
+  func read(_ query: [UInt8], isStale: Bool) async throws(ReplicationError) -> [UInt8] {
+    try await replica.read(query, from: isStale ? .hereStale : .here)
+  }
+
+  func run() async throws(ReplicationError) {
+    try await replica.run()
+    await relay.value
+  }
+
+  func stop() async {
+    await replica.stop()
+    await relay.value
+  }
+}

@@ -1,0 +1,120 @@
+public import CycladesPaxos
+package import CycladesReplication
+public import CycladesState
+import CycladesStateMachine
+public import CycladesTransport
+public import Logging
+
+/// The configuration of one node of a replicated state.
+///
+/// ```swift
+/// let configuration = ReplicatedConfiguration(
+///   cluster: "bank", node: 1, peers: [1: "bank-1:7300", 2: "bank-2:7300", 3: "bank-3:7300"],
+///   directory: "/var/lib/bank")
+/// ```
+public struct ReplicatedConfiguration: Sendable {
+  /// The cluster's name; all nodes must give the same.
+  public var cluster: String
+  /// This node, a key of `peers`.
+  public var node: NodeID
+  /// The `HOST:PORT` at which the others reach each node.
+  ///
+  /// Only this node's own name must resolve at the start. The others are resolved again whenever
+  /// they are unreachable.
+  public var peers: [NodeID: String]
+  /// The data folder, which no other node may use.
+  public var directory: String
+  /// The `HOST:PORT` to listen on, if it differs from the one in `peers`, as in `0.0.0.0:7300`.
+  public var listen: String?
+  /// Whether the group is already running. Set it for a node that will be added, and for one that
+  /// has lost its data folder.
+  public var isJoining = false
+  /// The founding members, identical on all nodes.
+  ///
+  /// By default a node uses those that its data folder remembers. With a new folder it asks its
+  /// peers for them if it `isJoining`, and otherwise takes all of `peers`.
+  public var founders: [NodeID]?
+  /// The interval between a leader's heartbeats.
+  public var heartbeatInterval = Duration.milliseconds(50)
+  /// How long a follower waits for a silent leader, and a leader for a silent quorum.
+  public var electionTimeout = Duration.milliseconds(500)
+  /// How long a command or read waits before it fails as *not done* or *unknown*.
+  public var requestTimeout = Duration.seconds(10)
+  /// The largest encoded command, in bytes.
+  public var commandBytesMax = HostLimits().commandBytesMax
+  /// The logged commands that are answered *not done* instead of being applied, because `apply`
+  /// traps on them. Identical on all nodes.
+  public var skippedCommands: Set<CommandPosition> = []
+  /// Mutual TLS between the nodes; `nil` for none. It needs the package trait `TLS`.
+  public var tls: TLS?
+  /// Receives the node's log messages.
+  public var logger = Logger(label: "cyclades")
+
+  /// Makes a configuration with the defaults, which suit nodes in one data centre.
+  public init(cluster: String, node: NodeID, peers: [NodeID: String], directory: String) {
+    self.cluster = cluster
+    self.node = node
+    self.peers = peers
+    self.directory = directory
+  }
+
+  /// Checks the configuration, resolves this node's own addresses, and converts it for the byte
+  /// tier. The other peers are only in `peerNames`.
+  package func resolved() async throws(ReplicationError) -> ReplicaConfiguration {
+    try validate()
+    let own = try await Self.resolve(peers[node]!, field: "peers[\(node)]")
+    var result = ReplicaConfiguration(
+      cluster: cluster, node: node, peers: [node: own], directory: directory)
+    result.peerNames = peers
+    if let listen { result.listen = try await Self.resolve(listen, field: "listen") }
+    if let founders { result.founders = founders }
+    result.isJoining = isJoining
+    result.requiresFounders = true
+    result.timing = Timing(heartbeat: heartbeatInterval, electionTimeout: electionTimeout)
+    result.limits.timeout = requestTimeout
+    result.limits.commandBytesMax = commandBytesMax
+    result.tls = tls
+    return result
+  }
+
+  private func validate() throws(ReplicationError) {
+    func require(_ holds: Bool, _ message: String) throws(ReplicationError) {
+      if !holds { throw ReplicationError(.badConfiguration, message + " (not done)") }
+    }
+    try require((1...255).contains(cluster.utf8.count), "`cluster` must have 1 to 255 bytes")
+    try require(!directory.isEmpty, "`directory` is empty: name the data folder")
+    try require(peers[node] != nil, "`peers` has no entry for `node` \(node): add its address")
+    try require(peers[0] == nil, "`peers` has node 0, which is reserved: use IDs from 1")
+    for (peer, address) in peers.sorted(by: { $0.key < $1.key }) {
+      try ReplicationError.check(address: address, field: "peers[\(peer)]")
+    }
+    if let founders {
+      try require(
+        (1...Membership.limit).contains(founders.count) && Set(founders).count == founders.count
+          && !founders.contains(0),
+        "`founders` is \(founders): list 1 to \(Membership.limit) different IDs from 1")
+    }
+    try require(
+      .zero < heartbeatInterval && heartbeatInterval < electionTimeout
+        && electionTimeout <= .seconds(3600),
+      "`heartbeatInterval` must be positive and shorter than `electionTimeout`, which may be an "
+        + "hour at most")
+    try require(requestTimeout > .zero, "`requestTimeout` must be positive")
+    try require(
+      (1...Self.commandBytesLimit).contains(commandBytesMax),
+      "`commandBytesMax` must be between 1 and \(Self.commandBytesLimit)")
+  }
+
+  /// A larger command would not fit into the bytes that may be pending.
+  private static let commandBytesLimit = HostLimits().requestBytesPendingMax
+
+  private static func resolve(
+    _ name: String, field: String
+  ) async throws(ReplicationError) -> SocketAddress {
+    switch await NameResolver.resolve(name) {
+    case .success(let address): return address
+    case .failure(let error):
+      throw ReplicationError(.badConfiguration, "`\(field)`: \(error) (not done)")
+    }
+  }
+}

@@ -1,0 +1,71 @@
+import CycladesPaxos
+
+/// The errors about the founders of a `Replica`.
+enum Founders {
+  /// Why two nodes refuse each other. `other` is `nil` if the peer does not announce its founders.
+  static func mismatch(
+    _ own: [NodeID], of node: NodeID, _ other: [NodeID]?, of peer: NodeID
+  ) -> String {
+    if other?.sorted() == own.sorted() {
+      return
+        "node \(peer) has another `acceptances` than node \(node): use the same on all replicas"
+    }
+    let found = other.map { "`founders` \($0)" } ?? "other `founders` or `acceptances`"
+    return "node \(peer) has \(found), but node \(node) has \(own): restart the newer node with "
+      + "`isJoining` and without `founders`, or with the group's original `founders`"
+  }
+
+  /// Why a data folder is refused. `stored` is `nil` if release f7f63ae wrote it last.
+  static func mismatch(_ given: [NodeID], stored: [NodeID]?, in path: String) -> String {
+    let problem =
+      switch stored {
+      case nil:
+        "was created with other `founders` than \(given), or another `acceptances`: set both to "
+          + "their original values"
+      case let stored? where stored.sorted() == given.sorted():
+        "was created with another `acceptances`: set it to its original value"
+      case let stored?:
+        "was created with `founders` \(stored), not \(given): leave `founders` unset, and change "
+          + "members with add and remove"
+      }
+    return "\(path) \(problem) (not done: the replica did not start)"
+  }
+}
+
+/// What a `Replica` says in its hellos. Release f7f63ae says nothing.
+///
+/// ```
+///   u32 magic  u8 version  u8 has seen a leader  u8 count  count x u32 founder
+/// ```
+///
+/// A later version may append fields.
+struct ReplicaAnnouncement: Equatable {
+  var founders: [NodeID]
+  /// Only then are the founders known to be those of a working group.
+  var hasSeenLeader: Bool
+
+  private static let magic: UInt32 = 0x6c70_6572
+
+  var encoded: [UInt8] {
+    let founders = founders.prefix(Membership.limit)
+    var output = Reply()
+    output.append(littleEndian: Self.magic)
+    output.append(contentsOf: [1, hasSeenLeader ? 1 : 0, UInt8(founders.count)])
+    for founder in founders { output.append(littleEndian: founder.rawValue) }
+    return output.bytes
+  }
+}
+
+extension ReplicaAnnouncement {
+  init?(decoding bytes: [UInt8]) {
+    var input = ByteReader(bytes.rawSpan)
+    guard input.read(UInt32.self) == Self.magic, input.read(UInt8.self) != nil,
+      let flag = input.read(UInt8.self), let count = input.read(UInt8.self)
+    else { return nil }
+    self.init(founders: [], hasSeenLeader: flag != 0)
+    for _ in 0..<count {
+      guard let founder = input.read(UInt32.self) else { return nil }
+      founders.append(NodeID(founder))
+    }
+  }
+}

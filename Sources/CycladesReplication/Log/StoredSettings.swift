@@ -1,0 +1,34 @@
+package import CycladesPaxos
+
+extension HostConfiguration {
+  /// What a data folder remembers of the configuration that it was created with; `nil` for a new or
+  /// unreadable folder. The host checks it again once it has locked the folder.
+  package static func stored(in directory: String) -> (founders: [NodeID]?, initialState: UInt64)? {
+    Superblock.peek(in: directory).map { ($0.identity.founders, $0.identity.initialState) }
+  }
+}
+
+extension ReplicaConfiguration {
+  /// The most nodes among which to search for the founders of a folder that has only their digest.
+  private static let candidatesMax = 16
+
+  /// The founders that are set or that the data folder remembers; `nil` if there are none.
+  func knownFounders() -> [NodeID]? {
+    if let givenFounders { return givenFounders }
+    guard let content = Superblock.peek(in: directory), !content.isUnused else { return nil }
+    let identity = content.identity
+    if let founders = identity.founders { return founders }
+    // Release f7f63ae stored only a digest.
+    func fits(_ members: [NodeID]) -> Bool {
+      let group = GroupConfiguration(id: 0, members: members, acceptances: acceptances)
+      return DataFolder.placement(of: [group]) == identity.placement
+    }
+    if fits(founders) { return founders }
+    let nodes = Set(founders).union(identity.peers.keys).sorted().prefix(Self.candidatesMax)
+    let subsets = (1..<1 << nodes.count).lazy.map { mask in
+      nodes.indices.filter { mask >> $0 & 1 == 1 }.map { nodes[$0] }
+    }
+    // Without a match, opening the folder reports the error.
+    return subsets.first(where: fits) ?? founders
+  }
+}

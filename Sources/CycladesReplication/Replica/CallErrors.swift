@@ -1,0 +1,33 @@
+import CycladesPaxos
+
+// The wording of the errors that callers get.
+
+extension ReplicationError {
+  /// The error for calls to a replica that has stopped.
+  package static func stopped(by failure: ReplicationError?) -> ReplicationError {
+    ReplicationError(.notDone, "the replica has stopped" + (failure.map { ": \($0)" } ?? ""))
+  }
+
+  /// The error for a cancelled call that has had no effect.
+  package static let cancelled = ReplicationError(.notDone, "the task was cancelled")
+}
+
+extension Refusal {
+  package var explanation: String {
+    switch self {
+    case .noLeader: "no leader was reachable before the timeout"
+    case .overloaded: "too many commands are pending; retry later"
+    case .tooLarge: "the command exceeds limits.commandBytesMax"
+    case .stopping: "the replica is stopping"
+    case .noSuchGroup: "the group does not exist"
+    }
+  }
+}
+
+extension ReplicaHost {
+  /// Says that no leader was reachable, and names a refused peer, which may be the cause.
+  var noLeaderExplanation: String {
+    let refused = peerDirectory.ids.lazy.compactMap { self.refusal(of: $0)?.reason }.first
+    return Refusal.noLeader.explanation + (refused.map { "; \($0)" } ?? "")
+  }
+}
