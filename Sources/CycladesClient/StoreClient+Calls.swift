@@ -42,20 +42,14 @@ extension StoreClient {
   /// A method, because a closure that does not capture the actor would run on another thread.
   private func results(of calls: [Call], by deadline: ContinuousClock.Instant) async -> [CallResult]
   {
-    var results = [CallResult](repeating: .success(.null), count: calls.count)
-    var missing = calls.count
     await withCheckedContinuation { continuation in
+      let batch = CallBatch(count: calls.count, continuation)
       for (index, call) in calls.enumerated() {
         call.isCancelled = Task.isCancelled
-        call.handler = { result in
-          results[index] = result
-          missing -= 1
-          if missing == 0 { continuation.resume() }
-        }
+        call.handler = { batch.complete(index, $0) }
         begin(call, by: deadline)
       }
     }
-    return results
   }
 
   private func cancel(_ calls: [Call]) {
@@ -162,4 +156,23 @@ extension StoreClient {
 
 extension StoreClientError {
   static var closedClient: Self { Self(.closed, .notDone, "the client was closed") }
+}
+
+/// Collects the results of calls that one task waits for. Unchecked: isolated to the client's actor.
+private final class CallBatch: @unchecked Sendable {
+  private var results: [CallResult]
+  private var missing: Int
+  private let continuation: CheckedContinuation<[CallResult], Never>
+
+  init(count: Int, _ continuation: CheckedContinuation<[CallResult], Never>) {
+    results = [CallResult](repeating: .success(.null), count: count)
+    missing = count
+    self.continuation = continuation
+  }
+
+  func complete(_ index: Int, _ result: CallResult) {
+    results[index] = result
+    missing -= 1
+    if missing == 0 { continuation.resume(returning: results) }
+  }
 }
