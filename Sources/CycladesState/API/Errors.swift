@@ -5,22 +5,17 @@ public struct StateCodingError: Error, CustomStringConvertible {
   public let field: String
   /// What is wrong with the field.
   public let reason: String
-  let kind: Kind
+  /// The bytes do not follow the format, so no release of the app can decode them.
+  let isMalformed: Bool
 
-  enum Kind {
-    /// The bytes do not follow the format, so no release of the app can decode them.
-    case malformed
-    /// The bytes are well formed but describe another type. Another release may decode them.
-    case mismatch
-    /// The type's own `init(from:)` or `encode(to:)` refused the value.
-    case invalid
-  }
-
-  init(_ kind: Kind, field: String = "", _ reason: String) {
-    self.kind = kind
+  init(field: String = "", _ reason: String, isMalformed: Bool = false) {
     self.field = field
     self.reason = reason
+    self.isMalformed = isMalformed
   }
+
+  /// Wraps the error of a user's codec.
+  init(_ error: any Error) { self = error as? Self ?? Self("\(error)") }
 
   /// The field and the reason.
   public var description: String { field.isEmpty ? reason : "field \"\(field)\": \(reason)" }

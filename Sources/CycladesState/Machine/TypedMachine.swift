@@ -1,19 +1,141 @@
 package import CycladesStateMachine
 
 /// Runs a `ReplicatedState` as a `StateMachine`.
+///
+/// A machine *halts* when it cannot follow the other replicas: it sets `failure`, calls `onHalt`
+/// and changes no more. Its host must stop before it sends that entry's replies or digest, and must
+/// not take a snapshot.
 package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package private(set) var state: State
-  package private(set) var version: UInt64 = 0
   package private(set) var failure: ReplicationError?
-  package var isRestoring: Bool { false }
 
+  private let coder = CommandCoder<State>()
+  private let skipped: Set<CommandPosition>
+  private let link: ReplicaLink<State>?
+  private let cursor: ApplyCursor
+  private let onHalt: (ReplicationError) -> Void
+  private var history = StateHistory()
+  /// The position that another command of the same entry would have.
+  private var next = CommandPosition(group: 0, slot: 0, index: 0)
+  private var incoming: (header: SnapshotHeader, bytes: Reply)?
+
+  /// - Parameters:
+  ///   - state: The state before the first command.
+  ///   - skipped: Commands to refuse; the same on every replica.
+  ///   - link: Receives changes and supplies the closures of reads.
+  ///   - cursor: Names the command while `apply` runs.
+  ///   - onHalt: Called once, from within `apply` or `advance`.
   package init(
     _ state: State, skipping skipped: Set<CommandPosition> = [], link: ReplicaLink<State>? = nil,
     cursor: ApplyCursor? = nil, onHalt: @escaping (ReplicationError) -> Void = { _ in }
-  ) { self.state = state }
+  ) {
+    self.state = state
+    self.skipped = skipped
+    self.link = link
+    self.cursor = cursor ?? ApplyCursor()
+    self.onHalt = onHalt
+  }
 
-  package func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {}
-  package func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {}
-  package func snapshot() -> any SnapshotSource { fatalError() }
-  package func restore(_ part: RawSpan) throws {}
+  /// How many commands and expiries made the state; equal on all replicas at the same slot.
+  package var version: UInt64 { history.version }
+
+  /// Whether a snapshot has begun to arrive and is not complete.
+  package var isRestoring: Bool { incoming != nil }
+
+  // MARK: Commands
+
+  package func apply(_ bytes: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    let position = CommandPosition(
+      group: context.group, slot: context.slot, index: context.slot == next.slot ? next.index : 0)
+    next = CommandPosition(group: position.group, slot: position.slot, index: position.index &+ 1)
+    guard failure == nil else { return reply.append(ReplyStatus.halted.rawValue) }
+    guard skipped.isEmpty || !skipped.contains(position) else {
+      return reply.append(ReplyStatus.skipped.rawValue)
+    }
+    cursor.position = position
+    defer { cursor.position = nil }
+    let command: State.Command
+    do {
+      command = try coder.command(from: bytes)
+    } catch {
+      return reply.append(refuse(position, error).rawValue)
+    }
+    do {
+      coder.append(output: try state.apply(command, context), to: &reply)
+    } catch {
+      coder.append(failure: error, to: &reply)
+    }
+    changed()
+  }
+
+  /// Handles a command that does not decode.
+  private func refuse(_ position: CommandPosition, _ error: StateCodingError) -> ReplyStatus {
+    if error.isMalformed { return .malformed }
+    // Its proposer decoded it, so replicas of that release apply it, and refusing would diverge.
+    halt(
+      ReplicationError(
+        .incompatibleVersion,
+        "cannot decode the command at \(position) as \(State.Command.self): \(error). Another "
+          + "release of the app logged it and may have applied it. This replica has stopped before "
+          + "it, and its data is intact: start it with a release that decodes the command"))
+    return .halted
+  }
+
+  private func halt(_ error: ReplicationError) {
+    failure = error
+    onHalt(error)
+  }
+
+  private func changed() {
+    link?.stateChanged()
+    guard history.advance() else { return }
+    do {
+      try State.stateCodec.write(state) { history.record($0) }
+    } catch {
+      halt(.unusableState(State.self, StateCodingError(error)))
+    }
+  }
+
+  package var nextDeadline: UInt64? { state.nextDeadline }
+
+  package func advance(to time: UInt64) {
+    guard let deadline = state.nextDeadline, deadline <= time, failure == nil else { return }
+    state.advance(to: time)
+    changed()
+  }
+
+  package func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    if failure == nil { link?.answer(query, from: self) }
+  }
+
+  // MARK: Snapshots
+
+  package var stateDigest: UInt64? { history.digest }
+
+  package func snapshot() -> any SnapshotSource {
+    // It would cover commands that were not applied, and the host would then drop them.
+    if let failure { fatalError("\(failure)") }
+    return TypedSnapshot(state, history)
+  }
+
+  package func restore(_ part: RawSpan) throws {
+    if incoming == nil {
+      incoming = (try SnapshotHeader(part), Reply())
+    } else {
+      incoming?.bytes.append(part)
+    }
+    guard let (header, bytes) = incoming, bytes.byteCount >= header.byteCount else { return }
+    guard bytes.byteCount == header.byteCount else {
+      throw StateCodingError("it is longer than its header says")
+    }
+    state = try State.stateCodec.decode(bytes.bytes)
+    history = header.history
+    incoming = nil
+  }
+
+  /// The host calls this once another machine has taken this one's place.
+  package func dismantle() -> Bool {
+    link?.stateChanged()
+    return false
+  }
 }

@@ -7,22 +7,12 @@ import Synchronization
 /// The link never holds a state. Every read goes through the host, which knows the current machine,
 /// so a half-restored or retired one is never seen.
 package final class ReplicaLink<State: ReplicatedState>: Sendable {
-  struct Status {
-    var leader: NodeID?
-    /// Set while this replica leads.
-    var token: FencingToken?
-    /// Grows when a watched state may have changed.
-    var changes: UInt64 = 0
-    var isFinished = false
-    var failure: ReplicationError?
-  }
-
   private struct Reads {
     var pending: [UInt64: @Sendable (TypedMachine<State>) -> Void] = [:]
     var nextTicket: UInt64 = 0
   }
 
-  let status = Signal(Status())
+  package let events = ReplicaEvents()
   private let reads = Mutex(Reads())
   private let isWatched = Atomic(false)
 
@@ -30,15 +20,15 @@ package final class ReplicaLink<State: ReplicatedState>: Sendable {
 
   // MARK: Events of the host
 
-  /// Reports the leader, and the token if that is this replica.
+  /// See `ReplicaEvents`.
   package func leadershipChanged(leader: NodeID?, token: FencingToken?) {
-    status.update { if !$0.isFinished { ($0.leader, $0.token) = (leader, token) } }
+    events.leadershipChanged(leader: leader, token: token)
   }
 
-  /// Reports that the replica has stopped: by itself if there is a `failure`. The first call counts.
-  package func finish(_ failure: ReplicationError? = nil) {
-    status.update { if !$0.isFinished { $0 = Status(isFinished: true, failure: failure) } }
-  }
+  /// See `ReplicaEvents`.
+  package func finish(_ failure: ReplicationError? = nil) { events.finish(failure) }
+
+  var status: Signal<ReplicaEvents.Status> { events.status }
 
   // MARK: Reads
 

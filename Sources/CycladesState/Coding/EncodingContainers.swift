@@ -1,0 +1,87 @@
+// The views of a `TreeEncoder` that `Codable` asks for. One generic method stands for the overloads
+// of all primitive types, and the compiler specializes it for each. Only the 128-bit integers are
+// spelled out, because the protocols' defaults for them throw.
+
+/// The encoder of one value, and its single-value container.
+struct NodeEncoder: Encoder, SingleValueEncodingContainer {
+  let tree: TreeEncoder
+  let node: Int
+
+  var codingPath: [any CodingKey] { tree.path(to: node) }
+  var userInfo: [CodingUserInfoKey: Any] { [:] }
+
+  func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
+    tree.record(type, at: node)
+  }
+
+  func unkeyedContainer() -> any UnkeyedEncodingContainer {
+    ListEncoder(tree: tree, node: tree.open(node, as: .list))
+  }
+
+  func singleValueContainer() -> any SingleValueEncodingContainer { self }
+
+  func encodeNil() throws { try tree.encodeNil(at: node) }
+  func encode(_ value: Int128) throws { try tree.encode(value, at: node) }
+  func encode(_ value: UInt128) throws { try tree.encode(value, at: node) }
+  func encode(_ value: some Encodable) throws { try tree.encode(value, at: node) }
+}
+
+struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
+  let tree: TreeEncoder
+  let node: Int
+
+  var codingPath: [any CodingKey] { tree.path(to: node) }
+
+  @inline(__always) private func field(_ key: some CodingKey) -> NodeEncoder {
+    NodeEncoder(tree: tree, node: tree.addField(key.stringValue, to: node))
+  }
+
+  func encodeNil(forKey key: Key) throws { try field(key).encodeNil() }
+  func encode(_ value: Int128, forKey key: Key) throws { try field(key).encode(value) }
+  func encode(_ value: UInt128, forKey key: Key) throws { try field(key).encode(value) }
+
+  @inline(__always) func encode(_ value: some Encodable, forKey key: Key) throws {
+    try tree.encode(value, at: field(key).node)
+  }
+
+  func nestedContainer<Nested: CodingKey>(
+    keyedBy type: Nested.Type, forKey key: Key
+  ) -> KeyedEncodingContainer<Nested> {
+    field(key).container(keyedBy: type)
+  }
+
+  func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
+    field(key).unkeyedContainer()
+  }
+
+  func superEncoder() -> any Encoder { field(PathKey.super) }
+  func superEncoder(forKey key: Key) -> any Encoder { field(key) }
+}
+
+struct ListEncoder: UnkeyedEncodingContainer {
+  let tree: TreeEncoder
+  let node: Int
+
+  var codingPath: [any CodingKey] { tree.path(to: node) }
+  var count: Int { tree.count(of: node) }
+
+  private func item() -> NodeEncoder { NodeEncoder(tree: tree, node: tree.addItem(to: node)) }
+
+  func encodeNil() throws { try item().encodeNil() }
+  func encode(_ value: Int128) throws { try item().encode(value) }
+  func encode(_ value: UInt128) throws { try item().encode(value) }
+
+  func encode<Value: Encodable>(_ value: Value) throws {
+    if Value.self == UInt8.self { return try tree.addByte(identityCast(value), to: node) }
+    try tree.encode(value, at: item().node)
+  }
+
+  func nestedContainer<Nested: CodingKey>(
+    keyedBy type: Nested.Type
+  ) -> KeyedEncodingContainer<Nested> {
+    item().container(keyedBy: type)
+  }
+
+  func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { item().unkeyedContainer() }
+  func superEncoder() -> any Encoder { item() }
+}

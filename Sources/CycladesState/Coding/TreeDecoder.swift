@@ -1,0 +1,239 @@
+/// Decodes a value from a `ParsedTree`, and refuses to lose any part of it.
+///
+/// Containers throw `DecodingError`, which an `init(from:)` may catch. It becomes a
+/// `StateCodingError` at the top.
+final class TreeDecoder: PooledCoder {
+  static let pool = CoderPool<TreeDecoder>()
+
+  let tree = ParsedTree()
+  /// The nodes whose `init(from:)` is running. An error leaves them in place, to name its field.
+  private let calls = Stack<Int>()
+  /// The fields for which `allKeys` found no key.
+  private let unknownKeys = Stack<Int>()
+  private let containers = ContainerCache()
+  /// How deep `init(from:)` calls are nested.
+  private var callDepth = 0
+  /// Extra capacity for each set and dictionary, which changes its order of iteration.
+  private var spareCapacity: (() -> Int)?
+
+  init() {}
+
+  func dismantle() { containers.removeAll() }
+
+  /// - Parameter dropped: The names of fields that the type may ignore.
+  @inline(__always) func decode<Value: Decodable>(
+    _ type: Value.Type, from bytes: RawSpan, dropping dropped: Set<String>,
+    spareCapacity: (() -> Int)?
+  ) throws(StateCodingError) -> Value {
+    if spareCapacity != nil { self.spareCapacity = spareCapacity }
+    defer {
+      reset()
+      if spareCapacity != nil { self.spareCapacity = nil }
+    }
+    try tree.parse(bytes)
+    let value: Value
+    do { value = try decode(type, at: 0) } catch { throw explain(error) }
+    try checkAllWasRead(dropping: dropped)
+    return value
+  }
+
+  private func reset() {
+    tree.removeAll()
+    calls.removeAll()
+    unknownKeys.removeAll()
+  }
+
+  // MARK: Values
+
+  @inline(__always) func decode<Value: Decodable>(_ type: Value.Type, at node: Int) throws -> Value
+  {
+    tree.nodes[node].isRead = true
+    if type == Int.self { return identityCast(try integer(Int.self, node)) }
+    if type == String.self { return identityCast(try string(node)) }
+    if type == Bool.self { return identityCast(try bool(node)) }
+    if type == Double.self { return identityCast(try double(node)) }
+    if type == Float.self { return identityCast(try float(node)) }
+    if type == UInt64.self { return identityCast(try integer(UInt64.self, node)) }
+    if type == Int64.self { return identityCast(try integer(Int64.self, node)) }
+    if type == UInt32.self { return identityCast(try integer(UInt32.self, node)) }
+    if type == Int32.self { return identityCast(try integer(Int32.self, node)) }
+    if type == UInt16.self { return identityCast(try integer(UInt16.self, node)) }
+    if type == Int16.self { return identityCast(try integer(Int16.self, node)) }
+    if type == UInt8.self { return identityCast(try integer(UInt8.self, node)) }
+    if type == Int8.self { return identityCast(try integer(Int8.self, node)) }
+    if type == UInt.self { return identityCast(try integer(UInt.self, node)) }
+    if type == Int128.self { return identityCast(try integer(Int128.self, node)) }
+    if type == UInt128.self { return identityCast(try integer(UInt128.self, node)) }
+    return try composite(type, node)
+  }
+
+  private func composite<Value: Decodable>(_ type: Value.Type, _ node: Int) throws -> Value {
+    if type == [UInt8].self, tree.nodes[node].tag == .bytes {
+      return identityCast(tree.input.array(tree.nodes[node].contents))
+    }
+    let depth = callDepth
+    guard depth < Format.callDepthMax else { throw corrupt(node, Format.tooDeep) }
+    calls.truncate(to: depth)
+    calls.append(node)
+    callDepth = depth + 1
+    defer { callDepth = depth }
+    let value = try Value(from: NodeDecoder(decoder: self, node: node))
+    calls.truncate(to: depth)
+    guard let spareCapacity, type is any UnorderedCollection.Type,
+      var collection = value as? any UnorderedCollection
+    else { return value }
+    collection.reserveCapacity(collection.count + spareCapacity())
+    return collection as? Value ?? value
+  }
+
+  @inline(__always)
+  private func integer<Integer: FixedWidthInteger>(_ type: Integer.Type, _ node: Int) throws
+    -> Integer
+  {
+    let stored = tree.nodes[node]
+    if stored.tag == .unsigned, let value = Integer(exactly: stored.value) { return value }
+    return try otherInteger(type, node)
+  }
+
+  private func otherInteger<Integer: FixedWidthInteger>(_ type: Integer.Type, _ node: Int) throws
+    -> Integer
+  {
+    let stored = tree.nodes[node]
+    var magnitude = UInt128(stored.value)
+    switch stored.tag {
+    case .unsigned, .negative: break
+    case .wideUnsigned, .wideNegative:
+      var offset = Int(stored.value)
+      magnitude = UInt128(try tree.varint(&offset, of: node))
+      magnitude |= UInt128(try tree.varint(&offset, of: node)) << 64
+    default: throw mismatch(type, node)
+    }
+    let isNegative = stored.tag == .negative || stored.tag == .wideNegative
+    guard let value = Integer(exactly: magnitude), Integer.isSigned || !isNegative else {
+      throw corrupt(node, "the number does not fit in \(type)")
+    }
+    return isNegative ? ~value : value
+  }
+
+  private func string(_ node: Int) throws -> String {
+    guard tree.nodes[node].tag == .string else { throw mismatch(String.self, node) }
+    return tree.input.string(tree.nodes[node].contents)
+  }
+
+  private func bool(_ node: Int) throws -> Bool {
+    let tag = tree.nodes[node].tag
+    guard tag == .true || tag == .false else { throw mismatch(Bool.self, node) }
+    return tag == .true
+  }
+
+  private func double(_ node: Int) throws -> Double {
+    guard tree.nodes[node].tag == .double else { throw mismatch(Double.self, node) }
+    return Double(bitPattern: tree.nodes[node].value)
+  }
+
+  private func float(_ node: Int) throws -> Float {
+    let value = try double(node)
+    guard value.isNaN || Double(Float(value)) == value else {
+      throw corrupt(node, "the number does not fit in Float")
+    }
+    return Float(value)
+  }
+
+  func isNil(_ node: Int) -> Bool {
+    guard tree.nodes[node].tag == .null else { return false }
+    tree.nodes[node].isRead = true
+    return true
+  }
+
+  // MARK: Containers
+
+  @inline(__always)
+  func record<Key: CodingKey>(_ key: Key.Type, at node: Int) throws -> KeyedDecodingContainer<Key> {
+    guard tree.nodes[node].tag == .record else { throw mismatch("a record", node) }
+    tree.nodes[node].isRead = true
+    return containers.container(key, at: node) {
+      KeyedDecodingContainer(RecordDecoder(decoder: self, node: node))
+    }
+  }
+
+  func list(at node: Int) throws -> ListDecoder {
+    let tag = tree.nodes[node].tag
+    guard tag == .list || tag == .bytes else { throw mismatch("a list", node) }
+    tree.nodes[node].isRead = true
+    return ListDecoder(decoder: self, node: node)
+  }
+
+  func keys<Key: CodingKey>(of record: Int) -> [Key] {
+    var keys: [Key] = []
+    keys.reserveCapacity(Int(tree.nodes[record].count))
+    for child in tree.nodes[record].contents {
+      if let key = Key(stringValue: tree.input.string(tree.nodes[child].name)) {
+        keys.append(key)
+      } else if unknownKeys.count < 64 {
+        unknownKeys.append(child)
+      }
+    }
+    return keys
+  }
+
+  // MARK: Errors
+
+  private func checkAllWasRead(dropping dropped: Set<String>) throws(StateCodingError) {
+    for index in 1..<tree.nodes.count where !tree.nodes[index].isRead {
+      let node = tree.nodes[index]
+      let parent = tree.nodes[Int(node.parent)]
+      guard parent.isRead else { continue }
+      let isField = parent.tag == .record
+      if isField, node.tag == .null || dropped.contains(tree.input.string(node.name)) { continue }
+      throw StateCodingError(
+        field: tree.path(to: index).fieldName,
+        "the type does not decode it, so it would be lost"
+          + (isField ? "; to discard it, list its name in StateCodec.codable(dropping:)" : ""))
+    }
+  }
+
+  @inline(never) private func explain(_ error: any Error) -> StateCodingError {
+    let node = calls.count > 0 ? calls[calls.count - 1] : 0
+    switch error as? DecodingError {
+    case .keyNotFound(let key, let context):
+      return StateCodingError(
+        field: (context.codingPath + [key]).fieldName,
+        "it is missing; a field that was added later must be optional")
+    case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
+      // A synthesized enum only says that it found no key.
+      for index in 0..<unknownKeys.count {
+        let key = unknownKeys[index]
+        guard tree.nodes[key].parent == node, tree.nodes[node].count == 1 else { continue }
+        return StateCodingError(field: tree.path(to: key).fieldName, "the type has no such case")
+      }
+      let path = context.codingPath.isEmpty ? tree.path(to: node) : context.codingPath
+      return StateCodingError(field: path.fieldName, context.debugDescription)
+    default: return StateCodingError(field: tree.path(to: node).fieldName, "\(error)")
+    }
+  }
+
+  func context(_ node: Int, _ reason: String) -> DecodingError.Context {
+    DecodingError.Context(codingPath: tree.path(to: node), debugDescription: reason)
+  }
+
+  @inline(never) private func corrupt(_ node: Int, _ reason: String) -> DecodingError {
+    .dataCorrupted(context(node, reason))
+  }
+
+  @inline(never) private func mismatch(_ expected: Any, _ node: Int) -> DecodingError {
+    let found =
+      switch tree.nodes[node].tag {
+      case .null: "nil"
+      case .false, .true: "a Boolean"
+      case .unsigned, .negative, .wideUnsigned, .wideNegative: "an integer"
+      case .double: "a floating-point number"
+      case .string: "a string"
+      case .bytes, .list: "a list"
+      case .record: "a record"
+      }
+    let type = expected as? Any.Type ?? Any.self
+    let context = context(node, "expected \(expected), found \(found)")
+    return tree.nodes[node].tag == .null
+      ? .valueNotFound(type, context) : .typeMismatch(type, context)
+  }
+}

@@ -1,0 +1,74 @@
+package import CycladesPaxos
+package import CycladesStateMachine
+
+/// The latest that a host has reported about a replica, and the ways to wait for it.
+package final class ReplicaEvents: Sendable {
+  struct Status {
+    var leader: NodeID?
+    /// Set while this replica leads.
+    var token: FencingToken?
+    /// Grows when a watched state may have changed.
+    var changes: UInt64 = 0
+    var isFinished = false
+    var failure: ReplicationError?
+  }
+
+  let status = Signal(Status())
+
+  package init() {}
+
+  /// Reports the leader, and the token if that is this replica.
+  package func leadershipChanged(leader: NodeID?, token: FencingToken?) {
+    status.update { if !$0.isFinished { ($0.leader, $0.token) = (leader, token) } }
+  }
+
+  /// Reports that the replica has stopped: by itself if there is a `failure`. The first call counts.
+  package func finish(_ failure: ReplicationError? = nil) {
+    status.update { if !$0.isFinished { $0 = Status(isFinished: true, failure: failure) } }
+  }
+
+  /// See `Replicated.leaders`.
+  package var leaders: some AsyncSequence<NodeID?, Never> & Sendable { Leaders(status: status) }
+
+  /// See `Replicated.whileLeading`.
+  package func whileLeading<Value: Sendable>(
+    _ body: @escaping @Sendable (FencingToken) async throws -> Value
+  ) async throws -> Value {
+    let status = status
+    while true {
+      guard let now = await status.first(where: { $0.token != nil || $0.isFinished }) else {
+        throw CancellationError()
+      }
+      guard let token = now.token else {
+        throw now.failure ?? ReplicationError(.notDone, "the replica has stopped")
+      }
+      let result = await withTaskGroup(of: Result<Value, any Error>?.self) { group in
+        group.addTask {
+          do { return .success(try await body(token)) } catch { return .failure(error) }
+        }
+        group.addTask {
+          _ = await status.first { $0.token != token }
+          return nil
+        }
+        defer { group.cancelAll() }
+        return await group.next() ?? nil
+      }
+      // The body may fail because of the loss before it is cancelled for it.
+      if let result, !Task.isCancelled, status.value.token == token { return try result.get() }
+    }
+  }
+}
+
+private struct Leaders: AsyncSequence, AsyncIteratorProtocol, Sendable {
+  let status: Signal<ReplicaEvents.Status>
+  var last: NodeID??
+
+  func makeAsyncIterator() -> Self { self }
+
+  mutating func next() async -> NodeID?? {
+    let now = await status.first { [last] in $0.isFinished || last != .some($0.leader) }
+    guard let now, !now.isFinished else { return .none }
+    last = .some(now.leader)
+    return last
+  }
+}
