@@ -54,6 +54,8 @@ let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Co
 
 let package = Package(
   name: "cyclades",
+  // For `Span` and `Synchronization`, in the modules that do not need Linux.
+  platforms: [.macOS(.v26)],
   products: [
     .library(name: "Cyclades", targets: ["Cyclades"]),
     .library(name: "CycladesRing", targets: ["CycladesRing"]),
@@ -211,6 +213,7 @@ let package = Package(
     tests("CycladesRing"),
     tests("CycladesTransport", ["CCycladesTesting", logging]),
     tests("CycladesPaxos", ["CycladesSimulator"]),
+    tests("CycladesState", ["CycladesPaxos"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
     tests("CycladesReplicated", ["CycladesTransport", lifecycle]),
     tests("CycladesSimulator", ["CycladesTransport", logging]),
@@ -265,4 +268,10 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
       path: "Examples/" + $0,
       swiftSettings: [.swiftLanguageMode(.v6), .strictMemorySafety()])
   }
+  package.targets += [
+    .target(name: "BankState", dependencies: ["CycladesState"], path: "Examples/Bank/State"),
+    .executableTarget(
+      name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
+      path: "Examples/Bank/InMemory"),
+  ]
 }

@@ -13,6 +13,8 @@ func example(_ name: String, _ modules: String...) -> Target {
 
 let package = Package(
   name: "examples",
+  platforms: [.macOS(.v26)],
+  products: [.library(name: "BankState", targets: ["BankState"])],
   dependencies: [
     .package(name: "cyclades", path: "..", traits: ["ServiceLifecycle", "Metrics"]),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
@@ -20,6 +22,13 @@ let package = Package(
   ],
   targets: [
     example("Ring", "CycladesRing"),
+    .target(
+      name: "BankState", dependencies: [.product(name: "CycladesState", package: "cyclades")],
+      path: "Bank/State"),
+    .executableTarget(
+      name: "BankInMemory",
+      dependencies: ["BankState", .product(name: "CycladesState", package: "cyclades")],
+      path: "Bank/InMemory"),
     example(
       "ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
     example("LockService", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),

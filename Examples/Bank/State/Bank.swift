@@ -1,5 +1,6 @@
 import CycladesState
 
+/// Why a command was refused.
 public enum BankError: Error, Codable, Equatable {
   case accountExists(String)
   case noSuchAccount(String)
@@ -7,16 +8,17 @@ public enum BankError: Error, Codable, Equatable {
   case insufficientFunds(balance: Int)
 }
 
+/// Accounts and their balances.
 public struct Bank: ReplicatedState, Codable, Equatable {
+  /// A change to the accounts.
   public enum Command: Codable, Sendable {
     case open(String, deposit: Int)
     case transfer(from: String, to: String, amount: Int)
   }
-
+  /// The balances by name.
   public private(set) var accounts: [String: Int] = [:]
-
+  /// A bank without accounts.
   public init() {}
-
   /// Returns the new balance of the account that was opened or debited.
   public mutating func apply(_ command: Command, _ context: ApplyContext) throws(BankError) -> Int {
     switch command {
