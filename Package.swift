@@ -49,6 +49,8 @@ let lifecycle = Target.Dependency.product(
   condition: .when(traits: ["ServiceLifecycle"]))
 let metrics = Target.Dependency.product(
   name: "Metrics", package: "swift-metrics", condition: .when(traits: ["Metrics"]))
+let tracing = Target.Dependency.product(
+  name: "Tracing", package: "swift-distributed-tracing", condition: .when(traits: ["Tracing"]))
 let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
 let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
 
@@ -87,12 +89,15 @@ let package = Package(
         "The store runs Lua scripts; needs liblua5.1-0-dev, lua-cjson-dev, lua-bitop-dev "
         + "and libssl-dev."),
     .trait(name: "Metrics", description: "Exports reactor counters to swift-metrics."),
+    .trait(
+      name: "Tracing", description: "The store's client makes swift-distributed-tracing spans."),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
+    .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.3.0"),
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
   ],
   targets: [
@@ -176,7 +181,8 @@ let package = Package(
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", logging, deque, lifecycle,
       ]),
-    library("CycladesClient", ["CycladesTransport", "CCycladesRESP", logging, deque, lifecycle]),
+    library(
+      "CycladesClient", ["CycladesTransport", "CCycladesRESP", logging, deque, lifecycle, tracing]),
     library(
       "CycladesMapReduce",
       [

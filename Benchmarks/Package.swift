@@ -52,6 +52,10 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ],
       path: "paxos-replica", swiftSettings: settings),
+    // The load generator of bench_client.py.
+    .executableTarget(
+      name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
+      path: "store-client", swiftSettings: settings),
     .executableTarget(name: "paxos-raw", path: "paxos-raw"),
     .target(name: "CountAllocations", path: "CountAllocations"),
     .executableTarget(

@@ -11,6 +11,7 @@ final class CommandTable: Sendable {
     var concernsAllShards = false
     /// Whether it may be split into one command per shard.
     var isSplittable = false
+    var isPublish = false
     /// Keys at `first`, `first + step` ... up to `last`, which counts from the end when negative;
     /// none when `first` is 0.
     var first = 0
@@ -107,6 +108,7 @@ final class CommandTable: Sendable {
       entry.first = fields[3].integer ?? 0
       entry.last = fields[4].integer ?? 0
       entry.step = fields[5].integer ?? 0
+      if name == "publish" { (entry.isPublish, entry.first, entry.last) = (true, 1, 1) }
       let tips = fields.count > 7 ? (fields[7].array ?? []).compactMap(\.string) : []
       entry.concernsAllShards = !Self.policiesForAll.isDisjoint(with: tips)
       entry.isSplittable = tips.contains("request_policy:multi_shard")
@@ -150,6 +152,7 @@ final class CommandTable: Sendable {
     var route = Route(effect: entry.isReadOnly ? .none : .other)
     route.concernsAllShards = entry.concernsAllShards
     route.mayCrossShards = entry.isSplittable
+    route.isPublish = entry.isPublish
     route.isStreamRead = entry.streams != nil
     if entry.first == 1, entry.last == 1, entry.count == nil, !entry.isBlocking,
       command.wordCount > 1

@@ -16,6 +16,9 @@ struct Route {
   var isBlocking = false
   /// Whether it is XREAD or XREADGROUP, which sessions do not take even without BLOCK.
   var isStreamRead = false
+  /// Whether it is PUBLISH, which is routed as if its channel were a key: messages that go through
+  /// different nodes could overtake each other.
+  var isPublish = false
 
   /// Whether the client splits it by shard. The plain port splits a read itself, but takes a write
   /// into a session only whole.

@@ -25,10 +25,12 @@ extension StoreClient: StoreCommandSender {
     _ command: StoreCommand
   ) async throws(StoreClientError) -> StoreReply {
     let route = try route(command)
-    if route.isBlocking { throw Self.blocks(command) }
-    let result = await submit(Call(command, route))
-    guard route.isSplittable, result.isCrossShard else { return try result.get() }
-    return try await sendInParts(command).get()
+    let span = startSpan(spanName(of: command))
+    var result =
+      route.isBlocking ? await sendBlocking(command, route) : await submit(Call(command, route))
+    if route.isSplittable, result.isCrossShard { result = await sendInParts(command) }
+    span.end(result)
+    return try result.get()
   }
 
   /// Pipelines commands and returns their results in the same order. The commands may take effect
@@ -36,6 +38,7 @@ extension StoreClient: StoreCommandSender {
   public func sendAll(
     _ commands: [StoreCommand]
   ) async -> [Result<StoreReply, StoreClientError>] {
+    let span = startSpan("PIPELINE", batchSize: commands.count)
     var results = [CallResult](repeating: .success(.null), count: commands.count)
     var (indices, calls) = ([Int](), [Call]())
     for (index, command) in commands.enumerated() {
@@ -52,6 +55,7 @@ extension StoreClient: StoreCommandSender {
       let mustSplit = call.route.isSplittable && result.isCrossShard
       results[index] = mustSplit ? await sendInParts(call.command) : result
     }
+    span.end(results.first { (try? $0.get()) == nil } ?? .success(.null))
     return results
   }
 
@@ -70,7 +74,7 @@ extension StoreClient: StoreCommandSender {
     for command in commands {
       let route = try route(command)
       if route.isBlocking { throw Self.blocks(command) }
-      guard let slots = route.slots else {
+      guard let slots = route.slots, !route.isPublish else {
         throw StoreClientError(
           .unsupported, .notDone,
           "\(command.shortName) has no key, so it cannot be part of a transaction")
@@ -78,8 +82,10 @@ extension StoreClient: StoreCommandSender {
       whole.include(slots)
       if route.needsPlainPort { whole.needsPlainPort = true }
     }
-    let reply = try await submit(Call(StoreCommand(transaction: commands), whole)).get()
-    return try reply.replies(toTransactionOf: commands.count)
+    let span = startSpan("MULTI", batchSize: commands.count)
+    let result = await submit(Call(StoreCommand(transaction: commands), whole))
+    span.end(result)
+    return try result.get().replies(toTransactionOf: commands.count)
   }
 
   /// Where a command goes. Throws if it must not be sent.

@@ -10,7 +10,14 @@ struct PlainPorts {
   /// What waits for the query that is under way; `nil` if none is.
   var waiters: [(StoreClientError?) -> Void]?
 
+  static let query = StoreCommand("CYCLADES", "STATUS")
+
   var isKnown: Bool { !addresses.isEmpty }
+
+  /// The plain port of the node that has this port of either kind.
+  subscript(node: NodeAddress) -> NodeAddress? {
+    addresses[node] ?? (addresses.values.contains(node) ? node : nil)
+  }
 
   /// What to add to the message of a timeout.
   var hint: String {
@@ -42,11 +49,10 @@ extension StoreClient {
   /// The plain port of a node or, while that is unreachable, of another. Until the ports are known
   /// it is the given address, which is a plain port already if the client was connected to one.
   func plainPort(near node: NodeAddress) -> NodeAddress {
-    let address = plainPorts.addresses[node] ?? node
-    let isPlain = !plainPorts.isKnown || plainPorts.addresses.values.contains(address)
-    if isPlain, links[address]?.isBackingOff != true { return address }
+    let address = plainPorts.isKnown ? plainPorts[node] : node
+    if let address, links[address]?.isBackingOff != true { return address }
     // The node may have restarted with other ports.
-    if !isPlain { refresh() }
+    if address == nil { refresh() }
     return anyNode(of: plainPorts.isKnown ? Array(plainPorts.addresses.values) : nil)
   }
 
@@ -56,8 +62,7 @@ extension StoreClient {
     if !isUnderWay { plainPorts.waiters = [] }
     plainPorts.waiters?.append(done)
     if isUnderWay { return }
-    let status = StoreCommand("CYCLADES", "STATUS")
-    begin(status, Route(effect: .none), within: configuration.timeout) { result in
+    begin(PlainPorts.query, Route(effect: .none), within: configuration.timeout) { result in
       var failure: StoreClientError?
       switch result {
       case .success(let reply) where self.plainPorts.update(reply): break
@@ -69,7 +74,7 @@ extension StoreClient {
   }
 
   func handleCrossSlot(_ call: Call, _ error: StoreServerError, from node: NodeAddress) {
-    let isAtPlainPort = plainPorts.addresses.values.contains(node)
+    let isAtPlainPort = plainPorts[node] == node
     guard error.isOfClusterPort, !isAtPlainPort, call.route.slots != nil else {
       // A shard may have been split.
       refresh()

@@ -45,6 +45,8 @@ public actor StoreClient {
   let inbox = Mutex<[Call]>([])
   /// All pending calls, in no order.
   var calls: [Call] = []
+  var pool = DedicatedPool()
+  let hub: SubscriptionHub
   var isRefreshing = false
   var isTicking = false
   var isClosed = false
@@ -61,11 +63,13 @@ public actor StoreClient {
     self.seeds = seeds
     self.executor = executor
     ownThread = thread
+    hub = SubscriptionHub(on: executor)
     self.configuration = configuration
     self.logger = logger
   }
 
   deinit {
+    for connection in pool.idle { Task { await connection.close() } }
     if let ownThread { Task.detached { await ownThread.shutdown() } }
   }
 
@@ -148,7 +152,8 @@ public actor StoreClient {
     }
   }
 
-  /// Closes all connections. Pending calls fail with `closed`. Safe to call more than once.
+  /// Closes all connections. Pending and blocked commands and subscriptions fail with `closed`.
+  /// Safe to call more than once.
   public func close() async { await close(because: "the client was closed") }
 
   func close(because reason: String) async {
@@ -159,6 +164,7 @@ public actor StoreClient {
     let tasks = links.values.compactMap(\.task)
     links = [:]
     for task in tasks { await task.value }
+    await closeDedicatedConnections()
     // The actor cannot wait for the thread that it runs on.
     if let ownThread { Task.detached { await ownThread.shutdown() } }
   }

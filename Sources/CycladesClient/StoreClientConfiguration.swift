@@ -1,5 +1,9 @@
 public import CycladesTransport
 
+#if Tracing
+  public import Tracing
+#endif
+
 /// The settings of a ``StoreClient``.
 public struct StoreClientConfiguration: Sendable {
   /// How long a command may take, including retries, before it fails with `timedOut`.
@@ -16,6 +20,12 @@ public struct StoreClientConfiguration: Sendable {
   public var connectTimeout = Duration.seconds(1)
   /// The maximum number of commands without a reply. Further commands fail with `overloaded`.
   public var commandsMax = 65_536
+  /// The maximum number of blocking commands and watches at a time, each of which has a connection
+  /// of its own; all subscriptions together count as one. Further ones fail with `overloaded`.
+  public var dedicatedConnectionsMax = 1024
+  /// The memory for the unread messages of one subscription. Further ones are dropped, and the
+  /// subscription throws `messagesLost` in their place.
+  public var subscriptionBufferBytes = 8 << 20
   /// The password of the servers, if they have one.
   public var password: String?
   /// The ACL user to authenticate as.
@@ -24,6 +34,11 @@ public struct StoreClientConfiguration: Sendable {
   public var tls: TLS?
   /// The connection name shown by `CLIENT LIST`: letters, digits and the like.
   public var name = ""
+  #if Tracing
+    /// Makes a span for each command, pipeline and transaction; `nil` for none. The default is the
+    /// bootstrapped tracer. Only with the package trait "Tracing".
+    public var tracer: (any Tracer)? = InstrumentationSystem.tracer
+  #endif
 
   /// Makes a configuration with the defaults.
   public init() {}
