@@ -1,4 +1,5 @@
-/// An argument of a command: a string, bytes, or a number, which is sent in decimal.
+/// An argument of a command: a string, bytes, a number in decimal, a `Bool` or a `UUID`. For a
+/// `Codable` value, use ``StoreJSON``.
 public protocol StoreArgument: Sendable {
   /// Appends the argument's bytes.
   func append(to bytes: inout [UInt8])
@@ -38,4 +39,9 @@ extension UInt64: StoreArgument {}
 extension Double: StoreArgument {
   /// Appends the number as Swift prints it, which parses back to the same value.
   public func append(to bytes: inout [UInt8]) { bytes.append(contentsOf: String(self).utf8) }
+}
+
+extension Bool: StoreArgument {
+  /// Appends `1` or `0`.
+  public func append(to bytes: inout [UInt8]) { bytes.append(UInt8(ascii: self ? "1" : "0")) }
 }

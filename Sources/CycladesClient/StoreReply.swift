@@ -89,6 +89,34 @@ public enum StoreReply: Sendable, Hashable {
   }
 }
 
+extension StoreReply: CustomStringConvertible {
+  /// The reply on one line, such as `{"name": "Ada", "tags": [1, null]}`.
+  ///
+  /// Strings are quoted. In one that is not UTF-8, bytes outside ASCII appear as `\xNN`.
+  public var description: String {
+    switch self {
+    case .null: "null"
+    case .status(let text): text
+    case .integer(let number): String(number)
+    case .double(let number): String(number)
+    case .boolean(let value): String(value)
+    case .bytes(let bytes): Self.literal(bytes)
+    case .array(let elements): "[\(elements.map(\.description).joined(separator: ", "))]"
+    case .map(let pairs): "{\(pairs.map { "\($0.key): \($0.value)" }.joined(separator: ", "))}"
+    case .error(let error): "(error) \(error)"
+    }
+  }
+
+  private static func literal(_ bytes: [UInt8]) -> String {
+    if let text = String(validating: bytes, as: UTF8.self) { return text.debugDescription }
+    let escaped = bytes.map { byte in
+      if (0x20..<0x7f).contains(byte) { return Unicode.Scalar(byte).escaped(asASCII: true) }
+      return (byte < 0x10 ? "\\x0" : "\\x") + String(byte, radix: 16)
+    }
+    return "\"\(escaped.joined())\""
+  }
+}
+
 /// An error reply from a server, such as `WRONGTYPE Operation against a key ...`.
 public struct StoreServerError: Error, Sendable, Hashable, CustomStringConvertible {
   /// The error code: the first word of the reply, such as `WRONGTYPE`.
