@@ -17,12 +17,14 @@ extension Replicated {
   public static func start(
     _ initial: State, _ configuration: ReplicatedConfiguration
   ) async throws(ReplicationError) -> Replicated {
+    try initial.checkSnapshot()
     var resolved = try await configuration.resolved()
     // Handing leadership back to a preferred node would only interrupt `whileLeading`.
     resolved.timing.returnDelay = 0
     let link = ReplicaLink<State>()
     let replica = try await Replica.start(resolved, logger: configuration.logger) {
-      TypedMachine(initial, skipping: configuration.skippedCommands, link: link)
+      TypedMachine(
+        initial, skipping: configuration.skippedCommands, link: link, cursor: TrapReport.cursor())
     }
     let relay = Task.detached {
       for await now in replica.leadership {

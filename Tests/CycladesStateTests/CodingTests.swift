@@ -43,6 +43,28 @@ struct CodingTests {
     #expect(try roundTrips(FencingToken(.max)))
   }
 
+  @Test func integersTakeTheSameFormOnTheFastPath() throws {
+    for number in [Int.min, -129, -1, 0, 127, 128, 1 << 56, .max] {
+      #expect(try encoded(number) == encoded(Int64(number)) && roundTrips(number))
+    }
+    for bad in [[], [3], [3, 0x80], [3, 1, 0], [8, 0], try encoded(UInt64.max)] as [[UInt8]] {
+      #expect(thrown(StateCodingError.self) { try decoded(bad, as: Int.self) } != nil)
+    }
+  }
+
+  @Test func aCodecMayUseOthers() throws {
+    // Deeper than the pool has coders.
+    let codec = (0..<70).reduce(StateCodec<String>.codable()) { inner, _ in
+      StateCodec { value, bytes in
+        bytes.append(1)
+        bytes.append(contentsOf: try inner.encode(value))
+      } decode: {
+        try inner.decode([UInt8](copying: $0.extracting(droppingFirst: 1)))
+      }
+    }
+    for text in ["a", "b"] { #expect(try codec.decode(codec.encode(text)) == text) }
+  }
+
   @Test func theFormatIsStable() throws {
     let command = try CommandCoder<Ledger>().encode(.add("a", amount: -300))
     let expected: [[UInt8]] = [

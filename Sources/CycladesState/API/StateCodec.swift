@@ -48,10 +48,11 @@ extension StateCodec {
     decode: @escaping @Sendable (RawSpan) throws -> Value
   ) {
     write = { value, body in
-      try TreeEncoder.pool.withCoder { coder in
-        defer { coder.reply.removeAll() }
-        try encode(value, &coder.reply)
-        let bytes = coder.reply.bytes
+      try TreeEncoder.pool.lend { coder in
+        let reply = coder.value.reply
+        defer { reply.value.removeAll() }
+        try encode(value, &reply.value)
+        let bytes = reply.value.bytes
         try body(bytes.rawSpan)
       }
     }
@@ -67,12 +68,14 @@ extension StateCodec where Value: Codable & SendableMetatype {
   ///
   /// - Parameter fields: The names of removed fields, which are discarded at any depth.
   public static func codable(dropping fields: Set<String> = []) -> StateCodec {
-    StateCodec(
-      write: { value, body in try TreeEncoder.pool.withCoder { try $0.encode(value, body) } },
+    let general = StateCodec(
+      write: { value, body in try TreeEncoder.pool.lend { try $0.value.encode(value, body) } },
       read: { bytes, spareCapacity in
-        try TreeDecoder.pool.withCoder {
-          try $0.decode(Value.self, from: bytes, dropping: fields, spareCapacity: spareCapacity)
+        try TreeDecoder.pool.lend {
+          try $0.value.decode(
+            Value.self, from: bytes, dropping: fields, spareCapacity: spareCapacity)
         }
       })
+    return Value.self == Int.self ? .integer(general) : general
   }
 }

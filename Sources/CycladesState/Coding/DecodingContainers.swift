@@ -3,48 +3,48 @@
 
 /// The decoder of one value, and its single-value container.
 struct NodeDecoder: Decoder, SingleValueDecodingContainer {
-  let decoder: TreeDecoder
+  let coder: Immortal<TreeDecoder>
   let node: Int
 
-  var codingPath: [any CodingKey] { decoder.tree.path(to: node) }
+  var codingPath: [any CodingKey] { coder.value.tree.path(to: node) }
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-    try decoder.record(type, at: node)
+    try coder.value.record(type, at: node)
   }
 
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { try decoder.list(at: node) }
+  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { try coder.value.list(at: node) }
   func singleValueContainer() -> any SingleValueDecodingContainer { self }
 
-  func decodeNil() -> Bool { decoder.isNil(node) }
-  func decode(_ type: Int128.Type) throws -> Int128 { try decoder.decode(type, at: node) }
-  func decode(_ type: UInt128.Type) throws -> UInt128 { try decoder.decode(type, at: node) }
+  func decodeNil() -> Bool { coder.value.isNil(node) }
+  func decode(_ type: Int128.Type) throws -> Int128 { try coder.value.decode(type, at: node) }
+  func decode(_ type: UInt128.Type) throws -> UInt128 { try coder.value.decode(type, at: node) }
 
   func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-    try decoder.decode(type, at: node)
+    try coder.value.decode(type, at: node)
   }
 
   /// The decoder for a superclass, which may have encoded nothing and then reads nothing.
   var forSuperclass: NodeDecoder {
-    decoder.tree.nodes[node].isRead = true
+    coder.value.tree.nodes[node].isRead = true
     return self
   }
 }
 
 struct RecordDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
-  let decoder: TreeDecoder
+  let coder: Immortal<TreeDecoder>
   let node: Int
 
-  var codingPath: [any CodingKey] { decoder.tree.path(to: node) }
-  var allKeys: [Key] { decoder.keys(of: node) }
+  var codingPath: [any CodingKey] { coder.value.tree.path(to: node) }
+  var allKeys: [Key] { coder.value.keys(of: node) }
 
-  func contains(_ key: Key) -> Bool { decoder.tree.field(key.stringValue, of: node) != nil }
+  func contains(_ key: Key) -> Bool { coder.value.tree.field(key.stringValue, of: node) != nil }
 
   @inline(__always) private func field(_ key: some CodingKey) throws -> NodeDecoder {
-    guard let child = decoder.tree.field(key.stringValue, of: node) else {
-      throw DecodingError.keyNotFound(key, decoder.context(node, "the field is missing"))
+    guard let child = coder.value.tree.field(key.stringValue, of: node) else {
+      throw DecodingError.keyNotFound(key, coder.value.context(node, "the field is missing"))
     }
-    return NodeDecoder(decoder: decoder, node: child)
+    return NodeDecoder(coder: coder, node: child)
   }
 
   func decodeNil(forKey key: Key) throws -> Bool { try field(key).decodeNil() }
@@ -56,7 +56,7 @@ struct RecordDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
   @inline(__always)
   func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-    try decoder.decode(type, at: field(key).node)
+    try coder.value.decode(type, at: field(key).node)
   }
 
   func nestedContainer<Nested: CodingKey>(
@@ -74,22 +74,22 @@ struct RecordDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
 }
 
 struct ListDecoder: UnkeyedDecodingContainer {
-  let decoder: TreeDecoder
+  let coder: Immortal<TreeDecoder>
   let node: Int
   /// Advances only after a success, so that a caller can try another type.
   var currentIndex = 0
 
-  var codingPath: [any CodingKey] { decoder.tree.path(to: node) }
-  var count: Int? { Int(decoder.tree.nodes[node].count) }
-  var isAtEnd: Bool { currentIndex >= decoder.tree.nodes[node].count }
+  var codingPath: [any CodingKey] { coder.value.tree.path(to: node) }
+  var count: Int? { Int(coder.value.tree.nodes[node].count) }
+  var isAtEnd: Bool { currentIndex >= coder.value.tree.nodes[node].count }
 
   private func current() throws -> NodeDecoder {
     guard !isAtEnd else {
       let reason = "the list has only \(currentIndex) items"
-      throw DecodingError.valueNotFound(Any.self, decoder.context(node, reason))
+      throw DecodingError.valueNotFound(Any.self, coder.value.context(node, reason))
     }
-    decoder.tree.unpack(node)
-    return NodeDecoder(decoder: decoder, node: Int(decoder.tree.nodes[node].value) + currentIndex)
+    coder.value.tree.unpack(node)
+    return NodeDecoder(coder: coder, node: Int(coder.value.tree.nodes[node].value) + currentIndex)
   }
 
   @inline(__always)
@@ -109,9 +109,10 @@ struct ListDecoder: UnkeyedDecodingContainer {
   mutating func decode(_ type: UInt128.Type) throws -> UInt128 { try next { try $0.decode(type) } }
 
   mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-    if type == UInt8.self, decoder.tree.nodes[node].tag == .bytes, !isAtEnd {
+    if type == UInt8.self, coder.value.tree.nodes[node].tag == .bytes, !isAtEnd {
       defer { currentIndex += 1 }
-      return identityCast(decoder.tree.input[Int(decoder.tree.nodes[node].value) + currentIndex])
+      return identityCast(
+        coder.value.tree.input[Int(coder.value.tree.nodes[node].value) + currentIndex])
     }
     return try next { try $0.decode(type) }
   }

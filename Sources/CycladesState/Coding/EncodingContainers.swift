@@ -4,36 +4,36 @@
 
 /// The encoder of one value, and its single-value container.
 struct NodeEncoder: Encoder, SingleValueEncodingContainer {
-  let tree: TreeEncoder
+  let coder: Immortal<TreeEncoder>
   let node: Int
 
-  var codingPath: [any CodingKey] { tree.path(to: node) }
+  var codingPath: [any CodingKey] { coder.value.path(to: node) }
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
-    tree.record(type, at: node)
+    coder.value.record(type, at: node)
   }
 
   func unkeyedContainer() -> any UnkeyedEncodingContainer {
-    ListEncoder(tree: tree, node: tree.open(node, as: .list))
+    ListEncoder(coder: coder, node: coder.value.open(node, as: .list))
   }
 
   func singleValueContainer() -> any SingleValueEncodingContainer { self }
 
-  func encodeNil() throws { try tree.encodeNil(at: node) }
-  func encode(_ value: Int128) throws { try tree.encode(value, at: node) }
-  func encode(_ value: UInt128) throws { try tree.encode(value, at: node) }
-  func encode(_ value: some Encodable) throws { try tree.encode(value, at: node) }
+  func encodeNil() throws { try coder.value.encodeNil(at: node) }
+  func encode(_ value: Int128) throws { try coder.value.encode(value, at: node) }
+  func encode(_ value: UInt128) throws { try coder.value.encode(value, at: node) }
+  func encode(_ value: some Encodable) throws { try coder.value.encode(value, at: node) }
 }
 
 struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
-  let tree: TreeEncoder
+  let coder: Immortal<TreeEncoder>
   let node: Int
 
-  var codingPath: [any CodingKey] { tree.path(to: node) }
+  var codingPath: [any CodingKey] { coder.value.path(to: node) }
 
   @inline(__always) private func field(_ key: some CodingKey) -> NodeEncoder {
-    NodeEncoder(tree: tree, node: tree.addField(key.stringValue, to: node))
+    NodeEncoder(coder: coder, node: coder.value.addField(key.stringValue, to: node))
   }
 
   func encodeNil(forKey key: Key) throws { try field(key).encodeNil() }
@@ -41,7 +41,7 @@ struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
   func encode(_ value: UInt128, forKey key: Key) throws { try field(key).encode(value) }
 
   @inline(__always) func encode(_ value: some Encodable, forKey key: Key) throws {
-    try tree.encode(value, at: field(key).node)
+    try coder.value.encode(value, at: field(key).node)
   }
 
   func nestedContainer<Nested: CodingKey>(
@@ -59,21 +59,23 @@ struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
 }
 
 struct ListEncoder: UnkeyedEncodingContainer {
-  let tree: TreeEncoder
+  let coder: Immortal<TreeEncoder>
   let node: Int
 
-  var codingPath: [any CodingKey] { tree.path(to: node) }
-  var count: Int { tree.count(of: node) }
+  var codingPath: [any CodingKey] { coder.value.path(to: node) }
+  var count: Int { coder.value.count(of: node) }
 
-  private func item() -> NodeEncoder { NodeEncoder(tree: tree, node: tree.addItem(to: node)) }
+  private func item() -> NodeEncoder {
+    NodeEncoder(coder: coder, node: coder.value.addItem(to: node))
+  }
 
   func encodeNil() throws { try item().encodeNil() }
   func encode(_ value: Int128) throws { try item().encode(value) }
   func encode(_ value: UInt128) throws { try item().encode(value) }
 
   func encode<Value: Encodable>(_ value: Value) throws {
-    if Value.self == UInt8.self { return try tree.addByte(identityCast(value), to: node) }
-    try tree.encode(value, at: item().node)
+    if Value.self == UInt8.self { return try coder.value.addByte(identityCast(value), to: node) }
+    try coder.value.encode(value, at: item().node)
   }
 
   func nestedContainer<Nested: CodingKey>(

@@ -2,7 +2,7 @@
 ///
 /// Every release of an app therefore agrees on whether bytes are malformed. There is at most one
 /// node for each byte, whatever counts the bytes claim.
-struct ParsedTree: ~Copyable {
+struct ParsedTree {
   struct Node: BitwiseCopyable {
     /// A number's bits, a string's offset in `input`, or a container's first child. Children are
     /// consecutive.
@@ -38,6 +38,7 @@ struct ParsedTree: ~Copyable {
     nodes.removeAll()
   }
 
+  @inline(__always)
   private func parse(_ node: Int, _ offset: inout Int, depth: Int) throws(StateCodingError) {
     guard offset < input.count else { throw truncated(node) }
     guard let tag = Format.Tag(rawValue: input[offset]) else {
@@ -59,17 +60,27 @@ struct ParsedTree: ~Copyable {
       let count = try count(&offset, of: node)
       (nodes[node].value, nodes[node].count) = (UInt64(offset), Int32(count))
       offset += count
-    case .list, .record:
-      guard depth < Format.depthMax else { throw malformed(node, Format.tooDeep) }
-      let (first, count) = (nodes.count, try count(&offset, of: node))
-      guard first + count <= input.count else { throw truncated(node) }
-      (nodes[node].value, nodes[node].count) = (UInt64(first), Int32(count))
-      nodes.append(Node(parent: Int32(node)), times: count)
-      for child in first..<first + count {
-        if tag == .record { try parseName(child, &offset, isFirst: child == first) }
-        try parse(child, &offset, depth: depth + 1)
-      }
+    case .list, .record: offset = try parseChildren(of: node, from: offset, depth: depth)
     }
+  }
+
+  /// Returns the offset after them.
+  @inline(never)
+  private func parseChildren(of node: Int, from start: Int, depth: Int) throws(StateCodingError)
+    -> Int
+  {
+    var offset = start
+    let tag = nodes[node].tag
+    guard depth < Format.depthMax else { throw malformed(node, Format.tooDeep) }
+    let (first, count) = (nodes.count, try count(&offset, of: node))
+    guard first + count <= input.count else { throw truncated(node) }
+    (nodes[node].value, nodes[node].count) = (UInt64(first), Int32(count))
+    nodes.append(Node(parent: Int32(node)), times: count)
+    for child in first..<first + count {
+      if tag == .record { try parseName(child, &offset, isFirst: child == first) }
+      try parse(child, &offset, depth: depth + 1)
+    }
+    return offset
   }
 
   @inline(__always)
@@ -107,18 +118,7 @@ struct ParsedTree: ~Copyable {
 
   /// The child of a record that has this name.
   func field(_ name: consuming String, of record: Int) -> Int? {
-    let end = input.count
-    input.append(name, isCounted: false)
-    defer { input.truncate(to: end) }
-    let (wanted, children) = (end..<input.count, nodes[record].contents)
-    var (low, high) = (children.lowerBound, children.upperBound)
-    while low < high {
-      let middle = (low + high) >> 1
-      let order = input.compare(nodes[middle].name, wanted)
-      if order == 0 { return middle }
-      if order < 0 { low = middle + 1 } else { high = middle }
-    }
-    return nil
+    input.search(name, among: nodes[record].contents) { nodes[$0].name }
   }
 
   /// Turns packed bytes into a list of integers.

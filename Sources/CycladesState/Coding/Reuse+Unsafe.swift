@@ -1,89 +1,128 @@
 import Synchronization
 
 /// `value as! Same`, for a type that is known to be the same, without the runtime's dynamic cast.
-@inline(__always) func identityCast<Value, Same>(_ value: Value, to: Same.Type = Same.self) -> Same
-{
+@inline(__always)
+func identityCast<Value, Same>(_ value: consuming Value, to: Same.Type = Same.self) -> Same {
   precondition(Value.self == Same.self)
-  return unsafe withUnsafePointer(to: value) {
-    unsafe UnsafeRawPointer($0).assumingMemoryBound(to: Same.self).pointee
+  return unsafe unsafeBitCast(value, to: Same.self)
+}
+
+/// A reference to a value that is never freed, so that copying the reference costs no atomic
+/// operation. The standard library copies a container for each field that it codes.
+@safe struct Immortal<Value: ~Copyable>: BitwiseCopyable {
+  private let pointer = UnsafeMutablePointer<Value>.allocate(capacity: 1)
+
+  /// `make` may keep the reference, but must not use it yet.
+  init(_ make: (Immortal) -> Value) { unsafe pointer.initialize(to: make(self)) }
+
+  @inline(__always) var value: Value {
+    unsafeAddress { unsafe UnsafePointer(pointer) }
+    nonmutating unsafeMutableAddress { unsafe pointer }
   }
 }
 
 /// A coder that a `CoderPool` lends.
-protocol PooledCoder: AnyObject {
-  init()
-  /// Drops the cached containers, which refer to the coder and would keep it alive.
-  func dismantle()
+protocol PooledCoder: ~Copyable {
+  init(_ reference: Immortal<Self>)
 }
 
 /// Lends coders, so that a small value is coded without allocating buffers.
-final class CoderPool<Coder: PooledCoder>: Sendable {
-  /// Unchecked, because only the thread that set `isLent` touches `coder`.
-  private final class Slot: @unchecked Sendable {
+///
+/// Coders are made on demand and never freed. Unchecked, because only the thread that set a slot's
+/// `isLent` touches its coder.
+struct CoderPool<Coder: PooledCoder & ~Copyable>: @unchecked Sendable {
+  private struct Slot: ~Copyable {
     let isLent = Atomic(false)
-    let coder = Coder()
+    /// Keeps the flags of two slots on different cache lines.
+    let padding = SIMD8<UInt64>()
+    let coder = Immortal<Immortal<Coder>?> { _ in nil }
   }
 
-  private let slots = (0..<16).map { _ in Slot() }
+  private struct Spare: @unchecked Sendable { let coder: Immortal<Coder> }
 
-  @inline(__always) func withCoder<Value>(_ body: (Coder) throws -> Value) rethrows -> Value {
+  private let slots = Stack<Immortal<Slot>>()
+  /// Used while all slots are lent.
+  private let spares = Immortal<Mutex<[Spare]>> { _ in Mutex([]) }
+
+  init() { for _ in 0..<64 { slots.append(Immortal { _ in Slot() }) } }
+
+  @inline(__always) func lend<Value>(_ body: (Immortal<Coder>) throws -> Value) rethrows -> Value {
+    let (coder, index) = take()
+    defer { giveBack(coder, index) }
+    return try body(coder)
+  }
+
+  private func take() -> (Immortal<Coder>, Int?) {
     // A stack address tells threads apart, so each tends to keep its coder in its own cache.
     var marker: UInt8 = 0
     let thread = unsafe withUnsafeMutablePointer(to: &marker) { UInt(bitPattern: $0) >> 20 }
-    let first = Int(truncatingIfNeeded: (UInt64(thread) &* 0x9E37_79B9_7F4A_7C15) >> 60)
-    for step in 0..<16 {
-      let slot = slots[(first + step) & 15]
-      if slot.isLent.exchange(true, ordering: .acquiring) { continue }
-      defer { slot.isLent.store(false, ordering: .releasing) }
-      return try body(slot.coder)
+    for step in 0..<64 {
+      let index = (spread(thread, bits: 6) + step) & 63
+      let slot = slots[index]
+      if slot.value.isLent.exchange(true, ordering: .acquiring) { continue }
+      let coder = slot.value.coder.value ?? Immortal(Coder.init)
+      slot.value.coder.value = coder
+      return (coder, index)
     }
-    let coder = Coder()
-    defer { coder.dismantle() }
-    return try body(coder)
+    return (spares.value.withLock { $0.popLast() }?.coder ?? Immortal(Coder.init), nil)
   }
+
+  private func giveBack(_ coder: Immortal<Coder>, _ index: Int?) {
+    if let index { return slots[index].value.isLent.store(false, ordering: .releasing) }
+    let spare = Spare(coder: coder)
+    spares.value.withLock { $0.append(spare) }
+  }
+}
+
+/// Fibonacci hashing, to an index of this many bits.
+@inline(__always) func spread(_ key: UInt, bits: UInt64) -> Int {
+  Int(truncatingIfNeeded: (UInt64(key) &* 0x9E37_79B9_7F4A_7C15) &>> (64 - bits))
 }
 
 /// Remembers keyed containers by key type and node.
 ///
 /// Making one costs an allocation and several metadata lookups, more than coding its fields. A
 /// container holds only its coder and its node, so the next value of the same type can reuse it.
-@safe struct ContainerCache: ~Copyable {
+struct ContainerCache {
   private final class Box<Container> {
-    let container: Container
+    private let container: Container
     init(_ container: Container) { self.container = container }
+
+    /// Out of line, where the type's metadata comes from the box and needs no lookup.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    func get() -> Container { container }
   }
 
-  private struct Entry {
-    var key: ObjectIdentifier?
+  @safe private struct Entry: BitwiseCopyable {
+    var key: UInt = 0
     var node = 0
-    var box: AnyObject?
+    /// A retained `Box`.
+    var box: UnsafeMutableRawPointer?
   }
 
-  private let entries = UnsafeMutableBufferPointer<Entry>.allocate(capacity: 256)
+  private let entries = Stack<Entry>()
   /// Later nodes belong to large values, whose containers would only evict each other.
-  private static var nodeCountMax: Int { 16 }
+  private static let nodeCountMax = 16
 
-  init() { unsafe entries.initialize(repeating: Entry()) }
+  init() { entries.append(Entry(), times: 256) }
 
-  deinit {
-    unsafe entries.deinitialize()
-    unsafe entries.deallocate()
+  /// The container that `store` was last given for this key and node, which has the same type.
+  @inline(__always)
+  func container<Container>(_ key: Any.Type, at node: Int, orElse make: () -> Container)
+    -> Container
+  {
+    let key = UInt(bitPattern: ObjectIdentifier(key))
+    let entry = entries[spread(key &+ UInt(node), bits: 8)]
+    guard entry.key == key, entry.node == node, let box = unsafe entry.box else { return make() }
+    return unsafe Unmanaged<Box<Container>>.fromOpaque(box)._withUnsafeGuaranteedRef { $0.get() }
   }
 
-  func removeAll() { unsafe entries.update(repeating: Entry()) }
-
-  /// `Container` must be the same type whenever `key` is.
-  @inline(__always)
-  func container<Container>(_ key: Any.Type, at node: Int, make: () -> Container) -> Container {
-    guard node < Self.nodeCountMax else { return make() }
-    let key = ObjectIdentifier(key)
-    let hash = UInt64(UInt(bitPattern: key) &+ UInt(node)) &* 0x9E37_79B9_7F4A_7C15
-    let index = Int(truncatingIfNeeded: hash >> 56)
-    if unsafe entries[index].key == key && entries[index].node == node {
-      return unsafe unsafeDowncast(entries[index].box!, to: Box<Container>.self).container
-    }
-    let container = make()
-    unsafe entries[index] = Entry(key: key, node: node, box: Box(container))
-    return container
+  func store<Container>(_ container: Container, _ key: Any.Type, at node: Int) {
+    guard node < Self.nodeCountMax else { return }
+    let key = UInt(bitPattern: ObjectIdentifier(key))
+    let index = spread(key &+ UInt(node), bits: 8)
+    if let old = unsafe entries[index].box { unsafe Unmanaged<AnyObject>.fromOpaque(old).release() }
+    let box = unsafe Unmanaged.passRetained(Box(container)).toOpaque()
+    entries[index] = unsafe Entry(key: key, node: node, box: box)
   }
 }

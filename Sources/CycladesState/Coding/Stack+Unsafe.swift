@@ -1,8 +1,8 @@
-/// A growable, bounds-checked buffer with reference semantics.
+/// A growable, bounds-checked buffer with reference semantics, which is never freed.
 ///
-/// The coders are classes that `Codable` calls back many times for each value. An `Array` property
-/// would cost an exclusivity check and a uniqueness check on each access.
-@safe struct Stack<Element: BitwiseCopyable>: ~Copyable {
+/// `Codable` calls a coder back many times for each value. An `Array` would cost an exclusivity check
+/// and a uniqueness check on each access.
+@safe struct Stack<Element: BitwiseCopyable>: BitwiseCopyable {
   @unsafe private struct Header {
     var base: UnsafeMutablePointer<Element>
     var capacity: Int
@@ -17,11 +17,6 @@
     unsafe header = .allocate(capacity: 1)
     unsafe header.initialize(
       to: Header(base: .allocate(capacity: Self.initialCapacity), capacity: Self.initialCapacity))
-  }
-
-  deinit {
-    unsafe header.pointee.base.deallocate()
-    unsafe header.deallocate()
   }
 
   var count: Int { unsafe header.pointee.count }
@@ -61,15 +56,20 @@
 
   @inline(__always) func append(_ element: Element) { unsafe extend(by: 1).initialize(to: element) }
 
-  func append(_ element: Element, times: Int) {
+  @inline(__always) func append(_ element: Element, times: Int) {
     precondition(times >= 0)
     unsafe extend(by: times).initialize(repeating: element, count: times)
   }
 
   /// Appends a part of another stack.
-  @inline(__always) func append(_ range: Range<Int>, of other: borrowing Stack) {
+  @inline(__always) func append(_ range: Range<Int>, of other: Stack) {
     let source = unsafe other.buffer(range)
-    unsafe extend(by: range.count).initialize(from: source.baseAddress!, count: range.count)
+    unsafe append(UnsafeBufferPointer(source))
+  }
+
+  @inline(__always) private func append(_ source: UnsafeBufferPointer<Element>) {
+    guard let base = source.baseAddress else { return }
+    unsafe extend(by: source.count).initialize(from: base, count: source.count)
   }
 
   func truncate(to count: Int) {
@@ -88,7 +88,15 @@
   /// Sorts the elements from `start` on. `precedes` must not change this stack.
   @inline(__always) func sort(from start: Int, by precedes: (Element, Element) -> Bool) {
     var elements = unsafe buffer(start..<count)
-    unsafe elements.sort(by: precedes)
+    guard elements.count <= 8 else { return unsafe elements.sort(by: precedes) }
+    // For a few fields, the general sort's preparation costs more than the sorting.
+    for end in 0..<elements.count {
+      var index = end
+      while index > 0, unsafe precedes(elements[index], elements[index - 1]) {
+        unsafe elements.swapAt(index, index - 1)
+        index -= 1
+      }
+    }
   }
 }
 
@@ -114,8 +122,7 @@ extension Stack<UInt8> {
   @inline(__always) func append(_ string: consuming String, isCounted: Bool) {
     string.withUTF8 { source in
       if isCounted { append(varint: UInt64(source.count)) }
-      guard let base = source.baseAddress else { return }
-      unsafe extend(by: source.count).initialize(from: base, count: source.count)
+      unsafe append(source)
     }
   }
 
@@ -133,25 +140,50 @@ extension Stack<UInt8> {
 
   /// Orders two runs by length, then by bytes: negative if `a` comes first, 0 if they are equal.
   @inline(__always) func compare(_ a: Range<Int>, _ b: Range<Int>) -> Int {
-    if a.count != b.count { return a.count - b.count }
-    let (first, second) = unsafe (buffer(a), buffer(b))
-    for index in 0..<a.count where unsafe first[index] != second[index] {
-      return unsafe Int(first[index]) - Int(second[index])
+    unsafe compare(a, UnsafeBufferPointer(buffer(b)))
+  }
+
+  @inline(__always) private func compare(_ a: Range<Int>, _ b: UnsafeBufferPointer<UInt8>) -> Int {
+    if a.count != b.count { return a.count &- b.count }
+    let run = unsafe buffer(a)
+    for index in 0..<b.count where unsafe run[index] != b[index] {
+      return unsafe Int(run[index]) - Int(b[index])
     }
     return 0
+  }
+
+  /// Finds a string by binary search among sorted runs.
+  @inline(__always) func search(
+    _ string: consuming String, among indices: Range<Int>, run: (Int) -> Range<Int>
+  ) -> Int? {
+    string.withUTF8 { wanted in
+      var (low, high) = (indices.lowerBound, indices.upperBound)
+      while low < high {
+        let middle = (low &+ high) >> 1
+        let order = unsafe compare(run(middle), wanted)
+        if order == 0 { return middle }
+        if order < 0 { low = middle &+ 1 } else { high = middle }
+      }
+      return nil
+    }
   }
 }
 
 extension [UInt8] {
   /// Two bytes and a copy of `rest`, in one allocation.
   init(_ first: UInt8, _ second: UInt8, then rest: RawSpan) {
-    unsafe self.init(unsafeUninitializedCapacity: 2 + rest.byteCount) { buffer, count in
-      unsafe buffer[0] = first
-      unsafe buffer[1] = second
-      let tail = unsafe UnsafeMutableRawBufferPointer(
-        rebasing: UnsafeMutableRawBufferPointer(buffer)[2...])
+    self.init(repeating: first, count: 2 + rest.byteCount)
+    unsafe withUnsafeMutableBytes { bytes in
+      unsafe bytes[1] = second
+      let tail = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[2...])
       unsafe rest.withUnsafeBytes { unsafe tail.copyMemory(from: $0) }
-      count = 2 + rest.byteCount
     }
+  }
+}
+
+extension RawSpan {
+  /// The byte at `offset`, if there is one. Unlike the generic readers, it is always specialized.
+  @inline(__always) func byte(at offset: Int) -> UInt8? {
+    unsafe withUnsafeBytes { unsafe offset >= 0 && offset < $0.count ? $0[offset] : nil }
   }
 }

@@ -2,7 +2,7 @@
 ///
 /// Containers throw `DecodingError`, which an `init(from:)` may catch. It becomes a
 /// `StateCodingError` at the top.
-final class TreeDecoder: PooledCoder {
+struct TreeDecoder: PooledCoder, ~Copyable {
   static let pool = CoderPool<TreeDecoder>()
 
   let tree = ParsedTree()
@@ -11,24 +11,23 @@ final class TreeDecoder: PooledCoder {
   /// The fields for which `allKeys` found no key.
   private let unknownKeys = Stack<Int>()
   private let containers = ContainerCache()
+  private let reference: Immortal<TreeDecoder>
   /// How deep `init(from:)` calls are nested.
-  private var callDepth = 0
+  private let callDepth = Immortal<Int> { _ in 0 }
   /// Extra capacity for each set and dictionary, which changes its order of iteration.
-  private var spareCapacity: (() -> Int)?
+  private let spareCapacity = Immortal<(() -> Int)?> { _ in nil }
 
-  init() {}
-
-  func dismantle() { containers.removeAll() }
+  init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
 
   /// - Parameter dropped: The names of fields that the type may ignore.
   @inline(__always) func decode<Value: Decodable>(
     _ type: Value.Type, from bytes: RawSpan, dropping dropped: Set<String>,
     spareCapacity: (() -> Int)?
   ) throws(StateCodingError) -> Value {
-    if spareCapacity != nil { self.spareCapacity = spareCapacity }
+    if spareCapacity != nil { self.spareCapacity.value = spareCapacity }
     defer {
       reset()
-      if spareCapacity != nil { self.spareCapacity = nil }
+      if spareCapacity != nil { self.spareCapacity.value = nil }
     }
     try tree.parse(bytes)
     let value: Value
@@ -71,18 +70,23 @@ final class TreeDecoder: PooledCoder {
     if type == [UInt8].self, tree.nodes[node].tag == .bytes {
       return identityCast(tree.input.array(tree.nodes[node].contents))
     }
-    let depth = callDepth
+    let depth = callDepth.value
     guard depth < Format.callDepthMax else { throw corrupt(node, Format.tooDeep) }
     calls.truncate(to: depth)
     calls.append(node)
-    callDepth = depth + 1
-    defer { callDepth = depth }
-    let value = try Value(from: NodeDecoder(decoder: self, node: node))
+    callDepth.value = depth + 1
+    defer { callDepth.value = depth }
+    let decoder = NodeDecoder(coder: reference, node: node)
+    let value = try Value(from: decoder)
     calls.truncate(to: depth)
-    guard let spareCapacity, type is any UnorderedCollection.Type,
+    return spareCapacity.value == nil ? value : enlarged(value)
+  }
+
+  @inline(never) private func enlarged<Value>(_ value: Value) -> Value {
+    guard let spare = spareCapacity.value, Value.self is any UnorderedCollection.Type,
       var collection = value as? any UnorderedCollection
     else { return value }
-    collection.reserveCapacity(collection.count + spareCapacity())
+    collection.reserveCapacity(collection.count + spare())
     return collection as? Value ?? value
   }
 
@@ -151,19 +155,32 @@ final class TreeDecoder: PooledCoder {
   func record<Key: CodingKey>(_ key: Key.Type, at node: Int) throws -> KeyedDecodingContainer<Key> {
     guard tree.nodes[node].tag == .record else { throw mismatch("a record", node) }
     tree.nodes[node].isRead = true
-    return containers.container(key, at: node) {
-      KeyedDecodingContainer(RecordDecoder(decoder: self, node: node))
-    }
+    return containers.container(key, at: node) { makeRecord(key, at: node) }
+  }
+
+  @inline(never)
+  private func makeRecord<Key: CodingKey>(_ key: Key.Type, at node: Int) -> KeyedDecodingContainer<
+    Key
+  > {
+    let container = KeyedDecodingContainer(RecordDecoder<Key>(coder: reference, node: node))
+    containers.store(container, key, at: node)
+    return container
   }
 
   func list(at node: Int) throws -> ListDecoder {
     let tag = tree.nodes[node].tag
     guard tag == .list || tag == .bytes else { throw mismatch("a list", node) }
     tree.nodes[node].isRead = true
-    return ListDecoder(decoder: self, node: node)
+    return ListDecoder(coder: reference, node: node)
   }
 
   func keys<Key: CodingKey>(of record: Int) -> [Key] {
+    // An enum has one key, and an array literal is the cheapest way to make its array.
+    if tree.nodes[record].count == 1, case let child = Int(tree.nodes[record].value),
+      let key = Key(stringValue: tree.input.string(tree.nodes[child].name))
+    {
+      return [key]
+    }
     var keys: [Key] = []
     keys.reserveCapacity(Int(tree.nodes[record].count))
     for child in tree.nodes[record].contents {

@@ -3,7 +3,7 @@ import CycladesStateMachine
 /// Encodes a value in two passes: `Codable` builds a tree, which is then written in canonical order.
 ///
 /// A tree is needed because `encode(to:)` may fill several containers in any order.
-final class TreeEncoder: PooledCoder {
+struct TreeEncoder: PooledCoder, ~Copyable {
   static let pool = CoderPool<TreeEncoder>()
 
   enum Kind: UInt8 { case empty, scalar, bytes, list, record }
@@ -50,12 +50,14 @@ final class TreeEncoder: PooledCoder {
   /// Caches conformance checks, which are slow.
   private let types = Stack<KnownType>()
   private let containers = ContainerCache()
+  private let reference: Immortal<TreeEncoder>
   /// For codecs that users write.
-  var reply = Reply()
+  let reply = Immortal<Reply> { _ in Reply() }
 
-  init() { types.append(KnownType(), times: 64) }
-
-  func dismantle() { containers.removeAll() }
+  init(_ reference: Immortal<TreeEncoder>) {
+    self.reference = reference
+    types.append(KnownType(), times: 64)
+  }
 
   /// Lends the bytes of a value to `body`.
   @inline(__always)
@@ -102,10 +104,6 @@ final class TreeEncoder: PooledCoder {
   }
 
   @inline(__always) private func putOtherScalar<Value>(_ value: Value) -> Bool {
-    func put<Integer: BinaryInteger>(as type: Integer.Type) -> Bool {
-      if Value.self == type { self.put(identityCast(value, to: type)) }
-      return Value.self == type
-    }
     if Value.self == Double.self {
       self.put(double: identityCast(value))
       return true
@@ -114,9 +112,24 @@ final class TreeEncoder: PooledCoder {
       self.put(double: Double(identityCast(value, to: Float.self)))
       return true
     }
-    return put(as: UInt64.self) || put(as: Int64.self) || put(as: UInt32.self)
-      || put(as: Int32.self) || put(as: UInt16.self) || put(as: Int16.self) || put(as: UInt8.self)
-      || put(as: Int8.self) || put(as: UInt.self) || put(as: Int128.self) || put(as: UInt128.self)
+    if Value.self == UInt64.self { return put(value, as: UInt64.self) }
+    if Value.self == Int64.self { return put(value, as: Int64.self) }
+    if Value.self == UInt32.self { return put(value, as: UInt32.self) }
+    if Value.self == Int32.self { return put(value, as: Int32.self) }
+    if Value.self == UInt16.self { return put(value, as: UInt16.self) }
+    if Value.self == Int16.self { return put(value, as: Int16.self) }
+    if Value.self == UInt8.self { return put(value, as: UInt8.self) }
+    if Value.self == Int8.self { return put(value, as: Int8.self) }
+    if Value.self == UInt.self { return put(value, as: UInt.self) }
+    if Value.self == Int128.self { return put(value, as: Int128.self) }
+    if Value.self == UInt128.self { return put(value, as: UInt128.self) }
+    return false
+  }
+
+  @inline(__always) private func put(_ value: some Any, as type: (some BinaryInteger).Type) -> Bool
+  {
+    put(identityCast(value, to: type))
+    return true
   }
 
   @inline(__always) private func put(_ tag: Format.Tag) { scratch.append(tag.rawValue) }
@@ -162,7 +175,7 @@ final class TreeEncoder: PooledCoder {
     calls.append(node)
     defer { calls.truncate(to: calls.count - 1) }
     do {
-      try value.encode(to: NodeEncoder(tree: self, node: node))
+      try value.encode(to: NodeEncoder(coder: reference, node: node))
     } catch EncodingError.invalidValue(_, let context) {
       throw error(at: node, context.debugDescription)
     } catch let other where !(other is StateCodingError) {
@@ -178,7 +191,7 @@ final class TreeEncoder: PooledCoder {
 
   private func sortStride(of type: Any.Type) -> UInt8 {
     let id = UInt(bitPattern: ObjectIdentifier(type))
-    let index = Int(truncatingIfNeeded: (UInt64(id) &* 0x9E37_79B9_7F4A_7C15) >> 58)
+    let index = spread(id, bits: 6)
     if types[index].id != id {
       let stride = (type as? any UnorderedCollection.Type)?.itemsPerElement ?? 0
       types[index] = KnownType(id: id, sortStride: UInt8(stride))
@@ -200,9 +213,16 @@ final class TreeEncoder: PooledCoder {
   @inline(__always)
   func record<Key: CodingKey>(_ key: Key.Type, at node: Int) -> KeyedEncodingContainer<Key> {
     let node = open(node, as: .record)
-    return containers.container(key, at: node) {
-      KeyedEncodingContainer(RecordEncoder(tree: self, node: node))
-    }
+    return containers.container(key, at: node) { makeRecord(key, at: node) }
+  }
+
+  @inline(never)
+  private func makeRecord<Key: CodingKey>(_ key: Key.Type, at node: Int) -> KeyedEncodingContainer<
+    Key
+  > {
+    let container = KeyedEncodingContainer(RecordEncoder<Key>(coder: reference, node: node))
+    containers.store(container, key, at: node)
+    return container
   }
 
   func addField(_ name: consuming String, to record: Int) -> Int {
@@ -291,7 +311,7 @@ final class TreeEncoder: PooledCoder {
       items.append(Item(start: Int(node.nameStart), end: Int(node.nameEnd), node: child))
       child = Int(node.next)
     }
-    if record.count > 1 { items.sort(from: base) { scratch.compare($0.range, $1.range) < 0 } }
+    items.sort(from: base) { scratch.compare($0.range, $1.range) < 0 }
     for index in base..<items.count {
       let item = items[index]
       if index > base, scratch.compare(items[index - 1].range, item.range) == 0 {
@@ -299,7 +319,11 @@ final class TreeEncoder: PooledCoder {
       }
       output.append(varint: UInt64(item.range.count))
       output.append(item.range, of: scratch)
-      try write(item.node, depth: depth)
+      if nodes[item.node].kind == .scalar {
+        output.append(nodes[item.node].payload, of: scratch)
+      } else {
+        try write(item.node, depth: depth)
+      }
     }
   }
 

@@ -54,8 +54,8 @@ package final class CommandCoder<State: ReplicatedState>: Sendable {
   }
 
   func command(from bytes: RawSpan) throws(StateCodingError) -> State.Command {
-    guard bytes.littleEndianInteger() == Self.marker,
-      let version = bytes.littleEndianInteger(at: 1, as: UInt8.self)
+    guard bytes.byte(at: 0) == Self.marker,
+      let version = bytes.byte(at: 1)
     else { throw StateCodingError("it is not a typed command", isMalformed: true) }
     guard version == Self.version else {
       throw StateCodingError("it has the format version \(version), of a later Cyclades")
