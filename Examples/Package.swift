@@ -36,6 +36,7 @@ let package = Package(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
     example("ScheduledJob", "CycladesReplicated"),
+    example("FencingWorker", "CycladesClient", "CycladesReplicated"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
     example("Echo", "CycladesTransport", "Logging"),
     example("EchoHandler", "CycladesTransport", "Logging"),

@@ -32,7 +32,7 @@ let buyers = (1...8).map { buyer in
     var own = 0
     // The client retries after a failure, and the store deduplicates the retries.
     while try await client.increment("tickets", by: -1) >= 0 {
-      _ = try await client.send("LPUSH", "buyer:\(buyer)", "ticket")
+      try await client.lpush("buyer:\(buyer)", "ticket")
       own += 1
     }
     return own
@@ -41,11 +41,9 @@ let buyers = (1...8).map { buyer in
 var sold = 0
 for buyer in buyers { sold += try await buyer.value }
 print("sold \(sold) tickets")
-let left = try await client.transaction([
-  StoreCommand("GET", "tickets"), StoreCommand("SET", "tickets", 0),
-])
-print(
-  "the counter was at \(left[0].integer ?? 0), and is at", try await client.getString("tickets")!)
+let before = try await client.getset("tickets", 0, as: Int.self)
+let after = try await client.get("tickets", as: Int.self)
+print("the counter was at \(before!), and is at \(after!)")
 await client.close()
 
 await services.triggerGracefulShutdown()
