@@ -74,16 +74,16 @@ struct MachineTests {
 
   @Test(arguments: ["close", "add.note"])
   func anOldReleaseHaltsAtANewCommand(field: String) throws {
-    var halts: [ReplicationError] = []
-    let old = TypedMachine(Ledger()) { halts.append($0) }
+    let old = TypedMachine(Ledger())
     let command = try CommandCoder<NewLedger>()
       .encode(field == "close" ? .close("a") : .add("a", amount: 1, note: "new"))
     try old.run(.add("a", amount: 1), slot: 7)
     old.apply(bytes: command, slot: 7)
     let later = thrown(ReplicationError.self) { try old.run(.add("a", amount: 1), slot: 8) }
-    #expect(halts.map(\.code) == [.incompatibleVersion] && later?.code == .unknown)
-    #expect(halts[0].message.contains("3:7:1") && halts[0].message.contains("\"\(field)\""))
-    #expect(old.state.accounts == ["a": 1] && old.failure != nil)
+    let halt = try #require(old.failure)
+    #expect(halt.code == .incompatibleVersion && later?.code == .unknown)
+    #expect(halt.message.contains("3:7:1") && halt.message.contains("\"\(field)\""))
+    #expect(old.state.accounts == ["a": 1])
   }
 
   @Test func everyReleaseRefusesGarbage() throws {

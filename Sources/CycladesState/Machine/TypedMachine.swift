@@ -2,9 +2,8 @@ package import CycladesStateMachine
 
 /// Runs a `ReplicatedState` as a `StateMachine`.
 ///
-/// A machine *halts* when it cannot follow the other replicas: it sets `failure`, calls `onHalt`
-/// and changes no more. Its host must stop before it sends that entry's replies or digest, and must
-/// not take a snapshot.
+/// A machine *halts* when it cannot follow the other replicas: it sets `failure` and changes no
+/// more. Its host must stop before it sends that entry's replies or digest, and take no snapshot.
 package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package private(set) var state: State
   package private(set) var failure: ReplicationError?
@@ -13,7 +12,6 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   private let skipped: Set<CommandPosition>
   private let link: ReplicaLink<State>?
   private let cursor: ApplyCursor
-  private let onHalt: (ReplicationError) -> Void
   private var history = StateHistory()
   /// The position that another command of the same entry would have.
   private var next = CommandPosition(group: 0, slot: 0, index: 0)
@@ -24,16 +22,14 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   ///   - skipped: Commands to refuse; the same on every replica.
   ///   - link: Receives changes and supplies the closures of reads.
   ///   - cursor: Names the command while `apply` runs.
-  ///   - onHalt: Called once, from within `apply` or `advance`.
   package init(
     _ state: State, skipping skipped: Set<CommandPosition> = [], link: ReplicaLink<State>? = nil,
-    cursor: ApplyCursor? = nil, onHalt: @escaping (ReplicationError) -> Void = { _ in }
+    cursor: ApplyCursor? = nil
   ) {
     self.state = state
     self.skipped = skipped
     self.link = link
     self.cursor = cursor ?? ApplyCursor()
-    self.onHalt = onHalt
   }
 
   /// How many commands and expiries made the state; equal on all replicas at the same slot.
@@ -72,18 +68,12 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   private func refuse(_ position: CommandPosition, _ error: StateCodingError) -> ReplyStatus {
     if error.isMalformed { return .malformed }
     // Its proposer decoded it, so replicas of that release apply it, and refusing would diverge.
-    halt(
-      ReplicationError(
-        .incompatibleVersion,
-        "cannot decode the command at \(position) as \(State.Command.self): \(error). Another "
-          + "release of the app logged it and may have applied it. This replica has stopped before "
-          + "it, and its data is intact: start it with a release that decodes the command"))
+    failure = ReplicationError(
+      .incompatibleVersion,
+      "cannot decode the command at \(position) as \(State.Command.self): \(error). Another "
+        + "release of the app logged it and may have applied it. This replica has stopped before "
+        + "it, and its data is intact: start it with a release that decodes the command")
     return .halted
-  }
-
-  private func halt(_ error: ReplicationError) {
-    failure = error
-    onHalt(error)
   }
 
   private func changed() {
@@ -92,7 +82,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     do {
       try State.stateCodec.write(state) { history.record($0) }
     } catch {
-      halt(.unusableState(State.self, StateCodingError(error)))
+      failure = .unusableState(State.self, StateCodingError(error))
     }
   }
 
