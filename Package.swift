@@ -156,7 +156,7 @@ let package = Package(
       ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
     library("CycladesPaxos", ["CCycladesWire"]),
     library("CycladesStateMachine"),
-    library("CycladesState", ["CycladesStateMachine", "CycladesPaxos"]),
+    library("CycladesState", ["CycladesStateMachine", "CycladesPaxos", lifecycle]),
     library(
       "CycladesReplication",
       [

@@ -2,6 +2,10 @@ import CycladesPaxos
 import CycladesStateMachine
 import Synchronization
 
+#if ServiceLifecycle
+  import ServiceLifecycle
+#endif
+
 extension Replicated {
   /// A single replica for unit tests, which needs no port, folder or thread, and always leads.
   ///
@@ -135,7 +139,15 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend {
   }
 
   func run() async throws(ReplicationError) {
-    _ = await link.status.first { $0.isFinished }
+    #if ServiceLifecycle
+      await withGracefulShutdownHandler {
+        _ = await link.status.first { $0.isFinished }
+      } onGracefulShutdown: { [link] in
+        link.finish()
+      }
+    #else
+      _ = await link.status.first { $0.isFinished }
+    #endif
     link.finish()
     if let failure = link.status.value.failure { throw failure }
   }

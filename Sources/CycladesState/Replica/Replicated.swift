@@ -58,6 +58,7 @@ public final class Replicated<State: ReplicatedState>: Sendable {
   /// Waits until the replica has stopped: by ``stop()``, because this task is cancelled, or by
   /// itself.
   ///
+  /// With the package trait `ServiceLifecycle`, a graceful shutdown stops it too.
   /// - Throws: The error that made it stop by itself.
   public func run() async throws(ReplicationError) { try await backend.run() }
 
