@@ -221,7 +221,7 @@ let package = Package(
     tests("CycladesPaxos", ["CycladesSimulator"]),
     tests("CycladesState", ["CycladesPaxos"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
-    tests("CycladesReplicated", ["CycladesTransport", lifecycle]),
+    tests("CycladesReplicated", ["CycladesTransport", logging, lifecycle]),
     tests("CycladesSimulator", ["CycladesTransport", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(

@@ -56,6 +56,18 @@ let package = Package(
     .executableTarget(
       name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
       path: "store-client", swiftSettings: settings),
+    // What bench_propose.py starts three of. It is apart from paxos-replica, whose allocation counter
+    // would be contended by several threads.
+    .executableTarget(
+      name: "paxos-tasks",
+      dependencies: [
+        .product(name: "CycladesPaxos", package: "cyclades"),
+        .product(name: "CycladesReplicated", package: "cyclades"),
+        .product(name: "CycladesReplication", package: "cyclades"),
+        .product(name: "CycladesTransport", package: "cyclades"),
+        .product(name: "Logging", package: "swift-log"),
+      ],
+      path: "paxos-tasks", swiftSettings: settings),
     .executableTarget(name: "paxos-raw", path: "paxos-raw"),
     .target(name: "CountAllocations", path: "CountAllocations"),
     .executableTarget(

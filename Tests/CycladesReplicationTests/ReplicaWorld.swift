@@ -110,13 +110,13 @@ final class ReplicaWorld {
   ) throws -> [NodeID] {
     if let known = configuration.knownFounders() { return known }
     guard configuration.isJoining else { return configuration.founders }
-    var found: Result<[NodeID], ReplicationError>?
+    var found: Result<ReplicaAnnouncement, ReplicationError>?
     FounderDiscovery(
       try configuration.host(founders: []), names: configuration.peerNames,
       timeout: .milliseconds(300), resolver: resolver, reactor: reactor
     ) { found = $0 }.start()
     try run(for: .seconds(5)) { found != nil }
-    return try found!.get()
+    return try found!.get().founders
   }
 
   /// Kills a node's process or, with `isSilent`, its machine.

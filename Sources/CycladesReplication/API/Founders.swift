@@ -1,4 +1,4 @@
-import CycladesPaxos
+package import CycladesPaxos
 
 /// The errors about the founders of a `Replica`.
 enum Founders {
@@ -39,25 +39,33 @@ enum Founders {
 /// ```
 ///
 /// A later version may append fields.
-struct ReplicaAnnouncement: Equatable {
-  var founders: [NodeID]
+package struct ReplicaAnnouncement: Equatable, Sendable {
+  package var founders: [NodeID]
   /// Only then are the founders known to be those of a working group.
-  var hasSeenLeader: Bool
+  package var hasSeenLeader: Bool
+  /// The bytes after the founders, in which a sharded node has its other settings.
+  package var suffix: [UInt8]
+
+  package init(founders: [NodeID], hasSeenLeader: Bool, suffix: [UInt8] = []) {
+    self.founders = founders
+    self.hasSeenLeader = hasSeenLeader
+    self.suffix = suffix
+  }
 
   private static let magic: UInt32 = 0x6c70_6572
 
-  var encoded: [UInt8] {
+  package var encoded: [UInt8] {
     let founders = founders.prefix(Membership.limit)
     var output = Reply()
     output.append(littleEndian: Self.magic)
     output.append(contentsOf: [1, hasSeenLeader ? 1 : 0, UInt8(founders.count)])
     for founder in founders { output.append(littleEndian: founder.rawValue) }
-    return output.bytes
+    return output.bytes + suffix
   }
 }
 
 extension ReplicaAnnouncement {
-  init?(decoding bytes: [UInt8]) {
+  package init?(decoding bytes: [UInt8]) {
     var input = ByteReader(bytes.rawSpan)
     guard input.read(UInt32.self) == Self.magic, input.read(UInt8.self) != nil,
       let flag = input.read(UInt8.self), let count = input.read(UInt8.self)
@@ -67,5 +75,6 @@ extension ReplicaAnnouncement {
       guard let founder = input.read(UInt32.self) else { return nil }
       founders.append(NodeID(founder))
     }
+    suffix = input.read(byteCount: input.remainingCount) ?? []
   }
 }

@@ -107,8 +107,8 @@ struct Call: Sendable {
 
 /// A reference that other threads may hold. Unchecked: its value is used only on the reactor's
 /// thread, or after that has finished.
-struct Confined<Value: AnyObject>: @unchecked Sendable {
-  let value: Value
+package struct Confined<Value: AnyObject>: @unchecked Sendable {
+  package let value: Value
 
-  init(_ value: Value) { self.value = value }
+  package init(_ value: Value) { self.value = value }
 }

@@ -7,7 +7,7 @@ import CycladesTransport
 /// announcement names the founders. Only a peer that has seen a leader is believed, so that one
 /// misconfigured newcomer cannot mislead the next.
 final class FounderDiscovery: Endpoint {
-  typealias Completion = (Result<[NodeID], ReplicationError>) -> Void
+  typealias Completion = (Result<ReplicaAnnouncement, ReplicationError>) -> Void
 
   private let configuration: HostConfiguration
   private let names: [NodeID: String]
@@ -84,7 +84,7 @@ final class FounderDiscovery: Endpoint {
       problems[peer] = "it runs an older release"
       return
     }
-    if announcement.hasSeenLeader { return finish(.success(announcement.founders)) }
+    if announcement.hasSeenLeader { return finish(.success(announcement)) }
     problems[peer] = "it has not seen a leader yet"
   }
 
@@ -101,7 +101,7 @@ final class FounderDiscovery: Endpoint {
     finish(.failure(ReplicationError(.notDone, message)))
   }
 
-  private func finish(_ result: Result<[NodeID], ReplicationError>) {
+  private func finish(_ result: Result<ReplicaAnnouncement, ReplicationError>) {
     for connection in connections.sorted(by: { $0.value < $1.value }) {
       reactor.close(connection.key, flush: false)
     }

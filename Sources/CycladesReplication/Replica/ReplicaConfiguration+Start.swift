@@ -1,10 +1,10 @@
 import CycladesPaxos
-import CycladesTransport
-import Logging
+package import CycladesTransport
+package import Logging
 
 extension ReplicaConfiguration {
   /// Starts a reactor thread for this replica.
-  func startThread(
+  package func startThread(
     logger: Logger, setUp: @escaping @Sendable (Reactor) throws -> Void
   ) throws(ReplicationError) -> ReactorThread {
     var reactor = ReactorConfiguration()
@@ -23,9 +23,24 @@ extension ReplicaConfiguration {
   func resolveFounders(logger: Logger) async throws(ReplicationError) -> [NodeID] {
     if let known = knownFounders() { return known }
     guard isJoining else { return founders }
+    let found = try await askPeers(logger: logger).map(\.founders)
+    if case .failure(let error) = found, !requiresFounders, !Task.isCancelled {
+      logger.notice(
+        "no peer told the founders; assuming that they are all peers",
+        metadata: ["founders": "\(founders)"])
+      logger.debug("founder discovery failed", metadata: ["error": "\(error)"])
+      return founders
+    }
+    return try found.get()
+  }
+
+  /// Asks the peers for the announcement of a working group, before this node has a data folder.
+  package func askPeers(
+    logger: Logger
+  ) async throws(ReplicationError) -> Result<ReplicaAnnouncement, ReplicationError> {
     let host = try host(founders: founders)
     try host.validate()
-    let (results, result) = AsyncStream<Result<[NodeID], ReplicationError>>.makeStream()
+    let (results, result) = AsyncStream<Result<ReplicaAnnouncement, ReplicationError>>.makeStream()
     let thread = try startThread(logger: logger) { reactor in
       FounderDiscovery(
         host, names: peerNames, timeout: requiresFounders ? limits.timeout : .zero,
@@ -35,13 +50,6 @@ extension ReplicaConfiguration {
     let found = await results.first { _ in true } ?? .failure(.cancelled)
     thread.stop()
     await thread.finished()
-    if case .failure(let error) = found, !requiresFounders, !Task.isCancelled {
-      logger.notice(
-        "no peer told the founders; assuming that they are all peers",
-        metadata: ["founders": "\(founders)"])
-      logger.debug("founder discovery failed", metadata: ["error": "\(error)"])
-      return founders
-    }
-    return try found.get()
+    return found
   }
 }
