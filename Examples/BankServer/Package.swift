@@ -1,0 +1,22 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+// A package of its own, so that the other examples do not fetch and build Hummingbird.
+let package = Package(
+  name: "bank-server",
+  dependencies: [
+    .package(name: "cyclades", path: "../..", traits: ["ServiceLifecycle"]),
+    .package(name: "examples", path: ".."),
+    .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.0.0"),
+  ],
+  targets: [
+    .executableTarget(
+      name: "BankServer",
+      dependencies: [
+        .product(name: "BankState", package: "examples"),
+        .product(name: "CycladesReplicated", package: "cyclades"),
+        .product(name: "Hummingbird", package: "hummingbird"),
+      ],
+      path: "Sources")
+  ]
+)
