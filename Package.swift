@@ -199,8 +199,8 @@ let package = Package(
     library(
       "CycladesSimulator",
       [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesServer", logging, heap,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
+        "CycladesStore", "CycladesServer", logging, heap,
       ]),
     library(
       "Cyclades",
@@ -222,7 +222,7 @@ let package = Package(
     tests("CycladesState", ["CycladesPaxos"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
     tests("CycladesReplicated", ["CycladesTransport", logging, lifecycle]),
-    tests("CycladesSimulator", ["CycladesTransport", logging]),
+    tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(
       "CycladesServer",
@@ -279,5 +279,8 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
     .executableTarget(
       name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
       path: "Examples/Bank/InMemory"),
+    .testTarget(
+      name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesSimulator"],
+      path: "Examples/BankTests"),
   ]
 }

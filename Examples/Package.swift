@@ -29,6 +29,12 @@ let package = Package(
       name: "BankInMemory",
       dependencies: ["BankState", .product(name: "CycladesState", package: "cyclades")],
       path: "Bank/InMemory"),
+    .testTarget(
+      name: "BankTests",
+      dependencies: [
+        "BankState", .product(name: "CycladesState", package: "cyclades"),
+        .product(name: "CycladesSimulator", package: "cyclades"),
+      ], path: "BankTests"),
     example(
       "ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
     example("LockService", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
