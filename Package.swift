@@ -167,7 +167,7 @@ let package = Package(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", logging, lifecycle,
+        "CycladesReplication", "CycladesRing", logging, lifecycle,
       ]),
     library(
       "CycladesStore",
@@ -221,7 +221,12 @@ let package = Package(
     tests("CycladesPaxos", ["CycladesSimulator"]),
     tests("CycladesState", ["CycladesPaxos"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
-    tests("CycladesReplicated", ["CycladesTransport", logging, lifecycle]),
+    tests(
+      "CycladesReplicated",
+      [
+        "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
+        "CycladesReplication", logging, lifecycle,
+      ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(

@@ -43,6 +43,7 @@ let package = Package(
       "ServiceLifecycle"),
     example("ScheduledJob", "CycladesReplicated"),
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
+    example("ShardedStock", "CycladesReplicated"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
     example("Echo", "CycladesTransport", "Logging"),
     example("EchoHandler", "CycladesTransport", "Logging"),

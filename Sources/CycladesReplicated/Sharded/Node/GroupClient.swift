@@ -1,0 +1,133 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+
+/// Submits commands and queries to any group, and calls a closure with each outcome.
+///
+/// Completions run inside the host's callbacks, so they must not change a group's members or read
+/// its machine. Those of `change`, `readMap` and `survey` run later, and may.
+final class GroupClient {
+  typealias Completion = (Result<[UInt8], ReplicationError>) -> Void
+
+  let host: ReplicaHost
+  let settings: ShardSettings
+  private var pending: [UInt64: Completion] = [:]
+  private var nextID: UInt64 = 0
+  private let mapCoder = CommandCoder<ShardMap>()
+
+  /// The `b` of this client's contexts, which tells them from those of `PendingCalls`.
+  static let tag = UInt64.max
+
+  init(_ host: ReplicaHost, _ settings: ShardSettings) {
+    self.host = host
+    self.settings = settings
+  }
+
+  // MARK: Bytes
+
+  func write(_ command: [UInt8], to group: UInt32, _ completion: @escaping Completion) {
+    if let context = register(completion) { host.write(group, context, command.rawSpan) }
+  }
+
+  /// Asks the group's leader.
+  func ask(
+    _ kind: GroupQuery, _ body: [UInt8] = [], of group: UInt32, _ completion: @escaping Completion
+  ) {
+    guard let context = register({ completion($0.flatMap(GroupQuery.answer)) }) else { return }
+    let query = [kind.rawValue] + body
+    host.read(group, context, query.rawSpan)
+  }
+
+  /// Has this node's replica run a closure, as a follower read.
+  func run(ticket: UInt64, in group: UInt32, _ completion: @escaping Completion) {
+    guard let context = register({ completion($0.flatMap(GroupQuery.answer)) }) else { return }
+    var query = Reply()
+    query.append(GroupQuery.closure.rawValue)
+    query.append(littleEndian: ticket)
+    let bytes = query.bytes
+    host.readHere(group, context, bytes.rawSpan)
+  }
+
+  private func register(_ completion: @escaping Completion) -> RequestContext? {
+    if host.isStopping {
+      // The host would never complete it.
+      completion(.failure(.stopped(by: host.failure)))
+      return nil
+    }
+    nextID += 1
+    pending[nextID] = completion
+    return RequestContext(a: nextID, b: Self.tag)
+  }
+
+  func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
+    guard let completion = pending.removeValue(forKey: context.a) else { return }
+    switch outcome {
+    case .done: completion(.success([UInt8](copying: reply)))
+    case .notDone(let refusal):
+      completion(.failure(ReplicationError(.notDone, "not executed: \(refusal.explanation)")))
+    case .unknown:
+      let message = "no reply before the timeout or shutdown: it may or may not be executed"
+      completion(.failure(ReplicationError(.unknown, message)))
+    }
+  }
+
+  // MARK: The map and the groups' reports
+
+  /// Changes the map. A command that the map refuses is `notDone`.
+  func change(
+    _ command: ShardMap.Command, _ done: @escaping (ReplicationError?) -> Void = { _ in }
+  ) {
+    // The commands consist of numbers and strings, which always encode.
+    write(try! mapCoder.encode(command), to: settings.mapGroup) { [self] result in
+      later {
+        do {
+          try self.mapCoder.output(from: result.get())
+          done(nil)
+        } catch let failure as ShardMap.Failure {
+          done(ReplicationError(.notDone, failure.message))
+        } catch {
+          done(error as? ReplicationError ?? ReplicationError(.unknown, "\(error)"))
+        }
+      }
+    }
+  }
+
+  /// Reads the map linearizably; `nil` if its group has no quorum.
+  func readMap(_ done: @escaping (ShardMap?) -> Void) {
+    ask(.state, of: settings.mapGroup) { [self] result in
+      later { done(try? ShardMap.stateCodec.decode(result.get())) }
+    }
+  }
+
+  /// Collects the reports of groups. Those whose leaders do not answer in time are missing.
+  func survey(_ groups: [UInt32], _ done: @escaping ([UInt32: GroupReport]) -> Void) {
+    var reports: [UInt32: GroupReport] = [:]
+    var waiting = groups.count
+    var done = Optional(done)
+    let finish: () -> Void = { done.take()?(reports) }
+    for group in groups {
+      ask(.report, of: group) { [self] result in
+        reports[group] = try? GroupReport.codec.decode(result.get())
+        waiting -= 1
+        if waiting == 0 { later(finish) }
+      }
+    }
+    // Long enough for an election.
+    let patience = 4 * host.configuration.timing.electionTimeout
+    later(after: .nanoseconds(groups.isEmpty ? 0 : patience), finish)
+  }
+
+  /// Runs `body` from the event loop, unless the host has stopped by then.
+  func later(after delay: Duration = .zero, _ body: @escaping () -> Void) {
+    if host.isStopping { return }
+    host.reactor.schedule(after: delay) { [host] in if !host.isStopping { body() } }
+  }
+}
+
+extension ReplicaHost {
+  /// This node and the peers that it can reach.
+  var reachableNodes: Set<NodeID> {
+    Set(peers.filter(\.isConnected).map(\.node)).union([configuration.node])
+  }
+}

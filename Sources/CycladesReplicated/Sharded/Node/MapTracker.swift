@@ -1,0 +1,103 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+
+/// This node's copy of the map with its plan, and what the node itself contributes to the map.
+///
+/// Only a few nodes replicate the map. They broadcast it, so that all nodes find each other even
+/// while its group has no quorum. The copy may be stale: `refresh` it before acting on it.
+final class MapTracker {
+  private(set) var map: ShardMap
+  private(set) var plan: ShardPlan
+  /// Whether a linearizable read has succeeded since this node started.
+  private(set) var isConfirmed = false
+  private let client: GroupClient
+  /// The address at which peers reach this node, as configured.
+  private let address: String
+  private var isUpdating = false
+  private var broadcast: (epoch: UInt64, at: Instant)?
+  /// Since when all nodes have been connected, while the cluster has no ID.
+  private var completeSince: Instant?
+
+  private static let broadcastInterval = Duration.seconds(1)
+  /// How long all nodes must be connected before they agree on the cluster ID. By then all groups
+  /// have started.
+  private static let foundingTime = Duration.seconds(3)
+
+  init(_ client: GroupClient, address: String) {
+    self.client = client
+    self.address = address
+    map = client.settings.foundingMap
+    plan = client.settings.plan(for: map)
+  }
+
+  private var host: ReplicaHost { client.host }
+
+  /// Reads the map linearizably. If that succeeds, `map` has all earlier changes.
+  func refresh(_ done: @escaping (_ isFresh: Bool) -> Void) {
+    client.readMap { [self] map in
+      guard let map else { return done(false) }
+      adopt(map)
+      isConfirmed = true
+      done(true)
+    }
+  }
+
+  func received(broadcast bytes: RawSpan) {
+    if let map = try? ShardMap.stateCodec.decode([UInt8](copying: bytes)) { adopt(map) }
+  }
+
+  private func adopt(_ new: ShardMap) {
+    guard new.epoch > map.epoch else { return }
+    if new.nodes != map.nodes { plan = client.settings.plan(for: new) }
+    map = new
+  }
+
+  func tick() {
+    let machine = host.machine(of: client.settings.mapGroup) as? ShardMachine<ShardMap>
+    if let machine {
+      adopt(machine.typed.state)
+      broadcastIfDue()
+    }
+    if let origin = map.origin { host.keep(origin: origin) }
+    if isUpdating { return }
+    if !isConfirmed {
+      isUpdating = true
+      refresh { [self] _ in isUpdating = false }
+    } else if let command = announcement ?? proposedOrigin() {
+      isUpdating = true
+      client.change(command) { [self] _ in refresh { [self] _ in isUpdating = false } }
+    }
+  }
+
+  private func broadcastIfDue() {
+    let now = host.reactor.now
+    if let broadcast, broadcast.epoch == map.epoch, now - broadcast.at < Self.broadcastInterval {
+      return
+    }
+    broadcast = (map.epoch, now)
+    if let bytes = try? ShardMap.stateCodec.encode(map) { host.remind(bytes.rawSpan) }
+  }
+
+  /// The command that corrects this node's address in the map, if that is needed.
+  private var announcement: ShardMap.Command? {
+    guard let own = map[host.configuration.node], own.address != address else { return nil }
+    return .announce(id: own.id, address: address)
+  }
+
+  /// On the map's leader: the command that gives the cluster its ID, when that is due. The ID keeps
+  /// a founder that lost its folder from founding its shards again.
+  private func proposedOrigin() -> ShardMap.Command? {
+    guard map.origin == nil, host.status(of: client.settings.mapGroup).role == .leader,
+      host.canAgreeOnOrigin(with: map.nodes.map { NodeID($0.id) })
+    else {
+      completeSince = nil
+      return nil
+    }
+    let since = completeSince ?? host.reactor.now
+    completeSince = since
+    if host.reactor.now - since < Self.foundingTime { return nil }
+    return .origin(host.origin ?? max(2, host.reactor.random()))
+  }
+}

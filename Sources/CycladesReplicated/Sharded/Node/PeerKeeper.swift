@@ -1,0 +1,107 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+
+/// Keeps a node connected to the nodes of the map, and explains why a peer is refused.
+final class PeerKeeper {
+  private let client: GroupClient
+  private let tracker: MapTracker
+  private let resolver: NameResolver
+  /// The addresses in this node's configuration.
+  private let names: [NodeID: String]
+  /// The configured address that was last passed to the host for each peer.
+  private var dialled: [NodeID: SocketAddress] = [:]
+  /// Whether this node has seen the cluster decide something.
+  private var isEstablished = false
+  /// Since when each peer that is not in the map has been unreachable.
+  private var strangerSince: [NodeID: Instant] = [:]
+
+  /// After this long, such a peer is no longer dialled.
+  private static let strangerTime = Duration.seconds(30)
+
+  init(
+    _ client: GroupClient, _ tracker: MapTracker, names: [NodeID: String], resolver: NameResolver
+  ) {
+    self.client = client
+    self.tracker = tracker
+    self.names = names
+    self.resolver = resolver
+    host.announcement = client.settings.announcement(isEstablished: false)
+  }
+
+  private var host: ReplicaHost { client.host }
+
+  /// - Parameter joining: The nodes that calls are adding, which are not in the map yet.
+  func tick(joining: [NodeID]) {
+    let (map, reachable) = (tracker.map, host.reachableNodes)
+    if !isEstablished, map.epoch > 0 {
+      isEstablished = true
+      host.announcement = client.settings.announcement(isEstablished: true)
+    }
+    var wanted = Set(map.nodes.map { NodeID($0.id) } + joining)
+    // A stale map may lack the only nodes that still run.
+    let isMapTrusted = tracker.isConfirmed && reachable.count > 1
+    if !isMapTrusted { wanted.formUnion(names.keys) }
+    for peer in wanted.subtracting(reachable).subtracting(joining).sorted() { dial(peer) }
+    let now = host.reactor.now
+    var strangers: [NodeID: Instant] = [:]
+    for peer in host.peers where isMapTrusted && !peer.isConnected && !wanted.contains(peer.node) {
+      let since = strangerSince[peer.node] ?? now
+      if now - since < Self.strangerTime {
+        strangers[peer.node] = since
+      } else {
+        host.removePeer(peer.node)
+        dialled[peer.node] = nil
+      }
+    }
+    strangerSince = strangers
+  }
+
+  private func dial(_ peer: NodeID) {
+    // Only a changed address is set, because the link may have found a better one.
+    if let address = names[peer].flatMap(resolve),
+      dialled.updateValue(address, forKey: peer) != address
+    {
+      host.setPeer(peer, address)
+    }
+    if let address = (tracker.map[peer]?.address).flatMap(resolve) {
+      host.suggest(address, for: peer)
+    }
+  }
+
+  private func resolve(_ name: String) -> SocketAddress? {
+    name.isEmpty ? nil : try? resolver.resolve(name)?.get()
+  }
+
+  /// Why the last handshake with a peer failed, if it did.
+  func refusal(of peer: NodeID) -> ReplicationError? {
+    guard let refusal = host.refusal(of: peer) else { return nil }
+    let other = ReplicaAnnouncement(decoding: refusal.announcement).flatMap(ShardSettings.init)
+    guard
+      let difference = other?.difference(
+        from: client.settings, here: "on node \(peer)", there: "in this cluster")
+    else { return ReplicationError(.notDone, refusal.reason) }
+    return ReplicationError(.badConfiguration, "\(difference); \(Self.advice)")
+  }
+
+  /// The error that stops this node, if it has never been part of a working cluster and a
+  /// configured peer that is part of one has other settings.
+  var misconfiguration: ReplicationError? {
+    guard !isEstablished, host.reachableNodes.count == 1 else { return nil }
+    for peer in names.keys.sorted() {
+      guard let bytes = host.refusal(of: peer)?.announcement,
+        let announcement = ReplicaAnnouncement(decoding: bytes), announcement.hasSeenLeader,
+        let other = ShardSettings(announcement),
+        let difference = client.settings.difference(
+          from: other, here: "here", there: "on node \(peer)")
+      else { continue }
+      return ReplicationError(.badConfiguration, "\(difference); \(Self.advice)")
+    }
+    return nil
+  }
+
+  private static let advice =
+    "a new node needs the cluster's `shards` and `replicationFactor`, `isJoining`, and an empty "
+    + "data folder"
+}

@@ -1,0 +1,151 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+import Logging
+
+/// One node of a sharded state: a host with a group for each shard and one for the map.
+///
+/// It is confined to its reactor and takes time, randomness and I/O only from it, so simulations
+/// run it unchanged. `Sharded` is its interface for tasks.
+final class ShardNode<State: ReplicatedState>: BatchDelegate {
+  let host: ReplicaHost
+  /// The commands and queries that come from tasks through a `CallQueue`.
+  let calls: PendingCalls
+  let client: GroupClient
+  let reader: ShardReader<State>
+  let tracker: MapTracker
+  private let peers: PeerKeeper
+  private var changes: [(change: NodeChange, isCancelled: () -> Bool)] = []
+  private let onFailure: (ReplicationError) -> Void
+
+  /// Lets the machines reach the node, which is created after them.
+  private final class Owner {
+    weak var node: ShardNode?
+  }
+
+  private static var tickInterval: Duration { .milliseconds(100) }
+
+  /// Recovers the data folder and starts the node.
+  ///
+  /// - Parameters:
+  ///   - configuration: Its groups are replaced.
+  ///   - addresses: The `HOST:PORT` of this node and of the peers that it knows.
+  ///   - onFailure: Called if the node has stopped by itself.
+  init(
+    _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
+    addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [], reactor: Reactor,
+    resolver: NameResolver, logger: Logger, onFailure: @escaping (ReplicationError) -> Void
+  ) throws(ReplicationError) {
+    try settings.validate()
+    try settings.check(folder: configuration.directory)
+    var configuration = configuration
+    configuration.groups = settings.groups
+    configuration.founders = settings.founders
+    configuration.initialState = settings.fingerprint
+    let (owner, stateBytesMax) = (Owner(), configuration.limits.commandBytesMax)
+    let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
+    host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
+      if group == settings.mapGroup {
+        return ShardMachine(
+          TypedMachine(settings.foundingMap), .init(stateBytesMax: .max, report: report))
+      }
+      return ShardMachine(
+        TypedMachine(
+          initial, skipping: skipped, cursor: reactor.isSimulated ? nil : TrapReport.cursor()),
+        .init(stateBytesMax: stateBytesMax, report: report) {
+          owner.node?.reader.runClosures($0, on: $1)
+        })
+    }
+    calls = PendingCalls(host)
+    client = GroupClient(host, settings)
+    reader = ShardReader(client)
+    tracker = MapTracker(client, address: addresses[configuration.node]!)
+    peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
+    self.onFailure = onFailure
+    owner.node = self
+    try host.start()
+    host.delegate = self
+    client.later(tick)
+    client.later(Rebalancer(client, tracker, logger: logger).run)
+  }
+
+  private func tick() {
+    if let error = peers.misconfiguration {
+      host.stop()
+      return failed(error)
+    }
+    for (change, isCancelled) in changes where isCancelled() { change.abandon("it was cancelled") }
+    changes.removeAll(where: \.change.isFinished)
+    tracker.tick()
+    peers.tick(joining: changes.compactMap(\.change.joiningNode))
+    reader.retryStalledReads()
+    client.later(after: Self.tickInterval, tick)
+  }
+
+  /// Changes a node of the cluster, and calls `completion` when the moves are done or cannot be.
+  func change(
+    _ kind: NodeChange.Kind, of node: NodeID, timeout: Duration,
+    isCancelled: @escaping () -> Bool = { false },
+    _ completion: @escaping (ReplicationError?) -> Void
+  ) {
+    let change = NodeChange(
+      kind, of: node, timeout: timeout, client, tracker, peers, completion: completion)
+    changes.append((change, isCancelled))
+    if host.isStopping { change.abandon("this node has stopped") } else { change.start() }
+  }
+
+  /// Asks the leaders of all shards. `completion` is not called if the node stops first.
+  func status(_ completion: @escaping ([ShardStatus]) -> Void) {
+    let shards = Array(0..<client.settings.mapGroup)
+    client.survey(shards) { [host] reports in
+      completion(shards.map { ShardStatus(reports[$0], host.status(of: $0)) })
+    }
+  }
+
+  /// Transfers this node's leaderships, stops it, and calls `done`.
+  func stop(_ done: @escaping () -> Void) {
+    host.handOver { [self] in
+      abandonChanges()
+      host.stop()
+      done()
+    }
+  }
+
+  private func abandonChanges() {
+    for (change, _) in changes { change.abandon("this node has stopped") }
+    changes = []
+  }
+
+  // MARK: The host's delegate
+
+  func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
+    if context.b == GroupClient.tag {
+      client.complete(context, outcome, reply)
+    } else {
+      calls.completed(context, outcome, reply)
+    }
+  }
+
+  func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
+    if contexts.contains(where: { $0.b == GroupClient.tag }) {
+      var input = ByteReader(replies)
+      for context in contexts {
+        // The host has checked the sizes.
+        let reply = input.readSpan(byteCount: Int(input.read(UInt32.self)!))!
+        completed(context, .done, reply)
+      }
+    } else {
+      calls.complete(contexts, replies)
+    }
+  }
+
+  func completeLate(_ context: RequestContext, _ reply: RawSpan) {}
+
+  func noticed(_ notice: RawSpan, from peer: NodeID) { tracker.received(broadcast: notice) }
+
+  func failed(_ error: ReplicationError) {
+    abandonChanges()
+    onFailure(error)
+  }
+}

@@ -1,0 +1,103 @@
+import CycladesPaxos
+import CycladesState
+
+/// The nodes of a sharded cluster: the state of one small group beside those of the shards.
+///
+/// The map does not say where the shards are. `ShardPlan` derives where they should be, and each
+/// shard's own log decides where it is. All commands are idempotent.
+struct ShardMap: ReplicatedState, Codable, Equatable {
+  struct Node: Codable, Equatable {
+    var id: UInt32
+    /// `HOST:PORT`; empty until a founder has announced it.
+    var address = ""
+    var zone = ""
+    var weight = 1.0
+    /// Its shards are moving away. It stays listed until they have, so that all can reach it.
+    var isLeaving = false
+  }
+
+  enum Command: Codable {
+    /// Adds a node or cancels its removal. `nil` keeps a value, or takes the default.
+    case add(id: UInt32, address: String, zone: String?, weight: Double?)
+    case update(id: UInt32, zone: String?, weight: Double?)
+    /// A node's own report of its address.
+    case announce(id: UInt32, address: String)
+    case drain(id: UInt32)
+    /// Removes a leaving node that no group had as a member at `epoch`.
+    case forget(id: UInt32, epoch: UInt64)
+    /// Sets the cluster ID, once; see `ReplicaHost.origin`.
+    case origin(UInt64)
+  }
+
+  /// Why a command changed nothing.
+  struct Failure: Error, Codable {
+    var message: String
+  }
+
+  /// Sorted by ID.
+  private(set) var nodes: [Node]
+  private(set) var origin: UInt64?
+  /// The number of changes so far.
+  private(set) var epoch: UInt64 = 0
+  private let replicationFactor: Int
+
+  static let nodesMax = 128
+
+  init(founders: [NodeID], replicationFactor: Int) {
+    nodes = founders.sorted().map { Node(id: $0.rawValue) }
+    self.replicationFactor = replicationFactor
+  }
+
+  subscript(id: NodeID) -> Node? { nodes.first { $0.id == id.rawValue } }
+
+  mutating func apply(_ command: Command, _ context: ApplyContext) throws(Failure) {
+    var changed = self
+    try changed.perform(command)
+    if changed == self { return }
+    self = changed
+    epoch += 1
+  }
+
+  private mutating func perform(_ command: Command) throws(Failure) {
+    switch command {
+    case .add(let id, let address, let zone, let weight):
+      if index(id) == nil {
+        guard id != 0, nodes.count < Self.nodesMax else {
+          throw Failure(message: "a cluster has at most \(Self.nodesMax) nodes, with IDs from 1")
+        }
+        nodes.insert(Node(id: id, address: address), at: nodes.count { $0.id < id })
+      }
+      nodes[index(id)!].isLeaving = false
+      try perform(.update(id: id, zone: zone, weight: weight))
+    case .update(let id, let zone, let weight):
+      guard let index = index(id) else {
+        throw Failure(message: "it is not in the cluster; add it first")
+      }
+      if let weight, !(0.01...100).contains(weight) {
+        throw Failure(message: "`weight` is \(weight), but must be between 0.01 and 100")
+      }
+      if let zone, zone.utf8.count > 255 {
+        throw Failure(message: "`zone` has \(zone.utf8.count) bytes, but may have at most 255")
+      }
+      nodes[index].zone = zone ?? nodes[index].zone
+      nodes[index].weight = weight ?? nodes[index].weight
+    case .announce(let id, let address):
+      if let index = index(id) { nodes[index].address = address }
+    case .drain(let id):
+      guard let index = index(id), !nodes[index].isLeaving else { return }
+      nodes[index].isLeaving = true
+      let staying = nodes.count { !$0.isLeaving }
+      guard staying >= replicationFactor else {
+        throw Failure(
+          message: "\(staying) nodes would remain, and `replicationFactor` is "
+            + "\(replicationFactor); add another node first")
+      }
+    case .forget(let id, let epoch):
+      if epoch == self.epoch { nodes.removeAll { $0.id == id && $0.isLeaving } }
+    case .origin(let number):
+      if origin == nil, number > 1 { origin = number }
+    }
+  }
+
+  private func index(_ id: UInt32) -> Int? { nodes.firstIndex { $0.id == id } }
+}

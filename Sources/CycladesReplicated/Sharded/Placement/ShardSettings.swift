@@ -1,0 +1,121 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesRing
+import CycladesState
+
+/// What all nodes of a sharded cluster must agree on, and can never change.
+struct ShardSettings {
+  var shards: Int
+  var replicationFactor: Int
+  /// Sorted.
+  let founders: [NodeID]
+
+  static let shardsMax = 1024
+  static let replicationFactorMax = 9
+  /// The top half of `fingerprint`: "SH" and the version of the formats.
+  private static let format: UInt64 = 0x5348_0001
+
+  init(shards: Int, replicationFactor: Int, founders: [NodeID]) {
+    self.shards = shards
+    self.replicationFactor = replicationFactor
+    self.founders = Set(founders).sorted()
+  }
+
+  /// The settings of a data folder; `nil` if it is not that of a sharded state.
+  init?(fingerprint: UInt64, founders: [NodeID]) {
+    guard fingerprint >> 32 == Self.format else { return nil }
+    self.init(
+      shards: Int(fingerprint & 0xffff), replicationFactor: Int(fingerprint >> 16 & 0xffff),
+      founders: founders)
+  }
+
+  /// For `HostConfiguration.initialState`, which the folder stores and the handshake compares.
+  var fingerprint: UInt64 { Self.format << 32 | UInt64(replicationFactor << 16 | shards) }
+
+  /// The settings of a peer; `nil` if it does not run a sharded state.
+  init?(_ announcement: ReplicaAnnouncement) {
+    let suffix = announcement.suffix
+    guard let fingerprint = suffix.rawSpan.littleEndianInteger(as: UInt64.self) else { return nil }
+    self.init(fingerprint: fingerprint, founders: announcement.founders)
+  }
+
+  /// What this node says in its handshakes.
+  func announcement(isEstablished: Bool) -> [UInt8] {
+    var suffix = Reply()
+    suffix.append(littleEndian: fingerprint)
+    return ReplicaAnnouncement(
+      founders: founders, hasSeenLeader: isEstablished, suffix: suffix.bytes
+    ).encoded
+  }
+
+  /// The group of the map, which follows those of the shards.
+  var mapGroup: UInt32 { UInt32(shards) }
+
+  var foundingMap: ShardMap { ShardMap(founders: founders, replicationFactor: replicationFactor) }
+
+  /// All founders start in the map's group, so that the handshake and the folder cover their list.
+  var groups: [GroupConfiguration] {
+    var members = plan(for: foundingMap).members
+    members[shards] += founders.filter { !members[shards].contains($0) }
+    return members.enumerated().map { GroupConfiguration(id: UInt32($0), members: $1) }
+  }
+
+  func plan(for map: ShardMap) -> ShardPlan {
+    ShardPlan(map.nodes, shards: shards, replicationFactor: replicationFactor)
+  }
+
+  func shard(of key: String) -> Int { Int(Ring.position(of: key) % UInt64(shards)) }
+
+  /// A group as errors and logs name it.
+  func name(of group: UInt32) -> String {
+    group == mapGroup ? "the list of nodes" : "shard \(group)"
+  }
+
+  func validate() throws(ReplicationError) {
+    let fields = [
+      ("`shards`", shards, Self.shardsMax),
+      ("`replicationFactor`", replicationFactor, Self.replicationFactorMax),
+      ("the number of `founders`", founders.count, Membership.limit),
+    ]
+    for (name, value, limit) in fields where !(1...limit).contains(value) {
+      throw ReplicationError(
+        .badConfiguration, "\(name) is \(value), but must be between 1 and \(limit) (not done)")
+    }
+  }
+
+  /// Throws if a data folder was created with other settings.
+  func check(folder path: String) throws(ReplicationError) {
+    guard let stored = HostConfiguration.stored(in: path) else { return }
+    guard let other = Self(fingerprint: stored.initialState, founders: stored.founders ?? founders)
+    else {
+      throw ReplicationError(
+        .foreignFolder,
+        "\(path) does not hold a sharded state: choose another `directory` (not done)")
+    }
+    guard let difference = difference(from: other, here: "here", there: "in \(path)") else {
+      return
+    }
+    throw ReplicationError(
+      .badConfiguration,
+      "\(difference): it cannot change, so start the node with the stored value (not done)")
+  }
+
+  /// Throws if the cluster that this node joins has other settings.
+  func check(joining announcement: ReplicaAnnouncement) throws(ReplicationError) {
+    let problem =
+      Self(announcement).map { difference(from: $0, here: "here", there: "in the cluster") }
+      ?? "`peers` names a cluster that is not sharded"
+    guard let problem else { return }
+    throw ReplicationError(.badConfiguration, "\(problem): correct it and start again (not done)")
+  }
+
+  /// The first field that differs, as in "`shards` is 8 here, but 64 on node 1".
+  func difference(from other: ShardSettings, here: String, there: String) -> String? {
+    let fields = [
+      ("shards", "\(shards)", "\(other.shards)"),
+      ("replicationFactor", "\(replicationFactor)", "\(other.replicationFactor)"),
+      ("founders", "\(founders)", "\(other.founders)"),
+    ]
+    return fields.first { $1 != $2 }.map { "`\($0)` is \($1) \(here), but \($2) \(there)" }
+  }
+}

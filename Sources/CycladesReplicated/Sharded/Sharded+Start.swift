@@ -1,0 +1,70 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+public import CycladesStateMachine
+
+extension Sharded {
+  /// Recovers this node's shards from its data folder and takes part in the cluster.
+  ///
+  /// Returns when the log is replayed and the node listens; leaders may not be elected yet. Call
+  /// ``stop()`` when done, or use ``withNode(_:shards:replicationFactor:_:_:)``.
+  ///
+  /// - Parameters:
+  ///   - initial: The state of each shard before its first command; the same on all nodes.
+  ///   - shards: The number of shards, from 1 to 1024. The same on all nodes, and never changed.
+  ///   - replicationFactor: The nodes that hold each shard, from 1 to 9, or all nodes while there
+  ///     are fewer. The same on all nodes, and never changed.
+  ///   - configuration: This node and its peers.
+  /// - Throws: `badConfiguration`, naming the field, if the data folder or the cluster that this
+  ///   node joins has other settings. Nothing is left running after any error.
+  public static func start(
+    _ initial: State, shards: Int, replicationFactor: Int = 3,
+    _ configuration: ReplicatedConfiguration
+  ) async throws(ReplicationError) -> Sharded {
+    try initial.checkSnapshot()
+    let resolved = try await configuration.resolved()
+    let logger = configuration.logger
+    func settings(_ founders: [NodeID]) throws(ReplicationError) -> ShardSettings {
+      let settings = ShardSettings(
+        shards: shards, replicationFactor: replicationFactor, founders: founders)
+      try settings.validate()
+      return settings
+    }
+    let stored = HostConfiguration.stored(in: configuration.directory)
+    var founders = configuration.founders ?? stored?.founders
+    if founders == nil, stored == nil, configuration.isJoining {
+      _ = try settings([configuration.node])
+      let announcement = try await resolved.askPeers(logger: logger).get()
+      try settings(announcement.founders).check(joining: announcement)
+      founders = announcement.founders
+    }
+    let agreed = try settings(founders ?? Array(configuration.peers.keys))
+    let host = try resolved.host(founders: agreed.founders)
+    let thread = try ShardThread(resolved, logger: logger) { reactor, onFailure in
+      try ShardNode(
+        initial, agreed, host, addresses: configuration.peers,
+        skipping: configuration.skippedCommands, reactor: reactor, resolver: NameResolver(reactor),
+        logger: logger, onFailure: onFailure)
+    }
+    return Sharded(node: configuration.node, agreed, thread)
+  }
+
+  /// Starts a node like ``start(_:shards:replicationFactor:_:)``, runs `body`, and stops the node
+  /// however `body` ends.
+  public nonisolated(nonsending) static func withNode<Value>(
+    _ initial: State, shards: Int, replicationFactor: Int = 3,
+    _ configuration: ReplicatedConfiguration,
+    _ body: nonisolated(nonsending) (Sharded) async throws -> Value
+  ) async throws -> Value {
+    let node = try await start(
+      initial, shards: shards, replicationFactor: replicationFactor, configuration)
+    do {
+      let value = try await body(node)
+      await node.stop()
+      return value
+    } catch {
+      await node.stop()
+      throw error
+    }
+  }
+}

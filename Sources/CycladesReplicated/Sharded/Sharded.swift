@@ -1,0 +1,170 @@
+public import CycladesPaxos
+import CycladesReplication
+public import CycladesState
+public import CycladesStateMachine
+import CycladesTransport
+import Synchronization
+
+#if ServiceLifecycle
+  public import ServiceLifecycle
+#endif
+
+/// One node of a state that is split into shards, each replicated by a Paxos group of its own.
+///
+/// Every shard is an independent copy of `State`, and holds the keys that hash to it. A
+/// consistent-hash ring places the shards on the nodes, and they move when nodes join and leave.
+/// Any node serves any key.
+///
+/// ```swift
+/// let bank = try await Sharded.start(Bank(), shards: 64, configuration)
+/// try await bank.propose(.open("alice", deposit: 100), key: "alice")
+/// let balance = try await bank.read(key: "alice") { $0.accounts["alice"] }
+/// ```
+public final class Sharded<State: ReplicatedState>: Sendable {
+  /// The ID of this node.
+  public let node: NodeID
+  let thread: ShardThread<State>
+  private let settings: ShardSettings
+  private let coder = CommandCoder<State>()
+
+  init(node: NodeID, _ settings: ShardSettings, _ thread: ShardThread<State>) {
+    self.node = node
+    self.settings = settings
+    self.thread = thread
+  }
+
+  // MARK: Shards
+
+  /// The indices of all shards.
+  public var shards: Range<Int> { 0..<settings.shards }
+
+  /// The shard of a key: the XXH3-64 hash (seed 0) of its UTF-8 bytes, modulo the number of shards.
+  /// This function never changes.
+  public func shard(of key: String) -> Int { settings.shard(of: key) }
+
+  /// The members and the leader of every shard, by index, as the leaders report them.
+  ///
+  /// It waits up to four election timeouts for shards that have no leader.
+  public func status() async throws(ReplicationError) -> [ShardStatus] {
+    try await thread.call { node, complete in node.status { complete(.success($0)) } }
+  }
+
+  private func group(of shard: Int) throws(ReplicationError) -> UInt32 {
+    guard shards.contains(shard) else {
+      throw ReplicationError(.notDone, "`shard` is \(shard), but must be in \(shards) (not done)")
+    }
+    return UInt32(shard)
+  }
+
+  // MARK: Commands
+
+  /// Applies a command exactly once to the shard of a key, and returns its output.
+  ///
+  /// - Throws: The state's `Failure` if `apply` threw it. A `ReplicationError` with the code
+  ///   `notDone` if the command was not and will not be applied, or `unknown` if it may be. An
+  ///   `UndecodableReplyError` if it was applied but its output was lost.
+  @discardableResult
+  public func propose(_ command: State.Command, key: String) async throws -> State.Output {
+    try await propose(command, shard: shard(of: key))
+  }
+
+  /// Like ``propose(_:key:)``, for a shard by its index.
+  @discardableResult
+  public func propose(_ command: State.Command, shard: Int) async throws -> State.Output {
+    try coder.output(
+      from: await thread.queue.submit(coder.encode(command), group: group(of: shard)))
+  }
+
+  // MARK: Reads
+
+  /// Reads the shard of a key linearizably: it reflects every command that completed, on any node,
+  /// before this call.
+  ///
+  /// If this node holds the shard, `body` runs on the node's thread, so keep it short. Otherwise
+  /// the node fetches the shard's **whole state** from its leader, and throws `notDone` if that
+  /// exceeds ``ReplicatedConfiguration/commandBytesMax``. ``query(_:key:)`` avoids the copy.
+  public func read<Value: Sendable>(
+    key: String, _ body: @escaping @Sendable (State) -> Value
+  ) async throws(ReplicationError) -> Value {
+    try await read(shard: shard(of: key), body)
+  }
+
+  /// Like ``read(key:_:)``, for a shard by its index. Reads of different shards see different
+  /// moments.
+  public func read<Value: Sendable>(
+    shard: Int, _ body: @escaping @Sendable (State) -> Value
+  ) async throws(ReplicationError) -> Value {
+    let group = try group(of: shard)
+    let (value, copy): (Value?, FetchedState<State>?) = try await thread.call { node, complete in
+      var value: Value?
+      node.reader.read(group) {
+        value = body($0)
+      } _: { result in
+        complete(result.map { (value, $0) })
+      }
+    }
+    guard let copy else { return value! }
+    do {
+      return body(try copy.state())
+    } catch {
+      throw ReplicationError(
+        .notDone,
+        "shard \(shard) was not read (not done): its leader's state does not decode as "
+          + "\(State.self): \(error). Run compatible releases of the app on all nodes")
+    }
+  }
+
+  // MARK: Stopping
+
+  /// Waits until this node has stopped: by ``stop()``, because this task is cancelled, or by
+  /// itself. With the package trait `ServiceLifecycle`, a graceful shutdown stops it too.
+  ///
+  /// - Throws: The error that made it stop by itself.
+  public func run() async throws(ReplicationError) {
+    await untilOver {
+      await thread.finished()
+    } onStop: { [thread] in
+      thread.beginStop()
+    }
+    if let failure = await thread.finished() { throw failure }
+  }
+
+  /// Hands this node's leaderships over, stops it, and returns when everything is closed. Pending
+  /// calls throw. The node stays in the cluster, and its shards stay planned on it.
+  public func stop() async {
+    thread.beginStop()
+    await thread.finished()
+  }
+}
+
+extension Sharded where State: QueryableState {
+  /// Has the leader of a key's shard answer a query, linearizably. Only the query and its answer
+  /// cross the network.
+  public func query(_ query: State.Query, key: String) async throws(ReplicationError)
+    -> State.Answer
+  {
+    try await self.query(query, shard: shard(of: key))
+  }
+
+  /// Like ``query(_:key:)``, for a shard by its index.
+  public func query(_ query: State.Query, shard: Int) async throws(ReplicationError) -> State.Answer
+  {
+    let group = try group(of: shard)
+    do {
+      let bytes = try [GroupQuery.typed.rawValue] + StateCodec.codable().encode(query)
+      let reply = try await thread.queue.submit(bytes, group: group, source: .leader)
+      return try StateCodec.codable().decode(GroupQuery.answer(in: reply).get())
+    } catch {
+      throw error as? ReplicationError
+        ?? ReplicationError(
+          .notDone, "shard \(shard) was not read (not done): the query or its answer: \(error)")
+    }
+  }
+}
+
+#if ServiceLifecycle
+  /// A node as a service: `run` returns on graceful shutdown, and throws if the node fails.
+  ///
+  /// List it in the service group before its users, because services shut down in reverse order.
+  extension Sharded: Service {}
+#endif
