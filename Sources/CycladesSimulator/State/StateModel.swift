@@ -99,6 +99,9 @@ struct StateModel<State: ReplicatedState> {
     for copy in copies {
       if let difference = Difference.betweenStates(state, copy) { throw Self.loss(difference) }
     }
+    if violation(in: copies[0]) != nil, let ignored = Difference.between(state, copies[0]) {
+      throw Self.loss(ignored, " `==` ignores it, but the invariant depends on it.")
+    }
     try checkBytes(of: copies, "state", stateCodec, equal: bytes)
   }
 
