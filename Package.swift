@@ -287,5 +287,7 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
     .testTarget(
       name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesSimulator"],
       path: "Examples/BankTests"),
+    .executableTarget(
+      name: "ScheduledJob", dependencies: ["CycladesReplicated"], path: "Examples/ScheduledJob"),
   ]
 }

@@ -15,9 +15,13 @@ import CycladesTransport
 import Glibc
 import Logging
 
+func transfer(_ number: Int) -> Transfer {
+  Transfer(from: number & 1 == 0 ? "alice" : "bob", to: "carol", amount: number)
+}
+
 /// A running replica.
 struct Subject {
-  /// Proposes one command for the task with this number.
+  /// Proposes a number of commands, one at a time.
   let propose: @Sendable (Int) async throws -> Void
   let leads: () async -> Bool
   let stop: () async -> Void
@@ -31,9 +35,6 @@ struct Subject {
       uniqueKeysWithValues: ports.enumerated().map {
         (NodeID(UInt32($0.offset + 1)), SocketAddress.loopback(port: $0.element))
       })
-    let transfer: @Sendable (Int) -> Transfer = {
-      Transfer(from: $0 & 1 == 0 ? "alice" : "bob", to: "carol", amount: $0)
-    }
     func typed<State: ReplicatedState>(_ state: State) async throws -> Subject
     where State.Command == Transfer {
       var configuration = ReplicatedConfiguration(
@@ -41,7 +42,7 @@ struct Subject {
       configuration.logger = logger
       let replica = try await Replicated.start(state, configuration)
       return Subject(
-        propose: { try await replica.propose(transfer($0)) },
+        propose: { for number in 0..<$0 { try await replica.propose(transfer(number)) } },
         leads: { await replica.leaders.first { _ in true } == node }, stop: replica.stop)
     }
     if kind == "typed" { return try await typed(Accounts()) }
@@ -54,10 +55,11 @@ struct Subject {
       return AccountsInBytes()
     }
     return Subject(
-      propose: { task in
-        let command =
-          isValue ? [UInt8](repeating: 0x76, count: 64) : transfer(task).bytes
-        _ = try await replica.propose(command)
+      propose: { count in
+        let value = [UInt8](repeating: 0x76, count: 64)
+        for number in 0..<count {
+          _ = try await replica.propose(isValue ? value : transfer(number).bytes)
+        }
       }, leads: { await replica.status()?.role == .leader }, stop: replica.stop)
   }
 
@@ -66,8 +68,8 @@ struct Subject {
     let share = max(1, count / tasks)
     let elapsed = try await ContinuousClock().measure {
       try await withThrowingDiscardingTaskGroup { group in
-        for task in 0..<tasks {
-          group.addTask { [propose] in for _ in 0..<share { try await propose(task) } }
+        for _ in 0..<tasks {
+          group.addTask { [propose] in try await propose(share) }
         }
       }
     }

@@ -160,7 +160,7 @@ private func failure(of body: () async throws -> Void) async -> ReplicationError
       let tally = Replicated.inMemory(Tally())
       let (events, event) = AsyncStream<String>.makeStream()
       let service = LeaderService(on: tally) { _ in Worker(events: event) }
-      try await shutDown([service], after: events)
+      try await shutDown([tally, service], after: events)
       event.finish()
       #expect(await events.first { _ in true } == "shut down")
     }

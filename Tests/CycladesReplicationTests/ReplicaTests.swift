@@ -155,6 +155,39 @@ struct ReplicaTests {
     for replica in replicas { await replica.stop() }
   }
 
+  @Test("concurrent calls get their own replies, whatever their sizes and however long they wait")
+  func ownReplies() async throws {
+    struct Echo: StateMachine {
+      func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+        reply.append(command)
+      }
+      func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {}
+      func snapshot() -> any SnapshotSource { WholeSnapshot([]) }
+      func restore(_ part: RawSpan) {}
+    }
+    let cluster = try CounterCluster(1)
+    var configuration = cluster.configurations[0]
+    configuration.limits.timeout = .seconds(60)
+    // The first calls wait for the election.
+    configuration.timing = Timing(
+      heartbeat: .milliseconds(20), electionTimeout: .seconds(1), jitter: .milliseconds(300))
+    try await Replica.withReplica(configuration, logger: quietLogger()) {
+      Echo()
+    } _: { replica in
+      try await withThrowingDiscardingTaskGroup { group in
+        for task in 0..<200 {
+          group.addTask {
+            for size in [0, 16, 17, 1024, 1025].shuffled() {
+              let command = [UInt8](repeating: UInt8(task), count: size)
+              let reply = try await replica.propose(command)
+              #expect(reply == command)
+            }
+          }
+        }
+      }
+    }
+  }
+
   @Test("a replica that stops tells those who wait what it knows, and refuses everybody else")
   func shutdown() async throws {
     let cluster = try CounterCluster()

@@ -44,7 +44,7 @@ extension ReplicaHost {
     if isStopping || self.origin != nil { return }
     precondition(origin > Origin.none, "an origin is a number above 1")
     storage.remember(origin: origin)
-    for (peer, other) in peerDirectory.allOrigins {
+    for (peer, other) in peerDirectory.allOrigins.sorted(by: { $0.key < $1.key }) {
       note(origin: other, of: peer)
       if other > Origin.none, other != origin {
         peerDirectory.reconnect(peer)

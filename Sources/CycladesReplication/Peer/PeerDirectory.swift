@@ -87,7 +87,7 @@ final class PeerDirectory {
 
   func stop(flush: Bool) {
     listener.stop()
-    for link in links.values { link.stop(flush: flush) }
+    for peer in ids { links[peer]?.stop(flush: flush) }
   }
 
   var statuses: [PeerStatus] {
@@ -180,10 +180,10 @@ final class PeerDirectory {
   }
 
   /// The peers to send a heartbeat to, once per `interval`; `nil` in between.
-  func heartbeatsDue(now: UInt64, interval: UInt64) -> [NodeID: PeerLink].Keys? {
+  func heartbeatsDue(now: UInt64, interval: UInt64) -> [NodeID]? {
     guard now >= heartbeatAt else { return nil }
     heartbeatAt = now + interval
-    return links.keys
+    return ids
   }
 
   /// Records a heartbeat as evidence that a duplicate's original is still running.

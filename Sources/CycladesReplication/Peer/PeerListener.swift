@@ -17,6 +17,9 @@ final class PeerListener: Endpoint {
 
   var address: SocketAddress? { listener?.address }
 
+  /// In a fixed order, so that a simulation replays in any process.
+  private var connections: [ConnectionID] { peers.keys.sorted { $0.rawValue < $1.rawValue } }
+
   func listen(
     on address: SocketAddress, _ mode: Mode, _ sharing: PortSharing
   ) throws(TransportError) {
@@ -25,7 +28,7 @@ final class PeerListener: Endpoint {
 
   func stop() {
     listener?.close()
-    for connection in peers.keys { host.reactor.close(connection, flush: false) }
+    for connection in connections { host.reactor.close(connection, flush: false) }
   }
 
   /// Whether an accepted peer has an inbound connection.
@@ -33,7 +36,7 @@ final class PeerListener: Endpoint {
 
   /// Closes a peer's inbound connections without reading what is left.
   func drop(_ peer: NodeID) {
-    for (connection, identity) in peers where identity?.node == peer {
+    for connection in connections where peers[connection]??.node == peer {
       host.reactor.close(connection, flush: false)
     }
   }

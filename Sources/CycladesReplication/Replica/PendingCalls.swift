@@ -7,13 +7,14 @@ import CycladesTransport
 /// outcomes with such contexts; others are ignored.
 package final class PendingCalls {
   private struct Waiter {
-    var ticket: UInt64
-    var isWrite: Bool
     var caller: Caller
+    var isWrite: Bool
+    /// Whether a sweep has seen it.
+    var isOld = false
   }
 
   private struct Table {
-    /// `nil` at a free index, and at that of a cancelled call until its outcome arrives.
+    /// `nil` at a free index, and at that of a slow call.
     var waiters: [Waiter?] = []
     var free: [Int] = []
 
@@ -27,6 +28,7 @@ package final class PendingCalls {
     }
 
     mutating func remove(_ context: RequestContext) -> Caller? {
+      guard context.b == 0 else { return nil }
       free.append(Int(context.a))
       return waiters[Int(context.a)].take()?.caller
     }
@@ -34,100 +36,130 @@ package final class PendingCalls {
 
   let host: ReplicaHost
   private let table = Guarded(Table())
-  private var spareList: [Call] = []
+  private var slowCalls: [RequestContext: SlowCall] = [:]
+  private var list = CallList()
+  private var isSweepScheduled = false
 
+  /// A call becomes slow, and notices a cancellation, after one to two of these intervals.
+  private static let sweepInterval = Duration.milliseconds(50)
   /// From this many replies on, a task resumes the callers instead of the reactor.
   private static let handOffCountMin = 16
 
   package init(_ host: ReplicaHost) { self.host = host }
 
-  /// An empty list with the capacity of an earlier one.
-  func takeSpareList() -> [Call] {
-    defer { spareList = [] }
-    return spareList
-  }
-
-  func submit(_ calls: inout [Call]) {
+  /// Submits the calls for which `take` exchanges an empty list.
+  func submit(_ take: (inout CallList) -> Void) {
+    take(&list)
+    defer { list.removeAll() }
     if host.isStopping {
       // The host would not complete them.
-      for call in calls { call.caller.resume(.failure(.stopped(by: host.failure))) }
+      for call in list.calls { call.caller.resume(.failure(.stopped(by: host.failure))) }
       return
     }
-    for call in calls { submit(call) }
-    calls.removeAll(keepingCapacity: true)
-    spareList = calls
-  }
-
-  private func submit(_ call: Call) {
-    if call.source == .hereStale { return call.caller.resume(readStale(call)) }
-    let context = table.value.insert(
-      Waiter(ticket: call.ticket, isWrite: call.source == nil, caller: call.caller))
-    let bytes = call.bytes
-    switch call.source {
-    case nil: host.write(call.group, context, bytes.rawSpan)
-    case .leader: host.read(call.group, context, bytes.rawSpan)
-    default: host.readHere(call.group, context, bytes.rawSpan)
+    list.forEach { call, bytes in
+      if call.source == .hereStale { return call.caller.resume(readStale(call.group, bytes)) }
+      let context = table.value.insert(Waiter(caller: call.caller, isWrite: call.source == nil))
+      switch call.source {
+      case nil: host.write(call.group, context, bytes)
+      case .leader: host.read(call.group, context, bytes)
+      default: host.readHere(call.group, context, bytes)
+      }
     }
+    scheduleSweep()
   }
 
-  private func readStale(_ call: Call) -> Result<[UInt8], ReplicationError> {
-    guard let replica = host.member(Int(call.group)) else {
+  private func readStale(_ group: UInt32, _ query: RawSpan) -> CallResult {
+    guard let replica = host.member(Int(group)) else {
       return .failure(ReplicationError(.notDone, "this replica is not a member of the group"))
     }
     guard !replica.core.isOutvoted else {
       return .failure(ReplicationError(.notDone, "this replica has diverged and is being rebuilt"))
     }
-    let query = call.bytes
-    return .success(replica.readStale(query.rawSpan))
+    let reply = replica.readStale(query)
+    return .reply(reply, reply.indices)
   }
 
-  /// Completes the calls with these tickets, which the host goes on executing.
-  func cancel(_ tickets: Set<UInt64>) {
-    release("the task was cancelled") { tickets.contains($0) }
+  private func scheduleSweep() {
+    if isSweepScheduled || host.isStopping { return }
+    isSweepScheduled = true
+    host.reactor.schedule(after: Self.sweepInterval) { self.sweep() }
   }
 
-  /// Completes all calls, because the reactor has ended without doing so.
-  func abandon() { release("the replica has stopped") { _ in true } }
-
-  private func release(_ reason: String, where matches: (UInt64) -> Bool) {
+  /// Turns the calls that the last sweep has seen too into slow calls.
+  private func sweep() {
+    isSweepScheduled = false
+    if table.value.free.count == table.value.waiters.count {
+      // Otherwise every later sweep would pay for the largest burst of calls.
+      table.value.free.removeAll(keepingCapacity: true)
+      table.value.waiters.removeAll(keepingCapacity: true)
+    }
     for index in table.value.waiters.indices {
-      guard let waiter = table.value.waiters[index], matches(waiter.ticket) else { continue }
-      table.value.waiters[index] = nil
-      let error =
-        waiter.isWrite
-        ? ReplicationError(.unknown, "\(reason): the command may or may not be executed")
-        : ReplicationError(.notDone, reason)
-      waiter.caller.resume(.failure(error))
+      guard let waiter = table.value.waiters[index] else { continue }
+      if waiter.isOld {
+        let call = SlowCall(isWrite: waiter.isWrite)
+        table.value.waiters[index] = nil
+        slowCalls[RequestContext(a: UInt64(index), b: 0)] = call
+        waiter.caller.resume(.slow(call))
+      } else {
+        table.value.waiters[index]?.isOld = true
+        scheduleSweep()
+      }
     }
   }
 
+  /// Completes all calls, because the reactor has ended without doing so.
+  func abandon() {
+    let reason = "the replica has stopped"
+    for case let waiter? in table.value.waiters {
+      waiter.caller.resume(.failure(.abandoned(isWrite: waiter.isWrite, because: reason)))
+    }
+    for call in slowCalls.values {
+      call.complete(.failure(.abandoned(isWrite: call.isWrite, because: reason)))
+    }
+    table.value = Table()
+    slowCalls = [:]
+  }
+
   package func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    guard context.b == 0, let caller = table.value.remove(context) else { return }
+    let result: Result<[UInt8], ReplicationError>
     switch outcome {
-    case .done: caller.resume(.success([UInt8](copying: reply)))
+    case .done: result = .success([UInt8](copying: reply))
     case .notDone(let refusal):
       let reason = refusal == .noLeader ? host.noLeaderExplanation : refusal.explanation
-      caller.resume(.failure(ReplicationError(.notDone, "not executed: \(reason)")))
+      result = .failure(ReplicationError(.notDone, "not executed: \(reason)"))
     case .unknown:
-      let message =
-        "no reply before the timeout or shutdown: the command may or may not be executed"
-      caller.resume(.failure(ReplicationError(.unknown, message)))
+      result = .failure(
+        .abandoned(isWrite: true, because: "no reply before the timeout or shutdown"))
+    }
+    slowCalls.removeValue(forKey: context)?.complete(result)
+    guard let caller = table.value.remove(context) else { return }
+    switch result {
+    case .success(let reply): caller.resume(.reply(reply, reply.indices))
+    case .failure(let error): caller.resume(.failure(error))
     }
   }
 
   /// Completes the calls of one request; see `BatchDelegate`.
   package func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
-    let callers = contexts.map { $0.b == 0 ? table.value.remove($0) : nil }
-    if callers.count < Self.handOffCountMin { return Self.resume(callers, replies) }
-    // The reactor wakes one thread of the pool, not one for every few callers.
+    let callers = contexts.map { table.value.remove($0) }
+    if !slowCalls.isEmpty {
+      var next = contexts.makeIterator()
+      _ = SizedItems.forEach(replies) { reply in
+        slowCalls.removeValue(forKey: next.next()!)?.complete(.success([UInt8](copying: reply)))
+      }
+    }
     let bytes = [UInt8](copying: replies)
-    Task.detached { PendingCalls.resume(callers, bytes.rawSpan) }
+    if callers.count < Self.handOffCountMin { return Self.resume(callers, bytes) }
+    // The reactor wakes one thread of the pool, not one for every few callers.
+    Task.detached { PendingCalls.resume(callers, bytes) }
   }
 
-  private static func resume(_ callers: [Caller?], _ replies: RawSpan) {
-    var next = 0
-    _ = SizedItems.forEach(replies) { reply in
-      callers[next]?.resume(.success([UInt8](copying: reply)))
+  private static func resume(_ callers: [Caller?], _ replies: [UInt8]) {
+    var (next, end) = (0, 0)
+    _ = SizedItems.forEach(replies.rawSpan) { reply in
+      let start = end + MemoryLayout<UInt32>.size
+      end = start + reply.byteCount
+      callers[next]?.resume(ShortReply(reply).map { .short($0) } ?? .reply(replies, start..<end))
       next += 1
     }
   }

@@ -8,7 +8,7 @@ import Synchronization
 /// Every replica accepts commands, and a follower forwards them to the leader. Requests are
 /// deduplicated, so a command is applied exactly once however often the leader changes.
 ///
-/// Replicas continually compare digests of their replies and of ``StateMachine/stateDigest``. One
+/// Replicas continually compare digests of their replies and of `StateMachine.stateDigest`. One
 /// that differs from a quorum logs that, discards its state and fetches it from a peer;
 /// ``AuditCounts`` counts these events.
 ///
@@ -105,7 +105,7 @@ public final class Replica: Sendable {
   ///
   /// Throws `notDone` if the command was not and will not be executed, and `unknown` if it may have
   /// been. Waits for at most ``HostLimits/timeout``. If the task is cancelled while it waits, the
-  /// outcome is `unknown`.
+  /// call ends within 100 ms, with the reply or as `unknown`.
   public func propose(_ command: [UInt8]) async throws(ReplicationError) -> [UInt8] {
     try await calls.submit(command)
   }
