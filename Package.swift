@@ -167,7 +167,7 @@ let package = Package(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", logging, lifecycle,
+        "CycladesReplication", "CycladesRing", logging, lifecycle,
       ]),
     library(
       "CycladesStore",
@@ -199,8 +199,8 @@ let package = Package(
     library(
       "CycladesSimulator",
       [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesServer", logging, heap,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
+        "CycladesStore", "CycladesServer", logging, heap,
       ]),
     library(
       "Cyclades",
@@ -221,8 +221,13 @@ let package = Package(
     tests("CycladesPaxos", ["CycladesSimulator"]),
     tests("CycladesState", ["CycladesPaxos"]),
     tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
-    tests("CycladesReplicated", ["CycladesTransport", logging, lifecycle]),
-    tests("CycladesSimulator", ["CycladesTransport", logging]),
+    tests(
+      "CycladesReplicated",
+      [
+        "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
+        "CycladesReplication", logging, lifecycle,
+      ]),
+    tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
     tests(
       "CycladesServer",
@@ -279,5 +284,10 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
     .executableTarget(
       name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
       path: "Examples/Bank/InMemory"),
+    .testTarget(
+      name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesSimulator"],
+      path: "Examples/BankTests"),
+    .executableTarget(
+      name: "ScheduledJob", dependencies: ["CycladesReplicated"], path: "Examples/ScheduledJob"),
   ]
 }

@@ -29,6 +29,12 @@ let package = Package(
       name: "BankInMemory",
       dependencies: ["BankState", .product(name: "CycladesState", package: "cyclades")],
       path: "Bank/InMemory"),
+    .testTarget(
+      name: "BankTests",
+      dependencies: [
+        "BankState", .product(name: "CycladesState", package: "cyclades"),
+        .product(name: "CycladesSimulator", package: "cyclades"),
+      ], path: "BankTests"),
     example(
       "ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
     example("LockService", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),
@@ -37,6 +43,7 @@ let package = Package(
       "ServiceLifecycle"),
     example("ScheduledJob", "CycladesReplicated"),
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
+    example("ShardedStock", "CycladesReplicated"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
     example("Echo", "CycladesTransport", "Logging"),
     example("EchoHandler", "CycladesTransport", "Logging"),
