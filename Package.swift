@@ -104,7 +104,7 @@ let package = Package(
     // System libraries.
     .systemLibrary(
       name: "CXXHash", path: "CSources/CXXHash", pkgConfig: "libxxhash",
-      providers: [.apt(["libxxhash-dev"])]),
+      providers: [.apt(["libxxhash-dev"]), .brew(["xxhash"])]),
     .systemLibrary(
       name: "CLiburing", path: "CSources/CLiburing", pkgConfig: "liburing",
       providers: [.apt(["liburing-dev"])]),

@@ -54,7 +54,9 @@ void *cyc_ring_allocate(size_t size) {
   void *memory = NULL;
   if (posix_memalign(&memory, is_big ? HUGE_PAGE : 64, size) != 0) return NULL;
   // A wish: where the kernel does not grant it, all works as before.
+#ifdef MADV_HUGEPAGE
   if (is_big) (void)madvise(memory, size / HUGE_PAGE * HUGE_PAGE, MADV_HUGEPAGE);
+#endif
   return memory;
 }
 

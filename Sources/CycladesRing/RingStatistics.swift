@@ -1,4 +1,8 @@
-internal import Glibc
+#if canImport(Darwin)
+  internal import Darwin
+#else
+  internal import Glibc
+#endif
 
 /// How evenly a ring shares out its positions.
 public struct RingStatistics: Hashable, Sendable {

@@ -40,7 +40,7 @@ public protocol StateMachine {
   /// log or from a snapshot; `nil` if there is none.
   ///
   /// It is read after every entry, so it must be fast. With it, audits detect corrupted state;
-  /// without it, only differing replies. See ``Replica`` for what happens then.
+  /// without it, only differing replies. See `Replica` for what happens then.
   var stateDigest: UInt64? { get }
 
   /// A snapshot of the current state, which is read in parts while further commands are applied.
