@@ -19,8 +19,8 @@ TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 # The tests that `make test` leaves to `make nightly`: simulator seeds and clusters that grow, which are slow in a
-# debug build. CI runs the last two suites as well.
-NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests|ElasticityTests
+# debug build. CI runs ElasticityTests as well.
+NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests|ElasticityTests|NightlyTests
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
@@ -36,6 +36,7 @@ SEED_BLOCKS ?= 100
 SANITIZERS ?= address thread
 JOBS ?= $(shell nproc)
 KILLS ?= 20
+FAULTS ?= 50
 IO ?= $(CYCLADES_IO)
 BUILD_FLAGS ?=
 # The fastest cold build: no debug information, one compiler process per module. The C core is optimised, which
@@ -130,9 +131,18 @@ built-examples: setup ## Build every example.
 	$(SWIFT) build --package-path Examples --scratch-path .build/examples --disable-index-store $(BUILD_FLAGS)
 
 .PHONY: examples
-examples: built-examples ## Test the network examples, and the WordCount example in all its roles.
+examples: built-examples ## Run the examples of TCP, replicated state and MapReduce, and check what they do.
+	python3 Tests/Examples/replicated_examples.py .build/examples/debug
 	python3 Tests/Examples/network_examples.py .build/examples/debug
 	python3 Tests/Examples/job_program.py .build/examples/debug/WordCount
+
+.PHONY: dependent
+dependent: setup ## Build and run the examples from a package that depends on this one by a git URL.
+	Tests/Examples/dependent.sh
+
+.PHONY: fencing
+fencing: build built-examples ## Check fencing tokens while leaders and lock holders are killed or paused FAULTS times.
+	python3 Tests/Fencing/fencing.py .build/release/cyclades .build/examples/debug/FencingWorker --kills $(FAULTS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.
@@ -188,7 +198,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes redis-tests fuzz fuzz-commands sanitize
+  upgrade-test import-sizes dependent fencing redis-tests fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.

@@ -206,7 +206,8 @@ let package = Package(
       "Cyclades",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
+        "CycladesReplicated", "CycladesStore", "CycladesServer", "CycladesClient",
+        "CycladesMapReduce", "CycladesJobs",
       ]),
     .executableTarget(
       name: "CycladesCommand",
@@ -267,8 +268,8 @@ if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " 
 // Otherwise they are a separate package, and Examples/Package.swift has their exact dependencies.
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
-    "Chat", "Echo", "EchoHandler", "Join", "LockService", "ReplicatedCounter", "Ring", "TicketShop",
-    "WordCount",
+    "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService", "ReplicatedCounter",
+    "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Visits", "WordCount",
   ]
   package.targets += names.map {
     .executableTarget(
@@ -287,7 +288,5 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
     .testTarget(
       name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesSimulator"],
       path: "Examples/BankTests"),
-    .executableTarget(
-      name: "ScheduledJob", dependencies: ["CycladesReplicated"], path: "Examples/ScheduledJob"),
   ]
 }

@@ -41,6 +41,7 @@ let package = Package(
     example(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
+    example("Visits", "CycladesReplicated"),
     example("ScheduledJob", "CycladesReplicated"),
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
     example("ShardedStock", "CycladesReplicated"),

@@ -3,6 +3,7 @@
 @_exported public import CycladesJobs
 @_exported public import CycladesMapReduce
 @_exported public import CycladesPaxos
+@_exported public import CycladesReplicated
 @_exported public import CycladesReplication
 @_exported public import CycladesRing
 @_exported public import CycladesServer

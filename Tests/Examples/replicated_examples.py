@@ -68,6 +68,16 @@ def sharded_stock(program):
     expect(bool(re.search(r"node 4 holds [1-9]\d* of 16 shards", text)), True)
 
 
+def visits(program):
+    with instances(program) as (processes, folder):
+
+        def texts():
+            return [(folder / f"{node}.out").read_text() for node in processes]
+
+        eventually("three visits at every node", lambda: all('["/home": 3]' in text for text in texts()))
+        expect(sorted(text.splitlines()[:2] for text in texts()), [[f"visit number {n}", "pages: 1"] for n in (1, 2, 3)])
+
+
 def scheduled_job(program):
     with instances(program) as (processes, folder):
 
@@ -120,6 +130,7 @@ def bank_server(program):
 
 CHECKS = {
     "BankInMemory": bank_in_memory,
+    "Visits": visits,
     "ScheduledJob": scheduled_job,
     "ShardedStock": sharded_stock,
     "BankServer": bank_server,
