@@ -19,7 +19,7 @@ private func expectError(
 /// Serialized, because a simulation keeps a thread of the pool from other tests.
 @Suite(.serialized) struct ShardSimulationTests {
   @Test func aJoiningNodeGetsItsShareAndNothingElseMoves() throws {
-    let cluster = try ShardWorld(shards: 16)
+    let cluster = try ShardWorld(shards: 5)
     try cluster.start(4)
     try cluster.run(for: .seconds(1))
     let (before, after) = (cluster.placement(on: [1, 2, 3]), cluster.placement(on: [1, 2, 3, 4]))
@@ -27,12 +27,17 @@ private func expectError(
     let status: [ShardStatus] = try cluster.call(at: 4) { $0.status($1) }
     #expect(status.map { Set($0.members) } == after)
     #expect(cluster.everMembers == zip(before, after).map { $0.union($1) })
-    #expect((2...3 * Rebalancer.movesMax).contains(cluster.movesPeak))
     try cluster.checkAllShards()
-    try cluster.run(until: "leaders are spread") {
-      cluster.leaderships.values.allSatisfy { $0 < 6 }
-    }
     #expect(cluster.reads.local > 0 && cluster.reads.fetched > 0)
+  }
+
+  @Test func movesAreBoundedAndLeadersSpread() throws {
+    let cluster = try ShardWorld(shards: 8, founders: [1])
+    cluster.isLoaded = false
+    try cluster.start(2)
+    #expect(try cluster.change(.add(2), of: 2, at: 1) == nil)
+    #expect(cluster.movesPeak == Rebalancer.movesMax)
+    try cluster.run(until: "each node leads half") { cluster.leaderships == [1: 4, 2: 4] }
   }
 
   @Test func aDeadNodeIsRemovedOnceItHasAReplacement() throws {
