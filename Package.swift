@@ -51,6 +51,9 @@ let metrics = Target.Dependency.product(
   name: "Metrics", package: "swift-metrics", condition: .when(traits: ["Metrics"]))
 let tracing = Target.Dependency.product(
   name: "Tracing", package: "swift-distributed-tracing", condition: .when(traits: ["Tracing"]))
+let inMemoryTracing = Target.Dependency.product(
+  name: "InMemoryTracing", package: "swift-distributed-tracing",
+  condition: .when(traits: ["Tracing"]))
 let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
 let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
 
@@ -233,7 +236,7 @@ let package = Package(
       "CycladesServer",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesClient", logging,
+        "CycladesClient", logging, tracing, inMemoryTracing,
       ]),
     tests("CycladesClient"),
     tests(

@@ -39,11 +39,12 @@ def generator_seconds() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def store_client(program: str, port: int, command: str, count: int) -> float:
-    arguments = [program, f"127.0.0.1:{port}", command, str(TASKS), str(count), str(VALUE_BYTES)]
+def store_client(options: argparse.Namespace, port: int, command: str, count: int) -> float:
+    arguments = [options.client, f"127.0.0.1:{port}", command, str(TASKS), str(count), str(VALUE_BYTES)]
+    arguments += ["reactor"] if options.on_reactor else []
     run = subprocess.run(arguments, capture_output=True, text=True, timeout=300, check=False)
     if run.returncode != 0:
-        raise servers.Failure(f"{program}: {run.stderr[:400]}")
+        raise servers.Failure(f"{options.client}: {run.stderr[:400]}")
     return float(run.stdout)
 
 
@@ -58,14 +59,14 @@ def measure(server: servers.Server, count: int, generate: Callable[[], float]) -
     }
 
 
-def compare(server: servers.Cyclades, program: str, command: str, count: int, pairs: int) -> dict[str, Figures]:
+def compare(server: servers.Cyclades, options: argparse.Namespace, command: str, count: int) -> dict[str, Figures]:
     generate: dict[str, Callable[[], float]] = {
-        "StoreClient": lambda: store_client(program, server.plain, command, count),
+        "StoreClient": lambda: store_client(options, server.plain, command, count),
         "redis-benchmark": lambda: servers.redis_benchmark(
             server.plain, command, CONNECTIONS, PIPELINE, count, VALUE_BYTES)["rate"],
     }
     runs: dict[str, list[Figures]] = {name: [] for name in GENERATORS}
-    for pair in range(pairs):
+    for pair in range(options.pairs):
         for name in GENERATORS if pair % 2 == 0 else GENERATORS[::-1]:
             runs[name].append(measure(server, count, generate[name]))
     ratios = [own["rate"] / other["rate"] for own, other in zip(*runs.values(), strict=True)]
@@ -91,6 +92,7 @@ def main() -> None:
     parser.add_argument("--pairs", type=int, default=5, help="pairs of runs for each command (default: 5)")
     parser.add_argument("--commands", type=int, default=400_000, help="commands in a run (default: 400000)")
     parser.add_argument("--memory", action="store_true", help="keep the data in /dev/shm, where a sync costs nothing")
+    parser.add_argument("--on-reactor", action="store_true", help="run the tasks on the client's executor")
     parser.add_argument("--json", action="store_true", help="print the figures as JSON")
     options = parser.parse_args()
     if options.pairs < 1 or options.commands < TASKS:
@@ -102,7 +104,7 @@ def main() -> None:
         server.copies, server.uses_memory = options.nodes, options.memory
         try:
             server.start()
-            results = {name: compare(server, options.client, name, count, options.pairs) for name in ("set", "get")}
+            results = {name: compare(server, options, name, count) for name in ("set", "get")}
         except (servers.Failure, OSError, subprocess.TimeoutExpired) as failure:
             sys.exit(f"error: {failure}")
         finally:

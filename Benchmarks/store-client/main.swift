@@ -1,17 +1,19 @@
 // The load generator of bench_client.py: tasks that share one StoreClient, each awaiting one
 // command at a time. Prints the commands per second.
 //
-//   store-client HOST:PORT set|get TASKS COMMANDS VALUE_BYTES
+//   store-client HOST:PORT set|get TASKS COMMANDS VALUE_BYTES [reactor]
+//
+// With `reactor`, the tasks prefer the client's executor; otherwise they run in the global pool.
 
 import CycladesClient
 
 struct Failure: Error, CustomStringConvertible { let description: String }
 
 let arguments = CommandLine.arguments
-guard arguments.count == 6, ["set", "get"].contains(arguments[2]),
+guard (6...7).contains(arguments.count), ["set", "get"].contains(arguments[2]),
   let tasks = Int(arguments[3]), let commands = Int(arguments[4]), let size = Int(arguments[5]),
   tasks > 0, commands >= tasks, size >= 0
-else { throw Failure(description: "usage: HOST:PORT set|get TASKS COMMANDS VALUE_BYTES") }
+else { throw Failure(description: "usage: HOST:PORT set|get TASKS COMMANDS VALUE_BYTES [reactor]") }
 
 let client = try await StoreClient.connect(to: [arguments[1]])
 // The key that redis-benchmark uses.
@@ -19,10 +21,11 @@ let key = "key:__rand_int__"
 try await client.set(key, [UInt8](repeating: 0x78, count: size))
 
 let (isWrite, share) = (arguments[2] == "set", commands / tasks)
+let executor = arguments.last == "reactor" ? client.executor : nil
 let elapsed = try await ContinuousClock().measure {
   try await withThrowingDiscardingTaskGroup { group in
     for _ in 0..<tasks {
-      group.addTask { [client, key, size, isWrite, share] in
+      group.addTask(executorPreference: executor) { [client, key, size, isWrite, share] in
         let value = [UInt8](repeating: 0x78, count: size)
         for _ in 0..<share {
           if isWrite {

@@ -22,6 +22,12 @@ final class Call: @unchecked Sendable {
 
   let command: StoreCommand
   var route: Route
+  /// The one node that a command without keys is meant for.
+  let node: NodeAddress?
+  /// The commands that share this call; `command` is then the first of them.
+  var group: CallGroup?
+  /// The ticket of the small command that it was made for, or 0.
+  var ticket: UInt64 = 0
   /// Who gets the result: a suspended task, or a closure that runs on the actor.
   var caller: Caller?
   var handler: ((CallResult) -> Void)?
@@ -29,6 +35,8 @@ final class Call: @unchecked Sendable {
   /// Its position in the client's list of pending calls, and when it times out, once it has begun.
   var index: Int?
   var deadline: ContinuousClock.Instant?
+  /// The number of commands that it began with.
+  var weight = 1
   /// Its session and sequence number, which all attempts share.
   var number: SessionNumber?
   /// Whether an attempt had an unknown outcome.
@@ -49,7 +57,8 @@ final class Call: @unchecked Sendable {
   /// client only for the shards that it leads.
   private static let toAllShards = StoreCommand("CYCLADES", "ALL")
 
-  init(_ command: StoreCommand, _ route: Route) {
+  init(_ command: StoreCommand, _ route: Route, at node: NodeAddress? = nil) {
+    self.node = node
     self.command = command
     self.route = route
   }
@@ -77,8 +86,11 @@ final class Call: @unchecked Sendable {
       // nothing.
       let floor = number.session == number.shard.session ? number.shard.floor : number.first
       RequestEncoding.appendOnceHead(
-        command.wordCount, session: number.session, sequence: number.sequence, floor: floor,
-        to: &bytes)
+        group?.transactionWordCount ?? command.wordCount, session: number.session,
+        sequence: number.sequence, floor: floor, to: &bytes)
+      if let group { return group.appendTransaction(to: &bytes) }
+    } else if let group {
+      return group.appendReads(to: &bytes)
     } else if route.concernsAllShards {
       RequestEncoding.appendHead(Self.toAllShards.wordCount + command.wordCount, to: &bytes)
       bytes += Self.toAllShards.encoded

@@ -12,6 +12,7 @@ final class CommandTable: Sendable {
     /// Whether it may be split into one command per shard.
     var isSplittable = false
     var isPublish = false
+    var isGroupable = false
     /// Keys at `first`, `first + step` ... up to `last`, which counts from the end when negative;
     /// none when `first` is 0.
     var first = 0
@@ -86,6 +87,14 @@ final class CommandTable: Sendable {
       })
   }()
 
+  /// Writes that act alike in a transaction, have short replies, and do nothing when they fail.
+  private static let groupableWrites: Set<String> = [
+    "set", "setex", "psetex", "setnx", "append", "incr", "incrby", "incrbyfloat", "decr", "decrby",
+    "del", "unlink", "expire", "pexpire", "expireat", "pexpireat", "persist", "hset", "hsetnx",
+    "hdel", "hincrby", "hincrbyfloat", "lpush", "rpush", "sadd", "srem", "zadd", "zincrby", "zrem",
+    "xadd", "xack",
+  ]
+
   /// The tips with which COMMAND marks a command that covers all shards.
   private static let policiesForAll: Set<String> = [
     "request_policy:all_shards", "request_policy:special",
@@ -109,6 +118,7 @@ final class CommandTable: Sendable {
       entry.last = fields[4].integer ?? 0
       entry.step = fields[5].integer ?? 0
       if name == "publish" { (entry.isPublish, entry.first, entry.last) = (true, 1, 1) }
+      entry.isGroupable = entry.isReadOnly || Self.groupableWrites.contains(name)
       let tips = fields.count > 7 ? (fields[7].array ?? []).compactMap(\.string) : []
       entry.concernsAllShards = !Self.policiesForAll.isDisjoint(with: tips)
       entry.isSplittable = tips.contains("request_policy:multi_shard")
@@ -154,11 +164,15 @@ final class CommandTable: Sendable {
     route.mayCrossShards = entry.isSplittable
     route.isPublish = entry.isPublish
     route.isStreamRead = entry.streams != nil
-    if entry.first == 1, entry.last == 1, entry.count == nil, !entry.isBlocking,
-      command.wordCount > 1
-    {
+    let hasOneKey = entry.last == 1 ? command.wordCount > 1 : command.wordCount == 2
+    if entry.first == 1, hasOneKey, entry.count == nil, !entry.isBlocking {
       let slot = KeySlot.of(command.encoded[command.word(after: command.word(at: 0))])
       route.slots = slot...slot
+      route.isGroupable = entry.isGroupable && command.encoded.count <= SmallCommand.bytesMax
+      // With GET, SET replies with a value of any size.
+      if route.isGroupable, entry.isWrite, command.wordCount > 3 {
+        route.isGroupable = !command.hasWord("GET")
+      }
     } else {
       let words = command.words
       for position in entry.keys(words) {

@@ -86,6 +86,15 @@ final class NodeLink {
     return progressAt
   }
 
+  /// The reply to the oldest call, or a push; `nil` if it is incomplete. A group of reads collects
+  /// its replies itself, and null stands for them all.
+  func nextReply() throws(ReplyParser.Violation) -> ReplyParser.Item? {
+    guard let call = oldest, call.effect == .none, let group = call.group else {
+      return try parser.next()
+    }
+    return try group.collectReplies(from: &parser) ? .reply(.null) : nil
+  }
+
   func addToBacklog(_ call: Call) { backlog.append(call) }
 
   func takeBacklog() -> [Call] {

@@ -43,23 +43,28 @@ package struct ReplyParser {
   /// The number of bytes after `position` already searched for a line ending.
   private var searched = 1
   private var open: [Open] = []
+  /// The reply that the last step completed.
+  private var parsed: Item?
 
   package init() {}
 
   /// Consumes bytes and returns the replies that they complete.
   package mutating func take(_ bytes: RawSpan) throws(Violation) -> [Item] {
+    feed(bytes)
     var items: [Item] = []
-    try take(bytes, into: &items)
+    while let item = try next() { items.append(item) }
     return items
   }
 
-  /// Consumes bytes and appends the replies that they complete, including those that precede a
-  /// violation.
-  mutating func take(_ bytes: RawSpan, into items: inout [Item]) throws(Violation) {
-    pending += bytes.array
+  /// Adds bytes, whose replies `next` then returns.
+  mutating func feed(_ bytes: RawSpan) { pending += bytes.array }
+
+  /// The next reply; `nil` if it is incomplete.
+  mutating func next() throws(Violation) -> Item? {
     while pending.count - position >= max(needed, 3) {
       needed = 0
-      guard try step(&items) else { break }
+      guard try step() else { break }
+      if let item = parsed.take() { return item }
     }
     if position == pending.count {
       pending.removeAll(keepingCapacity: pending.capacity <= 1 << 20)
@@ -68,10 +73,32 @@ package struct ReplyParser {
       pending.removeSubrange(..<position)
       position = 0
     }
+    return nil
+  }
+
+  /// If the next reply is a whole string of under 1,000 bytes, appends it to `strings` and returns
+  /// where it is. This saves its allocation. Anything else is left to `next`.
+  mutating func nextShortString(appendingTo strings: inout [UInt8]) -> Range<Int>? {
+    guard open.isEmpty, pending.count - position >= 6, pending[position] == UInt8(ascii: "$") else {
+      return nil
+    }
+    var (index, length) = (position + 1, 0)
+    while index < position + 4, case let digit = pending[index] &- UInt8(ascii: "0"), digit < 10 {
+      length = length * 10 + Int(digit)
+      index += 1
+    }
+    let end = index + 2 + length
+    guard index > position + 1, end + 2 <= pending.count, pending[index] == 13,
+      pending[index + 1] == 10, pending[end] == 13, pending[end + 1] == 10
+    else { return nil }
+    strings += pending[index + 2..<end]
+    advance(to: end + 2)
+    needed = 0
+    return strings.count - length..<strings.count
   }
 
   /// Parses one value or the header of an aggregate. Returns false if it is incomplete.
-  private mutating func step(_ items: inout [Item]) throws(Violation) -> Bool {
+  private mutating func step() throws(Violation) -> Bool {
     guard let end = try lineEnd() else { return false }
     let mark = pending[position]
     let line = position + 1..<end
@@ -79,41 +106,41 @@ package struct ReplyParser {
     case UInt8(ascii: "+"):
       advance(to: end + 2)
       let isOK = line.count == 2 && pending[end - 2] == 0x4f && pending[end - 1] == 0x4b
-      try add(.status(isOK ? "OK" : text(line)), &items)
+      try add(.status(isOK ? "OK" : text(line)))
     case UInt8(ascii: "-"):
       advance(to: end + 2)
-      try add(.error(StoreServerError(text(line))), &items)
+      try add(.error(StoreServerError(text(line))))
     case UInt8(ascii: ":"):
       guard let number = integer(line) else { throw Violation(description: "invalid integer") }
       advance(to: end + 2)
-      try add(.integer(Int64(number)), &items)
+      try add(.integer(Int64(number)))
     case UInt8(ascii: ","):
       guard let number = Double(text(line)) else { throw Violation(description: "invalid double") }
       advance(to: end + 2)
-      try add(.double(number), &items)
+      try add(.double(number))
     case UInt8(ascii: "("):
       advance(to: end + 2)
-      try add(.bytes(Array(text(line).utf8)), &items)
+      try add(.bytes(Array(text(line).utf8)))
     case UInt8(ascii: "#"):
       let value = text(line)
       guard value == "t" || value == "f" else { throw Violation(description: "invalid boolean") }
       advance(to: end + 2)
-      try add(.boolean(value == "t"), &items)
+      try add(.boolean(value == "t"))
     case UInt8(ascii: "_"):
       advance(to: end + 2)
-      try add(.null, &items)
+      try add(.null)
     case UInt8(ascii: "$"), UInt8(ascii: "="), UInt8(ascii: "!"):
-      return try bulk(mark, line, &items)
+      return try bulk(mark, line)
     case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: "%"), UInt8(ascii: ">"),
       UInt8(ascii: "|"):
-      try begin(mark, line, &items)
+      try begin(mark, line)
     default: throw Violation(description: "unknown type byte \(mark)")
     }
     return true
   }
 
   private mutating func bulk(
-    _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
+    _ mark: UInt8, _ line: Range<Int>
   ) throws(Violation) -> Bool {
     guard let length = integer(line), (-1...Self.bulkBytesMax).contains(length) else {
       throw Violation(description: "invalid string length")
@@ -121,7 +148,7 @@ package struct ReplyParser {
     let start = line.upperBound + 2
     guard length >= 0 else {
       advance(to: start)
-      try add(.null, &items)
+      try add(.null)
       return true
     }
     guard pending.count - start >= length + 2 else {
@@ -134,23 +161,23 @@ package struct ReplyParser {
     var bytes = Array(pending[start..<start + length])
     advance(to: start + length + 2)
     if mark == UInt8(ascii: "!") {
-      try add(.error(StoreServerError(String(decoding: bytes, as: UTF8.self))), &items)
+      try add(.error(StoreServerError(String(decoding: bytes, as: UTF8.self))))
     } else {
       // A verbatim string begins with its format, such as "txt:".
       if mark == UInt8(ascii: "="), bytes.count >= 4 { bytes.removeFirst(4) }
-      try add(.bytes(bytes), &items)
+      try add(.bytes(bytes))
     }
     return true
   }
 
   private mutating func begin(
-    _ mark: UInt8, _ line: Range<Int>, _ items: inout [Item]
+    _ mark: UInt8, _ line: Range<Int>
   ) throws(Violation) {
     guard let count = integer(line), (-1...Self.elementsMax).contains(count) else {
       throw Violation(description: "invalid array length")
     }
     advance(to: line.upperBound + 2)
-    guard count >= 0 else { return try add(.null, &items) }
+    guard count >= 0 else { return try add(.null) }
     guard open.count < Self.depthMax else { throw Violation(description: "nesting is too deep") }
     let kind: Kind =
       switch mark {
@@ -161,35 +188,35 @@ package struct ReplyParser {
       }
     let isPaired = kind == .map || kind == .attribute
     open.append(Open(kind: kind, count: isPaired ? 2 * count : count))
-    if count == 0 { try close(&items) }
+    if count == 0 { try close() }
   }
 
   /// Adds a value to the innermost unfinished aggregate, or emits it as a reply if there is none.
-  private mutating func add(_ value: StoreReply, _ items: inout [Item]) throws(Violation) {
+  private mutating func add(_ value: StoreReply) throws(Violation) {
     guard !open.isEmpty else {
       if case .error(let error) = value {
-        items.append(.failure(error))
+        parsed = .failure(error)
       } else {
-        items.append(.reply(value))
+        parsed = .reply(value)
       }
       return
     }
     open[open.count - 1].elements.append(value)
-    if open[open.count - 1].elements.count == open[open.count - 1].count { try close(&items) }
+    if open[open.count - 1].elements.count == open[open.count - 1].count { try close() }
   }
 
-  private mutating func close(_ items: inout [Item]) throws(Violation) {
+  private mutating func close() throws(Violation) {
     let ended = open.removeLast()
     switch ended.kind {
-    case .array: try add(.array(ended.elements), &items)
+    case .array: try add(.array(ended.elements))
     case .map:
       let pairs = stride(from: 0, to: ended.elements.count, by: 2).map {
         StoreReply.Pair(key: ended.elements[$0], value: ended.elements[$0 + 1])
       }
-      try add(.map(pairs), &items)
+      try add(.map(pairs))
     case .push:
       guard open.isEmpty else { throw Violation(description: "push message inside a reply") }
-      items.append(.push(.array(ended.elements)))
+      parsed = .push(.array(ended.elements))
     // Attributes annotate the next value, and are dropped.
     case .attribute: return
     }

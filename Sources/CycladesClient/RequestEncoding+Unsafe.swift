@@ -13,11 +13,23 @@ package enum RequestEncoding {
     unsafe withScratch(appendingTo: &bytes) { unsafe $0.prependLine("*", UInt64(count)) }
   }
 
-  static func append(_ word: some Collection<UInt8>, to bytes: inout [UInt8]) {
-    unsafe withScratch(appendingTo: &bytes) { unsafe $0.prependLine("$", UInt64(word.count)) }
-    bytes.append(contentsOf: word)
-    bytes.append(13)
-    bytes.append(10)
+  static func append(_ word: [UInt8], to bytes: inout [UInt8]) {
+    unsafe word.withUnsafeBufferPointer { unsafe append($0, to: &bytes) }
+  }
+
+  private static func append(_ word: UnsafeBufferPointer<UInt8>, to bytes: inout [UInt8]) {
+    // Each append to an array has its checks, so a short word is assembled first.
+    let isShort = unsafe word.count <= Scratch.capacity - 16
+    unsafe withScratch(appendingTo: &bytes) { scratch in
+      if isShort {
+        unsafe scratch.prepend("\r\n")
+        unsafe scratch.prepend(word)
+      }
+      unsafe scratch.prependLine("$", UInt64(word.count))
+    }
+    if isShort { return }
+    unsafe bytes.append(contentsOf: word)
+    bytes += [13, 10]
   }
 
   /// Appends an argument, without an allocation for the common types. The types are compared
@@ -72,9 +84,13 @@ package enum RequestEncoding {
     var start = capacity
 
     mutating func prepend(_ text: StaticString) {
-      unsafe start -= text.utf8CodeUnitCount
-      unsafe (buffer.baseAddress! + start).update(
-        from: text.utf8Start, count: text.utf8CodeUnitCount)
+      unsafe prepend(UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    mutating func prepend(_ bytes: UnsafeBufferPointer<UInt8>) {
+      guard let source = bytes.baseAddress else { return }
+      unsafe start -= bytes.count
+      unsafe (buffer.baseAddress! + start).update(from: source, count: bytes.count)
     }
 
     /// Prepends a number and CR LF, and returns the number of digits.

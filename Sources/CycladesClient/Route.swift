@@ -4,8 +4,6 @@ struct Route {
   /// The lowest and highest hash slot of its keys; `nil` when any node will do. A shard's slots are
   /// contiguous, so these two tell whether it has all the keys.
   var slots: ClosedRange<Int>?
-  /// The one node that a command without keys is meant for.
-  var node: NodeAddress?
   /// Whether one command has keys of several slots, which the cluster port refuses.
   var needsPlainPort = false
   /// Whether its keys may belong to several shards, as those of MGET, MSET and DEL may.
@@ -19,6 +17,8 @@ struct Route {
   /// Whether it is PUBLISH, which is routed as if its channel were a key: messages that go through
   /// different nodes could overtake each other.
   var isPublish = false
+  /// Whether it may share a call with others; see `CallGroup`.
+  var isGroupable = false
 
   /// Whether the client splits it by shard. The plain port splits a read itself, but takes a write
   /// into a session only whole.

@@ -101,6 +101,9 @@ struct Topology {
     return shards[Int(owners[slot])]
   }
 
+  /// The position in `shards` of a slot's shard; -1 if that is unknown.
+  func shardIndex(of slot: Int) -> Int { slot < owners.count ? Int(owners[slot]) : -1 }
+
   /// Applies a reply to CLUSTER SLOTS. Unchanged shards keep their sessions. Returns false if the
   /// reply is malformed.
   mutating func update(_ reply: StoreReply) -> Bool {

@@ -1,34 +1,8 @@
 import CycladesTransport
 import Logging
-import Synchronization
 
-/// The life of a call: submission, cancellation, timeout and completion.
+/// The life of a call: its start, cancellation, timeout and completion.
 extension StoreClient {
-  /// Performs a call from any task, which stays on its own executor. The calls that arrive before
-  /// the actor next runs share one wake-up of its thread.
-  nonisolated(nonsending) func submit(_ call: Call) async -> CallResult {
-    await withTaskCancellationHandler {
-      await Call.Caller.suspend { caller in
-        call.caller = caller
-        let isFirst = inbox.withLock { calls in
-          calls.append(call)
-          return calls.count == 1
-        }
-        if isFirst { Task.detached(executorPreference: executor) { await self.drainInbox() } }
-      }
-    } onCancel: {
-      Task { await self.cancel([call]) }
-    }
-  }
-
-  private func drainInbox() {
-    var batch: [Call] = []
-    batch.reserveCapacity(256)
-    inbox.withLock { swap(&$0, &batch) }
-    let deadline = ContinuousClock.now + configuration.timeout
-    for call in batch { begin(call, by: deadline) }
-  }
-
   /// Performs calls together, and returns their results in the same order.
   func perform(_ calls: [Call], by deadline: ContinuousClock.Instant? = nil) async -> [CallResult] {
     if calls.isEmpty { return [] }
@@ -52,7 +26,7 @@ extension StoreClient {
     }
   }
 
-  private func cancel(_ calls: [Call]) {
+  func cancel(_ calls: [Call]) {
     for call in calls {
       call.isCancelled = true
       if call.index != nil { fail(call, .cancelled, "the task was cancelled") }
@@ -69,18 +43,20 @@ extension StoreClient {
     begin(call, by: .now + limit)
   }
 
-  private func begin(_ call: Call, by deadline: ContinuousClock.Instant) {
-    if isClosed { return call.complete(.failure(.closedClient)) }
+  func begin(_ call: Call, by deadline: ContinuousClock.Instant) {
+    if isClosed { return complete(call, .failure(.closedClient)) }
     if call.isCancelled { return fail(call, .cancelled, "the task was cancelled") }
-    guard calls.count < configuration.commandsMax else {
+    guard pendingCount < configuration.commandsMax else {
       let message =
-        "\(calls.count) commands are already waiting for replies; "
+        "\(pendingCount) commands are already waiting for replies; "
         + "send fewer at once or raise commandsMax"
-      return call.complete(.failure(StoreClientError(.overloaded, .notDone, message)))
+      return complete(call, .failure(StoreClientError(.overloaded, .notDone, message)))
     }
     call.deadline = deadline
     call.index = calls.count
     calls.append(call)
+    call.weight = call.group?.members.count ?? 1
+    pendingCount += call.weight
     if !isTicking { startTicking() }
     dispatch(call)
   }
@@ -100,14 +76,19 @@ extension StoreClient {
   func complete(_ call: Call, _ result: CallResult) {
     if call.isComplete { return }
     if let index = call.index.take() {
+      pendingCount -= call.weight
       let last = calls.removeLast()
       if last !== call {
         last.index = index
         calls[index] = last
       }
     }
-    statistics.commands += 1
     call.complete(result)
+    if let group = call.group {
+      complete(group, of: call, result)
+    } else {
+      statistics.commands += 1
+    }
     guard let number = call.number.take() else { return }
     number.shard.complete(number)
     admitWaiting(number.shard)

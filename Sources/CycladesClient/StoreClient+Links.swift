@@ -51,11 +51,10 @@ extension StoreClient {
   private func received(_ bytes: consuming Slice, from address: NodeAddress) throws {
     guard let link = ownLink(to: address) else { return }
     link.progressAt = .now
-    var items: [ReplyParser.Item] = []
+    link.parser.feed(bytes.span)
     do throws(ReplyParser.Violation) {
-      try link.parser.take(bytes.span, into: &items)
+      while let item = try link.nextReply() { received(item, on: link) }
     } catch {
-      for item in items { received(item, on: link) }
       // Do not retry this call: it would get the same reply and break the connection for the others
       // again.
       if let call = link.takeOldest(), !call.isComplete {
@@ -66,8 +65,7 @@ extension StoreClient {
       }
       throw error
     }
-    link.failures = 0
-    for item in items { received(item, on: link) }
+    if link.isReady { link.failures = 0 }
   }
 
   private func ended(_ address: NodeAddress) {

@@ -11,14 +11,14 @@ extension StoreClient {
   /// Routes a call to its node, first assigning a sequence number if it needs one.
   func dispatch(_ call: Call) {
     guard !call.isComplete else { return }
-    guard let slots = call.route.slots else { return send(call, to: call.route.node ?? anyNode()) }
+    guard let slots = call.route.slots else { return send(call, to: call.node ?? anyNode()) }
     guard let shard = topology.shard(of: slots.lowerBound) else {
       refresh()
       return retryLater(call)
     }
     let isGathered = call.route.mayCrossShards && !call.route.isSplittable
     guard slots.upperBound <= shard.slots.upperBound || isGathered else {
-      return fail(call, .crossSlot, Self.crossShardReason)
+      return failAcrossShards(call)
     }
     if call.effect == .numbered, call.number == nil {
       // Queue after the calls that are already waiting.
@@ -202,7 +202,10 @@ extension StoreClient {
 
   private func completeWithServerError(_ call: Call, _ error: StoreServerError) {
     let mayHaveWritten = call.runsScript && error.kind != "NOSCRIPT"
-    let outcome = mayHaveWritten ? StoreClientError.Outcome.unknown : .notDone
+    // A group is sent again under new numbers if it is not done, and this refusal may have come
+    // before the shard looked for an earlier attempt.
+    let mayHaveRun = call.group != nil && call.mayHaveRun
+    let outcome = mayHaveWritten || mayHaveRun ? StoreClientError.Outcome.unknown : .notDone
     complete(
       call,
       .failure(StoreClientError(.server, outcome, "\(call.name): \(error.description)", error)))

@@ -24,13 +24,26 @@ extension StoreClient: StoreCommandSender {
   public nonisolated(nonsending) func send(
     _ command: StoreCommand
   ) async throws(StoreClientError) -> StoreReply {
-    let route = try route(command)
+    let route = try table.route(command)
     let span = startSpan(spanName(of: command))
-    var result =
-      route.isBlocking ? await sendBlocking(command, route) : await submit(Call(command, route))
-    if route.isSplittable, result.isCrossShard { result = await sendInParts(command) }
+    let result =
+      if route.isGroupable, let slot = route.slots?.lowerBound {
+        await submit(small: command, slot: slot, isWrite: route.effect == .numbered)
+      } else {
+        await sendAlone(command, route)
+      }
     span.end(result)
     return try result.get()
+  }
+
+  @inline(never)
+  private nonisolated(nonsending) func sendAlone(
+    _ command: StoreCommand, _ route: Route
+  ) async -> CallResult {
+    if Task.isCancelled { return .failure(.cancelled(command, .notDone)) }
+    if route.isBlocking { return await sendBlocking(command, route) }
+    let result = await submit(Call(command, route))
+    return route.isSplittable && result.isCrossShard ? await sendInParts(command) : result
   }
 
   /// Pipelines commands and returns their results in the same order. The commands may take effect
@@ -90,9 +103,7 @@ extension StoreClient: StoreCommandSender {
 
   /// Where a command goes. Throws if it must not be sent.
   nonisolated func route(_ command: StoreCommand) throws(StoreClientError) -> Route {
-    if Task.isCancelled {
-      throw StoreClientError(.cancelled, .notDone, "\(command.shortName): the task was cancelled")
-    }
+    if Task.isCancelled { throw .cancelled(command, .notDone) }
     return try table.route(command)
   }
 

@@ -73,12 +73,21 @@ extension StoreClient {
     }
   }
 
+  func failAcrossShards(_ call: Call, _ error: StoreServerError? = nil) {
+    guard let group = call.group, call.number != nil, call.mayHaveRun, !group.isProbing else {
+      return fail(call, .crossSlot, Self.crossShardReason, error)
+    }
+    group.isProbing = true
+    call.route = group.members[0].route
+    dispatch(call)
+  }
+
   func handleCrossSlot(_ call: Call, _ error: StoreServerError, from node: NodeAddress) {
     let isAtPlainPort = plainPorts[node] == node
     guard error.isOfClusterPort, !isAtPlainPort, call.route.slots != nil else {
       // A shard may have been split.
       refresh()
-      return fail(call, .crossSlot, Self.crossShardReason, error)
+      return failAcrossShards(call, error)
     }
     // The client does not find all keys of every command: not the destination of SORT, for one.
     call.route.needsPlainPort = true

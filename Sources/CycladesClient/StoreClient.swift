@@ -41,10 +41,10 @@ public actor StoreClient {
   /// Set once, by `connect`, so that callers can route their commands on their own threads.
   let commandTable = AtomicLazyReference<CommandTable>()
   var links: [NodeAddress: NodeLink] = [:]
-  /// Calls on their way from other threads to the actor, which takes them in batches.
-  let inbox = Mutex<[Call]>([])
-  /// All pending calls, in no order.
+  let inbox = Inbox()
+  /// All pending calls, in no order, and the number of commands in them.
   var calls: [Call] = []
+  var pendingCount = 0
   var pool = DedicatedPool()
   let hub: SubscriptionHub
   var isRefreshing = false

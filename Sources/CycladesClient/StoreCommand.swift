@@ -22,6 +22,10 @@ public struct StoreCommand: Sendable {
   /// Makes a command from its words, of which there is at least one.
   init(words: [[UInt8]]) { append(contentsOf: words) }
 
+  init(_ small: SmallCommand, in batch: [UInt8]) {
+    (encoded, wordCount) = (Array(batch[small.range]), small.wordCount)
+  }
+
   /// Makes the form in which `CYCLADES ONCE` takes a transaction.
   init(transaction commands: [StoreCommand]) {
     self.init("EXEC", commands.count)
@@ -62,6 +66,16 @@ public struct StoreCommand: Sendable {
   }
 
   func word(after previous: Range<Int>) -> Range<Int> { word(at: previous.upperBound + 2) }
+
+  func hasWord(_ keyword: String) -> Bool {
+    var offset = 0
+    while offset < encoded.count {
+      let range = word(at: offset)
+      if range.count == keyword.utf8.count, encoded[range].isKeyword(keyword) { return true }
+      offset = range.upperBound + 2
+    }
+    return false
+  }
 
   /// The words, which share the command's storage.
   var words: [ArraySlice<UInt8>] {

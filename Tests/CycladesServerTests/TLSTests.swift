@@ -39,6 +39,8 @@ extension ServerTests {
           to: ["127.0.0.1:\(cluster.clusterPort(of: one))"], configuration: configuration)
         for key in 0..<100 { try await client.set("k\(key)", "v\(key)") }
         #expect(try await client.getString("k7") == "v7")
+        try await client.subscribe(to: "news").established()
+        #expect(try await client.send("BLPOP", "list", 0.001).isNull)
         await client.close()
         let report = try await cluster.status(of: stranger)
         #expect(report.nodes.filter(\.isConnected).map(\.id) == [stranger.rawValue])

@@ -121,16 +121,12 @@ actor DedicatedConnection {
 
   private func read() async {
     guard var connection = self.connection.take() else { return }
-    var parsed: [ReplyParser.Item] = []
     do {
       while let bytes = try await connection.next() {
         receivedAt = .now
-        defer {
-          items += parsed
-          parsed.removeAll(keepingCapacity: true)
-          wake()
-        }
-        try parser.take(bytes.span, into: &parsed)
+        parser.feed(bytes.span)
+        while let item = try parser.next() { items.append(item) }
+        wake()
       }
     } catch {
       // Only the reader can half-close, and a cancelled task cannot read on.

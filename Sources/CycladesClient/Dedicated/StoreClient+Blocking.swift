@@ -121,7 +121,7 @@ extension StoreClient {
   private func waitForFailure(of node: NodeAddress) async -> Bool {
     var health = NodeHealth()
     while (try? await executor.sleep(for: configuration.replyTimeout)) != nil {
-      let result = await perform([Call(NodeHealth.probe, Route(effect: .none, node: node))])[0]
+      let result = await perform([Call(NodeHealth.probe, Route(effect: .none), at: node)])[0]
       if Task.isCancelled { break }
       if case .failure(let error) = result, error.code == .timedOut { return true }
       if health.isCutOff(after: try? result.get()) { return true }
@@ -135,8 +135,8 @@ extension StoreClient {
     let deadline = ContinuousClock.now + configuration.replyTimeout
     var isUnblocked = false
     while !isUnblocked, let id = await connection.id, await connection.isQuiet {
-      let route = Route(effect: .none, node: connection.address)
-      let call = Call(StoreCommand("CLIENT", "UNBLOCK", id), route)
+      let command = StoreCommand("CLIENT", "UNBLOCK", id)
+      let call = Call(command, Route(effect: .none), at: connection.address)
       guard case .success(let reply) = await perform([call], by: deadline)[0], .now < deadline
       else { break }
       isUnblocked = reply.integer == 1

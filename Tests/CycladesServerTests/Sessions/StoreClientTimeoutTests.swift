@@ -149,6 +149,54 @@ extension ServerTests {
       }
     }
 
+    @Test(
+      "after a split, a group's first write finds out whether the group ran", arguments: [1, 3])
+    func groupAcrossSplit(replyCount: Int) async throws {
+      let requests = Mutex<[String]>([])
+      try await withClient(.patient) { words, connection in
+        let count = requests.withLock {
+          $0.append(words.dropFirst(5).joined(separator: " "))
+          return $0.count
+        }
+        if count == 1 { throw Lost() }
+        let replies = "*\(replyCount)\r\n" + String(repeating: "+OK\r\n", count: replyCount)
+        let refusal = "-CROSSSLOT Keys in request are in different shards\r\n"
+        try await connection.write(count == 2 ? refusal : count == 3 ? replies : "+OK\r\n")
+      } _: { client in
+        // On the client's thread, all tasks have sent before the client looks.
+        try await withTaskExecutorPreference(client.executor) {
+          try await withThrowingDiscardingTaskGroup { group in
+            for key in ["a", "b", "c"] { group.addTask { try await client.set(key, 1) } }
+          }
+        }
+      }
+      let whole = "EXEC 3 3 SET a 1 3 SET b 1 3 SET c 1"
+      let rest = replyCount == 1 ? ["SET b 1", "SET c 1"] : []
+      #expect(requests.withLock { $0 } == [whole, whole, "EXEC 1 3 SET a 1"] + rest)
+    }
+
+    @Test("cancelling one write of a group leaves the others alone")
+    func cancelledInGroup() async throws {
+      let (arrived, mayReply) = (Shared(), Shared())
+      try await withClient(.patient) { words, connection in
+        _ = arrived.add()
+        while mayReply.count == 0 { try await connection.executor.sleep(for: .milliseconds(1)) }
+        try await connection.write(words.contains("EXEC") ? "*2\r\n+OK\r\n+OK\r\n" : "-ERR\r\n")
+      } _: { client in
+        let tasks = try await client.executor.withReactor { _ in
+          ["a", "b"].map { key in
+            Task(executorPreference: client.executor) { await failure(ofWriting: key, client) }
+          }
+        }
+        while arrived.count == 0 { try await Task.sleep(for: .milliseconds(1)) }
+        tasks[0].cancel()
+        let error = await tasks[0].value
+        #expect(error?.code == .cancelled && error?.outcome == .unknown)
+        _ = mayReply.add()
+        #expect(await tasks[1].value == nil)
+      }
+    }
+
     private func failure(
       ofWriting key: String, _ client: StoreClient
     ) async -> StoreClientError? {
