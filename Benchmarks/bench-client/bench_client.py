@@ -44,7 +44,7 @@ def store_client(options: argparse.Namespace, port: int, command: str, count: in
     arguments += ["reactor"] if options.on_reactor else []
     run = subprocess.run(arguments, capture_output=True, text=True, timeout=300, check=False)
     if run.returncode != 0:
-        raise servers.Failure(f"{options.client}: {run.stderr[:400]}")
+        raise servers.Failure(f"{options.client}: {(run.stdout + run.stderr)[:400]}")
     return float(run.stdout)
 
 

@@ -6,14 +6,18 @@
 // With `reactor`, the tasks prefer the client's executor; otherwise they run in the global pool.
 
 import CycladesClient
+import Glibc
 
-struct Failure: Error, CustomStringConvertible { let description: String }
+func fail(_ message: String) -> Never {
+  print(message)
+  exit(1)
+}
 
 let arguments = CommandLine.arguments
 guard (6...7).contains(arguments.count), ["set", "get"].contains(arguments[2]),
   let tasks = Int(arguments[3]), let commands = Int(arguments[4]), let size = Int(arguments[5]),
   tasks > 0, commands >= tasks, size >= 0
-else { throw Failure(description: "usage: HOST:PORT set|get TASKS COMMANDS VALUE_BYTES [reactor]") }
+else { fail("usage: HOST:PORT set|get TASKS COMMANDS VALUE_BYTES [reactor]") }
 
 let client = try await StoreClient.connect(to: [arguments[1]])
 // The key that redis-benchmark uses.
@@ -31,7 +35,7 @@ let elapsed = try await ContinuousClock().measure {
           if isWrite {
             try await client.set(key, value)
           } else if try await client.get(key)?.count != size {
-            throw Failure(description: "GET returned a wrong value")
+            fail("GET returned a wrong value")
           }
         }
       }

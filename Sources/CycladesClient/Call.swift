@@ -26,8 +26,6 @@ final class Call: @unchecked Sendable {
   let node: NodeAddress?
   /// The commands that share this call; `command` is then the first of them.
   var group: CallGroup?
-  /// The ticket of the small command that it was made for, or 0.
-  var ticket: UInt64 = 0
   /// Who gets the result: a suspended task, or a closure that runs on the actor.
   var caller: Caller?
   var handler: ((CallResult) -> Void)?
@@ -45,6 +43,8 @@ final class Call: @unchecked Sendable {
   var isInFlight = false
   /// Whether its task was cancelled, which the actor may learn before the call begins.
   var isCancelled = false
+  /// Whether its callers have been told that the reply is late; see `Caller`.
+  private var isLate = false
   private(set) var isComplete = false
   /// The offset in its connection's output stream at which its request ends.
   var requestEnd = 0
@@ -72,6 +72,13 @@ final class Call: @unchecked Sendable {
 
   /// Whether it may be sent again, given what is known about earlier attempts.
   var mayRetry: Bool { !mayHaveRun || effect != .other }
+
+  func makeCancellable() {
+    if exchange(&isLate, with: true) { return }
+    caller?.makeCancellable(self)
+    guard let group else { return }
+    for index in group.members.indices { group.members[index].caller?.makeCancellable(self) }
+  }
 
   func complete(_ result: CallResult) {
     isComplete = true

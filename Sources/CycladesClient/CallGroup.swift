@@ -3,9 +3,7 @@ import Synchronization
 /// A small command on one key, as plain data: it has no object of its own while all goes well.
 struct SmallCommand {
   /// `nil` once the caller has been told that it was cancelled.
-  var caller: Call.Caller?
-  /// Identifies it to a cancellation.
-  let ticket: UInt64
+  var caller: Caller?
   /// Its encoded words, within the bytes of its batch.
   let range: Range<Int>
   let wordCount: Int
@@ -26,15 +24,11 @@ final class Inbox: Sendable {
     var calls: [Call] = []
     var commands: [SmallCommand] = []
     var bytes: [UInt8] = []
-    var cancelledTickets: [UInt64] = []
     /// Whether the actor has been asked to take it.
     fileprivate var isAnnounced = false
   }
 
   private let batch = Mutex(Batch())
-  private let lastTicket = Atomic<UInt64>(0)
-
-  func newTicket() -> UInt64 { lastTicket.add(1, ordering: .relaxed).newValue }
 
   /// Returns true for the first change of a batch, whose caller must wake the actor.
   @inline(__always)

@@ -3,6 +3,9 @@ import Logging
 
 /// The life of a call: its start, cancellation, timeout and completion.
 extension StoreClient {
+  /// The age from which a call notices the cancellation of its task.
+  private static let lateAfter = Duration.milliseconds(20)
+
   /// Performs calls together, and returns their results in the same order.
   func perform(_ calls: [Call], by deadline: ContinuousClock.Instant? = nil) async -> [CallResult] {
     if calls.isEmpty { return [] }
@@ -112,7 +115,9 @@ extension StoreClient {
   /// false when no call is pending.
   private func tick() -> Bool {
     let now = ContinuousClock.now
-    for call in calls {
+    let lateDeadline = now + configuration.timeout - Self.lateAfter
+    for call in calls where !call.isComplete {
+      if let deadline = call.deadline, deadline <= lateDeadline { call.makeCancellable() }
       if let deadline = call.deadline, deadline <= now {
         let hint = call.route.needsPlainPort ? plainPorts.hint : ""
         fail(call, .timedOut, "no reply within \(configuration.timeout)\(hint)")

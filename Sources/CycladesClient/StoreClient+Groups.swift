@@ -4,42 +4,48 @@ import CycladesTransport
 extension StoreClient {
   /// Performs a call from any task, which stays on its own executor.
   nonisolated(nonsending) func submit(_ call: Call) async -> CallResult {
-    await withTaskCancellationHandler {
-      await Call.Caller.suspend { caller in
+    await result(
+      after: await Caller.suspend { caller in
         call.caller = caller
         post { $0.calls.append(call) }
-      }
-    } onCancel: {
-      Task { await self.cancel([call]) }
+      })
+  }
+
+  /// Hands a small command to the actor. Its bytes are copied, so that the actor's thread reads one
+  /// buffer per batch, and not objects that are in another processor's cache.
+  nonisolated func post(small command: StoreCommand, slot: Int, isWrite: Bool, for caller: Caller) {
+    let isLocal = executor.isCurrent
+    post { batch in
+      let start = batch.bytes.count
+      batch.bytes += command.encoded
+      batch.commands.append(
+        SmallCommand(
+          caller: caller, range: start..<batch.bytes.count, wordCount: command.wordCount,
+          slot: slot, isWrite: isWrite, isLocal: isLocal))
     }
   }
 
-  /// Performs a small command from any task. Its bytes are copied, so that the actor's thread reads
-  /// one buffer per batch, and not objects that are in another processor's cache.
+  /// The result that a task was woken with, or has yet to wait for.
   @inline(__always)
-  nonisolated(nonsending) func submit(
-    small command: StoreCommand, slot: Int, isWrite: Bool
-  ) async -> CallResult {
-    let (ticket, isLocal) = (inbox.newTicket(), executor.isCurrent)
-    return await withTaskCancellationHandler {
-      await Call.Caller.suspend { caller in
-        var isCancelled = false
-        post { batch in
-          // Checked under the lock, so that a later cancellation finds the command.
-          isCancelled = Task.isCancelled
-          if isCancelled { return }
-          let start = batch.bytes.count
-          batch.bytes += command.encoded
-          batch.commands.append(
-            SmallCommand(
-              caller: caller, ticket: ticket, range: start..<batch.bytes.count,
-              wordCount: command.wordCount, slot: slot, isWrite: isWrite, isLocal: isLocal))
-        }
-        if isCancelled { caller.resume(.failure(.cancelled(command, .notDone))) }
-      }
-    } onCancel: {
-      post { $0.cancelledTickets.append(ticket) }
+  nonisolated(nonsending) func result(after wakeup: Caller.Wakeup) async -> CallResult {
+    switch wakeup {
+    case .reply(let reply): .success(reply)
+    case .string(let range, let strings): .success(.bytes(Array(strings[range])))
+    case .failure(let error): .failure(error)
+    case .late(let late): await cancellableResult(of: late)
     }
+  }
+
+  private func cancellableResult(of late: LateReply) async -> CallResult {
+    await withTaskCancellationHandler {
+      await result(of: late)
+    } onCancel: {
+      Task { await self.cancel(late) }
+    }
+  }
+
+  private func result(of late: LateReply) async -> CallResult {
+    await withCheckedContinuation { late.wait($0) }
   }
 
   /// All that is posted before the actor next runs shares one wake-up of its thread.
@@ -62,7 +68,6 @@ extension StoreClient {
       begin(exchange(&lists[index], with: []), in: batch.bytes, by: deadline)
     }
     for list in lists where !list.isEmpty { begin(list, in: batch.bytes, by: deadline) }
-    if !batch.cancelledTickets.isEmpty { cancel(tickets: Set(batch.cancelledTickets)) }
   }
 
   private func begin(
@@ -83,25 +88,23 @@ extension StoreClient {
     _ member: SmallCommand, _ command: StoreCommand, by deadline: ContinuousClock.Instant
   ) {
     let call = Call(command, member.route)
-    (call.caller, call.ticket) = (member.caller, member.ticket)
+    call.caller = member.caller
+    member.caller?.late?.call = call
     begin(call, by: deadline)
   }
 
-  private func cancel(tickets: Set<UInt64>) {
-    for call in calls where !call.isComplete {
-      if tickets.contains(call.ticket) { cancel([call]) }
-      guard let group = call.group else { continue }
-      let mayHaveRun = call.mayHaveRun || call.isInFlight
-      for (index, member) in group.members.enumerated() where tickets.contains(member.ticket) {
-        let outcome: StoreClientError.Outcome = mayHaveRun && member.isWrite ? .unknown : .notDone
-        guard let caller = group.members[index].caller.take() else { continue }
-        statistics.commands += 1
-        caller.resume(.failure(.cancelled(group.command(of: member), outcome)))
-      }
-      // Once an attempt may have run, its replies are matched to the members by position.
-      if !mayHaveRun { group.members.removeAll { $0.caller == nil } }
-      if group.members.allSatisfy({ $0.caller == nil }) { cancel([call]) }
-    }
+  private func cancel(_ late: LateReply) {
+    guard let call = late.call else { return }
+    guard let group = call.group else { return cancel([call]) }
+    guard let index = group.members.firstIndex(where: { $0.caller?.late === late }) else { return }
+    let mayHaveRun = call.mayHaveRun || call.isInFlight
+    let outcome: StoreClientError.Outcome = mayHaveRun && call.effect != .none ? .unknown : .notDone
+    late.resolve(.failure(.cancelled(group.command(of: group.members[index]), outcome)))
+    statistics.commands += 1
+    group.members[index].caller = nil
+    // Once an attempt may have run, its replies are matched to the members by position.
+    if !mayHaveRun { group.members.remove(at: index) }
+    if group.members.allSatisfy({ $0.caller == nil }) { cancel([call]) }
   }
 
   /// Gives each member its reply. One that the server refused is sent again alone, so that it gets
@@ -120,7 +123,7 @@ extension StoreClient {
       if !isRefused, error.code != .badReply || call.effect != .none { failure = error }
     }
     let strings = group.strings
-    var remote: [(Call.Caller, CallGroup.Reply)] = []
+    var remote: [(Caller, CallGroup.Reply)] = []
     remote.reserveCapacity(members.count)
     var completedCount: UInt64 = 0
     for (index, member) in members.enumerated() {
@@ -134,7 +137,7 @@ extension StoreClient {
         caller.resume(
           .failure(StoreClientError(failure.code, outcome, message, failure.serverError)))
       } else if index < replies.count, !replies[index].isError {
-        if member.isLocal || members.count < Self.handOverMin {
+        if member.isLocal || caller.late != nil || members.count < Self.handOverMin {
           caller.resume(replies[index], strings)
         } else {
           remote.append((caller, replies[index]))

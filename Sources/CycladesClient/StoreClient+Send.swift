@@ -21,17 +21,20 @@ extension StoreClient: StoreCommandSender {
 
   /// Sends a command; see ``send(_:_:)``.
   @discardableResult
+  @inline(__always)
   public nonisolated(nonsending) func send(
     _ command: StoreCommand
   ) async throws(StoreClientError) -> StoreReply {
-    let route = try table.route(command)
+    let route = try route(command)
     let span = startSpan(spanName(of: command))
-    let result =
-      if route.isGroupable, let slot = route.slots?.lowerBound {
-        await submit(small: command, slot: slot, isWrite: route.effect == .numbered)
-      } else {
-        await sendAlone(command, route)
-      }
+    let result: CallResult
+    if route.isGroupable, let slot = route.slots?.lowerBound {
+      let isWrite = route.effect == .numbered
+      result = await self.result(
+        after: await Caller.suspend { post(small: command, slot: slot, isWrite: isWrite, for: $0) })
+    } else {
+      result = await sendAlone(command, route)
+    }
     span.end(result)
     return try result.get()
   }
@@ -40,7 +43,6 @@ extension StoreClient: StoreCommandSender {
   private nonisolated(nonsending) func sendAlone(
     _ command: StoreCommand, _ route: Route
   ) async -> CallResult {
-    if Task.isCancelled { return .failure(.cancelled(command, .notDone)) }
     if route.isBlocking { return await sendBlocking(command, route) }
     let result = await submit(Call(command, route))
     return route.isSplittable && result.isCrossShard ? await sendInParts(command) : result
@@ -102,6 +104,7 @@ extension StoreClient: StoreCommandSender {
   }
 
   /// Where a command goes. Throws if it must not be sent.
+  @inline(never)
   nonisolated func route(_ command: StoreCommand) throws(StoreClientError) -> Route {
     if Task.isCancelled { throw .cancelled(command, .notDone) }
     return try table.route(command)
