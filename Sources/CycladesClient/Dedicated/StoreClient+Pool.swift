@@ -18,6 +18,8 @@ struct NodeSearch {
   /// The slot whose leader is preferred.
   var slot: Int?
   var prefersPlainPort = false
+  /// Whether it fails when too many connections are in use.
+  var isLimited = true
   var deadline: ContinuousClock.Instant
   /// A node that has just failed, and is tried last.
   var avoided: NodeAddress?
@@ -26,7 +28,7 @@ struct NodeSearch {
 extension StoreClient {
   /// Takes an idle connection or opens one. Hand it to `release` afterwards.
   func acquire(_ search: NodeSearch) async throws(StoreClientError) -> DedicatedConnection {
-    guard pool.busyCount < configuration.dedicatedConnectionsMax else {
+    guard pool.busyCount < configuration.dedicatedConnectionsMax || !search.isLimited else {
       throw StoreClientError(
         .overloaded, .notDone,
         "\(search.subject): \(pool.busyCount) dedicated connections are in use; block or watch in "

@@ -10,6 +10,13 @@ public struct StoreMessage: Sendable, Hashable {
   /// The payload decoded as UTF-8, with invalid bytes replaced.
   public var string: String { String(decoding: bytes, as: UTF8.self) }
 
+  /// Decodes the payload by the rule of ``StoreJSON``.
+  ///
+  /// - Throws: ``StoreClientError`` with code `undecodable`.
+  public func value<Value: Decodable>(as type: Value.Type) throws(StoreClientError) -> Value {
+    try ReplyReader(.bytes(bytes), to: "a message on", key: channel).value(type)
+  }
+
   /// The memory that it takes in a queue.
   var footprint: Int { 128 + bytes.count + channel.utf8.count + (pattern?.utf8.count ?? 0) }
 }

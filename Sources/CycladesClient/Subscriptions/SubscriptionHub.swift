@@ -92,7 +92,7 @@ actor SubscriptionHub {
   /// Connects and listens, again after each failure, while there are subscribers.
   private func run(_ client: StoreClient) async {
     let timeout = client.configuration.timeout
-    var search = NodeSearch(subject: "SUBSCRIBE", deadline: .now + timeout)
+    var search = NodeSearch(subject: "SUBSCRIBE", isLimited: false, deadline: .now + timeout)
     while !subscribers.isEmpty {
       do throws(StoreClientError) {
         let connection = try await client.acquire(search)

@@ -25,6 +25,7 @@ private struct Node {
     let users = """
       user default off
       user admin on >secret ~* &* +@all
+      user full on >secret ~* &* +@all
       user app on >secret ~* &news +@all -@dangerous
       """
     try Data(users.utf8).write(to: URL(filePath: folder + "/users"))
@@ -36,7 +37,7 @@ private struct Node {
     let addresses = try #require(server.addresses)
     let node = Node(plain: addresses.plain, cluster: addresses.cluster)
     do {
-      let client = try await node.connect()
+      let client = try await node.connect { $0.user = "admin" }
       try await body(node, client)
       await client.close()
     } catch {
@@ -45,11 +46,18 @@ private struct Node {
     await server.stop()
   }
 
+  /// Closes the connections of the user that `connect` takes by default.
+  func cutConnections() throws {
+    let admin = try TestClient(port: plain.port)
+    _ = try admin.ask("AUTH", "admin", "secret")
+    _ = try admin.ask("CLIENT", "KILL", "USER", "full")
+  }
+
   func connect(
     _ address: SocketAddress? = nil, _ adjust: (inout StoreClientConfiguration) -> Void = { _ in }
   ) async throws -> StoreClient {
     var configuration = StoreClientConfiguration.patient
-    (configuration.user, configuration.password) = ("admin", "secret")
+    (configuration.user, configuration.password) = ("full", "secret")
     adjust(&configuration)
     return try await StoreClient.connect(
       to: ["\(address ?? cluster)"], configuration: configuration, logger: Self.logger)
@@ -237,7 +245,7 @@ extension ServerTests {
 
         let (cut, resumed) = (start("BLPOP list 0"), start("XREAD BLOCK 0 STREAMS t 0"))
         try await admin.awaitBlocked(2)
-        try await admin.send("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+        try node.cutConnections()
         await expect("timedOut unknown") { try await cut.value }
         try await admin.send("XADD", "t", "1-1", "f", "v")
         await expect("t 1-1 f v") { try await resumed.value }
@@ -265,7 +273,7 @@ extension ServerTests {
             pop.cancel()
             _ = try await push.value
             var result = await verdict { try await pop.value }
-            if result == "cancelled \(user == "app" ? "unknown" : "notDone")" {
+            if result == "cancelled notDone" || (result == "cancelled unknown" && user == "app") {
               result = try await admin.ask("BLPOP \(user) 60")
             }
             #expect(result == "\(user) \(round)")
@@ -294,7 +302,7 @@ extension ServerTests {
           try await other.set("a", 5)
           await expect("[6, 6]", run)
           try await connection.watch("a")
-          try await other.send("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+          try node.cutConnections()
           try await connection.watch("b")
           await expect("nil", run)
           try await connection.watch("a")
@@ -343,7 +351,7 @@ extension ServerTests {
         for text in ["1", "2"] { await expect("- news " + text + long, news.read) }
         await expect("messagesLost notDone", news.read)
 
-        try await admin.send("CLIENT", "KILL", "TYPE", "pubsub")
+        try node.cutConnections()
         for subscription in [news, mixed] {
           await expect("messagesLost unknown", subscription.read)
         }
@@ -353,12 +361,15 @@ extension ServerTests {
         try await admin.publish("again", to: "news")
         await expect("- news again", news.read)
 
+        try await admin.publish(StoreJSON([1, 2]), to: "news")
+        await expect("[1, 2]") { try await news.first { _ in true }?.value(as: [Int].self) }
+
         try await client.subscribe(to: "dropped").established()
         try await admin.poll("PUBSUB NUMSUB dropped", until: "dropped 0")
         let reader = Task { try await news.read() }
         reader.cancel()
         await expect("nil") { try await reader.value }
-        await expect("invalidArgument notDone", client.subscribe().read)
+        await expect("invalidArgument notDone", client.subscribe(channels: []).read)
         await client.close()
         await expect("closed notDone", news.read)
 
