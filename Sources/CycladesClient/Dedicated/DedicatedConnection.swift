@@ -29,6 +29,7 @@ actor DedicatedConnection {
   private var items: Deque<ReplyParser.Item> = []
   private var receivedAt = ContinuousClock.now
   private var waiter: CheckedContinuation<Void, Never>?
+  private var wakeCount = 0
   /// The server's ID for the connection.
   private(set) var id: Int?
 
@@ -85,21 +86,28 @@ actor DedicatedConnection {
       if let remaining, remaining <= .zero { return .timedOut }
       let timer = remaining.map { schedule(after: $0) { $0.wake() } }
       defer { timer?.cancel() }
+      let seen = wakeCount
       guard isCancellable else {
-        await suspend()
+        await suspend(since: seen)
         continue
       }
       await withTaskCancellationHandler {
-        await suspend()
+        await suspend(since: seen)
       } onCancel: {
         Task { await self.wake() }
       }
     }
   }
 
-  private func suspend() async { await withCheckedContinuation { waiter = $0 } }
+  /// Waits for `wake`, which may have run already: any `await` can let the reader in.
+  private func suspend(since seen: Int) async {
+    await withCheckedContinuation { if wakeCount == seen { waiter = $0 } else { $0.resume() } }
+  }
 
-  private func wake() { waiter.take()?.resume() }
+  private func wake() {
+    wakeCount += 1
+    waiter.take()?.resume()
+  }
 
   private func schedule(
     after delay: Duration, _ action: @escaping @Sendable (isolated DedicatedConnection) -> Void

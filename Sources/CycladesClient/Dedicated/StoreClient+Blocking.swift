@@ -8,6 +8,8 @@ private struct BlockingCommand {
   private let unit: Duration
   /// When the wait ends; `nil` for never, and for a timeout that the server will reject.
   private var end: ContinuousClock.Instant?
+  /// By how much the server's clock may run ahead during the wait.
+  private var tolerance = Duration.milliseconds(10)
   /// Whether it is an XREAD from `$`, which a second attempt would take to mean a later entry.
   let readsFromEnd: Bool
 
@@ -19,8 +21,14 @@ private struct BlockingCommand {
     let ids = words.suffix(entry.streams == nil ? 0 : entry.keys(slices).count)
     readsFromEnd = ids.contains([UInt8(ascii: "$")])
     let timeout = Double(String(decoding: words[timeoutPosition], as: UTF8.self)) ?? 0
-    if timeout > 0, timeout < 1e9 { end = .now + unit * timeout }
+    if timeout > 0, timeout < 1e9 {
+      end = .now + unit * timeout
+      tolerance += unit * timeout / 100
+    }
   }
+
+  /// Whether a null reply is that of the timeout. A node that stops may send one earlier.
+  var hasTimedOut: Bool { end.map { $0 - tolerance <= .now } ?? false }
 
   /// The command with the time that remains, and at least a millisecond, because 0 means for ever.
   mutating func remainder() -> StoreCommand {
@@ -57,10 +65,10 @@ extension StoreClient {
     while true {
       let connection = try await acquire(search)
       let (start, address) = (ContinuousClock.now, connection.address)
-      let (item, wasInterrupted) = await wait(for: attempt, on: connection, isRead: isRead)
+      let item = await wait(for: attempt, on: connection, isRead: isRead)
       var (failure, hasWaited) = ("\(address) stopped answering or lost contact", true)
       switch item {
-      case .reply(let reply) where !reply.isNull || !wasInterrupted: return reply
+      case .reply(let reply) where !reply.isNull || blocking.hasTimedOut: return reply
       case .reply: break
       case .failure(let error) where error.kind != "UNKNOWNOUTCOME":
         try checkRetryable(error, name)
@@ -95,11 +103,11 @@ extension StoreClient {
   /// A cancelled write goes on waiting until the server says whether it took an element.
   private func wait(
     for command: StoreCommand, on connection: DedicatedConnection, isRead: Bool
-  ) async -> (item: ReplyParser.Item?, wasInterrupted: Bool) {
+  ) async -> ReplyParser.Item? {
     var wasInterrupted = false
     connection.send([command])
     let supervisor = Task {
-      guard await waitForFailure(of: connection.address) else { return }
+      guard await waitForFailure(of: connection.address), !Task.isCancelled else { return }
       wasInterrupted = true
       await unblock(connection)
     }
@@ -113,7 +121,7 @@ extension StoreClient {
     let item: ReplyParser.Item? = if case .item(let item) = arrival { item } else { nil }
     // A late CLIENT UNBLOCK must not hit the next command.
     await release(connection, isReusable: item != nil && !wasInterrupted)
-    return (item, wasInterrupted)
+    return item
   }
 
   /// Returns true when a node is silent or cut off, and false when cancelled. A blocked connection
