@@ -10,9 +10,7 @@ import ServiceLifecycle
 actor Room {
   private var members: [String: ConnectionWriter] = [:]
   nonisolated let executor: ReactorExecutor
-  nonisolated var unownedExecutor: UnownedSerialExecutor {
-    unsafe executor.asUnownedSerialExecutor()
-  }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { executor.actorExecutor }
 
   init(on executor: ReactorExecutor) { self.executor = executor }
 

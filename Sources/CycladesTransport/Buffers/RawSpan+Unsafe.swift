@@ -23,6 +23,7 @@ extension RawSpan {
   /// The offset of the first byte with a value, at or after `start`; nil if there is none.
   ///
   /// - Complexity: O(*n*), at the speed of `memchr`.
+  @_disfavoredOverload  // MapReduce declares the same method, with the same result.
   public func firstOffset(of value: UInt8, from start: Int = 0) -> Int? {
     precondition(start >= 0 && start <= byteCount, "offset out of bounds")
     return unsafe withUnsafeBytes { bytes in

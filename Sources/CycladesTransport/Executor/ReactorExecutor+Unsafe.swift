@@ -7,7 +7,7 @@ import Synchronization
 /// let task = Task(executorPreference: group.next()) { ... }   // runs on the reactor's thread
 /// actor Registry {
 ///   nonisolated let executor: ReactorExecutor
-///   nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+///   nonisolated var unownedExecutor: UnownedSerialExecutor { executor.actorExecutor }
 /// }
 /// ```
 ///
@@ -60,7 +60,7 @@ import Synchronization
   }
 
   /// The `unownedExecutor` of an actor that retains this executor, which makes it safe to use.
-  @safe package var actorExecutor: UnownedSerialExecutor { unsafe asUnownedSerialExecutor() }
+  @safe public var actorExecutor: UnownedSerialExecutor { unsafe asUnownedSerialExecutor() }
 
   /// This executor as a task's preference.
   public func asUnownedTaskExecutor() -> UnownedTaskExecutor {
