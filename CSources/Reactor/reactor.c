@@ -38,6 +38,11 @@ void cyc_read_clock(cyc_reactor *r) { r->now = cyc_reactor_clock(r); }
 
 // --------------------------------------------------------------------------------------- life
 
+// LeakSanitizer does not scan mapped memory, so it would report the send queues of a reactor that
+// still runs at exit. These are null unless it is linked in.
+__attribute__((weak)) void __lsan_register_root_region(const void *start, size_t size);
+__attribute__((weak)) void __lsan_unregister_root_region(const void *start, size_t size);
+
 static bool map_connections(cyc_reactor *r) {
   r->connection_slots = r->options.connections_max + CYC_CONNECT_RESERVE;
   size_t size = (size_t)r->connection_slots * sizeof(cyc_connection);
@@ -45,8 +50,15 @@ static bool map_connections(cyc_reactor *r) {
   void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   if (memory == MAP_FAILED) return false;
+  if (__lsan_register_root_region) __lsan_register_root_region(memory, size);
   r->connections = memory;
   return true;
+}
+
+static void unmap_connections(cyc_reactor *r) {
+  size_t size = (size_t)r->connection_slots * sizeof(cyc_connection);
+  if (__lsan_unregister_root_region) __lsan_unregister_root_region(r->connections, size);
+  munmap(r->connections, size);
 }
 
 // Whether another kernel interface may be let in where this one was refused. Out of descriptors or
@@ -163,7 +175,7 @@ void cyc_reactor_shut_down(cyc_reactor *r) {
 void cyc_reactor_destroy(cyc_reactor *r) {
   cyc_reactor_shut_down(r);
   if (r->waker >= 0) close(r->waker);
-  if (r->connections) munmap(r->connections, r->connection_slots * sizeof(cyc_connection));
+  if (r->connections) unmap_connections(r);
   cyc_send_free_spare(r);
   free(r->listeners);
   free(r->events);
