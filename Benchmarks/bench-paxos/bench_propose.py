@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent))
 from bench_paxos import CLIENTS, DEPTH, Replicas
-from servers import Failure, free_ports, note, redis_benchmark  # type: ignore[import-not-found]
+from servers import Failure, free_ports, note, redis_benchmark
 
 TASKS = 4096
 TITLES = {
@@ -42,11 +42,11 @@ Load = Callable[[int], float]
 
 @contextlib.contextmanager
 def pipelined(programs: str, folder: str) -> Iterator[Load]:
-    replicas = Replicas(os.path.join(programs, "paxos-replica"), folder)  # type: ignore[no-untyped-call]
+    replicas = Replicas(os.path.join(programs, "paxos-replica"), folder)
     try:
         yield lambda count: redis_benchmark(replicas.port, "set", CLIENTS, DEPTH, count)["rate"]
     finally:
-        replicas.stop()  # type: ignore[no-untyped-call]
+        replicas.stop()
 
 
 @contextlib.contextmanager
