@@ -6,6 +6,9 @@ redis-benchmark with 50 connections and a pipeline of 16. The two run in pairs, 
 both meet the same machine. The ratio is the median of the pairs' ratios.
 """
 
+# servers.py has no annotations.
+# mypy: allow-untyped-calls
+
 import argparse
 import json
 import os

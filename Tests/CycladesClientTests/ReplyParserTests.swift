@@ -49,6 +49,28 @@ struct ReplyParserTests {
     #expect(throws: ReplyParser.Violation.self) { try items(text, cutAt: 1000) }
   }
 
+  @Test("the shortcut for short strings reads what the parser does", arguments: [1, 5, 11, 5000])
+  func shortStrings(step: Int) throws {
+    let strings = [0, 1, 10, 999, 1000].map { "$\($0)\r\n\(String(repeating: "$", count: $0))\r\n" }
+    let text = strings.joined() + "$-1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n:1\r\n$2\r\n\r\n\r\n"
+    let bytes = Array(text.utf8)
+    var (parser, read, buffer) = (ReplyParser(), [ReplyParser.Item](), [UInt8]())
+    for start in stride(from: 0, to: bytes.count, by: step) {
+      let part = Array(bytes[start...].prefix(step))
+      unsafe parser.feed(part.span.bytes)
+      while true {
+        if let range = parser.nextShortString(appendingTo: &buffer) {
+          read.append(.reply(.bytes(Array(buffer[range]))))
+        } else if let item = try parser.next() {
+          read.append(item)
+        } else {
+          break
+        }
+      }
+    }
+    #expect(try read == items(text, cutAt: step))
+  }
+
   @Test("nesting and lines have bounds")
   func bounds() {
     let deep = String(repeating: "*1\r\n", count: ReplyParser.depthMax + 1)
