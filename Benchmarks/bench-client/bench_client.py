@@ -6,9 +6,6 @@ redis-benchmark with 50 connections and a pipeline of 16. The two run in pairs, 
 both meet the same machine. The ratio is the median of the pairs' ratios.
 """
 
-# servers.py has no annotations.
-# mypy: allow-untyped-calls
-
 import argparse
 import json
 import os
@@ -21,7 +18,7 @@ import tempfile
 from collections.abc import Callable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import servers
+import servers  # type: ignore[import-not-found]
 
 CONNECTIONS, PIPELINE, VALUE_BYTES = 50, 16, 64
 TASKS = CONNECTIONS * PIPELINE

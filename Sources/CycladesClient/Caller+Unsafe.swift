@@ -1,6 +1,6 @@
 /// The task that waits for a command. Whoever resumes it gives it up.
 ///
-/// A task first waits without a cancellation handler, which would take a fifth of the time of a
+/// A task first waits without a cancellation handler, which would take a seventh of the time of a
 /// GET, and on an unchecked continuation, which takes no allocation. If the reply is late, the
 /// client wakes it with a `LateReply`, for which it then waits in a way that can be cancelled.
 @safe struct Caller: Sendable {
