@@ -324,6 +324,20 @@ bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in
 	  --scratch-path .build/benchmarks --product $$product; done
 	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
 
+.PHONY: bench-client
+bench-client: build ## Measure StoreClient beside redis-benchmark, against the same server.
+	@.ci/setup redis
+	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks --product store-client
+	python3 Benchmarks/bench-client/bench_client.py .build/release/cyclades \
+	  .build/benchmarks/release/store-client $(ARGS)
+
+.PHONY: bench-propose
+bench-propose: setup ## Measure Replica.propose and typed commands beside the pipelined rate of bench-paxos.
+	@.ci/setup redis
+	for product in paxos-replica paxos-tasks; do $(SWIFT) build -c release --package-path Benchmarks \
+	  --scratch-path .build/benchmarks --product $$product; done
+	python3 Benchmarks/bench-paxos/bench_propose.py .build/benchmarks/release $(ARGS)
+
 .PHONY: bench-failover
 bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.
 	@.ci/setup redis redis_server etcd
