@@ -22,6 +22,19 @@ from modules import BUILD, Modules, dependency_modules, run
 
 Node = dict[str, Any]
 
+# What the digester reports although programs still compile: methods that moved into an extension of
+# StoreCommandSender, which StoreClient conforms to, and async methods that no longer run on the actor.
+COMPATIBLE = {
+    *(
+        f"Func StoreClient.{method} has been removed"
+        for method in (
+            *("delete(_:)", "exists(_:)", "expire(_:after:)", "get(_:)", "getString(_:)", "increment(_:by:)"),
+            *("set(_:_:lifetime:)", "setIfAbsent(_:_:)"),
+        )
+    ),
+    *(f"Func StoreClient.{method} is now with nonisolated" for method in ("send(_:)", "send(_:_:)", "transaction(_:)")),
+}
+
 
 def checkout(revision: str) -> Path:
     """Returns a folder with the sources at `revision`."""
@@ -88,11 +101,12 @@ def with_reexports(name: str, libraries: dict[str, Node], names: set[str]) -> No
     for other in sorted(reexports(root) & names):
         moved = json.dumps(libraries[other].get("children", [])).replace(f"{other}.", f"{name}.")
         for node in json.loads(moved):
-            # Each library has its own node for its extensions of a foreign type.
-            twin = next((own for own in children if node.get("isExternal") and own.get("usr") == node["usr"]), None)
+            # Each library has its own node for its extensions of another module's type.
+            twin = next((own for own in children if own.get("isExternal") and own["usr"] == node.get("usr")), None)
             if twin is not None:
                 children.remove(twin)
-                children.append(twin | {"children": twin.get("children", []) + node.get("children", [])})
+                base = twin if node.get("isExternal") else node
+                children.append(base | {"children": twin.get("children", []) + node.get("children", [])})
             elif node["kind"] != "Import":
                 children.append(node)
     return root | {"children": children} if children else root
@@ -122,7 +136,7 @@ def main(revision: str) -> None:
         after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
         for name, api in before.items():
             current = with_reexports(name, after, after.keys() - before.keys())
-            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current)]
+            errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current) if line not in COMPATIBLE]
     if errors:
         sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. Restore these declarations."]))
     print(f"The public API of {len(old.libraries)} libraries is compatible with {revision}.")
