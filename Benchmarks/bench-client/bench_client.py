@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Callable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import servers  # type: ignore[import-not-found]
+import servers
 
 CONNECTIONS, PIPELINE, VALUE_BYTES = 50, 16, 64
 TASKS = CONNECTIONS * PIPELINE

@@ -25,7 +25,7 @@ public struct RequestLimits: Sendable {
 
 /// A protocol error, after which the rest of the byte stream cannot be parsed.
 ///
-/// Reply with ``CycladesReplication/Reply/append(_:)-(ProtocolViolation)`` and close the
+/// Reply with ``CycladesStateMachine/Reply/append(_:)-(ProtocolViolation)`` and close the
 /// connection.
 public struct ProtocolViolation: Error, Hashable, Sendable, CustomStringConvertible {
   /// Redis' text, such as "Protocol error: invalid bulk length".
