@@ -66,7 +66,10 @@ extension ReplicaHost {
     _ group: UInt32, _ body: (Group) throws(PaxosError) -> Void
   ) throws(ReplicationError) {
     guard group < UInt32(replicas.count), let replica = member(Int(group)), replica.leads else {
-      throw ReplicationError(.notDone, "this node does not lead group \(group)")
+      let leader = group < UInt32(replicas.count) ? knownLeader(of: Int(group)) : nil
+      throw ReplicationError(
+        .notDone,
+        "this node does not lead group \(group)" + (leader.map { "; node \($0) does" } ?? ""))
     }
     do {
       try body(replica)
@@ -132,7 +135,13 @@ extension ReplicaHost {
 
   /// Handles an audit that found diverged state in a group.
   func stateDiffers(_ group: Int, after slot: Slot, isOutvoted: Bool) {
-    let metadata: Logger.Metadata = ["group": "\(group)", "slot": "\(slot)"]
+    var metadata: Logger.Metadata = ["group": "\(group)", "slot": "\(slot)"]
+    if configuration.isOfReplica {
+      metadata["hint"] = """
+        apply must give the same state and the same reply bytes on every replica: avoid clocks, \
+        random numbers and dictionary order, and give a JSONEncoder .sortedKeys
+        """
+    }
     if isOutvoted {
       counters.audits.begunAnew += 1
       logger.critical(
