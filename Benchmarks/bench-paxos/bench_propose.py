@@ -115,7 +115,7 @@ def main() -> None:
     parser.add_argument("programs")
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--commands", type=int, default=600_000)
+    parser.add_argument("--commands", type=int, default=400_000)
     options = parser.parse_args()
     try:
         rates = measure(os.path.abspath(options.programs), options.rounds, options.commands)
