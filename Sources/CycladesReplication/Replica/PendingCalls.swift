@@ -42,8 +42,6 @@ package final class PendingCalls {
 
   /// A call becomes slow, and notices a cancellation, after one to two of these intervals.
   private static let sweepInterval = Duration.milliseconds(50)
-  /// From this many replies on, a task resumes the callers instead of the reactor.
-  private static let handOffCountMin = 16
 
   package init(_ host: ReplicaHost) { self.host = host }
 
@@ -141,26 +139,17 @@ package final class PendingCalls {
 
   /// Completes the calls of one request; see `BatchDelegate`.
   package func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
-    let callers = contexts.map { table.value.remove($0) }
-    if !slowCalls.isEmpty {
-      var next = contexts.makeIterator()
-      _ = SizedItems.forEach(replies) { reply in
-        slowCalls.removeValue(forKey: next.next()!)?.complete(.success([UInt8](copying: reply)))
-      }
-    }
+    // Handing the batch to a task, which then resumes the callers, measured slower.
     let bytes = [UInt8](copying: replies)
-    if callers.count < Self.handOffCountMin { return Self.resume(callers, bytes) }
-    // The reactor wakes one thread of the pool, not one for every few callers.
-    Task.detached { PendingCalls.resume(callers, bytes) }
-  }
-
-  private static func resume(_ callers: [Caller?], _ replies: [UInt8]) {
     var (next, end) = (0, 0)
-    _ = SizedItems.forEach(replies.rawSpan) { reply in
-      let start = end + MemoryLayout<UInt32>.size
-      end = start + reply.byteCount
-      callers[next]?.resume(ShortReply(reply).map { .short($0) } ?? .reply(replies, start..<end))
-      next += 1
+    _ = SizedItems.forEach(replies) { reply in
+      let (context, start) = (contexts[next], end + MemoryLayout<UInt32>.size)
+      (next, end) = (next + 1, start + reply.byteCount)
+      if let caller = table.value.remove(context) {
+        caller.resume(ShortReply(reply).map { .short($0) } ?? .reply(bytes, start..<end))
+      } else {
+        slowCalls.removeValue(forKey: context)?.complete(.success([UInt8](copying: reply)))
+      }
     }
   }
 }
