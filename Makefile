@@ -90,7 +90,7 @@ test-runner: built-tests ## Check that `make test` reports failures, crashes and
 
 .PHONY: long-tests
 long-tests: built-tests ## Run NIGHTLY_TESTS, and test the job coordinator with SEED_BLOCKS x 100 seeds.
-	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) $(RUN_TESTS) --timeout 1800 \
+	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 
 .PHONY: lint
