@@ -4,6 +4,9 @@ builder:
     - platform: linux
       documentation_targets:
         - Cyclades
+        - CycladesReplicated
+        - CycladesState
+        - CycladesStateMachine
         - CycladesReplication
         - CycladesServer
         - CycladesClient
