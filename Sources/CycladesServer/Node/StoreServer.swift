@@ -43,7 +43,7 @@ public final class StoreServer: Sendable {
   private let configuration: StoreServerConfiguration
   private let logger: Logger
   private let phase = Mutex(Phase.idle)
-  private let reactors: [StoreReactor]
+  let reactors: [StoreReactor]
 
   /// Creates a server. Nothing is opened before ``start()`` or ``run()``.
   public init(_ configuration: StoreServerConfiguration, logger: Logger) {
@@ -243,7 +243,7 @@ public final class StoreServer: Sendable {
     }
   }
 
-  private var threads: [ReactorThread] {
+  var threads: [ReactorThread] {
     phase.withLock { phase in
       guard case .serving(let threads, _) = phase else { return [] }
       return threads

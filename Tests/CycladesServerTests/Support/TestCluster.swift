@@ -176,7 +176,7 @@ final class TestCluster {
   func start() async throws {
     for node in Self.nodes { try start(node) }
     try await settle()
-    if founders == Self.nodes { try await awaitPreferredLeaders() }
+    if founders == Self.nodes { try await restorePreferredLeaders() }
   }
 
   /// Waits until the nodes that run know a leader of every shard, and each other.
@@ -196,22 +196,26 @@ final class TestCluster {
     }
   }
 
-  /// Waits until all nodes see every shard led by its preferred node.
+  /// Hands every shard to its preferred leader, and waits until all nodes see that.
   ///
-  /// On a busy machine the first two nodes elect leaders before the third is up. They hand its
-  /// shards over seconds later, in the middle of a test, and each is leaderless for a moment.
-  func awaitPreferredLeaders() async throws {
+  /// The first two nodes elect leaders before the third is up. They would hand its shards over
+  /// seconds later, in the middle of a test, and each is leaderless for a moment then.
+  func restorePreferredLeaders() async throws {
     let deadline = ContinuousClock.now + .seconds(60)
     for node in Self.nodes {
       while true {
-        let report = try? await status(of: node)
-        if report?.shards.allSatisfy({ $0.leader == ($0.planned ?? $0.members).first }) == true {
-          break
-        }
+        let shards = try? await status(of: node).shards
+        let misled = shards?.filter { $0.leader != ($0.planned ?? $0.members).first }
+        if misled?.isEmpty == true { break }
         guard ContinuousClock.now < deadline else {
-          throw TestClient.Failure("no preferred leaders in time: \(String(describing: report))")
+          throw TestClient.Failure("no preferred leaders in time: \(String(describing: misled))")
         }
-        try await Task.sleep(for: .milliseconds(20))
+        for shard in misled ?? [] {
+          guard let leader = shard.leader, let preferred = (shard.planned ?? shard.members).first
+          else { continue }
+          servers[NodeID(leader)]?.transfer(shard.id, to: NodeID(preferred))
+        }
+        try await Task.sleep(for: .milliseconds(50))
       }
     }
   }
@@ -240,6 +244,18 @@ final class TestCluster {
   func stop() async {
     for node in Array(servers.keys) { await stop(node) }
     try? FileManager.default.removeItem(atPath: folder)
+  }
+}
+
+extension StoreServer {
+  /// Begins a leadership transfer on the reactor that leads the shard; the others refuse.
+  fileprivate func transfer(_ shard: UInt32, to node: NodeID) {
+    for (thread, reactor) in zip(threads, reactors) {
+      thread.mailbox.post { _ in
+        let host = reactor.node?.cluster.host as? any RebalancerHost
+        try? host?.transferLeadership(of: shard, to: node)
+      }
+    }
   }
 }
 

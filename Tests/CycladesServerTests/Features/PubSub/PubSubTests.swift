@@ -271,7 +271,7 @@ extension ServerTests {
         try cluster.start(NodeID(3))
         try await cluster.settle()
         // While a leader changes, events may be told twice, or not at all.
-        try await cluster.awaitPreferredLeaders()
+        try await cluster.restorePreferredLeaders()
         let listeners = try TestCluster.nodes.map { try cluster.client(of: $0) }
         for listener in listeners {
           while try listener.ask("CONFIG", "GET", setting).elements.last != .bulk("$xKE") {
