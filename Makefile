@@ -19,7 +19,7 @@ TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
 # The tests that `make test` leaves to `make nightly`: simulator seeds and clusters that grow, which are slow in a
-# debug build. CI runs ElasticityTests as well.
+# debug build.
 NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests|ElasticityTests|NightlyTests
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
