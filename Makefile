@@ -69,7 +69,7 @@ build: setup ## Build the optimised `cyclades` command; the binary runs without 
 	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib $(BUILD_FLAGS)
 
 .PHONY: demo
-demo: build ## Start three nodes, kill one and run a word count, in about a minute.
+demo: build ## Start three nodes, kill one and run a word count; seconds after the build.
 	.build/release/cyclades demo $(ARGS)
 
 .PHONY: built-tests
