@@ -65,6 +65,7 @@ private func singleNode(in folder: String) -> ReplicatedConfiguration {
       _ = try await Replicated.start(RenamedTotal(), configuration)
     }
     #expect(error?.message.contains("field \"sum\"") == true)
+    #expect(error?.message.contains("not done") == true)
 
     let total = try await Replicated.start(Total(), configuration)
     var seen: [Int] = []

@@ -83,7 +83,7 @@ struct MachineTests {
     let halt = try #require(old.failure)
     #expect(halt.code == .incompatibleVersion && later?.code == .unknown)
     #expect(halt.message.contains("3:7:1") && halt.message.contains("\"\(field)\""))
-    #expect(old.state.accounts == ["a": 1])
+    #expect(halt.message.contains("not done here") && old.state.accounts == ["a": 1])
   }
 
   @Test func everyReleaseRefusesGarbage() throws {

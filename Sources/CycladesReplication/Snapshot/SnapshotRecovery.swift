@@ -124,7 +124,9 @@ struct SnapshotRecovery {
           header, frame.rawSpan.extracting(WireHeader.byteCount..<frame.count))
       } catch {
         throw ReplicationError(
-          error.code, "\(path): \(error.message); run the version that wrote it")
+          error.code,
+          "\(path): \(error.message); run the version that wrote it (not done: the snapshot was "
+            + "not restored, and is unchanged)")
       }
       guard let progress else { return nil }
       offsets.append(offset + header.frameByteCount)

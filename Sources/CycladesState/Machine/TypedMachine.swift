@@ -72,7 +72,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
       .incompatibleVersion,
       "cannot decode the command at \(position) as \(State.Command.self): \(error). Another "
         + "release of the app logged it and may have applied it. This replica has stopped before "
-        + "it, and its data is intact: start it with a release that decodes the command")
+        + "it, and its data is intact: start it with a release that decodes the command (not "
+        + "done here, unknown on other replicas)")
     return .halted
   }
 
