@@ -5,10 +5,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from servers import Node, contents, run, wait_for
+from servers import Node, contents, functions, run, wait_for
 
 
-def expect_same(found, expected, what):
+def expect_same(node, expected, what):
+    # Libraries come with the cluster map, which a node may read after it has begun to serve keys.
+    wait_for(f"the functions of {what}", lambda: functions(node) == expected["functions"])
+    found = contents(node)
     different = sorted(key for key in found.keys() | expected.keys() if found.get(key) != expected.get(key))
     assert expected and not different, f"{what}: these differ: {different}"
 
@@ -18,7 +21,7 @@ def check_folder(binary, folder, shards):
     with Node(folder / f"shards-{shards}", "--shards", str(shards)) as node:
         assert list(node.data.glob("*snapshot*")), "the fixture has no snapshot"
         client = node.start(binary).ready()
-        expect_same(contents(node), expected, f"{shards} shards")
+        expect_same(node, expected, f"{shards} shards")
 
         # The old entry was replayed by the old rules, which cut this list short. A new one gets the new rules.
         assert client.llen("log:restored") == 4
@@ -29,7 +32,7 @@ def check_folder(binary, folder, shards):
         expected = contents(node)
         node.kill()
         node.start(binary).ready()
-        expect_same(contents(node), expected, f"{shards} shards, restarted")
+        expect_same(node, expected, f"{shards} shards, restarted")
 
 
 def check_backup(binary, folder):
@@ -37,7 +40,7 @@ def check_backup(binary, folder):
     with Node(folder / "restored") as node:
         node.start(binary).ready()
         run(binary, "restore", "--connect", node.address, "--input", folder / "backup")
-        expect_same(contents(node), json.loads((folder / "shards-16.json").read_text()), "the backup")
+        expect_same(node, json.loads((folder / "shards-16.json").read_text()), "the backup")
 
 
 def check_ledger(binary, folder):

@@ -103,6 +103,12 @@ def plain(reply):
     return reply.decode("latin-1") if isinstance(reply, bytes) else reply
 
 
+def functions(node):
+    client = node.client()
+    client.response_callbacks.clear()
+    return plain(client.execute_command("FUNCTION", "LIST", "WITHCODE"))
+
+
 def contents(node):
     """Every key of every database with its type, expiry and value, and all functions."""
     found = {}
@@ -126,8 +132,7 @@ def contents(node):
             else:
                 value = [ask("XRANGE", key, "-", "+"), ask("XPENDING", key, "readers")]
             found[f"{database}/{plain(key)}"] = [kind, ask("PEXPIRETIME", key), plain(value)]
-        found["functions"] = plain(ask("FUNCTION", "LIST", "WITHCODE"))
-    return found
+    return found | {"functions": functions(node)}
 
 
 def write_all_types(node, prefix):
