@@ -21,7 +21,7 @@
     await unsafe withUnsafeContinuation { body(unsafe Caller(continuation: $0)) }
   }
 
-  /// Lets the task cancel its part in a call from now on.
+  /// Makes the task's part in a call cancellable.
   mutating func makeCancellable(_ call: Call) {
     guard late == nil else { return }
     let reply = LateReply(to: call)
