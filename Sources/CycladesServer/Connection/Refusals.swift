@@ -52,6 +52,13 @@ enum Refusals {
         + "RESET are allowed in this context")
   }
 
+  /// Begins as Redis' reply to an unknown command does, on which clients fall back to older ones.
+  static func needsUpgrade(_ command: Command, _ reply: inout Reply) {
+    reply.appendError(
+      "ERR unknown command '\(command.name)': it needs cluster version "
+        + "\(command.clusterVersion.rawValue); finish the upgrade of all nodes")
+  }
+
   static func unauthenticated(_ reply: inout Reply) {
     reply.appendError("NOAUTH Authentication required.")
   }

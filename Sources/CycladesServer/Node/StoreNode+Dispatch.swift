@@ -56,7 +56,17 @@ extension StoreNode {
     {
       return client.reject { Refusals.notWhileSubscribed(command, &$0) }
     }
-    return !admission.isRestricted || admitsWhileRestricted(command, arguments, from: client)
+    if admission.isRestricted, !admitsWhileRestricted(command, arguments, from: client) {
+      return false
+    }
+    return command.clusterVersion == .v1 || isEnabled(command, for: client)
+  }
+
+  /// Rejects a command that needs a higher cluster version. Before the node has read the map, the
+  /// shard decides.
+  private func isEnabled(_ command: Command, for client: ClientConnection) -> Bool {
+    guard let version = cluster.map?.version, version < command.clusterVersion else { return true }
+    return client.reject { Refusals.needsUpgrade(command, &$0) }
   }
 
   private func admitsWhileRestricted(

@@ -1,8 +1,8 @@
 extension Command {
   /// Every command, by group and name.
   ///
-  /// The server handles the codes from 128 to 149 and from 256 on; the others have handlers in
-  /// `State/Handlers`. The codes from 118 to 127 are internal (``PackedCommand``).
+  /// Data commands have handlers in `State/Handlers`, and the server handles the others. Codes are
+  /// below 512; those from 118 to 127 are internal (``PackedCommand``).
   public static let all: [Command] =
     strings + bitmaps + keyspace + iteration + hashes + lists + sets + sortedSets + streams
     + hyperLogLogs + geo

@@ -129,6 +129,8 @@ public final class Command: Sendable {
   public let group: Group
   /// The Redis version that introduced it.
   public let since: String
+  /// The cluster version from which replicas execute it.
+  package let clusterVersion: ClusterVersion
   /// What it does, in one sentence.
   public let summary: String
   /// The cost, where *N* is explained in the text itself.
@@ -158,6 +160,7 @@ public final class Command: Sendable {
   init(
     _ code: UInt16, _ syntax: String, _ flags: Flags, keys: KeySpec? = nil,
     scope: Scope = .shard, _ group: Group, since: String, _ summary: String,
+    needs clusterVersion: ClusterVersion = .v1,
     complexity: String = "O(1)", categories: [String] = [],
     tips: [String] = [], replacement: (command: String, since: String)? = nil,
     growth: Growth? = nil, run: Handler? = nil
@@ -176,6 +179,7 @@ public final class Command: Sendable {
     self.scope = scope
     self.group = group
     self.since = since
+    self.clusterVersion = clusterVersion
     self.summary = summary
     self.complexity = complexity
     self.categories = categories
@@ -307,6 +311,10 @@ extension Command {
 
   /// The command with a code; `nil` when there is none.
   public static func coded(_ code: UInt16) -> Command? { CommandIndex.shared.find(code) }
+
+  /// The command itself, or `nil` if a replica at that version must treat it as unknown, as older
+  /// builds do.
+  func known(at version: ClusterVersion) -> Command? { clusterVersion <= version ? self : nil }
 }
 
 /// Finds commands by name and by code.

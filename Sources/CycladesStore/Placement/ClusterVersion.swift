@@ -15,8 +15,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// `RESTORE` verifies its payload, scripts do not depend on the processor, and Cyclades' own
   /// error messages are reworded.
   public static let v2 = Self(rawValue: 2)
+  /// The commands and script behaviour of Redis 7.4, and replicated users.
+  public static let v3 = Self(rawValue: 3)
   /// The highest version that this build supports.
-  public static let latest = v2
+  public static let latest = v3
 
   /// Compares the numbers.
   public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }

@@ -208,7 +208,8 @@ internal import CycladesReplication
         unsafe bytes.append(contentsOf: word)
       }
       unsafe list.count = words.count
-      let command = unsafe Command.named(Arguments(bytes.rawSpan, list)[0])
+      let command = unsafe Command.named(Arguments(bytes.rawSpan, list)[0])?
+        .known(at: shard.pointee.clusterVersion)
       if let command, command.run != nil, unsafe database > 0 || command.crossesDatabases {
         let words = unsafe command.words(of: Arguments(bytes.rawSpan, list), in: database)
         bytes = []

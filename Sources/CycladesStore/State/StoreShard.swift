@@ -216,7 +216,9 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     _ header: PackedCommand.Header, _ arguments: Arguments, _ context: ApplyContext,
     mayWrite: Bool, room: Int = .max, _ reply: inout Reply
   ) {
-    guard let command = Command.coded(header.code), let run = command.run else {
+    guard let command = Command.coded(header.code), command.clusterVersion <= clusterVersion,
+      let run = command.run
+    else {
       return reply.appendError("ERR command \(header.code) is not known to this version")
     }
     guard command.accepts(argumentCount: arguments.count + 1) else {
@@ -315,7 +317,7 @@ extension StoreShard {
     var budget = WorkBudget()
     for index in first..<parts.count {
       guard let header = PackedCommand.decode(parts[index], into: inner),
-        let command = Command.coded(header.code), command.run != nil,
+        let command = Command.coded(header.code)?.known(at: clusterVersion), command.run != nil,
         command.accepts(argumentCount: inner.count + 1)
       else { return reply.appendError("ERR malformed transaction") }
       isLarger = isLarger || command.flags.contains(.denyOOM)

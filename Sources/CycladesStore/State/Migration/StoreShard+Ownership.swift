@@ -81,7 +81,7 @@ extension StoreShard {
       // rest.
       location.isStale = given.integer(0) != Int64(shard.ownership.end)
     default:
-      guard let command = Command.coded(header.code) else { return }
+      guard let command = Command.coded(header.code)?.known(at: clusterVersion) else { return }
       if case .everyShard = command.scope {
         location.isHere = true
         location.isStale = shard.ownership.wasSplit
