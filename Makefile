@@ -24,6 +24,7 @@ NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTe
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
+VALKEY := $(or $(VALKEY_SERVER),$(abspath $(TOOLS)/valkey/bin/valkey-server))
 
 # To be overridden, as in make demo ARGS="--input FILE" or make soak KILLS=100.
 REQUESTS ?= 100000
@@ -198,7 +199,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes dependent fencing redis-tests fuzz fuzz-commands sanitize
+  upgrade-test import-sizes dependent fencing redis-tests redis-py-tests fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
@@ -227,6 +228,12 @@ redis-tests: build ## Run Redis' own test suite against a cluster; ARGS="type/ha
 	@mkdir -p "$(TOOLS)"
 	python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS)
 
+.PHONY: redis-py-tests
+redis-py-tests: tools build ## Run redis-py's own tests against a cluster and Valkey, or REDIS_SERVER, and compare.
+	@.ci/setup valkey "$(TOOLS)/valkey"
+	timeout 1200 "$(CYCLADES_PYTHON)" Tests/RedisPy/run.py .build/release/cyclades \
+	  "$${REDIS_SERVER:-$(VALKEY)}" "$(TOOLS)/redis-py" $(ARGS)
+
 .PHONY: soak
 soak: build ## Kill a node KILLS times under load and look for lost writes.
 	timeout 7200 .build/release/cyclades soak --kills $(KILLS) $(ARGS)
@@ -249,7 +256,7 @@ import: tools build ## Import from a real Redis, from a dump and live under writ
 .PHONY: import-sizes
 import-sizes: tools build ## Import and RESTORE elements of every size to 20,000 bytes, from Redis and Valkey.
 	@.ci/setup redis_server valkey "$(TOOLS)/valkey"
-	for server in redis-server "$${VALKEY_SERVER:-$(TOOLS)/valkey/bin/valkey-server}"; do \
+	for server in redis-server "$(VALKEY)"; do \
 	  for script in sizes sources import; do \
 	    REDIS_SERVER="$$server" timeout 1800 "$(CYCLADES_PYTHON)" Tests/Import/$$script.py \
 	      .build/release/cyclades; \
@@ -275,8 +282,9 @@ crowd: tools build ## Measure memory and service with 10,000 clients, half of wh
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
-differential: built-tests ## Compare COMMANDS random commands with redis-server 7.0, reply by reply.
-	CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
+differential: built-tests ## Compare COMMANDS random commands with Valkey, reply by reply.
+	@.ci/setup valkey "$(TOOLS)/valkey"
+	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
 
 .PHONY: fuzz-client

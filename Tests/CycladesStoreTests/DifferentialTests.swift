@@ -4,7 +4,7 @@ import Testing
 
 @testable import CycladesStore
 
-/// Random commands to a shard and to redis-server 7.0; the replies must be the same bytes, but for
+/// Random commands to a shard and to `Reference.chosen`; the replies must be the same bytes, but for
 /// the order of elements that have none, and for elements that are drawn at random, of which number
 /// and form must be the same.
 ///
@@ -21,11 +21,15 @@ struct DifferentialTests {
   static let commandCount =
     unsafe getenv("CYCLADES_DIFFERENTIAL").flatMap { unsafe Int(String(cString: $0)) } ?? 12_000
 
+  private static let sharedCommands = Command.all.filter {
+    $0.run != nil && Reference.chosen.has($0)
+  }
+
   @Test("random commands are answered as by Redis", arguments: 1...4)
   func randomCommands(seed: UInt64) throws {
     let version: RESPVersion = seed % 2 == 0 ? .v3 : .v2
     let pair = try Pair(version, database: seed > 2 ? Int(seed) : 0)
-    var commands = RandomCommands(seed: seed &+ UInt64(Self.commandCount))
+    var commands = RandomCommands(seed: seed &+ UInt64(Self.commandCount), for: .chosen)
     var (compared, errors) = (0, 0)
     #expect(try pair.run(RandomCommands.foundation).isEmpty)
     while compared < Self.commandCount / 4 {
@@ -147,17 +151,17 @@ struct DifferentialTests {
 
   @Test("COMMAND describes data commands as Redis does", arguments: [RESPVersion.v2, .v3])
   func commandInfo(version: RESPVersion) throws {
-    let redis = try RedisServer()
+    let redis = try Reference.chosen.start()
     _ = try redis.call("HELLO", "\(version.rawValue)")
     let harness = Harness()
     harness.version = version
     // SET, GETEX, EVAL, XADD, BITFIELD, SORT and PFCOUNT have notes in Redis; MSETNX is not one that clients may split here. OBJECT,
     // MEMORY, XGROUP and XINFO are containers of subcommands there; KEYS and RANDOMKEY give the same tips in another order.
-    let different = RandomCommands.unknownToRedis.union([
+    let different = Set([
       "set", "getex", "msetnx", "object", "memory", "keys", "randomkey", "eval", "eval_ro",
       "xadd", "xgroup", "xinfo", "bitfield", "sort", "sort_ro", "pfcount",
     ])
-    for command in Command.all where command.run != nil && !different.contains(command.name) {
+    for command in Self.sharedCommands where !different.contains(command.name) {
       let words = ["COMMAND", "INFO", command.name].map { Array($0.utf8) }
       #expect(text(harness.run(words)) == text(try redis.call([words])[0]), "\(command.name)")
     }
@@ -177,18 +181,18 @@ struct DifferentialTests {
 
   @Test("COMMAND DOCS gives the arguments of data commands as Redis does")
   func commandArguments() throws {
-    let redis = try RedisServer()
+    let redis = try Reference.chosen.start()
     _ = try redis.call("HELLO", "3")
     let harness = Harness()
     harness.version = .v3
     // Some are containers of subcommands in Redis; SET IFEQ is Valkey's; PFMERGE needs no source, GEOHASH and
     // GEOPOS no member. Of SORT and BITFIELD_RO Redis says also that the word before an argument is repeated
     // with it.
-    let different = RandomCommands.unknownToRedis.union([
+    let different = Set([
       "object", "memory", "xgroup", "xinfo", "set", "pfmerge", "sort", "sort_ro",
       "bitfield_ro", "geohash", "geopos",
     ])
-    for command in Command.all where command.run != nil && !different.contains(command.name) {
+    for command in Self.sharedCommands where !different.contains(command.name) {
       let words = ["COMMAND", "DOCS", command.name].map { Array($0.utf8) }
       let (ours, theirs) = (harness.run(words), try redis.call([words])[0])
       let usages = try [ours, theirs].map { reply in
@@ -231,7 +235,7 @@ final class Pair {
   ]
 
   let redis: RedisServer
-  let harness = Harness()
+  let harness = Reference.chosen.harness()
 
   struct Difference: CustomStringConvertible {
     let words: [[UInt8]]
@@ -248,7 +252,7 @@ final class Pair {
   }
 
   init(_ version: RESPVersion, database: Int = 0) throws {
-    redis = try RedisServer()
+    redis = try Reference.chosen.start()
     _ = try redis.call("HELLO", "\(version.rawValue)")
     harness.version = version
     if database == 0 { return }

@@ -20,16 +20,16 @@ struct KeyEventTests {
     .enabled(if: RedisServer.isInstalled),
     arguments: 1...4 as ClosedRange<UInt64>)
   func againstRedis(seed: UInt64) throws {
-    let redis = try RedisServer()
+    let redis = try Reference.chosen.start()
     // Redis deletes what was put there with an end in the past when somebody asks for it, and says so then.
     _ = try redis.call("CONFIG", "SET", "notify-keyspace-events", "Eg$lshzt")
     let listener = try redis.connect()
     _ = try listener.call([bytes("PSUBSCRIBE __keyevent@*")])
-    let harness = Harness()
+    let harness = Reference.chosen.harness()
     harness.database = seed > 2 ? Int(seed) : 0
     _ = try redis.call("SELECT", "\(harness.database)")
     harness.shard.noteEvents(KeyEvents.Kinds("Eg$lshzt")!, KeyEvents.Signal())
-    var commands = RandomCommands(seed: seed)
+    var commands = RandomCommands(seed: seed, for: .chosen)
     var differences = 0
     var foundation = RandomCommands.foundation
     for _ in 0..<DifferentialTests.commandCount / 160 where differences < 5 {

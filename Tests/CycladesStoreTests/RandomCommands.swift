@@ -8,14 +8,18 @@ import Testing
 /// then from another pool.
 struct RandomCommands {
   var random: SeededRandom
-  private let commands = Command.all.filter {
-    $0.run != nil && !["spop", "dump"].contains($0.name) && !$0.flags.contains(.script)
-      && !Self.unknownToRedis.contains($0.name)
-  }
-  /// Commands of Valkey's.
-  static let unknownToRedis: Set = ["delifeq", "evalkeys", "evalkeys_ro", "evalquiet"]
+  private let commands: [Command]
+  private let templates: [String: String]
 
-  init(seed: UInt64) { random = SeededRandom(seed) }
+  /// Draws only the commands and options that `reference` has.
+  init(seed: UInt64, for reference: Reference = .redis7) {
+    random = SeededRandom(seed)
+    commands = Command.all.filter {
+      $0.run != nil && !["spop", "dump"].contains($0.name) && !$0.flags.contains(.script)
+        && reference.has($0)
+    }
+    templates = Self.templates.merging(reference.isValkey ? Self.currentTemplates : [:]) { $1 }
+  }
 
   /// Whether a command's reply depends on the number of keys.
   func counts(_ words: [[UInt8]]) -> Bool {
@@ -206,7 +210,7 @@ struct RandomCommands {
             "far geo \(shape) \(center) STOREDIST",
           ]))
     default:
-      return Self.templates[name].map { fill($0) } ?? [key()]
+      return templates[name].map { fill($0) } ?? [key()]
     }
   }
 }
@@ -297,6 +301,11 @@ extension RandomCommands {
     "xautoclaim": "stream group consumer 0 from [COUNT count] [JUSTID]",
     "xinfo": "GROUPS|FOO stream",
     "type": "any", "persist": "any", "ttl": "any", "get": "key", "rename": "any any",
+  ]
+
+  /// The commands that Redis 7.0 lacks, and those that have gained options since.
+  private static let currentTemplates: [String: String] = [
+    "delifeq": "key value"
   ]
 
   private static let details = "[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]"

@@ -12,13 +12,13 @@ final class RedisServer {
 
   struct Failure: Error { let what: String }
 
-  init() throws {
+  init(_ path: String = RedisServer.path) throws {
     var template = Array("/tmp/cyclades-redis-XXXXXX".utf8CString)
     guard unsafe mkdtemp(&template) != nil else { throw Failure(what: "mkdtemp") }
     folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     let socket = folder + "/redis.sock"
     process = try Self.spawn([
-      Self.path, "--port", "0", "--unixsocket", socket, "--save", "", "--appendonly", "no",
+      path, "--port", "0", "--unixsocket", socket, "--save", "", "--appendonly", "no",
       "--databases", "16", "--dir", folder, "--logfile", folder + "/log",
     ])
     for _ in 0..<500 {
