@@ -10,7 +10,7 @@ package enum Files {
     return ReplicationError(.ioFailed, "cannot \(what) \(path): \(reason)")
   }
 
-  static func open(_ path: String, _ flags: Int32) throws(ReplicationError) -> Int32 {
+  package static func open(_ path: String, _ flags: Int32) throws(ReplicationError) -> Int32 {
     let descriptor = unsafe Glibc.open(path, flags | O_CLOEXEC, 0o600)
     if descriptor < 0 { throw failure("open", path) }
     return descriptor
@@ -24,7 +24,7 @@ package enum Files {
     return descriptor < 0 ? nil : descriptor
   }
 
-  static func close(_ descriptor: Int32) { _ = Glibc.close(descriptor) }
+  package static func close(_ descriptor: Int32) { _ = Glibc.close(descriptor) }
 
   static func size(_ descriptor: Int32, _ path: String) throws(ReplicationError) -> Int {
     var status = stat()
@@ -39,7 +39,7 @@ package enum Files {
   }
 
   /// The free and total bytes of a folder's file system; `nil` if they are unavailable.
-  static func space(in folder: String) -> (free: Int, total: Int)? {
+  package static func space(in folder: String) -> (free: Int, total: Int)? {
     var disk = statvfs()
     guard unsafe statvfs(folder, &disk) == 0 else { return nil }
     let block = Int(disk.f_frsize)
@@ -89,7 +89,7 @@ package enum Files {
 
   static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 
-  static func remove(_ path: String) throws(ReplicationError) {
+  package static func remove(_ path: String) throws(ReplicationError) {
     if unsafe unlink(path) != 0 { throw failure("remove", path) }
   }
 
@@ -102,7 +102,7 @@ package enum Files {
 
   /// Closes a file that may be unlinked. That frees its blocks, which took 0.2 s for 366 MB, so a
   /// large one is closed on another thread.
-  static func release(_ descriptor: Int32) {
+  package static func release(_ descriptor: Int32) {
     var status = stat()
     let isLarge =
       unsafe fstat(descriptor, &status) == 0 && status.st_nlink == 0
@@ -114,12 +114,12 @@ package enum Files {
   /// Smaller ones are freed within a millisecond or two.
   private static let largeFileBytes = 4 << 20
 
-  static func rename(_ path: String, to newPath: String) throws(ReplicationError) {
+  package static func rename(_ path: String, to newPath: String) throws(ReplicationError) {
     if unsafe Glibc.rename(path, newPath) != 0 { throw failure("rename", path) }
   }
 
   /// Makes the folder's entries durable.
-  static func syncFolder(_ path: String) throws(ReplicationError) {
+  package static func syncFolder(_ path: String) throws(ReplicationError) {
     let descriptor = try open(path, O_RDONLY | O_DIRECTORY)
     defer { close(descriptor) }
     if fsync(descriptor) != 0 { throw failure("sync folder", path) }
@@ -140,7 +140,7 @@ package enum Files {
   }
 
   /// Reads `count` bytes at `offset`, fewer only at the end of the file.
-  static func read(
+  package static func read(
     _ descriptor: Int32, _ path: String, at offset: Int, count: Int
   ) throws(ReplicationError) -> [UInt8] {
     var failed: Int32 = 0
@@ -153,7 +153,7 @@ package enum Files {
   }
 
   /// Overwrites bytes of a file; durable after a `sync`.
-  static func write(
+  package static func write(
     _ bytes: [UInt8], to descriptor: Int32, _ path: String, at offset: Int
   ) throws(ReplicationError) {
     let wrote = unsafe pwrite(descriptor, bytes, bytes.count, off_t(offset))
@@ -207,7 +207,7 @@ package enum Files {
   }
 
   /// Makes what was written to a file durable.
-  static func sync(_ descriptor: Int32, _ path: String) throws(ReplicationError) {
+  package static func sync(_ descriptor: Int32, _ path: String) throws(ReplicationError) {
     if fdatasync(descriptor) != 0 { throw failure("sync", path) }
   }
 
