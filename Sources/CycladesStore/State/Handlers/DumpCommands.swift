@@ -8,10 +8,12 @@ internal import CycladesReplication
 extension Shard {
   mutating func dump(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let entry = table.find(call[0]) else { return reply.appendNull(call.version) }
-    guard let payload = DumpWriter.payload(of: entry) else {
+    if clusterVersion < .v3, ValueKind(stored: entry.kind) == .stream {
       return reply.append(.streamNotDumpable, clusterVersion)
     }
-    reply.appendBulk(payload)
+    var writer = DumpWriter()
+    writer.append(entry)
+    reply.appendBulk(writer.finished())
   }
 
   mutating func restore(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -158,94 +160,5 @@ extension FunctionLibraries {
       codes.append(code)
     }
     return codes
-  }
-}
-
-/// Writes values in the plain RDB encodings, which every Redis since 4.0 reads.
-private struct DumpWriter {
-  /// The RDB version of Redis 5.
-  private static let format: UInt16 = 9
-
-  private var bytes: [UInt8] = []
-
-  init() {}
-
-  private init(type: UInt8) { bytes = [type] }
-
-  /// The reply to DUMP; `nil` for a stream, which has no plain encoding.
-  static func payload(of entry: borrowing Table.Entry) -> [UInt8]? {
-    var writer: DumpWriter
-    switch ValueKind(stored: entry.kind) {
-    case .string:
-      writer = DumpWriter(type: 0)
-      writer.append(string: entry.value)
-    case .list: writer = DumpWriter(type: 1, Collection(entry)) { $0.append(string: $1) }
-    case .set: writer = DumpWriter(type: 2, Collection(entry)) { $0.append(string: $1) }
-    case .hash:
-      writer = DumpWriter(type: 4, Collection(entry)) { writer, field, value in
-        writer.append(string: field)
-        writer.append(string: value)
-      }
-    case .sortedSet:
-      writer = DumpWriter(type: 5, Collection(entry)) { writer, member, score in
-        writer.append(string: member)
-        writer.append(littleEndian: score.double.bitPattern)
-      }
-    default: return nil
-    }
-    return writer.finished()
-  }
-
-  mutating func append(function code: [UInt8]) {
-    bytes.append(0xf5)
-    append(string: code.rawSpan)
-  }
-
-  /// The bytes written, followed by the RDB version and the checksum.
-  mutating func finished() -> [UInt8] {
-    append(littleEndian: Self.format)
-    var sum = RedisChecksum()
-    sum.add(bytes)
-    append(littleEndian: sum.value)
-    return bytes
-  }
-
-  private init(
-    type: UInt8, _ items: borrowing Collection,
-    _ append: (inout DumpWriter, RawSpan, RawSpan) -> Void
-  ) {
-    var writer = DumpWriter(type: type)
-    writer.append(length: items.count)
-    items.forEach { append(&writer, $0, $1) }
-    self = writer
-  }
-
-  private init(
-    type: UInt8, _ items: borrowing Collection, _ append: (inout DumpWriter, RawSpan) -> Void
-  ) {
-    self.init(type: type, items) { writer, item, _ in append(&writer, item) }
-  }
-
-  private mutating func append(littleEndian number: some FixedWidthInteger) {
-    for index in 0..<number.bitWidth / 8 {
-      bytes.append(UInt8(truncatingIfNeeded: number >> (8 * index)))
-    }
-  }
-
-  private mutating func append(length: Int) {
-    switch length {
-    case ..<0x40: bytes.append(UInt8(length))
-    case ..<0x4000: bytes += [0x40 | UInt8(length >> 8), UInt8(length & 0xff)]
-    default:
-      bytes.append(0x81)
-      for shift in stride(from: 56, through: 0, by: -8) {
-        bytes.append(UInt8(truncatingIfNeeded: length >> shift))
-      }
-    }
-  }
-
-  private mutating func append(string: RawSpan) {
-    append(length: string.byteCount)
-    bytes += string.array
   }
 }
