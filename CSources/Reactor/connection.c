@@ -291,6 +291,11 @@ bool cyc_connection_has_ended(const cyc_reactor *r, uint64_t id) {
   return !c || c->input_over || (c->fd >= 0 && r->sockets->has_ended(r, c->fd));
 }
 
+void cyc_connection_set_keepalive(const cyc_reactor *r, uint64_t id, uint32_t idle_s) {
+  const cyc_connection *c = cyc_find(r, id);
+  if (c && c->fd >= 0 && r->sockets->set_keepalive) r->sockets->set_keepalive(c->fd, idle_s);
+}
+
 bool cyc_connection_settle_end(cyc_reactor *r, uint64_t id) {
   cyc_connection *c = cyc_find_open(r, id);
   if (!c) return false;

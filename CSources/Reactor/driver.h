@@ -70,6 +70,8 @@ typedef struct cyc_socket_calls {
   bool (*is_connected_to_itself)(const cyc_reactor *r, int fd);
   bool (*peer)(const cyc_reactor *r, int fd, cyc_address *out);
   bool (*has_ended)(const cyc_reactor *r, int fd);
+  /// NULL where sockets are not probed.
+  void (*set_keepalive)(int fd, uint32_t idle_s);
   /// As shutdown(2).
   void (*shut_down)(cyc_reactor *r, int fd, int how);
   void (*close)(cyc_reactor *r, int fd);

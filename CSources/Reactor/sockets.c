@@ -11,9 +11,10 @@ enum { KEEPALIVE_PROBES = 3 };
 
 // A peer that vanished while idle is probed three times, in as long as it was idle before.
 static void keep_alive(int fd, uint32_t idle_s) {
-  uint32_t on = 1, interval = (idle_s + KEEPALIVE_PROBES - 1) / KEEPALIVE_PROBES;
+  uint32_t on = idle_s > 0, interval = (idle_s + KEEPALIVE_PROBES - 1) / KEEPALIVE_PROBES;
   uint32_t probes = KEEPALIVE_PROBES;
   setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+  if (!on) return;
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
@@ -147,6 +148,7 @@ const cyc_socket_calls cyc_kernel_sockets = {
     .is_connected_to_itself = is_connected_to_itself,
     .peer = peer_of,
     .has_ended = has_ended,
+    .set_keepalive = keep_alive,
     .shut_down = shut_down,
     .close = close_socket,
 };

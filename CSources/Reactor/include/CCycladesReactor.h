@@ -259,6 +259,9 @@ cyc_close_reason cyc_connection_reason(const cyc_reactor *reactor, uint64_t id, 
 /// undelivered. Makes a system call.
 bool cyc_connection_has_ended(const cyc_reactor *reactor, uint64_t id);
 
+/// Overrides the option `keepalive_s` for one connection.
+void cyc_connection_set_keepalive(const cyc_reactor *reactor, uint64_t id, uint32_t idle_s);
+
 /// The peer's address; false when the connection is gone.
 bool cyc_connection_peer(const cyc_reactor *reactor, uint64_t id, cyc_address *out);
 

@@ -40,7 +40,7 @@ final class VersionUpgrader {
   /// How long a new cluster waits for its version before it takes writes at version 1.
   private static let foundingTimeout = Duration.seconds(1)
   /// The key of this hold among those of clients, whose ids are lower.
-  private static let holdID = UInt64.max
+  static let holdID = UInt64.max
 
   init(_ cluster: ClusterView, host: ReplicaHost, gate: any WriteGate) {
     self.cluster = cluster

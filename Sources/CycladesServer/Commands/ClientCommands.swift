@@ -52,9 +52,8 @@ extension ServerCommands {
     case "INFO" where count == 2:
       reply.appendVerbatim(ClientListing(client).line + "\n", client.session.version)
     case "LIST":
-      let parts = try ClientAction(arguments).performOnAllReactors(for: client)
-      let lines = parts.flatMap(\.lines).sorted { $0.id < $1.id }
-      reply.appendVerbatim(lines.map { $0.text + "\n" }.joined(), client.session.version)
+      let lines = ClientListing.sorted(try ClientAction(arguments).complete(for: client))
+      reply.appendVerbatim(lines.map { $0 + "\n" }.joined(), client.session.version)
     case "NO-EVICT" where count == 3:
       client.session.isNoEvict = try isOn(arguments)
       reply.appendOK()
@@ -62,10 +61,9 @@ extension ServerCommands {
       client.session.isNoTouch = try isOn(arguments)
       reply.appendOK()
     case "UNBLOCK":
-      let parts = try ClientAction(arguments).performOnAllReactors(for: client)
-      reply.appendInteger(Int64(parts.reduce(0) { $0 + $1.count }))
+      reply.appendInteger(Int64(try ClientAction(arguments).complete(for: client).count))
     case "PAUSE", "UNPAUSE":
-      _ = try ClientAction(arguments).performOnAllReactors(for: client)
+      _ = try ClientAction(arguments).complete(for: client)
       reply.appendOK()
     case "TRACKING" where count > 2:
       try track(client, arguments)
@@ -76,14 +74,7 @@ extension ServerCommands {
     case "TRACKINGINFO" where count == 2: appendTracking(of: client, &reply)
     case "GETREDIR" where count == 2: reply.appendInteger(redirection(of: client))
     case "KILL":
-      let action = try ClientAction(arguments)
-      if case .kill(let filter) = action, let user = filter.user,
-        client.node.access.allUsers[user] == nil
-      {
-        throw .other("ERR No such user '\(user.prefix(128))'")
-      }
-      let parts = action.performOnAllReactors(for: client)
-      let killed = parts.reduce(0) { $0 + $1.count }
+      let killed = try ClientAction(arguments).complete(for: client).count
       if count > 3 {
         reply.appendInteger(Int64(killed))
       } else if killed > 0 {
@@ -107,14 +98,16 @@ extension ServerCommands {
     "SETNAME <name>", "    Set the name of the current connection.",
     "SETINFO LIB-NAME|LIB-VER <value>", "    Set the client library's name or version.",
     "INFO", "    Describe the current connection.",
-    "LIST [TYPE (NORMAL|PUBSUB) | ID <id> ...]", "    Describe connections of this node.",
-    "KILL <ip:port> | KILL (ID <id> | ADDR <ip:port> | LADDR <ip:port> | TYPE (NORMAL|PUBSUB) |",
-    "     USER <name> | SKIPME (YES|NO)) ...",
+    "LIST [<filter> ...]",
+    "    Describe the connections of all nodes, or on the cluster port those of this node.",
+    "    Filters: ID <id> ..., ADDR <ip:port>, LADDR <ip:port>, TYPE (NORMAL|PUBSUB),",
+    "    USER <name>, MAXAGE <seconds>, SKIPME (YES|NO).",
+    "KILL <ip:port> | KILL <filter> ...",
     "    Close connections at once, dropping their pending replies.",
     "UNBLOCK <id> [TIMEOUT|ERROR]",
     "    Unblock a client, as if by a timeout or with an error.",
     "PAUSE <milliseconds> [WRITE|ALL]",
-    "    Suspend the writes, or all commands, of this node's clients.",
+    "    Suspend the writes, or all commands, of all clients.",
     "UNPAUSE", "    Resume paused clients.",
     "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST [PREFIX <prefix> ...]] [OPTIN|OPTOUT] [NOLOOP]",
     "    Send invalidation messages for client-side caching.",

@@ -28,12 +28,22 @@ struct ClientListing {
       "ssub=\(subscriptions(.shardChannel))",
       "multi=\(client.flags.contains(.multi) ? transaction.queued : -1)",
       "watch=\(transaction.watched)", "owed=\(client.pendingCount)",
+      "omem=\(client.reactor.queuedBytes(client.connection))",
       "cmd=\(client.lastCommand?.fullName(client.lastSubcommand) ?? "NULL")",
       "user=\(node.access.userName(of: client))",
       "redir=\(ServerCommands.redirection(of: client))", "lib-name=\(session.libraryName)",
       "lib-ver=\(session.libraryVersion)", "resp=\(session.version.rawValue)",
     ]
     return fields.joined(separator: " ")
+  }
+
+  /// Orders the lines of several reactors by their IDs.
+  static func sorted(_ lines: [[UInt8]]) -> [String] {
+    lines.map { line in
+      let id = line.dropFirst("id=".utf8.count).prefix { $0 != UInt8(ascii: " ") }
+      return (id: UInt64(String(decoding: id, as: UTF8.self)) ?? 0, line: line)
+    }
+    .sorted { $0.id < $1.id }.map { String(decoding: $0.line, as: UTF8.self) }
   }
 
   private func subscriptions(_ kind: Subscriptions.Kind) -> Int {
@@ -50,6 +60,8 @@ struct ClientListing {
     if let tracking = node.tracking.options(of: client) {
       letters += "t" + (tracking.isBroken ? "R" : "") + (tracking.prefixes != nil ? "B" : "")
     }
+    if client.session.isNoEvict { letters += "e" }
+    if client.session.isNoTouch { letters += "T" }
     return letters.isEmpty ? "N" : letters
   }
 }

@@ -19,6 +19,25 @@ extension ServerCommands {
     case "INFO" where count == 2:
       reply.appendVerbatim(topology.clusterInfoText, client.session.version)
     case "MYID" where count == 2: reply.appendBulk(cluster.directory.clusterID(of: cluster.id))
+    case "MYSHARDID" where count == 2: reply.appendBulk(topology.shardID)
+    case "REPLICAS" where count == 3, "SLAVES" where count == 3:
+      let lines = try topology.replicaLines(of: topology.node(arguments.string(2)), client.port)
+      reply.appendArray(lines.count)
+      for line in lines { reply.appendBulk(line) }
+    case "LINKS" where count == 2: topology.appendLinks(client.session.version, &reply)
+    case "COUNT-FAILURE-REPORTS" where count == 3:
+      // Each node judges its peers alone.
+      _ = try topology.node(arguments.string(2))
+      reply.appendInteger(0)
+    // The cluster map is always on disk.
+    case "SAVECONFIG" where count == 2: reply.appendOK()
+    case "SLOT-STATS" where count > 3:
+      _ = try SlotStatistics(arguments)
+      throw .other("ERR CLUSTER SLOT-STATS cannot be part of a transaction")
+    case let name where clusterChanges.contains(name):
+      throw .other(
+        "ERR CLUSTER \(name) is not allowed: the cluster assigns slots and leaders itself. "
+          + "Change its nodes with 'cyclades nodes'")
     case "KEYSLOT" where count == 3:
       reply.appendInteger(Int64(KeySlot(arguments[2]).rawValue))
     case "COUNTKEYSINSLOT" where count == 3, "GETKEYSINSLOT" where count == 4:
@@ -31,8 +50,14 @@ extension ServerCommands {
   }
 
   /// CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT, which are forwarded to the slot's shard and take
-  /// time proportional to its number of keys.
+  /// time proportional to its number of keys; and SLOT-STATS.
   static func clusterKeys(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+    if arguments.equals(1, "SLOT-STATS") {
+      return (try? SlotStatistics(arguments)).map {
+        $0.start(for: client)
+        return true
+      }
+    }
     let isCount = arguments.equals(1, "COUNTKEYSINSLOT") && arguments.count == 3
     guard isCount || arguments.equals(1, "GETKEYSINSLOT") && arguments.count == 4 else {
       return nil
@@ -55,6 +80,12 @@ extension ServerCommands {
     } != nil
   }
 
+  /// The subcommands with which an operator changes a Redis Cluster.
+  private static let clusterChanges: Set<String> = [
+    "ADDSLOTS", "ADDSLOTSRANGE", "BUMPEPOCH", "DELSLOTS", "DELSLOTSRANGE", "FAILOVER", "FLUSHSLOTS",
+    "FORGET", "MEET", "REPLICATE", "RESET", "SET-CONFIG-EPOCH", "SETSLOT", "SYNCSLOTS",
+  ]
+
   private static let clusterHelp = [
     "CLUSTER <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "SLOTS", "    Return the slot ranges, each with its master and replicas.",
@@ -62,6 +93,12 @@ extension ServerCommands {
     "NODES", "    Return the nodes with the slots that each leads.",
     "INFO", "    Return the state of the cluster.",
     "MYID", "    Return the ID of this node.",
+    "MYSHARDID", "    Return the ID that this node shares with its master or replicas.",
+    "REPLICAS <node-id>", "    Return the replicas of a master.",
+    "LINKS", "    Return the connections to other nodes.",
+    "COUNT-FAILURE-REPORTS <node-id>", "    Return 0: nodes exchange no failure reports.",
+    "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY KEY-COUNT [LIMIT <count>] [ASC|DESC])",
+    "    Return the number of keys in slots that this node leads.",
     "KEYSLOT <key>", "    Return the slot of a key.",
     "COUNTKEYSINSLOT <slot>", "    Return the number of keys in a slot.",
     "GETKEYSINSLOT <slot> <count>", "    Return keys of a slot.",

@@ -93,9 +93,44 @@ struct ClusterTopology {
 
   /// The reply to CLUSTER NODES: one line per node.
   func nodesText(for port: ClientPort) -> String {
-    var text = ""
+    nodeLines(for: port).map { $0.line + "\n" }.joined()
+  }
+
+  /// The node with a Redis Cluster node ID.
+  func node(_ id: String) throws(CommandError) -> NodeID {
+    guard let node = cluster.knownNodes.first(where: { cluster.directory.clusterID(of: $0) == id })
+    else { throw .other("ERR Unknown node \(id.prefix(128))") }
+    return node
+  }
+
+  /// The reply to CLUSTER MYSHARDID. A Redis shard is a master with its replicas, so it is the ID
+  /// of the master.
+  var shardID: String { cluster.directory.clusterID(of: followers[cluster.id] ?? cluster.id) }
+
+  /// The reply to CLUSTER REPLICAS.
+  func replicaLines(of master: NodeID, _ port: ClientPort) throws(CommandError) -> [String] {
     let followers = followers
-    for (node, address) in addresses(for: port) {
+    guard followers[master] == nil else { throw .other("ERR The specified node is not a master") }
+    return nodeLines(for: port).filter { followers[$0.node] == master }.map(\.line)
+  }
+
+  /// The reply to CLUSTER LINKS, without Redis' times and buffer sizes.
+  func appendLinks(_ version: RESPVersion, _ reply: inout Reply) {
+    let peers = cluster.host.peers.filter(\.isConnected).map(\.node).sorted()
+    reply.appendArray(2 * peers.count)
+    for peer in peers {
+      for direction in ["to", "from"] {
+        reply.appendMap(2, version)
+        for word in ["direction", direction, "node", cluster.directory.clusterID(of: peer)] {
+          reply.appendBulk(word)
+        }
+      }
+    }
+  }
+
+  private func nodeLines(for port: ClientPort) -> [(node: NodeID, line: String)] {
+    let followers = followers
+    return addresses(for: port).map { node, address in
       let (isConnected, master) = (cluster.directory.isConnected(to: node), followers[node])
       let flags = [
         node == cluster.id ? "myself" : nil, master == nil ? "master" : "slave",
@@ -111,9 +146,8 @@ struct ClusterTopology {
       // The times of the last ping and pong, and the configuration epoch, are not tracked.
       fields += ["0", "0", "0", isConnected ? "connected" : "disconnected"]
       fields += slotRanges(servedBy: node).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
-      text += fields.joined(separator: " ") + "\n"
+      return (node, fields.joined(separator: " "))
     }
-    return text
   }
 
   /// The nodes whose client addresses are known, in ascending order.

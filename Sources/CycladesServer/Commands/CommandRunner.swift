@@ -1,20 +1,34 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Runs server commands, first collecting the other reactors' parts of those that concern the whole
-/// node.
+/// Runs server commands, first collecting the parts that other reactors and nodes have in them.
 final class CommandRunner: ServerCommandRunner {
   /// The other reactors' reports for the command that is running.
   private(set) var siblingReports: [ReactorReport] = []
+  /// The other reactors' and nodes' results for the ``FanOutCommand`` that is running.
+  private(set) var answers: [ClusterQueries.Answer] = []
+
+  /// Who else has a part in a request.
+  private struct Participants {
+    /// Whether this node's other reactors report.
+    var areReporting = false
+    /// The other nodes that take part in a ``FanOutCommand``, besides this node's other reactors.
+    var fanOut: (peers: [NodeID], timeout: Duration)?
+
+    var isEmpty: Bool { !areReporting && fanOut == nil }
+  }
 
   private let table = ServerCommands()
   private let reactor: Reactor
+  private let queries: ClusterQueries
   private let siblings: SharedHost?
   /// Parses saved requests while the connection's parser is in use.
   private let parser: RequestParser
 
-  init(_ cluster: ClusterView, siblings: SharedHost?) {
+  init(_ cluster: ClusterView, queries: ClusterQueries, siblings: SharedHost?) {
+    self.queries = queries
     self.siblings = siblings
     reactor = cluster.reactor
     parser = cluster.configuration.makeParser()
@@ -36,11 +50,19 @@ final class CommandRunner: ServerCommandRunner {
     _ command: Command, _ arguments: borrowing Arguments, _ request: RawSpan,
     for client: ClientConnection
   ) -> Bool {
-    guard siblings != nil, concernsNode(command, arguments) else {
+    // Clients choose their features by the version, which a new cluster is about to raise.
+    let admission = client.node.admission
+    if admission.isRestricted, admission.isHolding(for: VersionUpgrader.holdID),
+      command.name == "info" || command.name == "hello"
+    {
+      client.pauseReading(.admission(admission))
+      return false
+    }
+    if participants(in: command, arguments, of: client).isEmpty {
       return table.run(command, arguments, for: client)
     }
     let sequence = client.waitForTask()
-    prepare([[UInt8](copying: request)]) { [weak client] in
+    prepare([[UInt8](copying: request)], for: client) { [weak client] in
       client?.completeBarrier(sequence, $0[0])
     }
     return true
@@ -54,33 +76,64 @@ final class CommandRunner: ServerCommandRunner {
     table.appendReply(Command.named(arguments[0])!, arguments, for: client, &reply)
   }
 
-  func prepare(_ requests: [[UInt8]], _ done: @escaping ([Prepared]) -> Void) {
-    let concerned = requests.map(concernsNode)
-    guard let siblings, concerned.contains(true) else {
-      reactor.schedule(after: .zero) { [self] in done(requests.map { prepared($0, []) }) }
-      return
-    }
-    let question: @Sendable (StoreNode) -> [ReactorReport?] = { node in
-      zip(requests, concerned).map { $1 ? node.commands.runPart(of: $0, on: node) : nil }
-    }
-    siblings.askOthers(question) { [self] answers in
-      done(
-        requests.indices.map { index in prepared(requests[index], answers.compactMap { $0[index] })
-        })
-    }
+  func needsPreparation(_ requests: [[UInt8]], for client: ClientConnection) -> Bool {
+    requests.contains { !participants(in: $0, of: client).isEmpty }
   }
 
-  private func prepared(_ request: [UInt8], _ reports: [ReactorReport]) -> Prepared {
+  func prepare(
+    _ requests: [[UInt8]], for client: ClientConnection, _ done: @escaping ([Prepared]) -> Void
+  ) {
+    var reports = [[ReactorReport]](repeating: [], count: requests.count)
+    var results = [[ClusterQueries.Answer]](repeating: [], count: requests.count)
+    var outstanding = 0
+    let arrived = { [self] in
+      outstanding -= 1
+      guard outstanding == 0 else { return }
+      done(requests.indices.map { prepared(requests[$0], reports[$0], results[$0]) })
+    }
+    for (index, request) in requests.enumerated() {
+      let participants = participants(in: request, of: client)
+      if participants.areReporting, let siblings {
+        outstanding += 1
+        siblings.askOthers({ $0.commands.runPart(of: request, on: $0) }) {
+          reports[index] = $0
+          arrived()
+        }
+      }
+      if let (peers, timeout) = participants.fanOut {
+        outstanding += 1
+        queries.ask(.command, request, peers: peers, timeout: timeout) {
+          results[index] = $0
+          arrived()
+        }
+      }
+    }
+    guard outstanding == 0 else { return }
+    outstanding = 1
+    reactor.schedule(after: .zero, arrived)
+  }
+
+  private func prepared(
+    _ request: [UInt8], _ reports: [ReactorReport], _ results: [ClusterQueries.Answer]
+  ) -> Prepared {
     { [self] client, reply in
-      siblingReports = reports
-      defer { siblingReports = [] }
+      (siblingReports, answers) = (reports, results)
+      defer { (siblingReports, answers) = ([], []) }
       run(request, for: client, &reply)
     }
   }
 
+  /// Does this reactor's part of a ``FanOutCommand`` that a client sent to another reactor or node.
+  func answer(_ request: [UInt8], on node: StoreNode) -> [[UInt8]] {
+    guard case .request = parser.parse(request.rawSpan) else { return [] }
+    let arguments = parser.arguments(of: request.rawSpan)
+    guard arguments.count > 0 else { return [] }
+    return Command.named(arguments[0])?.fanOut(arguments)?.perform(on: node) ?? []
+  }
+
   /// Does this reactor's part of a command that a client of another reactor sent.
   private func runPart(of request: [UInt8], on node: StoreNode) -> ReactorReport {
-    var report = ReactorReport(node)
+    let report = ReactorReport(node)
     guard case .request = parser.parse(request.rawSpan) else { return report }
     let arguments = parser.arguments(of: request.rawSpan)
     if arguments.equals(0, "SCRIPT") {
@@ -90,30 +143,35 @@ final class CommandRunner: ServerCommandRunner {
     } else if arguments.equals(0, "SLOWLOG"), arguments.equals(1, "RESET") {
       node.statistics.slowLog.removeAll()
     } else if arguments.equals(0, "CLIENT") {
-      if arguments.equals(1, "TRACKING") {
-        node.tracking.observeChangesForSibling()
-      } else if let action = try? ClientAction(arguments) {
-        // The client's own reactor reports a malformed command.
-        report.clients = action.perform(on: node, for: nil)
-      }
+      node.tracking.observeChangesForSibling()
     }
     return report
   }
 
-  private func concernsNode(_ request: [UInt8]) -> Bool {
-    guard siblings != nil, case .request = parser.parse(request.rawSpan) else { return false }
+  private func participants(in request: [UInt8], of client: ClientConnection) -> Participants {
+    guard case .request = parser.parse(request.rawSpan) else { return Participants() }
     let arguments = parser.arguments(of: request.rawSpan)
-    guard let command = Command.named(arguments[0]) else { return false }
-    return concernsNode(command, arguments)
+    guard let command = Command.named(arguments[0]) else { return Participants() }
+    return participants(in: command, arguments, of: client)
   }
 
-  /// Whether a command needs the other reactors.
-  private func concernsNode(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
+  private func participants(
+    in command: Command, _ arguments: borrowing Arguments, of client: ClientConnection
+  ) -> Participants {
+    var participants = Participants(
+      areReporting: siblings != nil && needsReports(command, arguments))
+    if let fanOut = command.fanOut(arguments) {
+      let peers = queries.peers(for: client).filter { fanOut.concerns($0) }
+      if siblings != nil || !peers.isEmpty { participants.fanOut = (peers, fanOut.timeout) }
+    }
+    return participants
+  }
+
+  /// Whether a command needs the reports of this node's other reactors.
+  private func needsReports(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
     switch command.name {
-    case "info": true
-    case "client":
-      ["LIST", "KILL", "UNBLOCK", "PAUSE", "UNPAUSE", "TRACKING"]
-        .contains(arguments.string(1).uppercased())
+    case "info", "memory": true
+    case "client": arguments.equals(1, "TRACKING")
     case "cyclades": ["STATUS", "NODES"].contains(arguments.string(1).uppercased())
     case "latency": arguments.string(1).uppercased() == "HISTOGRAM"
     case "slowlog": ["GET", "LEN", "RESET"].contains(arguments.string(1).uppercased())

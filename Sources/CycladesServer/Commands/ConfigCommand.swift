@@ -3,35 +3,36 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// CONFIG GET, SET, RESETSTAT and HELP.
+  /// CONFIG and its subcommands.
   static func config(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
     let count = arguments.count
     switch arguments.string(1).uppercased() {
     case "GET" where count > 2:
-      var matching = Setting.all(of: client.node, for: client.port)
       let patterns = (2..<count).map { GlobPattern(arguments.string($0).lowercased()) }
-      matching.removeAll { setting in !patterns.contains { $0.matches(setting.name) } }
-      reply.appendMap(matching.count, client.session.version)
-      for setting in matching {
-        reply.appendBulk(setting.name)
-        reply.appendBulk(setting.value)
+      let matching = Configuration(client).all.filter { name, _ in
+        patterns.contains { $0.matches(name) }
       }
-    case "SET" where count > 3 && count.isMultiple(of: 2):
-      try set(client, arguments)
+      reply.appendMap(matching.count, client.session.version)
+      for (name, value) in matching.sorted(by: { $0.key < $1.key }) {
+        reply.appendBulk(name)
+        reply.appendBulk(value)
+      }
+    case "SET" where count > 3:
+      try Configuration(client).set(arguments)
       reply.appendOK()
     case "RESETSTAT" where count == 2:
-      resetStatistics(of: client.node)
-      client.node.siblings?.tellOthers { resetStatistics(of: $0) }
+      _ = StatisticsReset().perform(on: client.node)
       reply.appendOK()
+    case "REWRITE" where count == 2:
+      throw .other("ERR The server is running without a config file that it may write")
     case "HELP" where count == 2:
       reply.appendHelp([
         "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "GET <pattern> [<pattern> ...]", "    Return the parameters that match the patterns.",
         "SET <name> <value> ...",
-        "    Set maxmemory, maxmemory-policy, maxclients or slowlog-* on this node, or",
-        "    notify-keyspace-events on all nodes. Others accept only their current value.",
+        "    Set parameters on all nodes, or from the cluster port on this node.",
         "RESETSTAT", "    Reset the statistics reported by INFO.",
       ])
     default:
@@ -39,133 +40,149 @@ extension ServerCommands {
     }
   }
 
-  /// CONFIG SET, which sets all of its parameters or none.
-  ///
-  /// `maxmemory`, its policy, `maxclients` and the SLOWLOG limits change on this node until it
-  /// restarts. `notify-keyspace-events` changes on all nodes until all have stopped. The others are
-  /// fixed at startup, but setting one to its current value succeeds, for tools that insist on it.
-  private static func set(
-    _ client: ClientConnection, _ arguments: borrowing Arguments
-  ) throws(CommandError) {
-    let settings = Setting.all(of: client.node, for: client.port)
-    var (limits, names) = (MutableSettings(client.node), Set<String>())
-    for index in stride(from: 2, to: arguments.count, by: 2) {
-      let name = arguments.string(index).lowercased()
-      let value = arguments.string(index + 1)
-      guard let setting = settings.first(where: { $0.name == name }) else {
-        throw .other(
-          "ERR Unknown option or number of arguments for CONFIG SET - '\(name.prefix(128))'")
-      }
-      guard names.insert(name).inserted else { throw failure(name, "duplicate parameter") }
-      switch name {
-      case "maxmemory":
-        guard let bytes = parseByteCount(value) else {
-          throw failure(name, "argument must be a memory value")
-        }
-        limits.memory = bytes > 0 ? bytes : nil
-      case "maxmemory-policy":
-        guard let policy = MemoryPolicy(rawValue: value.lowercased()) else {
-          let known = MemoryPolicy.allCases.map(\.rawValue).joined(separator: ", ")
-          throw failure(name, "argument must be one of the following: \(known)")
-        }
-        limits.memoryPolicy = policy
-      case "maxclients":
-        guard let count = Int(value), (1...1_000_000).contains(count) else {
-          throw failure(name, "argument must be between 1 and 1000000 inclusive")
-        }
-        let most = client.node.cluster.configuration.clientsPossible
-        guard count <= most else {
-          throw failure(name, "the open-file limit allows at most \(most) clients")
-        }
-        limits.clients = count
-      case "slowlog-log-slower-than":
-        guard let microseconds = Int(value), microseconds >= -1 else {
-          throw failure(name, "argument must be between -1 and \(Int.max) inclusive")
-        }
-        limits.slowLog.microseconds = microseconds
-      case "slowlog-max-len":
-        guard let count = Int(value), (0...10_000).contains(count) else {
-          throw failure(name, "argument must be between 0 and 10000 inclusive")
-        }
-        limits.slowLog.count = count
-      case "notify-keyspace-events":
-        guard let kinds = KeyEvents.Kinds(value) else {
-          throw failure(
-            name, "Invalid event class character. Use '\(KeyEvents.Kinds.known)'.")
-        }
-        limits.events.set(kinds, at: client.reactor.wallClockMilliseconds)
-      default:
-        guard setting.value == value else {
-          throw failure(
-            name, "can't set immutable config; restart 'cyclades serve' with other flags")
-        }
-      }
-    }
-    limits.apply(to: client.node)
-    client.node.siblings?.tellOthers { [limits] in limits.apply(to: $0) }
+  /// CONFIG SET outside a transaction, which replies once the other nodes have the values.
+  static func changeConfig(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+    // The synchronous handler reports an error.
+    guard arguments.count > 3, arguments.equals(1, "SET"),
+      (try? Configuration(client).set(arguments)) != nil
+    else { return nil }
+    client.node.queries.confirmDelivery(to: client)
+    return true
+  }
+}
+
+/// CONFIG RESETSTAT
+struct StatisticsReset: FanOutCommand {
+  init() {}
+
+  init?(request: borrowing Arguments) {
+    guard request.count == 2, request.equals(1, "RESETSTAT") else { return nil }
   }
 
-  private static func resetStatistics(of node: StoreNode) {
+  func perform(on node: StoreNode) -> [[UInt8]] {
     node.statistics.reset()
     for shard in node.cluster.localShards { shard.keyspaceStats = KeyspaceStats() }
+    return []
+  }
+}
+
+/// The parameters as one client sees them.
+private struct Configuration {
+  private let client: ClientConnection
+  private let node: StoreNode
+
+  /// It has its own gossip, which older nodes take part in.
+  private static let events = "notify-keyspace-events"
+
+  init(_ client: ClientConnection) {
+    self.client = client
+    node = client.node
+  }
+
+  var all: [String: String] {
+    var all = fixed
+    for parameter in ConfigParameter.all { all[parameter.name] = parameter.value(node) }
+    all[Self.events] = node.keyspaceEvents.config.kinds.text
+    return all
+  }
+
+  /// The parameters that describe this server and cannot change. Setting one to its value
+  /// succeeds, for tools that insist on it.
+  private var fixed: [String: String] {
+    let (configuration, port) = (node.cluster.configuration, client.port)
+    let own = node.cluster.directory.address(of: node.cluster.id, for: port)!
+    var fixed = Self.constants
+    fixed["bind"] = own.host
+    fixed["port"] = String(own.port)
+    fixed["cluster-enabled"] = port == .cluster ? "yes" : "no"
+    fixed["databases"] = String(port == .plain ? KeyName.databaseCount : 1)
+    fixed["dir"] = configuration.directory
+    fixed["io-threads"] = String(configuration.reactors)
+    fixed["proto-max-bulk-len"] = String(configuration.maximumValueBytes)
+    fixed["requirepass"] = configuration.password ?? ""
+    return fixed
+  }
+
+  private static let constants: [String: String] = [
+    "activedefrag": "no", "appendfsync": "always", "appendonly": "yes",
+    "cluster-require-full-coverage": "no", "latency-monitor-threshold": "0",
+    "latency-tracking": "yes", "lazyfree-lazy-user-del": "yes", "maxmemory-samples": "16",
+    "protected-mode": "no", "save": "", "stop-writes-on-bgsave-error": "no",
+    // Where OBJECT ENCODING changes, and the blocks by which streams are trimmed.
+    "hash-max-listpack-entries": "512", "hash-max-listpack-value": "64",
+    "set-max-intset-entries": "512", "zset-max-listpack-entries": "128",
+    "zset-max-listpack-value": "64", "stream-node-max-entries": "100",
+    "stream-node-max-bytes": "4096",
+  ]
+
+  /// CONFIG SET, which sets all of its parameters or none.
+  ///
+  /// From the plain port the values go to all nodes. From the cluster port only
+  /// `notify-keyspace-events` does, because any node may come to lead a shard.
+  func set(_ arguments: borrowing Arguments) throws(CommandError) {
+    guard arguments.count.isMultiple(of: 2) else { throw .syntax }
+    var changes: [(parameter: ConfigParameter, apply: ConfigParameter.Change)] = []
+    var kinds: KeyEvents.Kinds?
+    var names: Set<String> = []
+    for index in stride(from: 2, to: arguments.count, by: 2) {
+      let (name, value) = (arguments.string(index).lowercased(), arguments.string(index + 1))
+      guard names.insert(name).inserted else { throw Self.failure(name, "duplicate parameter") }
+      if let parameter = ConfigParameter.named(name) {
+        changes.append((parameter, try change(parameter, to: value)))
+      } else if name == Self.events {
+        kinds = KeyEvents.Kinds(value)
+        guard kinds != nil else {
+          throw Self.failure(name, "Invalid event class character. Use '\(KeyEvents.Kinds.known)'.")
+        }
+      } else {
+        try confirm(name, is: value)
+      }
+    }
+    for change in changes { change.apply(node) }
+    let values = changes.map { (name: $0.parameter.name, value: $0.parameter.value(node)) }
+    if client.port == .plain {
+      node.settings.publish(values)
+    } else {
+      node.siblings?.tellOthers {
+        for (name, value) in values { ConfigParameter.set(name, to: value, on: $0) }
+      }
+    }
+    guard let kinds else { return }
+    node.keyspaceEvents.config.set(kinds, at: client.reactor.wallClockMilliseconds)
+    if let notice = node.keyspaceEvents.config.notice(now: client.reactor.now) {
+      node.cluster.host.notify(notice.rawSpan)
+    }
+  }
+
+  private func change(
+    _ parameter: ConfigParameter, to value: String
+  ) throws(CommandError) -> ConfigParameter.Change {
+    let change: ConfigParameter.Change
+    do {
+      change = try parameter.change(to: value)
+    } catch {
+      throw Self.failure(parameter.name, (error as? ConfigParameter.Refusal)?.reason ?? "\(error)")
+    }
+    let most = node.cluster.configuration.clientsPossible
+    if parameter.name == "maxclients", Int(value) ?? 0 > most {
+      throw Self.failure(parameter.name, "the open-file limit allows at most \(most) clients")
+    }
+    return change
+  }
+
+  /// Checks that a fixed parameter has a value already.
+  private func confirm(_ name: String, is value: String) throws(CommandError) {
+    guard let current = fixed[name] else {
+      throw .other(
+        "ERR Unknown option or number of arguments for CONFIG SET - '\(name.prefix(128))'")
+    }
+    guard current == value || Self.constants[name] == value.lowercased() else {
+      let advice = Self.constants[name] == nil ? "; restart 'cyclades serve' with other flags" : ""
+      throw Self.failure(name, "can't set immutable config" + advice)
+    }
   }
 
   private static func failure(_ name: String, _ reason: String) -> CommandError {
     .other("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
-  }
-}
-
-/// The settings that CONFIG SET can change.
-private struct MutableSettings {
-  /// `maxmemory` in bytes; `nil` for no limit.
-  var memory: Int?
-  var memoryPolicy: MemoryPolicy
-  /// `maxclients`
-  var clients: Int
-  var slowLog: SlowLog.Limits
-  var events: KeyspaceEventConfig
-
-  init(_ node: StoreNode) {
-    memory = node.memory.limit
-    memoryPolicy = node.memory.policy
-    clients = node.listeners.maximumClients
-    slowLog = node.statistics.slowLog.limits
-    events = node.keyspaceEvents.config
-  }
-
-  func apply(to node: StoreNode) {
-    node.listeners.maximumClients = clients
-    node.statistics.slowLog.limits = slowLog
-    node.keyspaceEvents.config = events
-    node.memory.configure(limit: memory, policy: memoryPolicy)
-  }
-}
-
-/// A parameter as CONFIG GET shows it.
-private struct Setting {
-  var name: String
-  var value: String
-
-  /// The parameters that Redis tools ask for, with the values that describe this server.
-  static func all(of node: StoreNode, for port: ClientPort) -> [Setting] {
-    let (configuration, current) = (node.cluster.configuration, MutableSettings(node))
-    let own = node.cluster.directory.address(of: node.cluster.id, for: port)!
-    let values = [
-      ("appendfsync", "always"), ("appendonly", "yes"), ("bind", own.host),
-      ("cluster-enabled", port == .cluster ? "yes" : "no"),
-      ("cluster-require-full-coverage", "no"),
-      ("databases", String(port == .plain ? KeyName.databaseCount : 1)),
-      ("dir", configuration.directory), ("io-threads", String(configuration.reactors)),
-      ("latency-monitor-threshold", "0"), ("lazyfree-lazy-user-del", "yes"),
-      ("maxclients", String(current.clients)), ("maxmemory", String(current.memory ?? 0)),
-      ("maxmemory-policy", current.memoryPolicy.rawValue),
-      ("notify-keyspace-events", current.events.kinds.text),
-      ("port", String(own.port)), ("proto-max-bulk-len", String(configuration.maximumValueBytes)),
-      ("requirepass", configuration.password ?? ""), ("save", ""),
-      ("slowlog-log-slower-than", String(current.slowLog.microseconds)),
-      ("slowlog-max-len", String(current.slowLog.count)), ("tcp-keepalive", "300"),
-      ("timeout", "0"),
-    ]
-    return values.map { Setting(name: $0.0, value: $0.1) }
   }
 }

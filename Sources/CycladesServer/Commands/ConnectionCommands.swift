@@ -69,7 +69,7 @@ extension ServerCommands {
     reply.appendBulk("server")
     reply.appendBulk("redis")
     reply.appendBulk("version")
-    reply.appendBulk(ServerVersion.redis)
+    reply.appendBulk(client.node.redisVersion)
     reply.appendBulk("proto")
     reply.appendInteger(Int64(client.session.version.rawValue))
     reply.appendBulk("id")
@@ -144,11 +144,8 @@ extension ServerCommands {
   static func wait(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
-    guard let replicas = arguments.integer(1), let timeout = arguments.integer(2) else {
-      throw .notAnInteger
-    }
-    guard timeout >= 0 else { throw .other("ERR timeout is negative") }
-    guard replicas >= 0 else { throw .other("ERR value is out of range, must be positive") }
+    guard arguments.integer(1) != nil else { throw .notAnInteger }
+    _ = try timeout(arguments, at: 2)
     reply.appendInteger(Int64(client.node.cluster.quorum - 1))
   }
 

@@ -9,14 +9,11 @@ extension ServerCommands {
   static func info(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
-    var chosen: Set<String> = []
-    for index in 1..<max(arguments.count, 1) { chosen.insert(arguments.string(index).lowercased()) }
-    let isEverything = !chosen.isDisjoint(with: ["all", "everything"])
-    let isUsual = isEverything || chosen.isEmpty || chosen.contains("default")
+    let choice = Info.Choice(arguments)
+    let survey = KeyspaceSurvey(request: arguments)?.complete(for: client)
     var text = ""
-    for section in Info(client.node).sections(for: client)
-    where (section.isDetail ? isEverything : isUsual) || chosen.contains(section.name.lowercased())
-    {
+    for section in Info(client.node).sections(for: client, survey)
+    where choice.includes(section.name.lowercased(), isDetail: section.isDetail) {
       if !text.isEmpty { text += "\r\n" }
       text += "# \(section.name)\r\n"
       for (name, value) in section.fields { text += "\(name):\(value)\r\n" }
@@ -43,16 +40,34 @@ struct Info {
     var isDetail = false
   }
 
-  func sections(for client: ClientConnection) -> [Section] {
+  /// The sections that a request names.
+  struct Choice {
+    private let names: Set<String>
+
+    init(_ arguments: borrowing Arguments) {
+      names = Set((1..<max(arguments.count, 1)).map { arguments.string($0).lowercased() })
+    }
+
+    func includes(_ name: String, isDetail: Bool = false) -> Bool {
+      !names.isDisjoint(with: [name, "all", "everything"])
+        || !isDetail && (names.isEmpty || names.contains("default"))
+    }
+  }
+
+  /// - Parameter survey: the result of the ``KeyspaceSurvey``, if the request needs one.
+  func sections(
+    for client: ClientConnection,
+    _ survey: (KeyspaceCounters, databases: [KeyspaceSurvey.Database])?
+  ) -> [Section] {
     let parts = node.commands.reports(of: node)
     let commands = parts.commandTimes.called
     return [
-      serverSection(client.port), clientsSection(parts), memorySection(parts),
-      persistenceSection(parts), statsSection(parts, commands), replicationSection,
-      processorSection, errorSection(parts),
+      serverSection(client.port, parts), clientsSection(parts), memorySection(parts),
+      persistenceSection(parts), statsSection(parts, commands, survey?.0), replicationSection,
+      processorSection, Section(name: "Modules", fields: []), errorSection(parts),
       Section(
         name: "Cluster", fields: [("cluster_enabled", client.port == .cluster ? "1" : "0")]),
-      keyspaceSection(parts),
+      keyspaceSection(survey?.databases ?? []),
     ] + commandSections(commands)
   }
 
@@ -77,16 +92,18 @@ struct Info {
     ]
   }
 
-  private func serverSection(_ port: ClientPort) -> Section {
+  private func serverSection(_ port: ClientPort, _ parts: [ReactorReport]) -> Section {
     let uptimeSeconds = node.statistics.startedAt.seconds(until: cluster.reactor.now)
     let own = cluster.directory.address(of: cluster.id, for: port)!
     return Section(
       name: "Server",
       fields: [
-        ("redis_version", ServerVersion.redis), ("cyclades_version", ServerVersion.cyclades),
+        ("redis_version", node.redisVersion), ("cyclades_version", ServerVersion.cyclades),
         ("redis_mode", port == .cluster ? "cluster" : "standalone"), ("os", "Linux"),
         ("arch_bits", "64"), ("process_id", String(getpid())),
-        ("run_id", cluster.directory.clusterID(of: cluster.id)),
+        ("multiplexing_api", cluster.reactor.io == .uring ? "io_uring" : "epoll"),
+        ("run_id", parts.compactMap(\.runID).joined()),
+        ("server_time_usec", String(microsecondsSinceEpoch())),
         ("tcp_port", String(own.port)), ("node_id", String(cluster.id.rawValue)),
         ("cluster_name", cluster.configuration.cluster),
         ("uptime_in_seconds", String(uptimeSeconds)),
@@ -102,21 +119,34 @@ struct Info {
         ("maxclients", String(node.listeners.maximumClients)),
         ("blocked_clients", String(parts.total(\.blockedCount))),
         ("tracking_clients", String(parts.total(\.trackingCount))),
+        ("pubsub_clients", String(parts.total(\.subscriberCount))),
+        ("watching_clients", String(parts.total(\.watcherCount))),
       ])
   }
 
   private func memorySection(_ parts: [ReactorReport]) -> Section {
-    let used = parts.total(\.usedBytes)
-    let limit = node.memory.limit ?? 0
+    let memory = MemoryFigures(parts)
+    node.memory.notePeak(memory.peak)
+    let sizes = [
+      ("used_memory", memory.used), ("used_memory_rss", memory.resident),
+      ("used_memory_peak", memory.peak), ("total_system_memory", Self.systemBytes),
+      ("maxmemory", node.memory.limit ?? 0),
+    ]
+    let others: [(String, String)] = [
+      ("maxmemory_policy", node.memory.policy.rawValue),
+      ("used_memory_peak_perc", Self.decimal(memory.percentOfPeak) + "%"),
+      ("used_memory_dataset", String(memory.used)),
+      ("allocator_allocated", String(memory.allocated)),
+      ("mem_fragmentation_ratio", Self.decimal(memory.fragmentation)),
+      ("mem_fragmentation_bytes", String(memory.resident - memory.used)),
+      ("mem_clients_normal", String(memory.clients)), ("mem_allocator", "libc"),
+    ]
     return Section(
       name: "Memory",
-      fields: [
-        ("used_memory", String(used)), ("used_memory_human", Self.humanBytes(used)),
-        ("used_memory_rss", String(residentBytes())), ("maxmemory", String(limit)),
-        ("maxmemory_human", Self.humanBytes(limit)),
-        ("maxmemory_policy", node.memory.policy.rawValue),
-      ])
+      fields: sizes.flatMap { [($0, String($1)), ($0 + "_human", Self.humanBytes($1))] } + others)
   }
+
+  private static let systemBytes = memoryBytes() ?? 0
 
   private func persistenceSection(_ parts: [ReactorReport]) -> Section {
     Section(
@@ -124,6 +154,8 @@ struct Info {
       fields: [
         ("loading", "0"), ("rdb_bgsave_in_progress", "0"), ("aof_enabled", "1"),
         ("aof_last_write_status", node.memory.isDiskFull ? "err" : "ok"),
+        ("aof_rewrite_in_progress", "0"), ("aof_rewrite_scheduled", "0"),
+        ("aof_current_size", String(parts.total(\.log.byteCount))),
         ("log_bytes", String(parts.total(\.log.byteCount))),
         ("log_syncs", String(parts.total(\.log.writes))),
         ("snapshot_bytes", String(parts.total(\.log.snapshotBytes))),
@@ -132,28 +164,28 @@ struct Info {
       ])
   }
 
-  private func statsSection(_ parts: [ReactorReport], _ commands: [CommandTimes.Row]) -> Section {
+  private func statsSection(
+    _ parts: [ReactorReport], _ commands: [CommandTimes.Row], _ keyspace: KeyspaceCounters?
+  ) -> Section {
     let calls = commands.reduce(0) { $0 + $1.calls }
-    return Section(
+    func kibibytes(_ figure: KeyPath<ReactorReport, Int>) -> String {
+      Self.decimal(Double(parts.total(figure)) / 1024)
+    }
+    var section = Section(
       name: "Stats",
       fields: [
         ("total_connections_received", String(parts.total(\.statistics.connections))),
         ("total_commands_processed", String(calls)),
-        (
-          "instantaneous_ops_per_sec",
-          String(node.statistics.commandRate.perSecond(calls, at: cluster.reactor.now))
-        ),
-        ("total_net_input_bytes", String(parts.total(\.receivedBytes))),
-        ("total_net_output_bytes", String(parts.total(\.sentBytes))),
-        ("keyspace_hits", String(parts.total(\.keyspaceStats.hits))),
-        ("keyspace_misses", String(parts.total(\.keyspaceStats.misses))),
-        ("expired_keys", String(parts.total(\.keyspaceStats.expired))),
+        ("instantaneous_ops_per_sec", String(parts.total(\.trafficPerSecond.requests))),
+        ("total_net_input_bytes", String(parts.total(\.traffic.receivedBytes))),
+        ("total_net_output_bytes", String(parts.total(\.traffic.sentBytes))),
+        ("instantaneous_input_kbps", kibibytes(\.trafficPerSecond.receivedBytes)),
+        ("instantaneous_output_kbps", kibibytes(\.trafficPerSecond.sentBytes)),
         ("rejected_connections", String(parts.total(\.statistics.rejectedConnections))),
         ("protocol_errors", String(parts.total(\.statistics.protocolErrors))),
         ("total_error_replies", String(parts.errors.total)),
         ("refused_commands", String(parts.total(\.statistics.refusals))),
         ("unknown_outcomes", String(parts.total(\.statistics.unknownOutcomes))),
-        ("evicted_keys", String(parts.total(\.statistics.evictedKeys))),
         ("pubsub_channels", String(node.pubSub.localNameCount(.channel))),
         ("pubsub_patterns", String(node.pubSub.localNameCount(.pattern))),
         ("pubsubshard_channels", String(node.pubSub.localNameCount(.shardChannel))),
@@ -161,7 +193,13 @@ struct Info {
         ("pops_put_back", String(parts.total(\.statistics.restoredPops))),
         ("pubsub_messages", String(parts.total(\.statistics.messages))),
         ("slow_listeners_closed", String(parts.total(\.statistics.slowSubscribers))),
+        (
+          "client_output_buffer_limit_disconnections",
+          String(parts.total(\.statistics.slowSubscribers))
+        ),
       ])
+    section.fields += zip(KeyspaceCounters.names, keyspace?.numbers ?? []).map { ($0, String($1)) }
+    return section
   }
 
   /// Every node accepts writes, so each reports the role `master`, which is all that tools check.
@@ -171,6 +209,7 @@ struct Info {
       name: "Replication",
       fields: [
         ("role", "master"), ("connected_slaves", "0"), ("master_repl_offset", "0"),
+        ("master_failover_state", "no-failover"),
         ("shards", String(cluster.table.shards.count)), ("shards_led", String(led)),
         ("quorum", String(cluster.quorum)),
       ])
@@ -182,6 +221,8 @@ struct Info {
       name: "CPU",
       fields: [
         ("used_cpu_sys", Self.seconds(time.system)), ("used_cpu_user", Self.seconds(time.own)),
+        // The server starts no processes.
+        ("used_cpu_sys_children", Self.seconds(0)), ("used_cpu_user_children", Self.seconds(0)),
       ])
   }
 
@@ -191,26 +232,27 @@ struct Info {
       name: "Errorstats", fields: counts.map { ("errorstat_\($0.key)", "count=\($0.value)") })
   }
 
-  private func keyspaceSection(_ parts: [ReactorReport]) -> Section {
-    let counts = (0..<KeyName.databaseCount).map { database in
-      (database, parts.reduce(into: KeyCounts()) { $0 += $1.databases[database] })
-    }
-    return Section(
+  private func keyspaceSection(_ databases: [KeyspaceSurvey.Database]) -> Section {
+    Section(
       name: "Keyspace",
-      fields: counts.filter { $0.1.keys > 0 }.map {
-        ("db\($0.0)", "keys=\($0.1.keys),expires=\($0.1.expiring),avg_ttl=0")
+      fields: databases.enumerated().filter { $1.keys > 0 }.map {
+        ("db\($0)", "keys=\($1.keys),expires=\($1.expiring),avg_ttl=\($1.meanTimeToLive)")
       })
   }
 
   static func humanBytes(_ count: Int) -> String {
+    if count < 1024 { return "\(count)B" }
     var value = Double(count)
     var units = ["B", "K", "M", "G", "T"][...]
     while value >= 1024, units.count > 1 {
       value /= 1024
       units.removeFirst()
     }
-    return hundredths(UInt64(value * 100 + 0.5)) + units.first!
+    return decimal(value) + units.first!
   }
+
+  /// A number with two decimal places.
+  private static func decimal(_ value: Double) -> String { hundredths(UInt64(value * 100 + 0.5)) }
 
   private static func seconds(_ microseconds: Int) -> String {
     let (seconds, rest) = microseconds.quotientAndRemainder(dividingBy: 1_000_000)

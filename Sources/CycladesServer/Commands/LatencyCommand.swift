@@ -2,7 +2,7 @@ import CycladesReplication
 import CycladesStore
 
 extension ServerCommands {
-  /// LATENCY HISTOGRAM [command ...] | LATEST | HISTORY event | RESET [event ...] | HELP
+  /// LATENCY and its subcommands.
   ///
   /// The latency monitor is off, as in Redis by default, so there are no events.
   static func latency(
@@ -36,13 +36,19 @@ extension ServerCommands {
     case "HISTORY":
       guard arguments.count == 3 else { throw .badSubcommand }
       reply.appendArray(0)
+    case "GRAPH" where arguments.count == 3:
+      throw .other("ERR No samples available for event '\(arguments.string(2).prefix(128))'")
+    case "DOCTOR" where arguments.count == 2:
+      reply.appendVerbatim(
+        "Latency monitoring is disabled in this instance. See LATENCY HISTOGRAM and SLOWLOG GET.\n",
+        version)
     case "RESET": reply.appendInteger(0)
     case "HELP" where arguments.count == 2:
       reply.appendHelp([
         "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "HISTOGRAM [<command> ...]",
         "    Return cumulative latency histograms, in buckets of 1, 2, 4... microseconds.",
-        "LATEST, HISTORY <event>, RESET [<event> ...]",
+        "LATEST, HISTORY <event>, GRAPH <event>, DOCTOR, RESET [<event> ...]",
         "    Return nothing: the latency monitor is off.",
       ])
     default:

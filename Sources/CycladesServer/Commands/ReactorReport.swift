@@ -8,25 +8,28 @@ import CycladesTransport
 struct ReactorReport: Sendable {
   /// The groups on this reactor: shards, then the cluster map.
   var groups: [GroupStatus] = []
-  /// Key counts of this reactor's replicas, by database.
-  var databases = [KeyCounts](repeating: KeyCounts(), count: KeyName.databaseCount)
   /// Key counts of this reactor's replicas, by shard.
   var keyCounts: [UInt32: Int] = [:]
-  var keyspaceStats = KeyspaceStats()
   var usedBytes = 0
-  /// Bytes received and sent on all connections, including those to peers.
-  var receivedBytes: UInt64 = 0
-  var sentBytes: UInt64 = 0
+  var allocatedBytes = 0
+  /// The highest `usedBytes` of the whole node that this reactor has seen.
+  var peakBytes = 0
+  /// Unread replies, queued transactions and subscriptions.
+  var clientBytes = 0
+  var traffic = Traffic.Amounts()
+  var trafficPerSecond = Traffic.Amounts()
+  /// Identifies this run of the node; only the first reactor has it.
+  var runID: String?
   var log: LogStatus
   var statistics: ServerCounters
   var times: CommandTimes
   var clientCount = 0
   var blockedCount = 0
   var trackingCount = 0
+  var subscriberCount = 0
+  var watcherCount = 0
   /// The slow log, newest last.
   var slowest: [SlowLog.Entry] = []
-  /// The result of a `ClientAction`.
-  var clients = ClientActionResult()
 }
 
 extension [ReactorReport] {
@@ -51,12 +54,19 @@ extension ReactorReport {
       statistics: node.statistics.counters, times: node.statistics.times.value)
     for group in groups { keyCounts[group.id] = host.shard(group.id)?.keyCount }
     for shard in cluster.localShards {
-      keyspaceStats += shard.keyspaceStats
       usedBytes += shard.usedBytes
-      for (database, counts) in shard.keyCounts.enumerated() { databases[database] += counts }
+      allocatedBytes += shard.allocatedBytes
     }
-    receivedBytes = cluster.reactor.statistics.receivedBytes
-    sentBytes = cluster.reactor.statistics.sentBytes
+    peakBytes = node.memory.peakBytes
+    traffic = node.statistics.traffic.totals
+    trafficPerSecond = node.statistics.traffic.rates(at: cluster.reactor.now)
+    if cluster.share.index == 0 { runID = node.statistics.runID }
+    clientBytes = node.clients.retainedBytes
+    for client in node.clients.all {
+      clientBytes += cluster.reactor.queuedBytes(client.connection)
+      if client.flags.contains(.subscribed) { subscriberCount += 1 }
+      if node.transactions.counts(of: client).watched > 0 { watcherCount += 1 }
+    }
     clientCount = node.clients.count
     blockedCount = node.blocking.count + node.admission.waitingCount
     trackingCount = node.tracking.clientCount

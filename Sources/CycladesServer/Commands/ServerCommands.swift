@@ -58,10 +58,12 @@ struct ServerCommands {
     ("ping", ping), ("echo", echo), ("hello", hello), ("auth", auth), ("select", select),
     ("quit", quit), ("reset", reset), ("time", time), ("wait", wait), ("readonly", readOnly),
     ("readwrite", readWrite), ("asking", asking), ("command", command),
-    ("config", config), ("info", info), ("role", role),
+    ("info", info), ("role", role),
     ("multi", multi), ("discard", discard), ("unwatch", unwatch),
     ("acl", access), ("pubsub", pubsub),
     ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
+    ("waitaof", waitForSync), ("lolwut", lolwut), ("replicaof", replicaOf), ("slaveof", replicaOf),
+    ("failover", failOver), ("module", module), ("migrate", migrate), ("memory", memory),
   ]
 
   private static let asynchronous: [(String, AsyncHandler)] = [
@@ -70,12 +72,13 @@ struct ServerCommands {
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
     ("evalsha", evaluateByName), ("evalsha_ro", evaluateByName),
     ("fcall", evaluateByName), ("fcall_ro", evaluateByName), ("monitor", monitor),
+    ("shutdown", shutDown),
   ]
 
   private static let partlyAsynchronous: [(String, PartialHandler, Handler)] = [
     ("cluster", clusterKeys, cluster), ("cyclades", shardSubcommand, cyclades),
     ("client", reply, client), ("function", changeFunctions, function),
-    ("script", findScripts, script),
+    ("script", findScripts, script), ("config", changeConfig, config),
     ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
   ]
 

@@ -5,8 +5,7 @@ import CycladesTransport
 /// Decides which commands of a reactor's clients are refused or held back before they start.
 ///
 /// Commands are refused while memory or disk space is short. They are held back during CLIENT
-/// PAUSE, and by the short write holds of backups and of a new cluster. Both affect only this
-/// node's clients: writes through other nodes go on, and keys expire.
+/// PAUSE, and by the short write holds of backups and of a new cluster. Keys expire meanwhile.
 final class Admission: WriteGate {
   /// What the cluster can run out of.
   enum Resource { case memory, disk }

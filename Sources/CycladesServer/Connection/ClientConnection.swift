@@ -36,6 +36,7 @@ final class ClientConnection {
   let node: StoreNode
   let clients: Clients
   let reactor: Reactor
+  private let traffic: Traffic
 
   var session = ClientSession()
   var flags: ClientFlags = []
@@ -93,6 +94,7 @@ final class ClientConnection {
     self.clients = clients
     self.node = node
     reactor = clients.cluster.reactor
+    traffic = clients.statistics.traffic
     address = reactor.peerAddress(connection)?.description ?? "?"
     connectedAt = reactor.now
     lastRequestAt = connectedAt
@@ -127,6 +129,11 @@ final class ClientConnection {
     var progress = partialRequest
     partialRequest = RequestProgress()
     var consumed = 0
+    var requestCount = 0
+    defer {
+      traffic.totals.requests += requestCount
+      traffic.totals.receivedBytes += consumed
+    }
     var unchecked = 0
     while consumed < bytes.byteCount {
       guard !isEnding else { break }
@@ -145,6 +152,7 @@ final class ClientConnection {
           return Progress(consumed: consumed)
         }
         consumed += byteCount
+        requestCount += 1
         if session.suppressedReplyCount > 0 { countSuppressedReply() }
         if flags.contains(.authenticated) != isAuthenticated {
           isAuthenticated.toggle()
@@ -168,7 +176,7 @@ final class ClientConnection {
 
   /// Starts one command. Returns false if it must wait, which leaves it unparsed.
   private func execute(_ arguments: borrowing Arguments, _ request: RawSpan) -> Bool {
-    guard let command = Command.named(arguments[0]) else {
+    guard var command = Command.named(arguments[0]) else {
       lastCommand = nil
       if arguments.equals(0, "POST") || arguments.equals(0, "HOST:") {
         // Cross-protocol scripting: a web page can make a browser send commands in an HTTP body.
@@ -183,6 +191,7 @@ final class ClientConnection {
     if !command.subcommands.isEmpty {
       lastSubcommand =
         arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
+      command = command.executor(of: lastSubcommand)
     }
     return node.dispatch(command, arguments, request, from: self)
   }
@@ -344,7 +353,13 @@ final class ClientConnection {
 
   /// Queues bytes after all pending replies, whatever CLIENT REPLY says.
   func enqueue(_ bytes: [UInt8]) {
-    replies.append(bytes.rawSpan) { reactor.send(connection, copying: $0) }
+    replies.append(bytes.rawSpan) { send($0) }
+  }
+
+  @inline(__always)
+  private func send(_ bytes: RawSpan) {
+    traffic.totals.sentBytes &+= bytes.byteCount
+    reactor.send(connection, copying: bytes)
   }
 
   /// Responds with the reason why the current command does not start, and aborts its transaction.
@@ -432,7 +447,7 @@ final class ClientConnection {
     }
     window.recordReply(reply.byteCount)
     clients.replyBudget.recordReply(reply.byteCount)
-    replies.complete(sequence, reply) { reactor.send(connection, copying: $0) }
+    replies.complete(sequence, reply) { send($0) }
     if deferred.byteCount > 0 { runDeferredCommands() }
   }
 
@@ -476,7 +491,7 @@ final class ClientConnection {
       let command = deferred.queue.removeFirst()
       deferred.byteCount -= command.byteCount
       let reply = clients.compose(command.run)
-      replies.complete(sequence, reply.rawSpan) { reactor.send(connection, copying: $0) }
+      replies.complete(sequence, reply.rawSpan) { send($0) }
     }
   }
 
@@ -489,7 +504,7 @@ final class ClientConnection {
   func push(_ message: [UInt8]) {
     if isKilled { return }
     pushedBytes = min(pushedBytes, reactor.queuedBytes(connection) + replies.parkedBytes)
-    guard pushedBytes <= clients.cluster.configuration.subscriberBytesMax else {
+    guard pushedBytes <= clients.subscriberBytesMax else {
       clients.statistics.counters.slowSubscribers += 1
       return kill()
     }
@@ -497,7 +512,7 @@ final class ClientConnection {
     // A client's own message precedes the reply to its PUBLISH. And RESP3 tells pushes from
     // replies, so none has to wait for a blocking command.
     if deferred.isRunning || session.version == .v3 && isBlocked && replies.count == 1 {
-      reactor.send(connection, copying: message.rawSpan)
+      send(message.rawSpan)
     } else {
       enqueue(message)
     }

@@ -16,9 +16,11 @@ final class Clients {
   var retainedBytes = 0
   /// The limit of `retainedBytes`: a quarter of the buffer budget.
   let retainedBytesMax: Int
+  /// The limit of a client's unread pushes, in bytes.
+  var subscriberBytesMax: Int
 
   private var table = ConnectionTable<ClientConnection>()
-  private var nextID: UInt64
+  private var nextID: UInt64 = 0
   private var scratch = Reply()
 
   init(_ cluster: ClusterView, statistics: Statistics) {
@@ -36,13 +38,24 @@ final class Clients {
     unauthenticatedParser = RequestParser(limits: limits)
     stallDetector = StallDetector(reactor.now)
     retainedBytesMax = reactor.pool.statistics.budgetBytes / 4
-    nextID = UInt64(cluster.share.index + 1)
+    subscriberBytesMax = configuration.subscriberBytesMax
+  }
+
+  /// A node that restarts continues from the clock, because other nodes' clients may still know
+  /// its earlier IDs.
+  func start() {
+    let isRestart = cluster.host.groups.contains { $0.last > 0 }
+    nextID = ClientID.first(
+      of: cluster.id, cluster.share, from: isRestart ? cluster.reactor.wallClockMilliseconds : 0)
   }
 
   var count: Int { table.count }
 
   /// The client of a connection; `nil` once it has closed.
   subscript(_ connection: ConnectionID) -> ClientConnection? { table[connection] }
+
+  /// All clients, in no particular order.
+  var all: [ClientConnection] { table.values }
 
   /// All clients, oldest first.
   var byAge: [ClientConnection] { table.values.sorted { $0.id < $1.id } }
@@ -52,12 +65,11 @@ final class Clients {
 
   /// The reactor that assigns a CLIENT ID; `nil` if it is this one.
   func reactor(ofClient id: UInt64) -> Int? {
-    let index = Int((id - 1) % UInt64(cluster.share.count))
+    let index = ClientID.reactor(of: id, among: cluster.share.count)
     return index == cluster.share.index ? nil : index
   }
 
-  /// Registers a new connection. The reactors of a node take IDs round-robin, so that they are
-  /// unique.
+  /// Registers a new connection.
   func open(_ connection: ConnectionID, port: ClientPort, node: StoreNode) -> ClientConnection {
     let client = ClientConnection(
       id: nextID, connection: connection, port: port, clients: self, node: node)
@@ -74,6 +86,7 @@ final class Clients {
   func iterationEnding() {
     stallDetector.iterationEnding(cluster.reactor.now)
     replyBudget.sampleBuffers()
+    statistics.traffic.sample(at: cluster.reactor.now)
   }
 
   /// Builds a reply in a reused buffer, which is copied only if the result outlives the next call.

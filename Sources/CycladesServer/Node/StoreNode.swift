@@ -18,10 +18,13 @@ final class StoreNode {
   let admission: Admission
   let router: Router
   let databases: Databases
+  let queries: ClusterQueries
   let commands: CommandRunner
   /// The host, if the node has more than one reactor.
   let siblings: SharedHost?
 
+  let settings: SharedSettings
+  let limits: ClientLimits
   let access: AccessControl
   let memory: MemoryManager
   let pubSub: PubSub
@@ -40,6 +43,8 @@ final class StoreNode {
   private var shutdown: Drain?
   /// The error that stopped the node, if any.
   private(set) var failure: ReplicationError?
+  /// Drains this reactor and ends its thread; `nil` if another owns the thread.
+  var stop: (() -> Void)?
 
   /// A graceful shutdown in progress.
   private struct Drain {
@@ -74,12 +79,17 @@ final class StoreNode {
     admission = Admission(clients)
     router = Router(clients, admission: admission)
     databases = Databases(configuration)
-    commands = CommandRunner(cluster, siblings: siblings)
+    queries = ClusterQueries(
+      cluster, host: siblings?.host ?? host as? ReplicaHost,
+      siblings: Siblings(siblings) { $0.queries })
+    commands = CommandRunner(cluster, queries: queries, siblings: siblings)
     splitter = cluster.rebalancer == nil ? nil : ShardSplitter(cluster)
     upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
       VersionUpgrader(cluster, host: $0, gate: admission)
     }
 
+    settings = SharedSettings(cluster)
+    limits = ClientLimits(clients)
     access = AccessControl(users, clients: clients)
     memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
     pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
@@ -97,7 +107,8 @@ final class StoreNode {
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
     features = [
-      cluster, clients, access, CertificateWatcher(cluster), memory, keyspaceEvents, pubSub,
+      cluster, clients, queries, settings, limits, access, CertificateWatcher(cluster), memory,
+      keyspaceEvents, pubSub,
       tracking, directory, transactions, router, blocking, exports,
     ]
     noticeReceivers = Dictionary(
@@ -108,6 +119,8 @@ final class StoreNode {
       for feature in features { feature.slotsChanged(splits) }
     }
     blocking.onRestored = { [self] in finishDrainIfPossible() }
+    queries.respond(to: .command) { [self] in commands.answer($0, on: self) }
+    settings.onChange = { [self] in ConfigParameter.set($0, to: $1, on: self) }
     hostDelegate.node = self
     host.delegate = hostDelegate
   }
@@ -115,6 +128,7 @@ final class StoreNode {
   /// Breaks the reference cycles through the node, which serves nothing afterwards.
   func release() {
     listeners.release()
+    stop = nil
     hostDelegate.node = nil
     siblings?.release()
     upgrader?.stop()
@@ -123,6 +137,13 @@ final class StoreNode {
 
   /// The host of this reactor's replicas; `nil` when a test supplies another.
   var replicaHost: ReplicaHost? { siblings?.host ?? cluster.host as? ReplicaHost }
+
+  /// The version of Redis that is reported to clients. After a restart the data folder knows the
+  /// cluster version before the map does.
+  var redisVersion: String {
+    let recorded = replicaHost.map { ClusterVersion(rawValue: $0.compatibility.requiredVersion) }
+    return max(cluster.map?.version ?? .v1, recorded ?? .v1).redisVersion
+  }
 
   /// The addresses of the client ports, after `start`.
   var addresses: StoreServerAddresses { listeners.addresses }

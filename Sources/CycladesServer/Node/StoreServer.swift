@@ -48,7 +48,7 @@ public final class StoreServer: Sendable {
   /// Creates a server. Nothing is opened before ``start()`` or ``run()``.
   public init(_ configuration: StoreServerConfiguration, logger: Logger) {
     self.configuration = configuration
-    self.logger = logger
+    self.logger = Logger(label: logger.label) { _ in AdjustableLogHandler(logger.handler) }
     reactors = (0..<max(configuration.reactors, 1)).map { _ in StoreReactor() }
   }
 
@@ -252,13 +252,7 @@ public final class StoreServer: Sendable {
 
   private func beginStop(_ threads: [ReactorThread]) {
     for (thread, reactor) in zip(threads, reactors) {
-      thread.mailbox.post { loop in
-        // The other reactors can reach the node until none of them has clients.
-        reactor.node?.drain {
-          reactor.node = nil
-          loop.stop()
-        }
-      }
+      thread.mailbox.post { reactor.stop($0) }
     }
   }
 }

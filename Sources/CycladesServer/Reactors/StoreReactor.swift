@@ -31,7 +31,17 @@ final class StoreReactor: @unchecked Sendable {
   {
     let node = node!
     try node.start(at: addresses)
+    node.stop = { [self] in stop(reactor) }
     lockedMailbox.withLock { $0 = reactor.mailbox }
     return node.addresses
+  }
+
+  /// Drains the node, then stops `reactor`; call on its thread.
+  func stop(_ reactor: Reactor) {
+    // The other reactors can reach the node until none of them has clients.
+    node?.drain { [self] in
+      node = nil
+      reactor.stop()
+    }
   }
 }

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -8,12 +9,17 @@ final class Statistics {
   let times = Guarded(CommandTimes())
   /// Slow commands of the shards on this reactor.
   let slowLog: SlowLog
-  var commandRate: GrowthRate
+  let traffic: Traffic
+  /// What INFO last collected, by node and reactor.
+  var lastCounters: [NodeID: [Int: KeyspaceCounters]] = [:]
   let startedAt: Instant
+  /// 40 random hexadecimal digits, by which clients notice a restart.
+  private(set) lazy var runID = (0..<40).map { _ in String(Int.random(in: 0..<16), radix: 16) }
+    .joined()
 
   init(_ share: HostShare, now: Instant) {
     slowLog = SlowLog(first: share.index, step: share.count)
-    commandRate = GrowthRate(at: now)
+    traffic = Traffic(now: now)
     startedAt = now
   }
 
@@ -27,6 +33,8 @@ final class Statistics {
   func reset() {
     counters = ServerCounters()
     times.value = CommandTimes()
+    traffic.reset()
+    lastCounters = [:]
   }
 }
 
@@ -46,7 +54,7 @@ struct ServerCounters {
   var returnedCommands: UInt64 = 0
   /// Keys evicted from the shards that this node leads.
   var evictedKeys: UInt64 = 0
-  /// Subscribers that were disconnected for not reading.
+  /// Clients that were disconnected for not reading.
   var slowSubscribers: UInt64 = 0
   /// Commands answered with UNKNOWNOUTCOME.
   var unknownOutcomes: UInt64 = 0
@@ -58,24 +66,5 @@ struct ServerCounters {
     case .notDone: refusals += 1
     case .unknown: unknownOutcomes += 1
     }
-  }
-}
-
-/// The rate at which a counter grew between its last two samples.
-struct GrowthRate {
-  private var last: (count: UInt64, at: Instant)
-  private var rate: UInt64 = 0
-
-  /// Starts with a count of 0.
-  init(at now: Instant) { last = (0, now) }
-
-  /// Samples the counter. Within a second of the last sample, it returns the same rate.
-  mutating func perSecond(_ count: UInt64, at now: Instant) -> UInt64 {
-    let time = (now - last.at) / .milliseconds(1)
-    guard time >= 1000 else { return rate }
-    // CONFIG RESETSTAT may have reset the counter.
-    rate = count < last.count ? 0 : (count - last.count) * 1000 / UInt64(time)
-    last = (count, now)
-    return rate
   }
 }

@@ -18,6 +18,12 @@ enum NoticeKind: UInt8 {
   case split = 0x53
   /// Script lookups and SCRIPT FLUSH.
   case scripts = 0x54
+  /// A query of other nodes, or an answer to one.
+  case query = 0x6d
+  /// The values of CONFIG SET.
+  case settings = 0x6e
+  /// Commands for MONITOR, or a request for them.
+  case monitor = 0x6f
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

@@ -23,6 +23,13 @@ func residentBytes() -> Int {
   return pages * Int(sysconf(Int32(_SC_PAGESIZE)))
 }
 
+/// Returns the allocator's free pages to the system.
+func releaseFreeMemory() {
+  // The Glibc module does not declare it.
+  guard let symbol = unsafe dlsym(nil, "malloc_trim") else { return }
+  _ = unsafe unsafeBitCast(symbol, to: (@convention(c) (Int) -> Int32).self)(0)
+}
+
 /// The memory available to this process in bytes: the machine's, or its cgroup's limit if that is
 /// lower; `nil` if unknown.
 func memoryBytes() -> Int? {

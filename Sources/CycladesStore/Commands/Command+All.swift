@@ -6,7 +6,7 @@ extension Command {
   public static let all: [Command] =
     strings + bitmaps + keyspace + iteration + hashes + lists + sets + sortedSets + streams
     + hyperLogLogs + geo
-    + connection + transactions + pubsub + scripts
+    + connection + administration + transactions + pubsub + scripts
 
   private static let strings: [Command] = [
     Command(
@@ -284,8 +284,9 @@ extension Command {
       categories: ["set", "sortedset", "list", "dangerous"]
     ) { $0.sort($1, onlyReads: true, &$2) },
     Command(
-      64, "memory (USAGE key [SAMPLES count] | HELP)", [.readOnly], keys: .object, .server,
-      since: "4.0.0", "Returns the memory usage of a key"
+      64, "memory (USAGE key [SAMPLES count] | STATS | DOCTOR | PURGE | MALLOC-STATS | HELP)",
+      [.readOnly], keys: .object, .server,
+      since: "4.0.0", "Returns the memory usage of a key, or of this node"
     ) { $0.memory($1, &$2) },
   ]
 
@@ -303,7 +304,7 @@ extension Command {
     Command(
       130,
       "client (ID | INFO | GETNAME | SETNAME name | SETINFO (LIB-NAME | LIB-VER) value | LIST "
-        + "[ID id...] | KILL filter... | UNBLOCK id [TIMEOUT | ERROR] | PAUSE timeout [WRITE | ALL] | "
+        + "[filter...] | KILL filter... | UNBLOCK id [TIMEOUT | ERROR] | PAUSE timeout [WRITE | ALL] | "
         + "UNPAUSE | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | TRACKING (ON | OFF) [option...] | "
         + "CACHING (YES | NO) | TRACKINGINFO | GETREDIR | REPLY (ON | OFF | SKIP) | HELP)",
       [], scope: .server, .connection,
@@ -311,7 +312,8 @@ extension Command {
     Command(
       131,
       "cluster (SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | "
-        + "GETKEYSINSLOT slot count | HELP)",
+        + "GETKEYSINSLOT slot count | MYSHARDID | REPLICAS node-id | SLAVES node-id | LINKS | "
+        + "COUNT-FAILURE-REPORTS node-id | SLOT-STATS filter... | SAVECONFIG | HELP)",
       [], scope: .server, .cluster,
       since: "3.0.0", "Describes the cluster, for Redis Cluster clients"),
     Command(
@@ -323,7 +325,7 @@ extension Command {
       since: "2.8.13", "Describes the commands",
       complexity: "O(N) where N is the number of commands", categories: ["connection"]),
     Command(
-      133, "config (GET pattern... | SET (name value)... | RESETSTAT | HELP)",
+      133, "config (GET pattern... | SET (name value)... | RESETSTAT | REWRITE | HELP)",
       [], scope: .server, .server,
       since: "2.0.0", "Reads and changes the configuration"),
     Command(
@@ -386,14 +388,16 @@ extension Command {
       complexity: "O(N) where N is the number of entries"),
     Command(
       148, "monitor", [.noScript, .loading, .stale], scope: .server, .server,
-      since: "1.0.0", "Streams every command that this node receives from clients",
+      since: "1.0.0", "Streams every command that clients send",
       categories: ["admin", "dangerous"]),
     Command(
       278, "debug subcommand [arg...]", [.noScript, .loading, .stale], scope: .server, .server,
       since: "1.0.0", "Accepts and ignores the subcommands that Redis test suites use",
       categories: ["admin", "dangerous"]),
     Command(
-      149, "latency (HISTOGRAM [command...] | LATEST | HISTORY event | RESET [event...] | HELP)",
+      149,
+      "latency (HISTOGRAM [command...] | LATEST | HISTORY event | GRAPH event | DOCTOR | "
+        + "RESET [event...] | HELP)",
       [.noScript, .loading, .stale], scope: .server, .server,
       since: "2.8.13", "Reports the latency of commands on this node",
       complexity: "O(N) where N is the number of commands"),

@@ -20,6 +20,9 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// The highest version that this build supports.
   public static let latest = v3
 
+  /// The version of Redis whose commands and replies are followed; clients switch features by it.
+  package var redisVersion: String { self >= .v3 ? "7.4.0" : "7.0.15" }
+
   /// Compares the numbers.
   public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }

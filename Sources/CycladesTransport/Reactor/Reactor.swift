@@ -378,6 +378,11 @@ public final class Reactor {
   /// undelivered. Costs a system call.
   package func hasEnded(_ connection: ConnectionID) -> Bool { core.hasEnded(connection) }
 
+  /// Overrides ``ReactorConfiguration/keepalive`` for one connection; 0 seconds turn it off.
+  package func setKeepalive(_ connection: ConnectionID, _ seconds: Int) {
+    core.setKeepalive(connection, UInt32(clamping: seconds))
+  }
+
   /// The peer's address; nil when the connection is gone.
   public func peerAddress(_ connection: ConnectionID) -> SocketAddress? { core.peer(connection) }
 

@@ -270,6 +270,10 @@ internal import CCycladesReactor
     return CloseReason(code: UInt16(reason.rawValue), errno: errno)
   }
 
+  func setKeepalive(_ connection: ConnectionID, _ seconds: UInt32) {
+    unsafe cyc_connection_set_keepalive(raw, connection.rawValue, seconds)
+  }
+
   func hasEnded(_ connection: ConnectionID) -> Bool {
     unsafe cyc_connection_has_ended(raw, connection.rawValue)
   }

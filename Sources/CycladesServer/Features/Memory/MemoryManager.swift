@@ -12,6 +12,8 @@ final class MemoryManager: Feature {
   private let admission: Admission
   private let sharedHost: SharedHost?
   private let state: Guarded<MemoryLimit>
+  /// The most bytes of keys and values that were measured on this node.
+  private(set) var peakBytes = 0
   /// When the shards were last given their growth bounds.
   private var boundedAt = Instant(nanoseconds: 0)
   /// Shards with an eviction in flight.
@@ -48,6 +50,9 @@ final class MemoryManager: Feature {
     measure()
   }
 
+  /// Takes a size that was measured elsewhere into account for `peakBytes`.
+  func notePeak(_ used: Int) { peakBytes = max(peakBytes, used) }
+
   // MARK: - Feature
 
   var noticeKinds: [NoticeKind] { [.memory] }
@@ -74,6 +79,7 @@ final class MemoryManager: Feature {
     else { return }
     let ownBytes = cluster.localShards.reduce(0) { $0 + $1.ownBytes }
     let used = sharedHost?.totalBytes(own: ownBytes) ?? ownBytes
+    notePeak(used)
     let notice = state.value.measure(used, now: now)
     publishShortage()
     if let notice { cluster.host.remind(notice.rawSpan) }

@@ -10,11 +10,15 @@ protocol ServerCommandRunner: AnyObject {
 
   func isQueueable(_ command: Command) -> Bool
 
-  /// Runs a request at once; only on a node with one reactor.
+  /// Whether other reactors or nodes have a part in any of some requests.
+  func needsPreparation(_ requests: [[UInt8]], for client: ClientConnection) -> Bool
+
+  /// Runs a request that needs no preparation.
   func run(_ request: [UInt8], for client: ClientConnection, _ reply: inout Reply)
 
   /// Has the other reactors do their parts of some requests, and calls `done` in a later iteration.
-  func prepare(_ requests: [[UInt8]], _ done: @escaping ([Prepared]) -> Void)
+  func prepare(
+    _ requests: [[UInt8]], for client: ClientConnection, _ done: @escaping ([Prepared]) -> Void)
 }
 
 /// WATCH, MULTI and EXEC.
@@ -297,7 +301,7 @@ final class Transactions: Feature {
   }
 
   private func runWithoutShard(_ pending: PendingTransaction, for client: ClientConnection) {
-    guard cluster.share.count == 1 else {
+    if runner.needsPreparation(pending.requests, for: client) {
       return complete(client.waitForTask(), pending, Array("*0\r\n".utf8), for: client)
     }
     client.respond { reply in
@@ -312,7 +316,9 @@ final class Transactions: Feature {
     _ sequence: UInt64, _ pending: PendingTransaction, _ shardReply: [UInt8],
     for client: ClientConnection
   ) {
-    runner.prepare(pending.requests) { [weak client] commands in
+    // Nothing runs, on any node, if the shard has aborted the transaction.
+    let requests = RESPReader.arrayStart(shardReply.rawSpan) == nil ? [] : pending.requests
+    runner.prepare(requests, for: client) { [weak client] commands in
       client?.completeBarrier(sequence) { client, whole in
         var commands = commands.makeIterator()
         pending.append(shardReply.rawSpan, to: &whole) { commands.next()?(client, &$0) }
