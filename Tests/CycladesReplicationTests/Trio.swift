@@ -24,6 +24,8 @@ final class Trio: ReplicaHostDelegate {
   private(set) var reply: [UInt8] = []
   /// Hosts that hang, as processes do that are stopped: what is sent to them waits.
   var hanging: Set<Int> = []
+  /// Further reactors that run with the hosts'.
+  var extraReactors: [Reactor] = []
   /// What hosts were told past every log.
   private(set) var notices = 0
 
@@ -64,7 +66,7 @@ final class Trio: ReplicaHostDelegate {
     #expect(hosts[0].leader(of: 0) == 1)
   }
 
-  private func makeReactor(_ index: Int) throws -> Reactor {
+  func makeReactor(_ index: Int) throws -> Reactor {
     var limits = ReactorConfiguration()
     limits.poolBudgetBytes = 64 << 20
     limits.receiveBlocks = 16
@@ -129,7 +131,8 @@ final class Trio: ReplicaHostDelegate {
   func run(for duration: Duration) throws {
     let end = world.now + duration
     while world.now < end {
-      let running = reactors.indices.filter { !hanging.contains($0) }.map { reactors[$0] }
+      let running =
+        reactors.indices.filter { !hanging.contains($0) }.map { reactors[$0] } + extraReactors
       while let reactor = running.first(where: \.isDue) { try reactor.turn() }
       let next = running.compactMap(\.nextTimer).min() ?? end
       _ = world.advance(until: min(end, next))
@@ -166,6 +169,6 @@ final class Trio: ReplicaHostDelegate {
   func stop() throws {
     for host in hosts { host.stop() }
     try run(for: .milliseconds(100))
-    for reactor in reactors { reactor.end() }
+    for reactor in reactors + extraReactors { reactor.end() }
   }
 }

@@ -171,6 +171,11 @@ final class Group {
     }
   }
 
+  /// Excludes a stall of a peer or of this node from the core's timeouts.
+  func discountStall(of node: NodeID, lasting duration: UInt64) {
+    core.discountStall(of: node, lasting: duration, at: host.reactor.now.nanoseconds)
+  }
+
   /// Adds empty entries while expired keys wait to be removed, however busy the group is; false if
   /// none do.
   private func drainExpired() -> Bool {

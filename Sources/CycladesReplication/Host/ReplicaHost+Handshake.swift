@@ -184,6 +184,8 @@ extension ReplicaHost {
     if speaksForCluster { require(version: other.requiredVersion) }
     note(origin: header.commit, of: peer)
     peerDirectory.setAnnouncement(announcement, of: peer)
+    stalls.relayedPeers.remove(peer)
+    if Int(header.count) != configuration.share.count { stalls.relayedPeers.insert(peer) }
     if peerDirectory.link(to: peer) == nil || hasMoved { connect(to: peer, at: address) }
     return .success((identity, hasChanged))
   }

@@ -18,6 +18,7 @@ extension ReplicaHost {
     if let due = peerDirectory.heartbeatsDue(now: now, interval: configuration.timing.heartbeat) {
       clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
       for peer in due { sendHeartbeat(to: peer) }
+      updateWatchdog()
       if configuration.share.index == 0 { logPeerAndClockProblems() }
     }
     while let peer = peerDirectory.nextTimedOut(now: now) {
@@ -28,6 +29,7 @@ extension ReplicaHost {
 
   func sendHeartbeat(to peer: NodeID) {
     var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
+    heartbeat.flags = Frames.acceptsWatchdog
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
     peerDirectory.link(to: peer)?.send(&heartbeat, RawSpan())
@@ -39,6 +41,7 @@ extension ReplicaHost {
     clock.hear(heartbeat.time, from: peer, at: reactor.clock)
     peerDirectory.noteHeartbeat(from: peer, now: now)
     noteSignOfLife(of: peer)
+    noteStalls(in: heartbeat, of: peer)
   }
 
   /// Marks a peer as present until it times out. If it was absent, wakes the quiet groups, which

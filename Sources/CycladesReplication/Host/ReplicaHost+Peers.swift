@@ -53,6 +53,8 @@ extension ReplicaHost: PeerHost {
   }
 
   func lost(_ peer: NodeID) {
+    // It may come back with an older build.
+    stalls.listeningPeers.remove(peer)
     for group in leaderHints.indices where leaderHints[group] == peer { leaderHints[group] = nil }
     for forwarder in forwarders { forwarder.lost(peer) }
   }

@@ -63,11 +63,7 @@ extension ReplicaHost {
     _ = validateHello(frame, isVouchedFor: true)
   }
 
-  /// Whether the hello comes from a host of the peer that does not own this host's groups, so that
-  /// it would have to pass on every frame of this connection.
   func isMismatch(_ hello: Bytes) -> Bool {
-    let header = WireHeader(trusting: hello.span)
-    let count = Int(header.count)
-    return count > 1 && Int(header.flags) != configuration.share.index % count
+    configuration.share.isMismatch(WireHeader(trusting: hello.span))
   }
 }

@@ -62,7 +62,8 @@ public final class ReplicaHost {
     _modify { yield &guardedBusy.value }
   }
   /// The groups whose replicas need ticks.
-  private var awake: WorkList
+  private(set) var awake: WorkList
+  let stalls: StallTracker
   let retired: RetiredMachines
   var counters = HostCounters()
   package internal(set) var isStopping = false
@@ -90,6 +91,7 @@ public final class ReplicaHost {
     self.reactor = reactor
     self.logger = logger
     retired = RetiredMachines(on: reactor)
+    stalls = StallTracker(configuration.timing)
     announcement = configuration.announcement
     clock = ClusterClock(of: configuration.node)
     awake = WorkList(groupCount: configuration.groups.count)
@@ -222,6 +224,8 @@ public final class ReplicaHost {
   public func start() throws(ReplicationError) {
     do {
       try peerDirectory.listen(on: configuration.peerListen, configuration.share.sharing)
+      // In a simulation, commands take no time.
+      if !reactor.isSimulated { try stalls.startWatchdog(watchdogConfiguration, logger: logger) }
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
     }
@@ -238,6 +242,7 @@ public final class ReplicaHost {
   private func stop(flush: Bool) {
     if isStopping { return }
     isStopping = true
+    stalls.stop()
     peerDirectory.stop(flush: flush)
     for forwarder in forwarders { forwarder.stop() }
     completeRefused()
@@ -264,6 +269,7 @@ public final class ReplicaHost {
 
   private func tick() {
     if isStopping { return }
+    discountLocalStalls()
     exchangeHeartbeats()
     for index in awake.groups {
       // A message may have made the group quiet since the last tick; a tick would wake it.

@@ -7,6 +7,11 @@ enum Frames {
   static let acceptsPartialReply: UInt16 = 1
   /// Flag of a pre-vote (`canvass`) that must not make its receiver rejoin the group.
   static let forNonMember: UInt16 = 1
+  /// Flag of a node heartbeat (`pulse`) whose sender accepts the connections of watchdogs.
+  static let acceptsWatchdog: UInt16 = 1
+  /// Flag of a node heartbeat from a `Watchdog`. Its `slot` is the stall since the last one, in
+  /// nanoseconds; `extra` and `count` are the sender's incarnation and boot number.
+  static let fromWatchdog: UInt16 = 2
 
   /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {
@@ -22,6 +27,11 @@ enum PeerFrames {
   /// A connection is closed if no hello arrives in this time. The peer may be paused or its machine
   /// gone, and a side that sends nothing would never notice.
   static let helloTimeout = Duration.seconds(2)
+
+  /// A peer's reactors share its port and the kernel picks one at random, so a link redials until
+  /// the hello comes from the right one. With 16 reactors one link in 1,000 gives up; the reactor
+  /// that it reached then passes the frames on.
+  static let mismatchesMax = 107
 
   /// The largest frame, in bytes. Independent of this node's limits, because a peer may have larger
   /// ones and would resend a refused frame forever.

@@ -204,6 +204,11 @@ final class PeerDirectory {
     return .returned(wasReportedMissing: missing.remove(peer))
   }
 
+  /// Excludes time in which a peer could not be heard from its timeout.
+  func discount(_ duration: UInt64, of peer: NodeID, now: UInt64) {
+    presence.discount(duration, of: peer, now: now)
+  }
+
   /// The next peer that has just timed out. Each timeout is returned once.
   func nextTimedOut(now: UInt64) -> NodeID? {
     guard let peer = presence.nextSilent(now: now) else { return nil }

@@ -13,6 +13,8 @@ protocol PeerHost: AnyObject {
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?)
   /// Validates a peer's hello: returns its identity, or the reason to refuse it.
   func acceptHello(_ frame: Bytes) -> Result<PeerIdentity, PeerRefusal>
+  /// The process that a connection's first frame names, if that frame is from a watchdog.
+  func acceptWatchdog(_ frame: Bytes) -> PeerIdentity?
   /// The address to try next for a peer that is unreachable at `address`.
   func nextAddress(of peer: NodeID, after address: SocketAddress) -> SocketAddress
   /// Whether the peer's last handshake had this data folder and boot number.

@@ -37,6 +37,8 @@ final class PeerLink: Endpoint {
   private var waitingBytes = 0
   /// An upper bound on the gossip bytes in the send queue.
   private var gossipBytes = 0
+  /// The send queue at the last `sampleDelay`.
+  private var backlog = (byteCount: 0, at: UInt64(0))
   /// Whether the delay timer runs. Frames delayed after an early flush share the same timer.
   private var isTimed = false
 
@@ -53,12 +55,10 @@ final class PeerLink: Endpoint {
   private static let searchDelay = Duration.seconds(1)
   /// Messages are dropped beyond this many queued bytes; the protocol resends the important ones.
   private static let queueMax = 256 << 20
+  /// A shorter send queue does not delay heartbeats noticeably.
+  private static let backlogMin = 256 << 10
   /// Gossip is dropped beyond this many queued bytes of it, because it would arrive stale.
   private static let gossipQueueMax = 8 << 20
-  /// A peer's reactors share its port and the kernel picks one at random, so the link redials until
-  /// the hello comes from the right one. With 16 reactors one link in 1,000 gives up; the reactor
-  /// that it reached then passes the frames on.
-  private static let mismatchesMax = 107
   /// A peer that is stopping or starting may miss a handshake or two.
   private static let failedHandshakesMax = 2
 
@@ -88,6 +88,15 @@ final class PeerLink: Endpoint {
     guard isReady, let connection else { return false }
     gossipBytes = min(gossipBytes, host.reactor.queuedBytes(connection)) + byteCount
     return gossipBytes <= PeerLink.gossipQueueMax
+  }
+
+  /// For how long, since the last call, frames have waited behind a backlog that the peer is
+  /// reading, such as a huge reply; in nanoseconds.
+  func sampleDelay() -> UInt64 {
+    let (before, now) = (backlog, host.reactor.now.nanoseconds)
+    backlog = (connection.map(host.reactor.queuedBytes) ?? 0, now)
+    let isDraining = before.byteCount >= PeerLink.backlogMin && backlog.byteCount < before.byteCount
+    return isDraining ? now - before.at : 0
   }
 
   /// Sends a sealed frame without copying it.
@@ -161,7 +170,7 @@ final class PeerLink: Endpoint {
     switch host.acceptHello(frame) {
     case .success where isStopped: return  // It listens somewhere else now.
     case .success(let identity) where identity.node == peer:
-      if mismatches < PeerLink.mismatchesMax, host.isMismatch(frame) {
+      if mismatches < PeerFrames.mismatchesMax, host.isMismatch(frame) {
         mismatches += 1
         delay = .milliseconds(1)
         return host.reactor.close(connection, flush: false)

@@ -58,6 +58,12 @@ final class PeerListener: Endpoint {
       }
       return
     }
+    if let peer = host.acceptWatchdog(frame) {
+      // The watchdog redials until its host's handshake has been accepted.
+      guard host.isCurrent(peer) else { return host.reactor.close(connection, flush: false) }
+      peers[connection] = peer
+      return host.sendHello(connection, refusing: nil)
+    }
     switch host.acceptHello(frame) {
     case .success(let peer):
       peers[connection] = peer

@@ -19,14 +19,13 @@ final class WriteRequest {
   /// This request's share of `HostLimits.requestsInFlightMax`, in sixteenths.
   let weight: Int
   let contexts: [RequestContext]
-  let submittedAt: UInt64
+  var timer: RequestTimer
   var sequence: UInt64 = 0
   /// Its replies are sent before the rest of its entry is applied; see `AdaptiveBatching`.
   var isFirstBatch = false
   /// Once sent, the bytes are shared with the network and the log and must not change.
   private(set) var wasSent = false
   private(set) var sentTo: Route = .nowhere
-  private(set) var sentAt: UInt64 = 0
   /// See `withdraw`.
   private(set) var isWithdrawn = false
 
@@ -38,7 +37,7 @@ final class WriteRequest {
     self.count = count
     weight = 16
     self.contexts = contexts
-    self.submittedAt = submittedAt
+    timer = RequestTimer(submittedAt: submittedAt)
   }
 
   init(_ command: KeptCommand, _ context: RequestContext, submittedAt: UInt64) {
@@ -47,7 +46,7 @@ final class WriteRequest {
     count = 1
     weight = 1
     contexts = [context]
-    self.submittedAt = submittedAt
+    timer = RequestTimer(submittedAt: submittedAt)
   }
 
   /// Removes the commands, leaving an empty request with the same sequence number.
@@ -81,7 +80,10 @@ final class WriteRequest {
     }
   }
 
-  func noteSent(_ route: Route, at time: UInt64) { (wasSent, sentTo, sentAt) = (true, route, time) }
+  func noteSent(_ route: Route, at time: UInt64) {
+    (wasSent, sentTo) = (true, route)
+    timer.noteSent(at: time)
+  }
 
   /// Marks the request for resending.
   func noteLost() { sentTo = .nowhere }
@@ -101,13 +103,12 @@ final class ReadRequest {
   /// 128 bytes for a frame header, then the queries.
   let frame: Bytes
   let contexts: [RequestContext]
-  let submittedAt: UInt64
+  var timer: RequestTimer
   let id: UInt64
   /// Whether this is a follower read, answered by this node's own replica.
   let isHere: Bool
   private(set) var wasSent = false
   private(set) var sentTo: Route = .nowhere
-  private(set) var sentAt: UInt64 = 0
 
   init(
     _ frame: Bytes, _ contexts: [RequestContext], id: UInt64, isHere: Bool, submittedAt: UInt64
@@ -116,7 +117,7 @@ final class ReadRequest {
     self.contexts = contexts
     self.id = id
     self.isHere = isHere
-    self.submittedAt = submittedAt
+    timer = RequestTimer(submittedAt: submittedAt)
   }
 
   /// The queries.
@@ -125,7 +126,10 @@ final class ReadRequest {
   /// This request's share of the forwarder's `pendingBytes`.
   var pendingBytes: Int { frame.byteCount - WireHeader.byteCount }
 
-  func noteSent(_ route: Route, at time: UInt64) { (wasSent, sentTo, sentAt) = (true, route, time) }
+  func noteSent(_ route: Route, at time: UInt64) {
+    (wasSent, sentTo) = (true, route)
+    timer.noteSent(at: time)
+  }
 
   /// Marks the request for resending.
   func noteLost() { sentTo = .nowhere }

@@ -221,7 +221,9 @@ final class RequestForwarder {
     let resendAfter = RequestForwarder.resendAfter(pendingBytes)
     for read in reads {
       let destination = read.isHere ? .here : route
-      guard read.sentTo != destination || host.now &- read.sentAt > resendAfter else { continue }
+      guard read.sentTo != destination || read.timer.sinceSent(host.now) > resendAfter else {
+        continue
+      }
       guard transmit(read, to: destination) || read.isHere else { return }
     }
     if waiting.isEmpty { recheckAt = host.now &+ RequestForwarder.recheckInterval }
@@ -231,7 +233,7 @@ final class RequestForwarder {
   /// that failed.
   private func resend(_ route: Route) -> Bool {
     guard let first = inFlight.first else { return true }
-    let overdue = host.now &- first.sentAt > RequestForwarder.resendAfter(pendingBytes)
+    let overdue = first.timer.sinceSent(host.now) > RequestForwarder.resendAfter(pendingBytes)
     if !overdue && inFlight.allSatisfy({ $0.sentTo == route }) { return true }
     return inFlight.allSatisfy { transmit($0, to: route) }
   }
@@ -403,19 +405,25 @@ extension RequestForwarder {
     for read in reads where read.sentTo == .peer(peer) { read.noteLost() }
   }
 
+  /// Excludes a stall from the timeouts. A long query would otherwise be resent, and run again.
+  func discountStall(lasting duration: UInt64) {
+    for request in inFlight + waiting { request.timer.discount(duration, now: host.now) }
+    for read in reads { read.timer.discount(duration, now: host.now) }
+  }
+
   /// Completes the requests that have timed out.
   func timeOutRequests() {
     let now = host.now
     let timeout = limits.timeoutNanoseconds
-    for request in inFlight where now &- request.submittedAt > timeout { withdraw(request) }
-    while let request = waiting.first, now &- request.submittedAt > timeout {
+    for request in inFlight where request.timer.sinceSubmitted(now) > timeout { withdraw(request) }
+    while let request = waiting.first, request.timer.sinceSubmitted(now) > timeout {
       waiting.removeFirst()
       pendingBytes -= request.pendingBytes
       for context in request.contexts {
         host.complete(context, .notDone(.noLeader), RawSpan())
       }
     }
-    while let read = reads.first, now &- read.submittedAt > timeout {
+    while let read = reads.first, read.timer.sinceSubmitted(now) > timeout {
       reads.removeFirst()
       pendingBytes -= read.pendingBytes
       for context in read.contexts { host.complete(context, .notDone(.noLeader), RawSpan()) }

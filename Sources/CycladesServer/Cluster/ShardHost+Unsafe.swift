@@ -69,6 +69,9 @@ protocol ShardHost: AnyObject {
   /// The other nodes.
   var peers: [PeerStatus] { get }
 
+  /// Whether a node, which may be this one, is in a long command, so that its notices are late.
+  func isStalled(_ node: NodeID) -> Bool
+
   /// The size and counters of this node's log.
   var logStatus: LogStatus { get }
 

@@ -203,6 +203,7 @@ extension SharedHost: RebalancerHost {
     // After the host's observer, so that replies from the end of an iteration leave in the same
     // one.
     host.reactor.addTurnObserver(self)
+    tellOthers { [activity = host.activity] in $0.siblings?.host.addSibling(activity) }
   }
 
   var announcement: [UInt8] {
@@ -228,6 +229,8 @@ extension SharedHost: RebalancerHost {
   var groups: [GroupStatus] { host.groups }
 
   var peers: [PeerStatus] { host.peers }
+
+  func isStalled(_ node: NodeID) -> Bool { host.isStalled(node) }
 
   /// The log of this reactor only.
   var logStatus: LogStatus { host.logStatus }

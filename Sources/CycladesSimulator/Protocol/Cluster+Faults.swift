@@ -22,6 +22,7 @@ extension Cluster {
     let total =
       swarm.crashWeight + swarm.pauseWeight + swarm.partitionWeight + swarm.stallWeight
       + swarm.clogWeight + swarm.wipeWeight + swarm.isolationWeight + swarm.divergeWeight
+      + swarm.busyWeight
     guard total > 0 else { return }
     var draw = random.next() % total
     func falls(_ weight: UInt64) -> Bool {
@@ -34,6 +35,8 @@ extension Cluster {
       crashSoon(index)
     } else if falls(swarm.pauseWeight) {
       pause(index, for: averageOutage)
+    } else if falls(swarm.busyWeight) {
+      stall(index, for: 3 * averageOutage)
     } else if falls(swarm.partitionWeight) {
       if random.chance(400) { healLinks(Array(nodes.indices)) } else { cutLinks(around: index) }
     } else if falls(swarm.isolationWeight) {

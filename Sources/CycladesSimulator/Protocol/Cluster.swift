@@ -129,6 +129,7 @@ package final class Cluster {
     switch event {
     case .tick(let node, let generation):
       guard nodes[node].generation == generation, !postpone(event, for: node) else { return }
+      discountOwnStall(node)
       tickDownload(node)
       tickFailureDetector(node)
       guard nodes[node].generation == generation else { return }
@@ -151,6 +152,11 @@ package final class Cluster {
       guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(event, for: to)
       else { return }
       receiveNodeHeartbeat(from, on: to)
+    case .watchdog(let node, let end): runWatchdog(node, until: end)
+    case .stallReport(let from, let to):
+      guard nodes[to].isUp, network.isOpen(from: from, to: to), !postpone(event, for: to)
+      else { return }
+      receiveStallReport(from, on: to)
     case .connected(let node, let peer):
       guard nodes[node].isUp, !postpone(event, for: node) else { return }
       step(node, .connected(nodes[peer].id, incarnation: nodes[peer].incarnation))
@@ -317,6 +323,7 @@ package final class Cluster {
     node.download = nil
     node.crashCountdown = nil
     node.pausedUntil = 0
+    node.stalledFor = 0
     node.postponed = []
     for (_, command) in node.proposals { answer(command.attempt!, .unknown) }
     for attempt in node.readers { answer(attempt, .unknown) }

@@ -6,6 +6,8 @@ enum SimulationEvent {
   case tick(node: Int, generation: Int)
   case deliver(Message, from: Int, incarnation: UInt64, to: Int, connection: Int)
   case nodeHeartbeat(from: Int, to: Int)
+  case watchdog(node: Int, until: UInt64)
+  case stallReport(from: Int, to: Int)
   case connected(node: Int, peer: Int)
   case ended(node: Int, peer: Int)
   case synced(node: Int, generation: Int, sync: Int)

@@ -53,9 +53,13 @@ public struct Scenario: RawRepresentable, Hashable, Sendable, CaseIterable {
   /// checked.
   public static let divergence = Scenario("divergence")
 
+  /// Nodes run commands that take seconds, and report that to the others, while nodes crash and
+  /// links fail.
+  public static let busy = Scenario("busy")
+
   /// All scenarios, the default first.
   public static let allCases: [Scenario] = [
     swarm, calm, lossy, partitions, crashes, disks, membership, turnover, replacement, reads,
-    leases, snapshots, damage, divergence, quorums, large,
+    leases, snapshots, damage, divergence, quorums, large, busy,
   ]
 }

@@ -38,6 +38,8 @@ package final class SimulatedNode {
   var proposals: [(slot: Slot, command: Command)] = []
   var readers: [Attempt] = []
   var pausedUntil: UInt64 = 0
+  /// The time in a long command that the core has not been told of.
+  var stalledFor: UInt64 = 0
   /// The events that arrived while the process was paused.
   var postponed: [SimulationEvent] = []
   /// The number of effects after which the process crashes.

@@ -19,6 +19,8 @@ struct Swarm {
   var faultInterval: UInt64 = 0
   var crashWeight: UInt64 = 0
   var pauseWeight: UInt64 = 0
+  /// How often a node runs a long command.
+  var busyWeight: UInt64 = 0
   var partitionWeight: UInt64 = 0
   var stallWeight: UInt64 = 0
   var clogWeight: UInt64 = 0
@@ -187,6 +189,16 @@ struct Swarm {
       faultInterval = random.uniform(1_000...3_000) * ms
       crashWeight = 5
       isolationWeight = 5
+    }
+    if scenario == .busy {
+      variesElectionTimeout = true
+      faultInterval = random.uniform(300...1_500) * ms
+      busyWeight = 10
+      crashWeight = random.uniform(0...3)
+      pauseWeight = random.uniform(0...3)
+      partitionWeight = random.uniform(0...5)
+      isolationWeight = random.uniform(0...5)
+      operatorInterval = chance(300) ? random.uniform(200...1_000) * ms : 0
     }
     if scenario == .divergence {
       nodes = max(3, nodes)

@@ -62,6 +62,7 @@ class FakeHost: ShardHost {
   var time: UInt64 { reactor.wallClockMilliseconds }
 
   var clockErrors: [NodeID: Int] { [:] }
+  func isStalled(_ node: NodeID) -> Bool { false }
 
   func write(
     _ group: UInt32, _ context: RequestContext, byteCount: Int,

@@ -257,7 +257,11 @@ final class PubSub: Feature {
 
   func iterationEnding() {
     flushScriptMessages()
-    if let notice = remote.tick(now: cluster.reactor.now) { cluster.host.remind(notice.rawSpan) }
+    if let notice = remote.tick(
+      now: cluster.reactor.now, isStalled: { [cluster] in cluster.host.isStalled($0) })
+    {
+      cluster.host.remind(notice.rawSpan)
+    }
   }
 
   /// Every replica runs a script, but only the leader publishes its messages.

@@ -108,11 +108,13 @@ struct RemoteSubscriptions {
     return notice.bytes
   }
 
-  /// Returns the heartbeat if one is due, and expires the sources that have gone silent.
-  mutating func tick(now: Instant) -> [UInt8]? {
+  /// Returns the heartbeat if one is due, and expires the sources that have gone silent for
+  /// another reason than a long command.
+  mutating func tick(now: Instant, isStalled: (NodeID) -> Bool = { _ in false }) -> [UInt8]? {
     guard now - heartbeatAt >= Self.interval else { return nil }
     heartbeatAt = now
-    for (source, state) in sources where now - state.heardAt > Self.validity {
+    for (source, state) in sources
+    where now - state.heardAt > Self.validity && !isStalled(source.node) {
       replace(source, nil)
     }
     return ownCount == 0 ? nil : head(.heartbeat).bytes

@@ -1,0 +1,88 @@
+package import CycladesPaxos
+import CycladesTransport
+import Logging
+
+// Keeps a long command from causing elections and timeouts.
+//
+// While a reactor is stalled, its `Watchdog` reports the time to the peers. They, and afterwards
+// the node itself, exclude it from election timeouts, the failure detector and request timeouts.
+// A huge frame that holds up the heartbeats to one peer counts as a stall for that pair of nodes.
+
+extension ReplicaHost {
+  /// Whether a reactor of a node, which may be this one, is in a long command or has just finished
+  /// one. Its periodic messages are late then.
+  package func isStalled(_ node: NodeID) -> Bool {
+    node == self.node ? stalls.isNodeStalled(now: now) : stalls.isStalled(node, now: now)
+  }
+
+  /// The state to give to `addSibling` of the node's other hosts.
+  package var activity: ReactorActivity { stalls.activity }
+
+  /// Lets this host notice the stalls of another host of this node.
+  package func addSibling(_ activity: ReactorActivity) { stalls.siblings.append(activity) }
+
+  var watchdogConfiguration: Watchdog.Configuration {
+    var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
+    heartbeat.flags = Frames.fromWatchdog
+    heartbeat.extra = incarnation
+    heartbeat.count = bootID.number
+    return Watchdog.Configuration(
+      heartbeat: heartbeat, cluster: cluster, share: configuration.share,
+      electionTimeout: configuration.timing.electionTimeout,
+      tls: reactor.frameTLS(naming: configuration.peerListen))
+  }
+
+  func acceptWatchdog(_ frame: Bytes) -> PeerIdentity? {
+    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
+      header.kind == .pulse, header.flags & Frames.fromWatchdog != 0
+    else { return nil }
+    return PeerIdentity(node: header.sender, incarnation: header.extra, bootNumber: header.count)
+  }
+
+  /// Tells the watchdog whom to report to, which is never a build without watchdogs, and whose
+  /// heartbeats are delayed by a backlog.
+  func updateWatchdog() {
+    var peers: [NodeID: SocketAddress] = [:]
+    for peer in stalls.listeningPeers {
+      guard let link = peerDirectory.link(to: peer), link.isReady else { continue }
+      peers[peer] = link.address
+      let delay = link.sampleDelay()
+      guard delay > 0 else { continue }
+      stalls.activity.delays.withLock { $0[peer, default: 0] += delay }
+      // The peer cannot reply to what it has not received.
+      discountStall(of: peer, lasting: delay)
+    }
+    stalls.activity.peers.withLock { $0 = peers }
+  }
+
+  /// Handles the part of a peer's heartbeat that concerns stalls.
+  func noteStalls(in heartbeat: WireHeader, of peer: NodeID) {
+    if heartbeat.flags & Frames.acceptsWatchdog != 0 { stalls.listeningPeers.insert(peer) }
+    guard heartbeat.flags & Frames.fromWatchdog != 0 else { return }
+    stalls.noteStall(of: peer, now: now)
+    discountStall(of: peer, lasting: heartbeat.slot)
+  }
+
+  /// Discounts this node's stalls since the last tick. Call it before anything can time out.
+  func discountLocalStalls() {
+    let (own, sibling) = stalls.tick(now: now)
+    if own > 0 {
+      for peer in peerDirectory.present { peerDirectory.discount(own, of: peer, now: now) }
+      discountStall(of: node, lasting: own)
+    }
+    guard sibling > 0 else { return }
+    for peer in stalls.relayedPeers {
+      peerDirectory.discount(sibling, of: peer, now: now)
+      discountStall(of: peer, lasting: sibling)
+    }
+  }
+
+  private func discountStall(of stalled: NodeID, lasting duration: UInt64) {
+    for index in awake.groups { member(index)?.discountStall(of: stalled, lasting: duration) }
+    for index in busy.groups {
+      // Without a replica the members are not known.
+      let isAffected = member(index)?.core.schedule.members(stalled).isEmpty != true
+      if isAffected || stalled == node { forwarders[index].discountStall(lasting: duration) }
+    }
+  }
+}
