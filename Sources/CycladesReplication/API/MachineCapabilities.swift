@@ -50,3 +50,10 @@ package protocol ExpiringMachine: AnyObject {
 package protocol HaltingMachine: AnyObject {
   var failure: ReplicationError? { get }
 }
+
+/// A machine that tells the outside world of what it applies, and must not do so twice.
+package protocol AnnouncingMachine: AnyObject {
+  /// False while it applies an entry that this node did not propose. A new leader also commits
+  /// entries that its predecessor has already committed and announced.
+  var isAnnouncing: Bool { get set }
+}

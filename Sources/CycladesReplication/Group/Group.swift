@@ -28,6 +28,8 @@ final class Group {
   private var expiring: (any ExpiringMachine)?
   /// The machine, if it can halt.
   private var halting: (any HaltingMachine)?
+  /// The machine, if it announces what it applies.
+  private var announcing: (any AnnouncingMachine)?
   unowned let host: any GroupHost
   private let provider: EntryProvider
 
@@ -96,6 +98,7 @@ final class Group {
     bounded = recovered.machine as? any BoundedMachine
     expiring = recovered.machine as? any ExpiringMachine
     halting = recovered.machine as? any HaltingMachine
+    announcing = recovered.machine as? any AnnouncingMachine
     if let failure = halting?.failure { throw failure }
     promisedAtStart = recovered.paxos.promised
     sessions = recovered.sessions
@@ -240,6 +243,7 @@ final class Group {
     bounded = state.machine as? any BoundedMachine
     expiring = state.machine as? any ExpiringMachine
     halting = state.machine as? any HaltingMachine
+    announcing = state.machine as? any AnnouncingMachine
     sessions = state.head.sessions
     logTime = state.head.logTime
     chain = state.head.chain
@@ -501,6 +505,7 @@ final class Group {
 extension Group {
   private func apply(_ entry: Entry) {
     let payload = entry.payload as! EntryPayload
+    announcing?.isAnnouncing = payload.isOwn
     let context = Applier.advance(&machine, &logTime, payload, group: id, slot: entry.slot)
     Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) {
       request, verdict in
@@ -519,6 +524,7 @@ extension Group {
       case .early, .apply, .forgotten: break
       }
     }
+    announcing?.isAnnouncing = true
     if let failure = halting?.failure { return host.halt(failure) }
     if leads { host.noteDecision() }
     noteState(after: entry.slot)

@@ -12,6 +12,8 @@ final class EntryPayload: Payload {
   /// The leader's state size limit (`BoundedMachine`), or in a no-op the seed (`SeededMachine`). 0
   /// in entries of builds before the first release.
   let extra: UInt64
+  /// Whether this run of this node made the entry. That is true for at most one replica.
+  let isOwn: Bool
   private var frame: Bytes
   private var sealedIn: Ballot?
 
@@ -23,6 +25,7 @@ final class EntryPayload: Payload {
     time = header.time
     count = header.count
     extra = header.extra
+    isOwn = false
     self.frame = frame
     sealedIn = header.ballot
     var membership: Membership?
@@ -45,6 +48,7 @@ final class EntryPayload: Payload {
     self.time = time
     self.count = UInt32(count)
     self.extra = extra
+    isOwn = true
     self.frame = frame
     let body = frame.span.extracting(WireHeader.byteCount..<frame.byteCount)
     super.init(
