@@ -17,8 +17,7 @@ enum {
   STEP_JUMPS = 8,
   // The bytes given to the compiler at a time. Its depth is only visible when it asks for more.
   PIECE_BYTES = 128,
-  // Bytes compiled per step, up to the usual nesting depth.
-  COMPILED_BYTES = 8,
+  // The nesting depth of functions that costs nothing extra.
   USUAL_DEPTH = 3,
   // Steps per byte and enclosing function, beyond that depth.
   DEEP_STEPS = 6,
@@ -63,7 +62,8 @@ static const char *read_piece(lua_State *L, void *context, size_t *length) {
   uint64_t jumps = depth == 0 ? count_jumps(s->rest) : 0;
   cyc_script_spend(L, jumps * jumps / (2 * STEP_JUMPS));
   bool is_deep = depth > USUAL_DEPTH;
-  cyc_script_spend(L, is_deep ? *length * depth * DEEP_STEPS : *length / COMPILED_BYTES);
+  size_t usual = *length / prices_of(L)->source_bytes;
+  cyc_script_spend(L, is_deep ? *length * depth * DEEP_STEPS : usual);
   s->rest.start += *length;
   s->rest.length -= *length;
   return piece;

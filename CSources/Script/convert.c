@@ -27,7 +27,9 @@
 #include <string.h>
 
 // The nesting limit of tables: enough for any real reply, and safe for the C stack.
-enum { DEPTH = 1000, VALUE_STEPS = 30 };
+enum { DEPTH = 1000 };
+// The memory that a returned value counts for, besides the bytes of a string.
+enum { VALUE_BYTES = 16 };
 
 // --------------------------------------------------------------------------------- from a reply
 
@@ -66,6 +68,7 @@ static const char *push(lua_State *L, const char *at, const char *end) {
   size_t length = (size_t)(line_end - line);
   const char *next = line_end + 2;
   luaL_checkstack(L, 5, "the reply is nested too deeply");
+  cyc_script_count(prices_of(L)->received_value);
   switch (*at) {
     case '+': push_named(L, "ok", line, length); return next;
     case '-': push_named(L, "err", line, length); return next;
@@ -246,7 +249,8 @@ static void take(lua_State *L, cyc_script_buffer *reply, int depth) {
     lua_pop(L, 1);
     return;
   }
-  cyc_script_spend(L, VALUE_STEPS);
+  cyc_script_spend(L, prices_of(L)->returned_value);
+  if (prices_of(L)->is_exact) cyc_script_spend_bytes(L, VALUE_BYTES);
   switch (lua_type(L, -1)) {
     case LUA_TSTRING:
       text = lua_tolstring(L, -1, &length);

@@ -22,7 +22,7 @@ static const char *const version1_messages[] = {
 };
 
 const char *cyc_script_message(const run_state *run, cyc_script_error error) {
-  return (run->script && run->script->is_version1 ? version1_messages : messages)[error];
+  return (run->script && run->script->version < 2 ? version1_messages : messages)[error];
 }
 
 #endif

@@ -22,7 +22,7 @@ static const char registry_key[] = "functions";
 enum { CALLBACK = 1, FLAGS, DESCRIPTION };
 
 // The step limit for loading a library. It is low because one log entry may load many.
-enum { LOADING_STEPS = 1000 * 1000 };
+enum { LOADING_STEPS = 1000 * 1000, VERSION3_LOADING_STEPS = 20 * 1000 * 1000 };
 
 // --------------------------------------------------------------------------------------- flags
 
@@ -266,12 +266,13 @@ static int read_library(lua_State *L) {
   return 0;
 }
 
-bool cyc_script_read_library(cyc_script_bytes text, bool is_version1, void *context,
+bool cyc_script_read_library(cyc_script_bytes text, uint32_t version, void *context,
                              cyc_script_found *found, char *error) {
   error[0] = 0;
   reading given = {context, found, error};
-  const cyc_script script = {.source = text, .is_version1 = is_version1};
-  cyc_script_try(read_library, script, &given, LOADING_STEPS, error);
+  const cyc_script script = {.source = text, .version = version};
+  cyc_script_try(read_library, script, &given,
+                 version < 3 ? LOADING_STEPS : VERSION3_LOADING_STEPS, error);
   return error[0] == 0;
 }
 

@@ -2,6 +2,7 @@
 #define CYCLADES_SCRIPT_INTERNAL_H
 
 #include "CCycladesScript.h"
+#include "prices.h"
 
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lua-bitop.h>
@@ -27,9 +28,11 @@ void cyc_script_append_string(cyc_script_buffer *buffer, const char *text);
 typedef struct cyc_script_run_state {
   lua_State *state;
   const cyc_script *script;
+  const cyc_script_prices *prices;
   uint64_t steps;  // remaining
   size_t memory;   // remaining bytes
   const char *spent;  // the error of an exhausted budget, which pcall cannot catch
+  char *stop_error;   // a copy of what cyc_script_stop was given
   bool is_watched_closely;  // see instructions.c
   uint32_t flags;     // the script's own
   cyc_script_bytes function;  // the library function to call
@@ -41,10 +44,10 @@ typedef struct cyc_script_run_state {
 
 typedef struct cyc_script_arena arena;
 
-// Bytes filled per step.
+// Bytes compared per step.
 enum { STEP_BYTES = 64 };
 
-// Once a string or the stack has this many bytes, every instruction is inspected.
+// Once a string or the stack has this many bytes, instructions are inspected.
 enum { CYC_SCRIPT_LONG_STRING = 8 << 10, CYC_SCRIPT_LONG_STACK = 4 << 10 };
 
 // The run on this thread, if any.
@@ -67,6 +70,8 @@ static inline run_state *run_of(lua_State *L) {
   lua_getallocf(L, &run);
   return run;
 }
+
+static inline const cyc_script_prices *prices_of(lua_State *L) { return run_of(L)->prices; }
 
 // Starts a run, in a fresh state with the libraries loaded.
 lua_State *cyc_script_begin(run_state run);
@@ -98,16 +103,21 @@ void cyc_script_begin_string(lua_State *L);
 void cyc_script_put(lua_State *L, const void *bytes, size_t length);
 // Pushes the string, and refunds the buffer's memory.
 void cyc_script_end_string(lua_State *L);
+// Ends the script at its memory limit.
+void cyc_script_run_out_of_memory(lua_State *L);
 // Ends the script when it has used up its budget.
 void cyc_script_stop_if_spent(lua_State *L);
 
 // Compiles source and pushes it as a function, charging for that; returns what lua_load does.
 int cyc_script_compile(lua_State *L, cyc_script_bytes text, const char *name);
 
-// Install the hook that charges for instructions. The second makes it inspect every instruction
-// from now on.
+// Install the hook that charges for instructions. The second makes it inspect instructions from
+// now on.
 void cyc_script_watch(lua_State *L);
 void cyc_script_watch_closely(lua_State *L);
+// The steps that it takes to compare two strings.
+uint64_t cyc_script_comparison_steps(const char *a, size_t a_length, const char *b,
+                                     size_t b_length);
 // If a value is a string, charges for reading it byte by byte.
 void cyc_script_pay_to_read(lua_State *L, int index);
 // Convert a number to the bits of a float or a double, by its size in bytes, and back.

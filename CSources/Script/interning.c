@@ -23,9 +23,10 @@ enum {
   // several steps.
   FREE_PROBES = 4,
   PROBE_STEPS = 4,
-  // The longest string that a number converts to, and the steps for the conversion.
+  // The longest string that a number converts to.
   NUMBER_BYTES = 24,
-  NUMBER_STEPS = 10,
+  // With this many chains, each that is visited is likely a cache miss.
+  MANY_CHAINS = 1 << 17,
 };
 
 // Defined by Lua; raises an error.
@@ -52,9 +53,13 @@ static bool may_be_number(const char *bytes, size_t length) {
 // Charges for building and looking up a string. If it is interned already, no allocation would
 // charge for it.
 static void pay(lua_State *L, const char *bytes, size_t length, uint64_t probes) {
-  uint64_t steps = length / STEP_BYTES;
+  if (!cyc_script_running) return;
+  const cyc_script_prices *prices = cyc_script_running->prices;
+  uint64_t steps = prices->string;
+  if (length >= prices->string_bytes) steps += length / prices->string_bytes;
+  if (G(L)->strt.size >= MANY_CHAINS) steps += prices->cache_miss * (1 + 4 * probes);
   if (probes > FREE_PROBES) steps += probes * PROBE_STEPS;
-  if (may_be_number(bytes, length)) steps += NUMBER_STEPS;
+  if (may_be_number(bytes, length)) steps += prices->number;
   if (steps == 0) return;
   cyc_script_count(steps);
   cyc_script_end_if_spent(L);

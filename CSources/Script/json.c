@@ -9,10 +9,11 @@
 #include "internal.h"
 
 enum {
-  // Steps per encoded value.
-  VALUE_STEPS = 20,
   // Bytes of JSON read or written per step.
   READ_BYTES = 4,
+  // cjson counts bytes in an int, and reserves six for each byte of a string that it encodes.
+  BUFFER_BYTES_MAX = 1 << 30,
+  STRING_BYTES_MAX = BUFFER_BYTES_MAX / 6,
   // The nesting limit of encoded tables.
   JSON_DEPTH = 1000,
   // The initial size of a buffer without a size hint.
@@ -62,7 +63,8 @@ void strbuf_free(strbuf_t *t) {
 
 // Always leaves room for a terminating NUL.
 void strbuf_resize(strbuf_t *t, int length) {
-  int more = t->size + t->size / 2;
+  if (length > BUFFER_BYTES_MAX) cyc_script_run_out_of_memory(cyc_script_running->state);
+  int more = t->size < BUFFER_BYTES_MAX / 3 * 2 ? t->size + t->size / 2 : BUFFER_BYTES_MAX;
   int room = length >= more ? length + 1 : more;
   t->buf = allocate(t->buf, (size_t)t->size, (size_t)room);
   t->size = room;
@@ -77,21 +79,23 @@ void strbuf_append_string(strbuf_t *t, const char *bytes) {
 
 // ------------------------------------------------------------------------------------ functions
 
-static void pay_for_string(lua_State *L, int index) {
+static void pay_for_scalar(lua_State *L, int index) {
   // lua_objlen would convert a number to a string.
   size_t length = lua_type(L, index) == LUA_TSTRING ? lua_objlen(L, index) : 0;
+  if (length > STRING_BYTES_MAX) cyc_script_run_out_of_memory(L);
+  if (lua_type(L, index) == LUA_TNUMBER) cyc_script_count(prices_of(L)->json_number);
   cyc_script_spend(L, length / READ_BYTES);
 }
 
 // Charges for every value inside the one on top of the stack, once per occurrence.
 static void pay_for_value(lua_State *L, int depth) {
-  cyc_script_spend(L, VALUE_STEPS);
-  pay_for_string(L, -1);
+  cyc_script_spend(L, prices_of(L)->json_value);
+  pay_for_scalar(L, -1);
   if (!lua_istable(L, -1) || depth > JSON_DEPTH) return;
   luaL_checkstack(L, 2, "excessive nesting");
   lua_pushnil(L);
   while (lua_next(L, -2)) {
-    pay_for_string(L, -2);
+    if (lua_type(L, -2) == LUA_TSTRING) pay_for_scalar(L, -2);
     pay_for_value(L, depth + 1);
     lua_pop(L, 1);
   }
@@ -102,8 +106,26 @@ static int encode(lua_State *L) {
   return cyc_script_call_wrapped(L);
 }
 
+// The commas outside of strings.
+static uint64_t count_separators(const char *text, size_t length) {
+  uint64_t count = 0;
+  bool is_in_string = false;
+  for (size_t i = 0; i < length; i++) {
+    if (text[i] == '"') is_in_string = !is_in_string;
+    count += text[i] == ',' && !is_in_string;
+    i += text[i] == '\\';
+  }
+  return count;
+}
+
 static int decode(lua_State *L) {
-  if (lua_isstring(L, 1)) cyc_script_spend(L, lua_objlen(L, 1) / READ_BYTES);
+  size_t length;
+  const char *text = lua_tolstring(L, 1, &length);
+  if (text) {
+    if (length >= BUFFER_BYTES_MAX) cyc_script_run_out_of_memory(L);
+    uint64_t price = prices_of(L)->json_separator;
+    cyc_script_spend(L, length / READ_BYTES + (price ? price * count_separators(text, length) : 0));
+  }
   return cyc_script_call_wrapped(L);
 }
 
@@ -132,7 +154,7 @@ int cyc_script_open_json(lua_State *L) {
 }
 
 bool cyc_script_check_json(lua_State *L) {
-  run_state run = {.state = L, .steps = UINT64_MAX};
+  run_state run = {.state = L, .prices = cyc_script_prices_of(1), .steps = UINT64_MAX};
   cyc_script_running = &run;
   lua_pushcfunction(L, luaopen_cjson);
   lua_call(L, 0, 1);

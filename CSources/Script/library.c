@@ -15,18 +15,14 @@
 #include <string.h>
 
 enum {
-  // The base cost of a command, plus one step per argument.
-  COMMAND_STEPS = 250,
-  // The cost of a caught error, which builds a message.
-  ERROR_STEPS = 20,
   // The base cost of a SHA-1.
   HASH_STEPS = 50,
   // The cost of fmod, which works digit by digit.
   REMAINDER_STEPS = 30,
-  // Bytes that a function builds one by one per step.
-  WRITTEN_BYTES = 16,
-  // The same for string.format.
+  // Bytes that string.format builds per step.
   FORMATTED_BYTES = 2,
+  // The cost of each of its arguments.
+  CONVERSION_STEPS = 12,
 };
 
 // ---------------------------------------------------------------------------------- basic library
@@ -42,7 +38,7 @@ static int protected_call(lua_State *L) {
     return lua_gettop(L);
   }
   if (run_of(L)->spent) cyc_script_stop_if_spent(L);
-  cyc_script_spend(L, ERROR_STEPS);
+  cyc_script_spend(L, prices_of(L)->error);
   if (lua_istable(L, -1)) {
     lua_getfield(L, -1, "err");
     if (lua_isstring(L, -1)) {
@@ -74,7 +70,7 @@ static int handled_call(lua_State *L) {
   lua_insert(L, 1);
   int code = lua_pcall(L, 0, LUA_MULTRET, 1);
   if (run_of(L)->spent) cyc_script_stop_if_spent(L);
-  if (code != 0) cyc_script_spend(L, ERROR_STEPS);
+  if (code != 0) cyc_script_spend(L, prices_of(L)->error);
   lua_pushboolean(L, code == 0);
   lua_replace(L, 1);
   return lua_gettop(L);
@@ -113,11 +109,34 @@ static int pay_for_all(lua_State *L) {
   return cyc_script_call_wrapped(L);
 }
 
+// Whether a format may have a %q.
+static bool quotes(const char *format, size_t length) {
+  const char *end = format + length;
+  for (const char *at = format; (at = memchr(at, '%', (size_t)(end - at)));) {
+    at += 1 + strspn(at + 1, "-+ #.0123456789");
+    if (*at == 'q') return true;
+  }
+  return false;
+}
+
 // string.format(format, ...)
 static int format(lua_State *L) {
-  for (int i = lua_gettop(L); i > 0; i--) cyc_script_pay_to_read(L, i);
+  // Without %q, strings are only copied.
+  size_t length, copied = 0;
+  const char *text = lua_type(L, 1) == LUA_TSTRING ? lua_tolstring(L, 1, &length) : NULL;
+  bool only_copies = prices_of(L)->is_exact && text && !quotes(text, length);
+  for (int i = lua_gettop(L); i > 0; i--) {
+    if (only_copies && i > 1) {
+      size_t size = lua_type(L, i) == LUA_TSTRING ? lua_objlen(L, i) : 0;
+      cyc_script_spend(L, CONVERSION_STEPS + size / STEP_BYTES);
+      copied += size;
+    } else {
+      cyc_script_pay_to_read(L, i);
+    }
+  }
   int count = cyc_script_call_wrapped(L);
-  cyc_script_spend(L, lua_objlen(L, -1) / FORMATTED_BYTES);
+  length = lua_objlen(L, -1);
+  cyc_script_spend(L, (length > copied ? length - copied : 0) / FORMATTED_BYTES);
   return count;
 }
 
@@ -156,7 +175,7 @@ static int repeat(lua_State *L) {
   const char *text = luaL_checklstring(L, 1, &length);
   int count = luaL_checkint(L, 2);
   if (count <= 0 || length == 0) count = 0;
-  cyc_script_spend(L, (uint64_t)count * length / WRITTEN_BYTES);
+  cyc_script_spend(L, (uint64_t)count * length / prices_of(L)->written_bytes);
   luaL_Buffer out;
   luaL_buffinit(L, &out);
   for (int i = 0; i < count; i++) luaL_addlstring(&out, text, length);
@@ -188,7 +207,14 @@ static int draw(lua_State *L) {
 }
 
 static int find_remainder(lua_State *L) {
-  cyc_script_spend(L, REMAINDER_STEPS);
+  int steps = REMAINDER_STEPS;
+  if (prices_of(L)->is_exact) {
+    // By the difference of the exponents.
+    int dividend = (int)(cyc_script_bits(lua_tonumber(L, 1), 8) >> 52 & 0x7ff);
+    int divisor = (int)(cyc_script_bits(lua_tonumber(L, 2), 8) >> 52 & 0x7ff);
+    steps = 4 + (dividend > divisor ? (dividend - divisor) / 2 : 0);
+  }
+  cyc_script_spend(L, (uint64_t)steps);
   lua_pushnumber(L, fmod(luaL_checknumber(L, 1), luaL_checknumber(L, 2)));
   return 1;
 }
@@ -242,7 +268,7 @@ int cyc_script_fail(lua_State *L, bool raises, const char *text) {
 
 bool cyc_script_pay(cyc_script_answer *answer, uint64_t steps) {
   // Some steps must remain to convert the reply.
-  bool is_paid = steps + COMMAND_STEPS < answer->steps;
+  bool is_paid = steps + cyc_script_running->prices->command < answer->steps;
   answer->steps = is_paid ? answer->steps - steps : 0;
   return is_paid;
 }
@@ -259,6 +285,20 @@ void cyc_script_answer_with(cyc_script_answer *answer, const uint8_t *reply, siz
   cyc_script_append(answer, reply, length);
 }
 
+enum { DIGITS_BYTES = 32 };
+
+// As "%.17g", which gives more digits than Lua's own conversion. That is slow for integers.
+static const char *format_number(double number, char *digits) {
+  if (!(number >= 1 && number < 1e15) || number != (double)(int64_t)number) {
+    snprintf(digits, DIGITS_BYTES, "%.17g", number);
+    return digits;
+  }
+  char *at = digits + DIGITS_BYTES;
+  *--at = 0;
+  for (int64_t rest = (int64_t)number; rest > 0; rest /= 10) *--at = (char)('0' + rest % 10);
+  return at;
+}
+
 static int execute(lua_State *L, bool raises) {
   run_state *run = run_of(L);
   int count = lua_gettop(L);
@@ -270,10 +310,8 @@ static int execute(lua_State *L, bool raises) {
   size_t length = 0;
   for (int i = 1; i <= count; i++) {
     if (lua_type(L, i) == LUA_TNUMBER) {
-      // More digits than Lua's own conversion gives.
-      char digits[64];
-      snprintf(digits, sizeof digits, "%.17g", lua_tonumber(L, i));
-      lua_pushstring(L, digits);
+      char digits[DIGITS_BYTES];
+      lua_pushstring(L, format_number(lua_tonumber(L, i), digits));
       lua_replace(L, i);
     } else if (lua_type(L, i) != LUA_TSTRING) {
       return cyc_script_fail(L, raises,
@@ -286,7 +324,7 @@ static int execute(lua_State *L, bool raises) {
   cyc_script_spend_bytes(L, length);
   run->memory = room;
   // Charge before the command: a script that ended right after a pop would lose the element.
-  cyc_script_spend(L, COMMAND_STEPS + (uint64_t)count);
+  cyc_script_spend(L, run->prices->command + run->prices->argument * (uint64_t)count);
   run->answer.steps = run->steps;
   run->answer.memory = run->memory;
   run->script->call(run->script->context, words, (uint32_t)count, run->flags,

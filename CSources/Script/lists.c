@@ -9,11 +9,6 @@
 
 #include "internal.h"
 
-enum {
-  // Steps per item that is shifted.
-  ITEM_STEPS = 5,
-};
-
 // table.foreach(table, function)
 static int for_each(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
@@ -21,7 +16,7 @@ static int for_each(lua_State *L) {
   lua_settop(L, 2);
   lua_pushnil(L);
   while (lua_next(L, 1)) {
-    cyc_script_spend(L, 1);
+    cyc_script_spend(L, prices_of(L)->visited_item);
     lua_pushvalue(L, 2);
     lua_pushvalue(L, 3);
     lua_pushvalue(L, 4);
@@ -38,7 +33,7 @@ static int for_each_in_order(lua_State *L) {
   luaL_checktype(L, 2, LUA_TFUNCTION);
   int count = (int)lua_objlen(L, 1);
   for (int i = 1; i <= count; i++) {
-    cyc_script_spend(L, 1);
+    cyc_script_spend(L, prices_of(L)->visited_item);
     lua_pushvalue(L, 2);
     lua_pushinteger(L, i);
     lua_rawgeti(L, 1, i);
@@ -52,7 +47,14 @@ static int for_each_in_order(lua_State *L) {
 // table.concat(table, separator, first, last)
 static int concat(lua_State *L) {
   size_t separator = lua_type(L, 2) == LUA_TSTRING ? lua_objlen(L, 2) : 0;
-  if (lua_istable(L, 1)) cyc_script_spend(L, lua_objlen(L, 1) * (1 + separator / 16));
+  if (lua_istable(L, 1)) {
+    uint64_t count = lua_objlen(L, 1);
+    if (prices_of(L)->is_exact) {
+      int64_t first = luaL_optint(L, 3, 1), last = luaL_optint(L, 4, (int)count);
+      count = last < first ? 0 : (uint64_t)(last - first + 1);
+    }
+    cyc_script_spend(L, count * (prices_of(L)->visited_item + separator / 16));
+  }
   return cyc_script_call_wrapped(L);
 }
 
@@ -64,7 +66,7 @@ static int insert(lua_State *L) {
   if (count != 2 && count != 3) return luaL_error(L, "wrong number of arguments to 'insert'");
   int at = count == 2 ? end : luaL_checkint(L, 2);
   if (at > end) end = at;
-  if (at < end) cyc_script_spend(L, ITEM_STEPS * (uint64_t)((int64_t)end - at));
+  if (at < end) cyc_script_spend(L, prices_of(L)->shifted_item * (uint64_t)((int64_t)end - at));
   for (int i = end; i > at; i--) {
     lua_rawgeti(L, 1, i - 1);
     lua_rawseti(L, 1, i);
@@ -80,7 +82,7 @@ static int remove_item(lua_State *L) {
   int end = (int)lua_objlen(L, 1);
   int at = luaL_optint(L, 2, end);
   if (at < 1 || at > end) return 0;
-  cyc_script_spend(L, ITEM_STEPS * (uint64_t)(end - at));
+  cyc_script_spend(L, prices_of(L)->shifted_item * (uint64_t)(end - at));
   lua_rawgeti(L, 1, at);
   for (int i = at; i < end; i++) {
     lua_rawgeti(L, 1, i + 1);
@@ -93,12 +95,24 @@ static int remove_item(lua_State *L) {
 
 // ------------------------------------------------------------------------------------- sorting
 
+static void pay_to_compare(lua_State *L, int a, int b) {
+  // lua_tolstring would convert a number to a string.
+  if (lua_type(L, a) != LUA_TSTRING) return;
+  size_t a_length, b_length;
+  const char *first = lua_tolstring(L, a, &a_length);
+  if (!prices_of(L)->is_exact) {
+    cyc_script_spend(L, a_length / STEP_BYTES);
+  } else if (a_length >= STEP_BYTES && lua_type(L, b) == LUA_TSTRING) {
+    const char *second = lua_tolstring(L, b, &b_length);
+    cyc_script_spend(L, cyc_script_comparison_steps(first, a_length, second, b_length));
+  }
+}
+
 // Whether the item at stack index `a` sorts before that at `b`. The script's comparator, if any, is
 // at index 2.
 static bool comes_before(lua_State *L, int a, int b) {
   if (lua_isnil(L, 2)) {
-    // lua_objlen would convert a number to a string.
-    if (lua_type(L, a) == LUA_TSTRING) cyc_script_spend(L, lua_objlen(L, a) / STEP_BYTES);
+    pay_to_compare(L, a, b);
     return lua_lessthan(L, a, b);
   }
   lua_pushvalue(L, 2);
@@ -138,7 +152,7 @@ static void put_in_order(lua_State *L, int i, int j) {
 // inconsistent.
 static int partition(lua_State *L, int first, int last) {
   int i = first, j = last - 1;
-  cyc_script_spend(L, (uint64_t)(last - first));
+  cyc_script_spend(L, prices_of(L)->sorted_item * (uint64_t)(last - first));
   lua_rawgeti(L, 1, j);
   int middle = lua_gettop(L);
   for (;;) {

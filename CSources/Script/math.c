@@ -4,12 +4,16 @@
 // variants differ in the last bit. Its functions for binary128 have one variant, in software. Their
 // error is 60 bits below a double's last, so rounding them gives the correctly rounded result,
 // whatever the version of the library.
+//
+// They take microseconds. Where a long double is computed in hardware, that is tried first (Ziv's
+// strategy): unless it lies close to the middle between two doubles, it rounds to the same one.
 
 #ifdef CYCLADES_SCRIPTS
 
 #include "layout.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #if __LDBL_MANT_DIG__ == 113
 typedef long double quad;
@@ -20,15 +24,14 @@ typedef __float128 quad;
 #endif
 
 enum {
-  // A function takes about a microsecond, a power two.
-  FUNCTION_STEPS = 10,
-  POWER_STEPS = 22,
   // Low bits of a binary128 result that may hold the library's error.
   NOISE_BITS = 8,
+  // A generous bound on the error of a function for long doubles, in units of their last place.
+  LONG_ERROR = 16,
 };
 
 static bool is_portable(const run_state *run) {
-  return run && run->script && !run->script->is_version1;
+  return run && run->script && run->script->version >= 2;
 }
 
 // Rounds the library's error away first: a power that lies exactly between two doubles, as 3^34
@@ -41,6 +44,21 @@ static double rounded(quad value) {
   memcpy(&value, &bits, sizeof bits);
   return (double)value;
 }
+
+#if __LDBL_MANT_DIG__ == 64
+// Whether all values within the error round to the same normal double.
+static bool rounds_safely(long double value, double *result) {
+  uint64_t digits;
+  memcpy(&digits, &value, sizeof digits);
+  int dropped = (int)(digits & 0x7ff);
+  *result = (double)value;
+  return fabs(*result) > 0x1p-1000 && fabs(*result) < 0x1p1000 && abs(dropped - 0x400) > LONG_ERROR;
+}
+#define TRY_LONG(call, result) \
+  (cyc_script_running->script->version >= 3 && rounds_safely(call, result))
+#else
+#define TRY_LONG(call, result) false
+#endif
 
 QUAD_FUNCTION(pow, quad, quad);
 // The C library's pow, by its second name.
@@ -69,26 +87,31 @@ double pow(double base, double exponent) {
   if (!is_portable(cyc_script_running)) return native_pow(base, exponent);
   double power;
   if (find_simple_power(base, exponent, &power)) return power;
-  cyc_script_count(POWER_STEPS);
-  return rounded(pow_quad(base, exponent));
+  cyc_script_count(cyc_script_running->prices->power);
+  return TRY_LONG(powl(base, exponent), &power) ? power : rounded(pow_quad(base, exponent));
 }
 
 // Whether the function that is called is to be computed in binary128, which the script pays for.
 static bool pay_if_portable(lua_State *L) {
   if (!is_portable(run_of(L))) return false;
-  cyc_script_spend(L, FUNCTION_STEPS);
+  cyc_script_spend(L, prices_of(L)->math_function);
   return true;
 }
 
 #define UNARY_FUNCTIONS(X) \
   X(acos) X(asin) X(atan) X(cos) X(cosh) X(exp) X(log) X(log10) X(sin) X(sinh) X(tan) X(tanh)
 
-#define DEFINE(name)                                                          \
-  QUAD_FUNCTION(name, quad);                                                  \
-  static int math_##name(lua_State *L) {                                      \
-    double x = luaL_checknumber(L, 1);                                        \
-    lua_pushnumber(L, pay_if_portable(L) ? rounded(name##_quad(x)) : name(x)); \
-    return 1;                                                                 \
+#define DEFINE(name)                        \
+  QUAD_FUNCTION(name, quad);                \
+  static int math_##name(lua_State *L) {    \
+    double x = luaL_checknumber(L, 1), y;   \
+    if (!pay_if_portable(L)) {              \
+      y = name(x);                          \
+    } else if (!TRY_LONG(name##l(x), &y)) { \
+      y = rounded(name##_quad(x));          \
+    }                                       \
+    lua_pushnumber(L, y);                   \
+    return 1;                               \
   }
 UNARY_FUNCTIONS(DEFINE)
 

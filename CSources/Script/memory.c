@@ -10,7 +10,8 @@
 //
 // Addresses must not affect any result, but Lua orders table keys that are tables or functions by
 // the low 32 bits of their addresses. Every arena therefore starts at a multiple of 4 GiB. A run
-// that fills the arena, by freeing blocks of one size class after another, ends as out of memory.
+// that fills the arena goes on in extensions, which start at such multiples too, as long as all
+// together are smaller than its memory limit. Otherwise it ends as out of memory.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -26,6 +27,10 @@
 enum {
   // Address space; pages are only committed as they are used.
   ARENA_BYTES = 256 << 20,
+  EXTENSIONS = 8,
+  // The place of Lua's first object in an arena. It decides the order of `pairs`, and so how old
+  // logs replay.
+  HEAD_BYTES = 752,
   // The part that stays resident between runs.
   KEPT_BYTES = 1 << 20,
   // The most that the libraries may take.
@@ -46,22 +51,29 @@ typedef struct free_block {
 
 // The allocator's state, which is restored together with the image.
 typedef struct arena_mark {
+  uint8_t *base;  // the arena's bytes, or the last extension
   size_t used;
   free_block *vacant[CLASSES + 1];
 } arena_mark;
 
 struct cyc_script_arena {
-  run_state run;  // first: Lua has a pointer to it
-  struct cyc_script_arena *next;
-  arena_mark mark;
-  arena_mark pristine;
-  uint8_t *image;  // as long as what is before it
-  large_block large;  // the head of a ring
+  union {
+    struct {
+      run_state run;  // first: Lua has a pointer to it
+      struct cyc_script_arena *next;
+      arena_mark mark;
+      arena_mark *pristine;
+      uint8_t *image;  // as long as what is before it
+      large_block large;  // the head of a ring
+      uint8_t *extensions[EXTENSIONS];
+      size_t extension_count;
+    };
+    uint8_t head[HEAD_BYTES];
+  };
   _Alignas(UNIT) uint8_t bytes[];
 };
 
-_Static_assert(offsetof(arena, bytes) == 752,
-               "moving Lua's objects changes the order of `pairs`, and so how old logs replay");
+_Static_assert(offsetof(arena, bytes) == HEAD_BYTES, "the fields fit into the head");
 
 static const size_t room = ARENA_BYTES - offsetof(arena, bytes);
 
@@ -78,6 +90,34 @@ static void *take_large(arena *a, size_t units) {
   return block + 1;
 }
 
+// Avoids a copy, and the memory for both blocks.
+static void *resize_large(void *old, size_t units) {
+  large_block *block = realloc((large_block *)old - 1, sizeof *block + units * UNIT);
+  assert(block);
+  block->next->previous = block->previous->next = block;
+  return block + 1;
+}
+
+static bool is_large(const arena *a, const void *block) {
+  if ((uintptr_t)block - (uintptr_t)a->bytes < room) return false;
+  for (size_t i = 0; i < a->extension_count; i++) {
+    if ((uintptr_t)block - (uintptr_t)a->extensions[i] < room) return false;
+  }
+  return true;
+}
+
+static arena *reserve(void);
+
+static bool extend(arena *a) {
+  size_t limit = a->run.script ? a->run.script->memory_max : 0;
+  if (a->extension_count == EXTENSIONS || (a->extension_count + 1) * ARENA_BYTES >= limit) {
+    return false;
+  }
+  a->mark.base = a->extensions[a->extension_count++] = (uint8_t *)reserve();
+  a->mark.used = 0;
+  return true;
+}
+
 // NULL if a small block does not fit into the arena.
 static void *take(arena *a, size_t size) {
   size_t units = units_of(size);
@@ -87,15 +127,14 @@ static void *take(arena *a, size_t size) {
     return block;
   }
   if (units > CLASSES && a->image) return take_large(a, units);
-  if (units * UNIT > room - a->mark.used) return NULL;
-  void *block = a->bytes + a->mark.used;
+  if (units * UNIT > room - a->mark.used && !extend(a)) return NULL;
+  void *block = a->mark.base + a->mark.used;
   a->mark.used += units * UNIT;
   return block;
 }
 
 static void release(arena *a, void *old, size_t size) {
-  uint8_t *at = old;
-  if (at < a->bytes || at >= a->bytes + room) {
+  if (is_large(a, old)) {
     large_block *block = (large_block *)old - 1;
     block->next->previous = block->previous;
     block->previous->next = block->next;
@@ -117,13 +156,18 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
       return NULL;
     }
     // Small blocks cost more per byte, because the collector has to visit each.
-    uint64_t steps = size / (units_of(size) <= CLASSES ? UNIT : STEP_BYTES);
+    uint64_t steps = units_of(size) <= CLASSES ? size / UNIT + run->prices->small_block
+                                               : size / run->prices->block_bytes;
     run->steps -= steps < run->steps ? steps : run->steps;
     if (size >= CYC_SCRIPT_LONG_STACK && old && old == run->state->stack) {
       cyc_script_watch_closely(run->state);
     }
   }
   bool fits = old && size > 0 && units_of(size) == units_of(old_size);
+  if (!fits && old && units_of(size) > CLASSES && is_large(a, old)) {
+    run->memory += old_size - size;
+    return resize_large(old, units_of(size));
+  }
   void *block = fits ? old : size > 0 ? take(a, size) : NULL;
   if (!block && size > old_size) {
     run->spent = cyc_script_message(run, TOO_MUCH_MEMORY);
@@ -168,7 +212,9 @@ static arena *make(void) {
   assert(!fault);
   arena *a = reserve();
   a->large.next = a->large.previous = &a->large;
-  a->run = (run_state){.steps = UINT64_MAX, .memory = LIBRARY_BYTES};
+  a->mark.base = a->bytes;
+  a->run =
+    (run_state){.prices = cyc_script_prices_of(1), .steps = UINT64_MAX, .memory = LIBRARY_BYTES};
   a->run.state = lua_newstate(allocate, a);
   assert(a->run.state);
   int code = lua_cpcall(a->run.state, cyc_script_open_library, NULL);
@@ -176,7 +222,10 @@ static arena *make(void) {
   a->image = a->bytes + a->mark.used;
   memcpy(a->image, a->bytes, a->mark.used);
   a->mark.used *= 2;
-  a->pristine = a->mark;
+  // Mapped, like the arena: a leak checker would not find the pointer to a block of malloc's.
+  a->pristine = mmap(NULL, sizeof *a->pristine, PROT_READ | PROT_WRITE, private, -1, 0);
+  assert(a->pristine != MAP_FAILED);
+  *a->pristine = a->mark;
   return a;
 }
 
@@ -190,6 +239,7 @@ lua_State *cyc_script_begin(run_state run) {
   outer_locale = uselocale(newlocale(LC_ALL_MASK, "C", NULL));
   if (!a) a = make();
   run.state = a->run.state;
+  run.prices = cyc_script_prices_of(run.script->version);
   a->run = run;
   cyc_script_running = &a->run;
   return run.state;
@@ -201,12 +251,14 @@ void cyc_script_end(lua_State *L) {
   freelocale(uselocale(outer_locale));
   while (a->large.next != &a->large) release(a, a->large.next + 1, 0);
   free(a->run.answer.bytes);
-  if (a->mark.used > KEPT_BYTES) {
+  free(a->run.stop_error);
+  if (a->mark.used > KEPT_BYTES || a->extension_count > 0) {
     int code = madvise((uint8_t *)a + KEPT_BYTES, ARENA_BYTES - KEPT_BYTES, MADV_DONTNEED);
     assert(code == 0);
   }
+  while (a->extension_count > 0) munmap(a->extensions[--a->extension_count], ARENA_BYTES);
   memcpy(a->bytes, a->image, (size_t)(a->image - a->bytes));
-  a->mark = a->pristine;
+  a->mark = *a->pristine;
   pthread_mutex_lock(&lock);
   a->next = idle;
   idle = a;

@@ -16,8 +16,6 @@
 #include <math.h>
 
 enum {
-  // Steps per value.
-  VALUE_STEPS = 20,
   LEVELS = 16,
 };
 
@@ -115,7 +113,7 @@ static void put_table(lua_State *L, int level) {
 
 static void put_value(lua_State *L, int level) {
   luaL_checkstack(L, 4, "in function pack");
-  cyc_script_spend(L, VALUE_STEPS);
+  cyc_script_spend(L, prices_of(L)->msgpack_value);
   int type = lua_type(L, -1);
   if (type == LUA_TNUMBER) {
     double value = lua_tonumber(L, -1);
@@ -202,7 +200,7 @@ static void push_map(lua_State *L, input *in, uint64_t count) {
 
 static void push_value(lua_State *L, input *in) {
   luaL_checkstack(L, 3, "in function mp_decode_to_lua_array");
-  cyc_script_spend(L, VALUE_STEPS);
+  cyc_script_spend(L, prices_of(L)->msgpack_value);
   uint8_t first = *take(L, in, 1);
   switch (first) {
     case 0x80 ... 0x8f: push_map(L, in, first & 15); break;

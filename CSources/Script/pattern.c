@@ -24,6 +24,8 @@
 enum {
   CAPTURES = 32,
   DEPTH = 200,
+  // Bytes per step that a search for one byte passes over.
+  SKIPPED_BYTES = 256,
 };
 
 enum { OPEN = -1, POSITION = -2 };
@@ -193,9 +195,11 @@ static bool is_frontier(matcher *m, const char *s, const char *p, const char *en
 }
 
 static const char *match_most(matcher *m, const char *s, const char *p, const char *end) {
-  const char *last = s;
+  const char *last = *p == '.' && m->run->prices->is_exact ? m->end : s;
   while (fits(m, last, p, end)) last++;
   for (; last >= s; last--) {
+    // Not every way to fail is charged, and `.*` has not paid for its length.
+    if (m->run->prices->is_exact && *p == '.') count_try(m);
     const char *found = match(m, last, end + 1);
     if (found) return found;
   }
@@ -316,6 +320,23 @@ static bool has_items(const char *p, const char *end) {
   return false;
 }
 
+static const char *find_plain(matcher *m, const char *s, const char *p, size_t length) {
+  if (!m->run->prices->is_exact) {
+    cyc_script_spend(m->L, 1 + (uint64_t)(m->end - s) / 16);
+    return memmem(s, (size_t)(m->end - s), p, length);
+  }
+  if (length == 0) return s;
+  while ((size_t)(m->end - s) >= length) {
+    size_t rest = (size_t)(m->end - s) - length + 1, same = 1;
+    const char *first = memchr(s, *p, rest);
+    while (first && same < length && first[same] == p[same]) same++;
+    cyc_script_spend(m->L, 2 + (first ? (size_t)(first - s) : rest) / SKIPPED_BYTES + same / 16);
+    if (!first || same == length) return first;
+    s = first + 1;
+  }
+  return NULL;
+}
+
 static int find_or_match(lua_State *L, bool is_find) {
   const char *p;
   matcher m = begin(L, &p);
@@ -326,8 +347,7 @@ static int find_or_match(lua_State *L, bool is_find) {
   const char *s = m.start + (first < size ? first : size);
   if (is_find && (lua_toboolean(L, 4) || !has_items(p, m.pattern_end))) {
     size_t length = (size_t)(m.pattern_end - p);
-    cyc_script_spend(L, 1 + (uint64_t)(m.end - s) / 16);
-    const char *found = memmem(s, (size_t)(m.end - s), p, length);
+    const char *found = find_plain(&m, s, p, length);
     if (!found) return 0;
     lua_pushinteger(L, found - m.start + 1);
     lua_pushinteger(L, found - m.start + (ptrdiff_t)length);

@@ -3,8 +3,8 @@
 // Every run starts from a fresh Lua state. Neither what an earlier script left, nor the state of
 // the collector, nor a restore from a snapshot may affect the result. See memory.c.
 //
-// The budget is counted, not timed, so that all replicas stop a script at the same instruction. Its
-// writes until then stay, as in Redis. Steps are charged for
+// The budget is counted, not timed, so that all replicas stop a script at the same instruction.
+// Steps are charged for
 //   - compiling (compile.c)
 //   - instructions, and more for those that compare long strings or pass on many values
 //     (instructions.c)
@@ -13,9 +13,8 @@
 //   - allocated memory, as the time to fill it
 //   - library functions whose work has no other bound
 //
-// A step should take less than 0.1 microseconds, so that a run ends within two seconds. A log entry
-// that never finished would stop its shard for good, so no function may be added to the library
-// that can run long without being charged.
+// prices.c says how long a step should take. A log entry that never finished would stop its shard
+// for good, so no function may be added to the library that can run long without being charged.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -26,9 +25,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+// The budget for inspecting a source, before and from cluster version 3.
 enum {
-  STEPS = 20 * 1000 * 1000,
-  MEMORY = 64 << 20,
+  CHECK_STEPS = 20 * 1000 * 1000,
+  CHECK_MEMORY = 64 << 20,
+  VERSION3_CHECK_STEPS = 1500 * 1000 * 1000,
+  VERSION3_CHECK_MEMORY = 256 << 20,
 };
 
 // Defined by Lua.
@@ -72,12 +74,27 @@ void cyc_script_end_if_spent(lua_State *L) {
   luaD_throw(L, LUA_ERRMEM);
 }
 
+void cyc_script_run_out_of_memory(lua_State *L) {
+  run_of(L)->spent = cyc_script_message(run_of(L), TOO_MUCH_MEMORY);
+  cyc_script_stop_if_spent(L);
+}
+
+void cyc_script_stop(cyc_script_answer *answer, const char *error) {
+  run_state *run = cyc_script_running;
+  answer->steps = 0;
+  if (run->spent) return;
+  run->spent = run->stop_error = strdup(error);
+  assert(run->spent);
+}
+
+size_t cyc_script_memory_left(const cyc_script_answer *answer) { return answer->memory; }
+
 void cyc_script_spend_bytes(lua_State *L, size_t length) {
   run_state *run = run_of(L);
-  if (length > run->memory) run->spent = cyc_script_message(run, TOO_MUCH_MEMORY);
+  if (length > run->memory) cyc_script_run_out_of_memory(L);
   cyc_script_stop_if_spent(L);
   run->memory -= length;
-  cyc_script_spend(L, length / STEP_BYTES);
+  cyc_script_spend(L, length / run->prices->copied_bytes);
 }
 
 void cyc_script_begin_string(lua_State *L) { run_of(L)->answer.length = 0; }
@@ -282,7 +299,8 @@ static int perform(lua_State *L) {
 }
 
 uint8_t *cyc_script_run(cyc_script *script, size_t *length) {
-  run_state begun = {.script = script, .steps = STEPS, .memory = MEMORY, .random = script->seed};
+  run_state begun = {.script = script, .steps = script->steps_max, .memory = script->memory_max,
+                     .random = script->seed};
   lua_State *L = cyc_script_begin(begun);
   run_state *run = run_of(L);
   if (lua_cpcall(L, perform, NULL) != 0) {
@@ -291,7 +309,8 @@ uint8_t *cyc_script_run(cyc_script *script, size_t *length) {
   }
   uint8_t *reply = run->reply.bytes;
   *length = run->reply.length;
-  script->steps = STEPS - run->steps;
+  script->steps = script->steps_max - run->steps;
+  script->is_stopped = run->spent != NULL;
   cyc_script_end(L);
   return reply;
 }
@@ -301,7 +320,12 @@ uint8_t *cyc_script_run(cyc_script *script, size_t *length) {
 void cyc_script_name(cyc_script_bytes text, char *name) {
   uint8_t digest[SHA_DIGEST_LENGTH];
   SHA1(text.start, text.length, digest);
-  for (size_t i = 0; i < sizeof digest; i++) snprintf(name + 2 * i, 3, "%02x", digest[i]);
+  static const char digits[] = "0123456789abcdef";
+  for (size_t i = 0; i < sizeof digest; i++) {
+    *name++ = digits[digest[i] >> 4];
+    *name++ = digits[digest[i] & 15];
+  }
+  *name = 0;
 }
 
 static int compile(lua_State *L) {
@@ -315,7 +339,8 @@ static int compile(lua_State *L) {
 
 void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t steps,
                     char *error) {
-  lua_State *L = cyc_script_begin((run_state){.script = &script, .steps = steps, .memory = MEMORY});
+  size_t memory = script.version < 3 ? CHECK_MEMORY : VERSION3_CHECK_MEMORY;
+  lua_State *L = cyc_script_begin((run_state){.script = &script, .steps = steps, .memory = memory});
   if (lua_cpcall(L, body, given) != 0) {
     const run_state *run = run_of(L);
     const char *message = run->spent ? run->spent : cyc_script_message(run, TOO_MUCH_MEMORY);
@@ -324,9 +349,10 @@ void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t
   cyc_script_end(L);
 }
 
-bool cyc_script_check(cyc_script_bytes text, char *error) {
+bool cyc_script_check(cyc_script_bytes text, uint32_t version, char *error) {
   error[0] = 0;
-  cyc_script_try(compile, (cyc_script){.source = text}, error, STEPS, error);
+  cyc_script_try(compile, (cyc_script){.source = text, .version = version}, error,
+                 version < 3 ? CHECK_STEPS : VERSION3_CHECK_STEPS, error);
   return error[0] == 0;
 }
 

@@ -23,7 +23,6 @@
 
 enum {
   INTEGER_MAX = 32,  // bytes
-  ITEM_STEPS = 10,
 };
 
 typedef struct {
@@ -74,7 +73,7 @@ static size_t size_of(lua_State *L, format *f) {
 // Goes on to the next item, at `position` of the struct; false when there is none.
 static bool advance(lua_State *L, format *f, size_t position) {
   if (!*f->next) return false;
-  cyc_script_spend(L, ITEM_STEPS);
+  cyc_script_spend(L, prices_of(L)->struct_item);
   f->option = *f->next++;
   f->size = size_of(L, f);
   size_t unit = f->size < f->align ? f->size : f->align;

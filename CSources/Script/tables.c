@@ -20,6 +20,8 @@ enum {
   FREE_PROBES = 8,
   PROBES_PER_STEP = 2,
   METAMETHOD_STEPS = 1,
+  // The log2 of a hash part that is too large for the cache.
+  UNCACHED_BITS = 16,
   // The log2 of the largest array part and hash part.
   MAXBITS = 26,
   // The type of a key whose object was collected (lobject.h).
@@ -90,6 +92,9 @@ static const TValue *find(const Table *t, const TValue *key) {
   const Node *n = mainposition(t, key);
   for (; n && !is_same(&n->i_key, key); n = n->next) probes++;
   pay(probes);
+  if (t->lsizenode >= UNCACHED_BITS && cyc_script_running) {
+    cyc_script_count(cyc_script_running->prices->cache_miss * (1 + probes));
+  }
   return n ? &n->i_val : &luaO_nilobject_;
 }
 
@@ -176,6 +181,7 @@ int luaH_next(lua_State *L, Table *t, TValue *key) {
     break;
   }
   pay((uint64_t)(place - first));
+  if (cyc_script_running) cyc_script_count(cyc_script_running->prices->next_item);
   cyc_script_end_if_spent(L);
   return place < all;
 }

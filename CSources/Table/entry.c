@@ -178,6 +178,15 @@ void cyc_entry_write(
   entry->sum += chunk_sum(value, length, from, to);
 }
 
+void cyc_entry_truncate(cyc_entry *entry, uint32_t length) {
+  const uint32_t old = entry->value_length;
+  assert(length <= old);
+  if (length == old) return;
+  entry->sum -= chunk_sum(cyc_entry_value(entry), old, length, old);
+  entry->sum += chunk_sum(cyc_entry_value(entry), length, length, old);
+  entry->value_length = length;
+}
+
 uint64_t cyc_entry_digest(const cyc_entry *entry, uint64_t deadline) {
   const uint64_t shape = (uint64_t)entry->kind << 32 | entry->value_length;
   const uint64_t words[4] = {entry->hash, entry->sum, shape, deadline};

@@ -90,6 +90,9 @@ void cyc_entry_assign(cyc_entry *entry, const uint8_t *value, uint32_t length);
 void cyc_entry_write(
     cyc_entry *entry, uint32_t offset, const uint8_t *bytes, uint32_t count);
 
+/* Shortens the value to `length` bytes. */
+void cyc_entry_truncate(cyc_entry *entry, uint32_t length);
+
 /* The entry's share of the table's digest. */
 uint64_t cyc_entry_digest(const cyc_entry *entry, uint64_t deadline);
 

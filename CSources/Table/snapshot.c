@@ -123,10 +123,10 @@ void cyc_snapshot_note_new(cyc_table *table, cyc_entry *entry) {
   if (table->snapshot != NULL) entry->epoch = table->epoch;
 }
 
-bool cyc_snapshot_take_space(cyc_table *table) {
+bool cyc_snapshot_take_space(cyc_table *table, const cyc_space *space) {
   cyc_snapshot *snapshot = table->snapshot;
   if (snapshot == NULL || snapshot->has_taken) return false;
-  snapshot->taken = table->space;
+  snapshot->taken = *space;
   snapshot->has_taken = true;
   return true;
 }

@@ -17,9 +17,9 @@ enum {
   EXPIRE_STEP = 256,    /* keys removed by one call of advance */
   SETTLE_STEP = 64,  /* keys after which malloc sorts what was freed */
   RETIRED_STEP = 4,     /* retired buckets freed by one insertion or removal */
+  RETIRED_CLEAR = 8,    /* by removing all keys */
   RETIRED_SWEEP = 128,  /* and by one sweep */
-  GARBAGE_STEP = 8,    /* tree nodes freed by one change */
-  GARBAGE_SWEEP = 256, /* and by one sweep */
+  GARBAGE_SWEEP = 256, /* tree nodes freed by one sweep */
   PREFETCH_STEP = 64     /* keys that are looked up side by side */
 };
 
@@ -41,12 +41,24 @@ void cyc_table_destroy(cyc_table *table) {
   cyc_retired_add(&table->retired, &table->space);
   cyc_retired_free(&table->retired, UINT64_MAX, &table->garbage);
   cyc_tree_sweep(&table->garbage, UINT64_MAX);
+  free(table->undo);
   free(table);
+}
+
+void cyc_table_retire(cyc_table *table, cyc_space *space) {
+  if (!cyc_snapshot_take_space(table, space)) cyc_retired_add(&table->retired, space);
 }
 
 void cyc_table_clear(cyc_table *table) {
   assert(table->open.bucket == NULL);
-  if (!cyc_snapshot_take_space(table)) cyc_retired_add(&table->retired, &table->space);
+  if (table->space.count == 0) return;
+  if (table->is_undoable) {
+    cyc_undo_take_space(table);
+  } else {
+    cyc_table_retire(table, &table->space);
+  }
+  /* Or a loop that adds a key and clears would retire spaces faster than they are freed. */
+  cyc_retired_free(&table->retired, RETIRED_CLEAR, &table->garbage);
   cyc_space_open(&table->space);
   table->digest = 0;
   table->used = 0;
@@ -74,7 +86,7 @@ bool cyc_table_sweep(cyc_table *table) {
 static void balance(cyc_table *table) {
   cyc_space_balance(&table->space);
   cyc_retired_free(&table->retired, RETIRED_STEP, &table->garbage);
-  cyc_tree_sweep(&table->garbage, GARBAGE_STEP);
+  cyc_tree_sweep(&table->garbage, CYC_GARBAGE_STEP);
 }
 
 /* Adds an entry to the sums `times` times: 1, or UINT64_MAX to subtract it. */
@@ -87,20 +99,32 @@ static void add_to_sums(cyc_table *table, const cyc_entry *entry, uint64_t times
   table->space.entry_bytes += times * cyc_entry_bytes(entry);
 }
 
-/* Takes an entry out of the sums before it changes, and puts it back in afterwards. */
-static void discount(cyc_table *table, const cyc_entry *entry) {
+void cyc_table_discount(cyc_table *table, const cyc_entry *entry) {
   add_to_sums(table, entry, UINT64_MAX);
 }
 
-static void recount(cyc_table *table, const cyc_entry *entry) { add_to_sums(table, entry, 1); }
+void cyc_table_recount(cyc_table *table, const cyc_entry *entry) { add_to_sums(table, entry, 1); }
+
+/* Lets the undo log and a snapshot keep an entry that is about to change in place: its deadline,
+ * its trees, or `count` bytes from `offset` on. */
+static void preserve(cyc_table *table, cyc_entry *entry, uint32_t offset, uint32_t count) {
+  if (table->is_undoable) cyc_undo_save(table, entry, offset, count);
+  cyc_snapshot_preserve(table, entry, CYC_CHANGES);
+}
+
+/* The same for an entry that leaves. True when one of them took it: it must not be freed then. */
+static bool hand_over(cyc_table *table, cyc_entry *entry) {
+  const bool is_taken = table->is_undoable && cyc_undo_take(table, entry);
+  return cyc_snapshot_preserve(table, entry, is_taken ? CYC_CHANGES : CYC_LEAVES) || is_taken;
+}
 
 /* ---- Finding ----------------------------------------------------------------------------------*/
 
-static void remove_at(cyc_table *table, cyc_place at) {
+void cyc_table_remove_at(cyc_table *table, cyc_place at) {
   cyc_entry *entry = cyc_entry_at(at);
-  discount(table, entry);
+  cyc_table_discount(table, entry);
   table->counts[cyc_class_of(table, entry)].keys--;
-  const bool is_taken = cyc_snapshot_preserve(table, entry, CYC_LEAVES);
+  const bool is_taken = hand_over(table, entry);
   cyc_heap_set(&table->space.heap, entry, CYC_DEADLINE_NONE);
   cyc_space_vacate(&table->space, entry->hash, at);
   if (!is_taken) cyc_entry_free(entry, &table->garbage);
@@ -135,7 +159,7 @@ static bool find(
     return true;
   }
   report_expiry(table, *at);
-  remove_at(table, *at);
+  cyc_table_remove_at(table, *at);
   return false;
 }
 
@@ -186,12 +210,21 @@ static cyc_entry *add(
   table->counts[cyc_class_of(table, entry)].keys++;
   cyc_snapshot_note_new(table, entry);
   cyc_usage_note_new(table, entry);
+  if (table->is_undoable) cyc_undo_note_new(table, entry);
   cyc_space_insert(&table->space, entry);
   return entry;
 }
 
-/* Gives the entry at a place room for `capacity` bytes; it may get another address. */
-static cyc_entry *reserve(cyc_table *table, cyc_place at, uint32_t capacity) {
+void cyc_table_reinstate(cyc_table *table, cyc_entry *entry, uint64_t deadline) {
+  table->counts[cyc_class_of(table, entry)].keys++;
+  cyc_snapshot_note_new(table, entry);
+  cyc_space_insert(&table->space, entry);
+  cyc_heap_set(&table->space.heap, entry, deadline);
+  cyc_table_recount(table, entry);
+  balance(table);
+}
+
+cyc_entry *cyc_table_reserve(cyc_table *table, cyc_place at, uint32_t capacity) {
   cyc_entry *entry = cyc_entry_reserve(cyc_entry_at(at), capacity);
   at.bucket->lanes[at.lane] = entry;
   cyc_heap_relocate(&table->space.heap, entry);
@@ -202,8 +235,8 @@ static cyc_entry *reserve(cyc_table *table, cyc_place at, uint32_t capacity) {
 static cyc_entry *renew(
     cyc_table *table, cyc_place at, const uint8_t *key, uint32_t length, uint32_t needed) {
   cyc_entry *entry = cyc_entry_at(at);
-  discount(table, entry);
-  if (cyc_snapshot_preserve(table, entry, CYC_LEAVES)) {
+  cyc_table_discount(table, entry);
+  if (hand_over(table, entry)) {
     cyc_entry *fresh = cyc_entry_create(entry->hash, key, length, needed);
     cyc_snapshot_note_new(table, fresh);
     fresh->uses = entry->uses;
@@ -221,7 +254,7 @@ static cyc_entry *renew(
   /* Memory is kept unless the new value would leave more than half of it unused. */
   if (needed > entry->capacity || entry->capacity / 2 > needed + 64) {
     entry->value_length = 0;
-    entry = reserve(table, at, needed);
+    entry = cyc_table_reserve(table, at, needed);
   }
   return entry;
 }
@@ -241,7 +274,7 @@ void cyc_table_put(
   cyc_entry_assign(entry, value, value_length);
   if (kind & CYC_KIND_TREES) cyc_entry_sum_trees(entry);
   cyc_heap_set(&table->space.heap, entry, deadline);
-  recount(table, entry);
+  cyc_table_recount(table, entry);
   if (is_new) balance(table);
 }
 
@@ -258,12 +291,12 @@ uint32_t cyc_table_write(
     entry = add(table, hash, key, length, end);
   } else {
     entry = cyc_entry_at(at);
-    discount(table, entry);
-    cyc_snapshot_preserve(table, entry, CYC_CHANGES);
-    if (end > entry->capacity) entry = reserve(table, at, cyc_entry_grown(end));
+    cyc_table_discount(table, entry);
+    preserve(table, entry, offset, count);
+    if (end > entry->capacity) entry = cyc_table_reserve(table, at, cyc_entry_grown(end));
   }
   cyc_entry_write(entry, offset, bytes, count);
-  recount(table, entry);
+  cyc_table_recount(table, entry);
   const uint32_t result = entry->value_length;
   if (is_new) balance(table);
   return result;
@@ -274,17 +307,17 @@ bool cyc_table_set_deadline(
   cyc_place at;
   if (!find(table, cyc_entry_hash(key, length, table->seed), key, length, &at)) return false;
   cyc_entry *entry = cyc_entry_at(at);
-  discount(table, entry);
-  cyc_snapshot_preserve(table, entry, CYC_CHANGES);
+  cyc_table_discount(table, entry);
+  preserve(table, entry, 0, 0);
   cyc_heap_set(&table->space.heap, entry, deadline);
-  recount(table, entry);
+  cyc_table_recount(table, entry);
   return true;
 }
 
 bool cyc_table_remove(cyc_table *table, const uint8_t *key, uint32_t length) {
   cyc_place at;
   if (!find(table, cyc_entry_hash(key, length, table->seed), key, length, &at)) return false;
-  remove_at(table, at);
+  cyc_table_remove_at(table, at);
   return true;
 }
 
@@ -299,8 +332,8 @@ cyc_tree *cyc_table_open(
   if (is_there) {
     cyc_entry *entry = cyc_entry_at(table->open);
     assert(cyc_entry_tree_count(entry) != 0);
-    discount(table, entry);
-    cyc_snapshot_preserve(table, entry, CYC_CHANGES);
+    cyc_table_discount(table, entry);
+    preserve(table, entry, 0, 0);
     table->is_open_new = false;
     return cyc_entry_trees(entry);
   }
@@ -330,14 +363,14 @@ void cyc_table_close(cyc_table *table) {
   assert(at.bucket != NULL);
   cyc_entry *entry = cyc_entry_at(at);
   cyc_entry_sum_trees(entry);
-  recount(table, entry);
+  cyc_table_recount(table, entry);
   table->open = (cyc_place){0};
   if (cyc_entry_trees(entry)->count == 0) {
-    remove_at(table, at);
+    cyc_table_remove_at(table, at);
   } else if (table->is_open_new) {
     balance(table);
   } else {
-    cyc_tree_sweep(&table->garbage, GARBAGE_STEP);
+    cyc_tree_sweep(&table->garbage, CYC_GARBAGE_STEP);
   }
 }
 
@@ -402,7 +435,7 @@ uint64_t cyc_table_advance(cyc_table *table, uint64_t time) {
     assert(found);
     (void)found;
     report_expiry(table, at);
-    remove_at(table, at);
+    cyc_table_remove_at(table, at);
     removed++;
     if (removed % SETTLE_STEP == 0) settle_allocator();
   }

@@ -7,6 +7,10 @@
 #include <assert.h>
 
 typedef struct cyc_snapshot cyc_snapshot;
+typedef struct cyc_undo cyc_undo;
+
+/* Tree nodes freed by one change. */
+enum { CYC_GARBAGE_STEP = 8 };
 
 /* Sums over some of the keys. */
 typedef struct cyc_part {
@@ -36,11 +40,28 @@ struct cyc_table {
   cyc_tree_garbage garbage;
   cyc_place open; /* the entry whose trees are being changed */
   bool is_open_new;
+  bool is_undoable; /* changes are saved in `undo` */
+  cyc_undo *undo;   /* NULL until it is first used */
   cyc_snapshot *snapshot; /* NULL when none is being read */
   uint16_t epoch;         /* number of the last snapshot */
 };
 
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry);
+
+/* Take an entry out of the sums before it changes, and put it back in afterwards. */
+void cyc_table_discount(cyc_table *table, const cyc_entry *entry);
+void cyc_table_recount(cyc_table *table, const cyc_entry *entry);
+
+/* Gives the entry at a place room for `capacity` bytes; it may get another address. */
+cyc_entry *cyc_table_reserve(cyc_table *table, cyc_place at, uint32_t capacity);
+
+void cyc_table_remove_at(cyc_table *table, cyc_place at);
+
+/* Adds a complete entry, without a timer, whose key is not there. */
+void cyc_table_reinstate(cyc_table *table, cyc_entry *entry, uint64_t deadline);
+
+/* Gives up a space whose keys were all removed. */
+void cyc_table_retire(cyc_table *table, cyc_space *space);
 
 /* Whether an entry has expired but is not yet removed. */
 static inline bool cyc_table_is_expired(const cyc_table *table, const cyc_entry *entry) {
@@ -74,9 +95,23 @@ bool cyc_snapshot_preserve(cyc_table *table, cyc_entry *entry, cyc_change change
 void cyc_snapshot_note_new(cyc_table *table, cyc_entry *entry);
 
 /* Called before the whole space goes; true when the snapshot took it. */
-bool cyc_snapshot_take_space(cyc_table *table);
+bool cyc_snapshot_take_space(cyc_table *table, const cyc_space *space);
 
 uint64_t cyc_snapshot_bytes(const cyc_table *table);
+
+/* ---- Undo: only while `is_undoable` -----------------------------------------------------------*/
+
+/* Called for every entry that is added. */
+void cyc_undo_note_new(cyc_table *table, const cyc_entry *entry);
+
+/* Called before an entry changes in place: its deadline, its trees, or some bytes of a string. */
+void cyc_undo_save(cyc_table *table, const cyc_entry *entry, uint32_t offset, uint32_t count);
+
+/* Called before an entry leaves; true when the log took it. */
+bool cyc_undo_take(cyc_table *table, cyc_entry *entry);
+
+/* Takes the table's space, before all keys are removed. */
+void cyc_undo_take_space(cyc_table *table);
 
 /* ---- Usage ------------------------------------------------------------------------------------*/
 

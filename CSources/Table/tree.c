@@ -11,8 +11,8 @@
  *
  * The digest of a sorted tree is the sum of its items' hashes. That of a sequence is the polynomial
  * sum of hash(i) * R^i, which both ends and an exchange change in O(log n). An item more or less
- * near the first one takes a look at those before it; elsewhere it makes the digest dirty, since
- * what causes that (LINSERT, LREM) walks the sequence anyway.
+ * elsewhere takes a look at those between it and the nearer end. Once a command has looked at as
+ * many as there are, the digest becomes dirty, and is computed anew at its end.
  */
 #include "entry.h"
 #include "node.h"
@@ -121,23 +121,26 @@ static uint64_t power(uint64_t exponent) {
   return result;
 }
 
-/* Whether to rehash only the items before a rank rather than mark the digest dirty: they must be
- * few of many, or few bytes, because a command may remove one item after another. */
-static bool is_near(const cyc_tree *tree, uint64_t rank) {
-  if (rank > 256) return false;
-  return rank <= tree->count / 64 || rank * (tree->bytes / tree->count) <= 16 << 10;
-}
-
-/* The share of the first items of a sequence. */
-static uint64_t digest_first(const cyc_tree *tree, uint64_t count) {
-  uint64_t digest = 0, factor = 1;
-  cyc_tree_iterator iterator = cyc_tree_iterate(tree, 0);
+/* The share of the items of a sequence from one rank up to another. */
+static uint64_t digest_between(const cyc_tree *tree, uint64_t from, uint64_t to) {
+  if (from == to) return 0;
+  uint64_t digest = 0, factor = power(from);
+  cyc_tree_iterator iterator = cyc_tree_iterate(tree, from);
   cyc_tree_item item;
-  while (iterator.rank < count && cyc_tree_next(&iterator, &item)) {
+  while (iterator.rank < to && cyc_tree_next(&iterator, &item)) {
     digest += item_hash(&item) * factor;
     factor *= BASE;
   }
   return digest;
+}
+
+/* Whether to rehash the items between a rank and the nearer end. If not, the digest is dirty. */
+static bool may_rehash(cyc_tree *tree, uint64_t rank) {
+  const uint64_t after = tree->count - 1 - rank;
+  const uint64_t rehashed = tree->rehashed + (rank < after ? rank : after);
+  tree->is_dirty = rehashed > tree->count || rehashed > UINT32_MAX;
+  tree->rehashed = (uint32_t)rehashed;
+  return !tree->is_dirty;
 }
 
 /* Update the digest for an item that was just inserted at `rank`, or is about to be removed. */
@@ -146,13 +149,11 @@ static void digest_add(cyc_tree *tree, const cyc_tree_item *item, uint64_t rank)
   const uint64_t hash = item_hash(item);
   if (tree->order != CYC_TREE_SEQUENCE) {
     tree->digest += hash;
-  } else if (rank == tree->count - 1) {
-    tree->digest += hash * power(rank);
-  } else if (is_near(tree, rank)) {
-    const uint64_t before = digest_first(tree, rank);
+  } else if (may_rehash(tree, rank)) {
+    const uint64_t before = rank < tree->count / 2
+        ? digest_between(tree, 0, rank)
+        : tree->digest - digest_between(tree, rank + 1, tree->count) * INVERSE;
     tree->digest = before + hash * power(rank) + (tree->digest - before) * BASE;
-  } else {
-    tree->is_dirty = 1;
   }
 }
 
@@ -161,20 +162,20 @@ static void digest_remove(cyc_tree *tree, const cyc_tree_item *item, uint64_t ra
   const uint64_t hash = item_hash(item);
   if (tree->order != CYC_TREE_SEQUENCE) {
     tree->digest -= hash;
-  } else if (rank == tree->count - 1) {
-    tree->digest -= hash * power(rank);
-  } else if (is_near(tree, rank)) {
-    const uint64_t before = digest_first(tree, rank);
-    tree->digest = before + (tree->digest - before - hash * power(rank)) * INVERSE;
-  } else {
-    tree->is_dirty = 1;
+  } else if (may_rehash(tree, rank)) {
+    const uint64_t others = tree->digest - hash * power(rank);
+    const uint64_t before = rank < tree->count / 2
+        ? digest_between(tree, 0, rank)
+        : others - digest_between(tree, rank + 1, tree->count);
+    tree->digest = before + (others - before) * INVERSE;
   }
 }
 
 uint64_t cyc_tree_digest(cyc_tree *tree) {
+  tree->rehashed = 0;
   if (tree->is_dirty) {
     tree->is_dirty = 0;
-    tree->digest = digest_first(tree, tree->count);
+    tree->digest = digest_between(tree, 0, tree->count);
   }
   return tree->digest;
 }

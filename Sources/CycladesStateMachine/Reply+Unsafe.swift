@@ -124,6 +124,9 @@ public struct Reply {
     }
   }
 
+  /// Removes all but the first `byteCount` bytes.
+  package mutating func keepFirst(_ byteCount: Int) { bytes.removeLast(bytes.count - byteCount) }
+
   /// Removes all bytes, keeping the capacity unless it is large.
   public mutating func removeAll() {
     bytes.removeAll(keepingCapacity: bytes.capacity <= Self.keptBytesMax)

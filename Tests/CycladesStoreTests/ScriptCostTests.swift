@@ -47,7 +47,7 @@ struct ScriptCostTests {
       ("table.sort({unpack(order)})", 6000),
     ])
   func work(body: String, least: Int) {
-    let harness = Harness()
+    let harness = Harness(clusterVersion: .v2)
     func steps(_ rounds: Int) -> Int {
       let before = harness.shard.shard.scriptBytes
       let loop = "local function f(...) for i = 1, \(rounds) do \(body) end end f(unpack(list))"

@@ -109,7 +109,7 @@ struct ScriptTests {
 
   @Test("a script that is too much ends before a command, and not behind it")
   func endBeforeCommand() {
-    let harness = Harness()
+    let harness = Harness(clusterVersion: .v2)
     let long = String(repeating: "x", count: 1 << 20)
     for number in 1...60 {
       _ = harness.run(bytes(["RPUSH", "k", "\(number)", "\(long)\(number)"]))
@@ -122,7 +122,7 @@ struct ScriptTests {
 
   @Test("what a script pops stays when the script has no room for it")
   func largePops() {
-    let harness = Harness()
+    let harness = Harness(clusterVersion: .v2)
     for start in stride(from: 0, to: 500_000, by: 10_000) {
       _ = harness.run(bytes(["RPUSH", "k"] + (start..<start + 10_000).map { "\($0)" }))
     }
@@ -495,7 +495,7 @@ struct ScriptTests {
 
   @Test("to compile a script is paid for, by what takes the compiler long")
   func compiling() {
-    let harness = Harness()
+    let harness = Harness(clusterVersion: .v2)
     func steps(_ script: String) -> Int? {
       let before = harness.shard.shard.scriptBytes
       let reply = eval(harness, script)
@@ -505,9 +505,6 @@ struct ScriptTests {
     }
     let choice = "return " + String(repeating: "x or ", count: 50_000) + "y"
     #expect(steps(choice) == nil)
-    #expect(
-      Script.compileError(in: Array(choice.utf8).rawSpan)
-        == "ERR the script exceeded its step limit; do less work per call.")
     let locals = "function f() local " + Array(repeating: "a", count: 190).joined(separator: ",")
     let names = " x = x" + String(repeating: "+x", count: 30_000)
     func nested(_ depth: Int) -> String {
@@ -525,7 +522,7 @@ struct ScriptTests {
 
   @Test("texts that differ in few bytes cost a script no more than others")
   func similarTexts() {
-    let harness = Harness()
+    let harness = Harness(clusterVersion: .v2)
     func texts(_ numbers: Range<Int>) -> [String] {
       numbers.map { "\($0)".map { "\($0)a" }.joined() + String(repeating: "a", count: 26) }
     }

@@ -80,6 +80,8 @@ final class Harness {
     shard = StoreShard(
       seed: 7, valueBytesMax: valueBytesMax, memoryBytesMax: memoryBytesMax, isAlone: isAlone)
     shard.shard.clusterVersion = clusterVersion
+    // So that an endless script ends soon.
+    shard.shard.scriptLimits = ScriptLimits(steps: 20_000_000, memoryBytes: 64 << 20...64 << 20)
   }
 
   /// A request with the names that keys have in the database.

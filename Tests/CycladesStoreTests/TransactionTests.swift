@@ -50,7 +50,7 @@ struct TransactionTests {
 
   @Test("a transaction does not go through the same data for minutes")
   func endlessWork() {
-    let call = Harness()
+    let call = Harness(clusterVersion: .v2)
     _ = call("SETRANGE", "b", "50000000", "x")
     let before = call.shard.digest
     let counts = [[[UInt8]]](repeating: bytes("BITCOUNT b"), count: 2000)
@@ -83,7 +83,10 @@ struct TransactionTests {
       return String(reply.split(separator: "\r\n").last ?? "")
     }
     #expect(last(["RENAMENX a b", "RENAMENX b a"]).hasPrefix("-EXECABORT"))
-    #expect(last(["RENAMENX b a", "RENAMENX a b"], times: 20).hasPrefix("-ERR the commands of"))
+    // The cost of these shows only on the way, and what was done until then is undone.
+    let digest = call.shard.digest
+    #expect(last(["RENAMENX b a", "INCR n", "RENAMENX a b"], times: 20).hasPrefix("-EXECABORT"))
+    #expect(call.shard.digest == digest)
     #expect(last(["MOVE a 1", "STRLEN a"], times: 20) == ":0")
     // A collection is not copied for its new name.
     #expect(last(["RENAMENX l m", "RENAMENX m l", "RENAME l m", "RENAME m l"]) == "+OK")
@@ -157,7 +160,9 @@ struct TransactionTests {
   @Test("scripts that do much are all carried out, or it is known before")
   func longScripts() {
     let script = bytes(["EVAL", "for i = 1, 5e5 do local x = i end return 1", "0"])
-    let reply = text(Harness().transaction([[[UInt8]]](repeating: script, count: 100)))
+    let call = Harness()
+    call.shard.shard.scriptLimits = ScriptLimits()
+    let reply = text(call.transaction([[[UInt8]]](repeating: script, count: 100)))
     #expect(reply.hasPrefix("*100") && !reply.contains("-ERR"))
   }
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SIZE_MAX_USED = 120 };
+enum { SIZE_MAX_USED = 120, STEPS = 20 * 1000 * 1000, MEMORY = 64 << 20 };
 
 static const char PROBE[] =
     "local a, b = ARGV[1], ARGV[2]"
@@ -42,7 +42,7 @@ static void run(const char *text, size_t length, const uint8_t *data, size_t siz
   cyc_script_bytes arguments[] = {{data, half}, {data + half, size - half}};
   cyc_script script = {
       .source = {(const uint8_t *)text, length}, .arguments = arguments, .argument_count = 2,
-      .call = call};
+      .version = 3, .steps_max = STEPS, .memory_max = MEMORY, .call = call};
   size_t reply_size;
   uint8_t *reply = cyc_script_run(&script, &reply_size);
   check(reply_size >= 3 && reply[reply_size - 2] == '\r' && reply[reply_size - 1] == '\n');
@@ -55,7 +55,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   run((const char *)data, size, data, size);
   run(PROBE, sizeof PROBE - 1, data, size);
   static const char text[] = "local t = {} for k in pairs(_G) do t[#t + 1] = k end return #t";
-  cyc_script script = {.source = {(const uint8_t *)text, sizeof text - 1}, .call = call};
+  cyc_script script = {
+      .source = {(const uint8_t *)text, sizeof text - 1}, .version = 3, .steps_max = STEPS,
+      .memory_max = MEMORY, .call = call};
   size_t length;
   uint8_t *reply = cyc_script_run(&script, &length);
   static uint8_t first[16];

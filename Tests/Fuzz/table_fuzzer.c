@@ -33,6 +33,7 @@ static const uint8_t ORDERS[][2] = {
     {CYC_TREE_KEYED, 0}};
 
 static uint8_t bytes_of[70000];
+static bool is_undoable;
 
 /* A table that is rebuilt from pieces. */
 static void take(cyc_table *copy, const cyc_table_piece *piece) {
@@ -100,7 +101,7 @@ static void change_list(cyc_table *table, program *input, const uint8_t *key, ui
 
 static void step(cyc_table *table, program *input, uint64_t *time) {
   uint8_t key[16] = {0};
-  const uint32_t choice = draw(input, 100), number = draw(input, 400);
+  const uint32_t choice = draw(input, 100), number = draw(input, is_undoable ? 24 : 400);
   const uint32_t length = 4 + number % 9;
   memcpy(key, &number, sizeof number);
   const cyc_table_key keys[] = {{key, length}, {bytes_of, number}};
@@ -134,10 +135,34 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
     target[1] = (uint8_t)draw(input, 40);
     cyc_table_copy(table, key, length, target, sizeof target);
   } else if (choice < 99) {
+    if (is_undoable) return;
     *time += draw(input, 9);
-    cyc_table_advance(table, *time);
+    /* Without removing them, keys can be met that have expired. */
+    if (choice % 2 == 0) cyc_table_take_over(table, *time);
+    else cyc_table_advance(table, *time);
   } else if (number < 40) {
     cyc_table_clear(table);
+  }
+}
+
+/* Takes a step, or several under the undo log. A rollback must restore the sums. */
+static void steps(cyc_table *table, program *input, uint64_t *time) {
+  const uint32_t choice = draw(input, 40);
+  if (choice < 32) return step(table, input, time);
+  const cyc_table_state before = cyc_table_current(table);
+  const uint64_t deadline = cyc_table_next_deadline(table);
+  const cyc_key_counts counts = cyc_table_counts_of(table, 0);
+  cyc_table_undo_begin(table);
+  is_undoable = true;
+  for (uint32_t i = draw(input, 60); i > 0; i--) step(table, input, time);
+  is_undoable = false;
+  cyc_table_undo_end(table, choice % 2 == 0);
+  if (choice % 2 != 0) return;
+  const cyc_table_state after = cyc_table_current(table);
+  const cyc_key_counts later = cyc_table_counts_of(table, 0);
+  if (memcmp(&before, &after, sizeof after) != 0 || memcmp(&counts, &later, sizeof later) != 0
+      || deadline != cyc_table_next_deadline(table)) {
+    abort();
   }
 }
 
@@ -147,12 +172,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   uint64_t time = 1;
   cyc_table *table = cyc_table_create(5), *copy = cyc_table_create(5);
   const size_t begin = size / 3;
-  while (input.left > begin * 2) step(table, &input, &time);
+  while (input.left > begin * 2) steps(table, &input, &time);
   const cyc_table_state before = cyc_table_snapshot_begin(table);
-  cyc_table_advance(copy, before.time);
   bool is_whole = false;
   while (input.left > 0) {
-    step(table, &input, &time);
+    steps(table, &input, &time);
     cyc_table_piece piece;
     for (uint32_t i = draw(&input, 5); i > 0 && !is_whole; i--) {
       if (cyc_table_snapshot_next(table, 700, &piece)) take(copy, &piece);

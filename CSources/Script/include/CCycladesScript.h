@@ -3,6 +3,7 @@
  * every replica, and always terminates.
  *
  *   script.c        one run from start to end, and its budget
+ *   prices.c        what each kind of work costs, by cluster version
  *   compile.c       the cost of compiling
  *   instructions.c  the cost of instructions
  *   library.c       the globals: Lua's standard library and `redis`; more of them are in
@@ -56,6 +57,12 @@ typedef void cyc_script_call(void *context, const cyc_script_bytes *words, uint3
  * steps left: the command must then not be executed, and the script ends, whatever the reply. */
 bool cyc_script_pay(cyc_script_answer *answer, uint64_t steps);
 
+/* Ends the script at a limit once the command returns, with an error that it cannot catch. */
+void cyc_script_stop(cyc_script_answer *answer, const char *error);
+
+/* The bytes that the script may still allocate. */
+size_t cyc_script_memory_left(const cyc_script_answer *answer);
+
 /* The size limit for a reply that must not be lost, such as that of a pop. Each array element
  * counts CYC_SCRIPT_ELEMENT_BYTES extra. Within the limit, the script has the memory to hold the
  * reply and the steps to return it. */
@@ -76,13 +83,17 @@ typedef struct cyc_script {
   uint64_t seed;
   /* The caller's protocol version. */
   bool resp3;
-  /* Behaves as cluster version 1: with its error texts, and with the C library's functions for
-   * doubles, whose last bit depends on the processor. */
-  bool is_version1;
+  /* The cluster version. Version 1 has its own error texts, and uses the C library's functions for
+   * doubles, whose last bit depends on the processor. Version 3 has other prices. */
+  uint32_t version;
+  /* The budget; at most 2 GiB of memory. */
+  uint64_t steps_max;
+  size_t memory_max;
   cyc_script_call *call;
   void *context;
-  /* Set by the run: the steps that it took. */
+  /* Set by the run: the steps that it took, and whether it was stopped at a limit. */
   uint64_t steps;
+  bool is_stopped;
 } cyc_script;
 
 /* NULL when the Lua that is linked in is the one whose internals this library relies on; else what
@@ -98,7 +109,7 @@ void cyc_script_name(cyc_script_bytes source, char *name);
 
 /* Whether a script compiles. If not, `error` gets the reason in Redis' words, NUL-terminated. */
 enum { CYC_SCRIPT_ERROR_BYTES = 512 };
-bool cyc_script_check(cyc_script_bytes source, char *error);
+bool cyc_script_check(cyc_script_bytes source, uint32_t version, char *error);
 
 /* A function that a library registers. */
 typedef struct cyc_script_function {
@@ -112,7 +123,7 @@ typedef void cyc_script_found(void *context, const cyc_script_function *function
 
 /* Loads a library, without its first line, to see what it registers. If that fails, `error` gets
  * the reason, as above. */
-bool cyc_script_read_library(cyc_script_bytes source, bool is_version1, void *context,
+bool cyc_script_read_library(cyc_script_bytes source, uint32_t version, void *context,
                              cyc_script_found *found, char *error);
 
 #endif

@@ -8,6 +8,7 @@
  *   entry.c     one key with its value in one allocation; digests
  *   deadline.c  the heap of expiry times
  *   snapshot.c  copy-on-write snapshots
+ *   undo.c      the undo log
  *   usage.c     access statistics and eviction
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
  *   node.c      the nodes of their trees
@@ -205,6 +206,17 @@ cyc_key_counts cyc_table_part_counts_of(const cyc_table *table, uint32_t class);
 /* The memory that the table has actually allocated, including spare capacity, buckets, malloc's
  * headers and what a snapshot retains. Depends on history. */
 uint64_t cyc_table_allocated_bytes(const cyc_table *table);
+
+/*
+ * Undo. `end` either keeps the changes since `begin`, or rolls them all back, including the removal
+ * of expired keys. In between the table's time must not advance, and no snapshot may be begun, read
+ * or ended; one may be under way. Costs O(1) for each key that changes, whatever its size.
+ */
+void cyc_table_undo_begin(cyc_table *table);
+void cyc_table_undo_end(cyc_table *table, bool rolls_back);
+/* The memory of the undo log, without the old values that it retains. It depends only on the state
+ * at `begin` and on the changes since. */
+uint64_t cyc_table_undo_bytes(const cyc_table *table);
 
 /*
  * Snapshots. After `begin`, `next` returns the table as it was then, piece by piece in no

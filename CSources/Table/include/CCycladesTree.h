@@ -32,7 +32,8 @@ typedef struct __attribute__((packed)) cyc_tree {
   uint64_t digest;
   uint8_t order;
   uint8_t is_dirty; /* the digest of a sequence is to be computed anew */
-  uint8_t reserved[6];
+  uint32_t rehashed; /* items of a sequence, since its digest was last asked for */
+  uint8_t reserved[2];
 } cyc_tree;
 
 /* A key to look for: `head`, the first bytes, then `tail`. Kept apart so that a caller can put a
@@ -98,7 +99,7 @@ void cyc_tree_drop(cyc_tree *tree, cyc_tree_garbage *garbage);
 void cyc_tree_sweep(cyc_tree_garbage *garbage, uint64_t nodes);
 
 /* The digest of the items, and for a sequence of their order. O(1), but O(n) after a sequence got
- * or lost items elsewhere than at its ends. */
+ * or lost many items elsewhere than at its ends. */
 uint64_t cyc_tree_digest(cyc_tree *tree);
 
 /* The tree's share of the used bytes, which depends only on its items. */

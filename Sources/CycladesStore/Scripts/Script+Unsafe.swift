@@ -28,7 +28,9 @@ internal import CycladesReplication
     package static func compileError(in source: RawSpan) -> String? {
       unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(CYC_SCRIPT_ERROR_BYTES)) {
         error in
-        let isFine = unsafe withBytes(source) { unsafe cyc_script_check($0, error.baseAddress) }
+        let isFine = unsafe withBytes(source) {
+          unsafe cyc_script_check($0, ClusterVersion.latest.rawValue, error.baseAddress)
+        }
         return isFine ? nil : unsafe String(cString: error.baseAddress!)
       }
     }
@@ -46,7 +48,7 @@ internal import CycladesReplication
         { error in
           let isFine = unsafe withBytes(library.span.bytes) { bytes in
             unsafe cyc_script_read_library(
-              bytes, version < .v2, functions,
+              bytes, version.rawValue, functions,
               { context, function in
                 unsafe context!.assumingMemoryBound(to: [FunctionLibrary.Function].self).pointee
                   .append(
@@ -112,7 +114,7 @@ internal import CycladesReplication
       for index in 2..<2 + keyCount { slots.insert(KeySlot(call[index])) }
       let given = onlyWithKeysGiven ? Set((2..<2 + keyCount).map { call[$0].array }) : nil
       let random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
-      let isVersion1 = clusterVersion < .v2
+      let (version, limits) = (clusterVersion, nextScriptLimits)
       unsafe withUnsafeMutablePointer(to: &self) { shard in
         var calls = unsafe ScriptCalls(
           shard, call, slots, given, mayPublish: mayPublish && !onlyWithKeysGiven)
@@ -135,7 +137,9 @@ internal import CycladesReplication
               unsafe script.arguments = words.baseAddress! + 2 + keyCount
               unsafe script.argument_count = UInt32(words.count - 2 - keyCount)
               unsafe script.seed = random
-              unsafe script.is_version1 = isVersion1
+              unsafe script.version = version.rawValue
+              unsafe script.steps_max = limits.steps
+              unsafe script.memory_max = limits.memoryBytes
               unsafe script.resp3 = call.version == .v3
               unsafe script.context = UnsafeMutableRawPointer(calls)
               unsafe script.call = { context, words, count, flags, answer in
@@ -145,7 +149,7 @@ internal import CycladesReplication
               }
               var length = 0
               let result = unsafe cyc_script_run(&script, &length)
-              unsafe shard.pointee.scriptBytes += Int(script.steps) * Shard.scriptStepBytes
+              unsafe shard.pointee.noteScript(steps: script.steps, isStopped: script.is_stopped)
               unsafe reply.append(RawSpan(_unsafeStart: result!, byteCount: length))
               unsafe free(result)
             }
@@ -165,6 +169,7 @@ internal import CycladesReplication
     private let mayWrite: Bool
     private let isShortOfMemory: Bool
     private let bytesMax: Int
+    private let memoryBytes: Int
     /// The script may change it with SELECT.
     private var database: Int
     private var hasWritten = false
@@ -176,7 +181,7 @@ internal import CycladesReplication
     private let list = ArgumentList()
     private var reply = Reply()
 
-    /// The reply limit of one command: more than fits into a script's memory.
+    /// The reply limit of one command before cluster version 3: more than a script's memory holds.
     private static let replyBytesMax = 64 << 20
 
     init(
@@ -190,6 +195,7 @@ internal import CycladesReplication
       unsafe mayWrite = call.isLogged && !call.command.isReadOnly
       unsafe isShortOfMemory = call.isShortOfMemory
       unsafe bytesMax = unsafe shard.pointee.bytesMax
+      unsafe memoryBytes = unsafe shard.pointee.nextScriptLimits.memoryBytes
       unsafe database = call.database
       unsafe self.slots = slots
       unsafe self.keys = keys
@@ -225,9 +231,27 @@ internal import CycladesReplication
         unsafe list.count += 1
       }
       unsafe reply.removeAll()
-      unsafe execute(command, Arguments(bytes.rawSpan, list), flags, answer)
+      unsafe executeWithinLimits(command, Arguments(bytes.rawSpan, list), flags, answer)
       unsafe reply.bytes.withUnsafeBufferPointer {
         unsafe cyc_script_answer_with(answer, $0.baseAddress, $0.count)
+      }
+    }
+
+    /// Executes a command, and stops the script if that reaches a limit.
+    private mutating func executeWithinLimits(
+      _ command: Command?, _ arguments: borrowing Arguments, _ flags: UInt32,
+      _ answer: OpaquePointer?
+    ) {
+      if let command, let error = unsafe shard.pointee.limitError(before: command, arguments) {
+        return unsafe cyc_script_stop(answer, error)
+      }
+      let hadWritten = unsafe hasWritten
+      unsafe execute(command, arguments, flags, answer)
+      if let command,
+        let error = unsafe shard.pointee.limitError(
+          after: command, arguments, reply, hadWritten: hadWritten, memoryBytes: memoryBytes)
+      {
+        unsafe cyc_script_stop(answer, error)
       }
     }
 
@@ -288,11 +312,13 @@ internal import CycladesReplication
         command: command, arguments: arguments.dropFirst(1), time: time, slot: slot,
         version: flags & UInt32(CYC_SCRIPT_READS_RESP3) != 0 ? .v3 : .v2, isLogged: isLogged,
         database: database)
-      guard unsafe cyc_script_pay(answer, steps(for: call)) else { return }
+      guard unsafe cyc_script_pay(answer, shard.pointee.scriptSteps(for: call)) else { return }
       unsafe hasWritten = hasWritten || !command.isReadOnly
-      // A pop must leave its elements in place unless the script is sure to receive them.
+      // Without undo, a pop must leave its elements unless the script is sure to receive them.
       let start =
-        if command.isReadOnly {
+        if unsafe shard.pointee.checkpoint != nil {
+          unsafe reply.limitNext(cyc_script_memory_left(answer) / 2)
+        } else if command.isReadOnly {
           unsafe reply.limitNext(Self.replyBytesMax)
         } else {
           unsafe reply.limitNext(
@@ -381,16 +407,6 @@ internal import CycladesReplication
         }
       }
       return true
-    }
-
-    /// The steps that a command costs for scanning and zero-filling values.
-    private func steps(for call: borrowing Invocation) -> UInt64 {
-      var steps = 0
-      if Shard.mayBeCostly(call.command) {
-        steps += unsafe shard.pointee.cost(of: call) / Shard.scriptStepBytes
-      }
-      if call.command.growth != nil { steps += unsafe shard.pointee.growth(by: call) / 64 }
-      return UInt64(steps)
     }
   }
 #else

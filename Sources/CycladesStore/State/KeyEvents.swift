@@ -99,6 +99,15 @@ package final class KeyEvents {
     events.append(Event(kind: kind, name: name, key: key.array))
   }
 
+  var count: Int { events.count }
+
+  /// Drops the later events, whose commands were undone.
+  func keepFirst(_ count: Int) {
+    guard count < events.count else { return }
+    events = Array(events[..<count])
+    if count == 0 { signal.shards.removeAll { $0 == shard } }
+  }
+
   func take() -> [Event] {
     defer { events.removeAll(keepingCapacity: events.capacity <= 1024) }
     return events

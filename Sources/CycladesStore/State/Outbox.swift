@@ -16,6 +16,11 @@ package final class Outbox {
 
   func append(_ message: Message) { messages.append(message) }
 
+  var count: Int { messages.count }
+
+  /// Drops the later messages, whose script was undone.
+  func keepFirst(_ count: Int) { messages.removeLast(messages.count - count) }
+
   /// The messages published since the last call, in order.
   package func take() -> [Message] {
     if messages.isEmpty { return [] }

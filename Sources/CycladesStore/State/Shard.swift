@@ -33,8 +33,11 @@ struct Shard: ~Copyable {
   }
   var changes: ChangedKeys?
   /// The steps that scripts have taken so far, converted to bytes, for the work budget of
-  /// transactions.
+  /// transactions before cluster version 3.
   var scriptBytes = 0
+  var scriptLimits = ScriptLimits()
+  /// Set while a script or a transaction runs that may have to be undone.
+  var checkpoint: Checkpoint?
   /// Whether commands must be checked against slot ownership, because a migration is running or has
   /// run.
   private(set) var isMoving = false

@@ -240,15 +240,21 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       hasWaited: header.hasWaited,
       isShortOfMemory: command.flags.contains(.script) && (header.isShortOfMemory || isFull),
       database: header.database)
-    shard.bytesMax = min(
-      memoryBytesMax,
-      context.stateBytesMax > 0 ? Int(clamping: context.stateBytesMax) : Shard.boundless)
+    let isScript = command.flags.contains(.script)
+    // A read has no log entry to state the limit, which also bounds the memory of a script.
+    let stated = isScript && !mayWrite ? stateBytesMax : context.stateBytesMax
+    shard.bytesMax = min(memoryBytesMax, stated > 0 ? Int(clamping: stated) : Shard.boundless)
     if command.isReadOnly, shard.keyspaceStats.isCounting { countLookups(command, arguments) }
     let start = reply.limitNext(min(room, replyBytesMax))
     let started = slowLog?.begin(command)
+    let hasCheckpoint = isScript && shard.beginCheckpoint()
     run(&shard, call, &reply)
+    if reply.endLimit(start) {
+      refuseReply(&reply)
+      if isScript { shard.checkpoint?.isStopped = true }
+    }
+    if hasCheckpoint { shard.endCheckpoint() }
     if let started { slowLog?.note(call, since: started) }
-    if reply.endLimit(start) { refuseReply(&reply) }
   }
 
   /// The longest key. When a shard is split, a key and any one of its elements must fit into a
@@ -305,7 +311,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
 extension StoreShard {
   /// Executes a transaction (``TransactionBuilder`` has the format) if no watched key has changed.
-  /// Executes none of it if it is malformed, out of memory or over the work budget.
+  /// Executes none of it if it is malformed, out of memory or over the work budget. From cluster
+  /// version 3, it is undone if it reaches that budget, or one of its scripts a limit, on the way.
   private func performTransaction(
     _ parts: Arguments, _ context: ApplyContext, _ version: RESPVersion, _ reply: inout Reply
   ) {
@@ -313,7 +320,7 @@ extension StoreShard {
       watched <= Int64((parts.count - 1) / 2)
     else { return reply.appendError("ERR malformed transaction") }
     let first = 1 + 2 * Int(watched)
-    var (isLarger, isTooMuch) = (false, false)
+    var (isLarger, isTooMuch, mayStop) = (false, false, false)
     var budget = WorkBudget()
     for index in first..<parts.count {
       guard let header = PackedCommand.decode(parts[index], into: inner),
@@ -323,6 +330,7 @@ extension StoreShard {
       isLarger = isLarger || command.flags.contains(.denyOOM)
       let cost = cost(of: command, Arguments(parts[index], inner), in: header.database)
       if !budget.admits(cost) { isTooMuch = true }
+      mayStop = mayStop || Shard.mayBeCostly(command) || command.growth != nil
     }
     if isLarger, isFull {
       return reply.appendError(
@@ -338,7 +346,10 @@ extension StoreShard {
     if isTooMuch {
       return reply.append(.transactionTooCostly, clusterVersion)
     }
-    var end = reply.byteCount + replyBytesMax
+    let hasCheckpoint = mayStop && shard.beginCheckpoint()
+    defer { if hasCheckpoint { shard.endCheckpoint() } }
+    let start = reply.byteCount
+    var end = start + replyBytesMax
     reply.appendArray(parts.count - first)
     budget = WorkBudget()
     for index in first..<parts.count {
@@ -348,13 +359,21 @@ extension StoreShard {
       let arguments = Arguments(parts[index], inner)
       // Earlier commands of the transaction may have raised its cost.
       guard budget.admits(cost(of: command, arguments, in: header.database)) else {
+        if hasCheckpoint {
+          shard.checkpoint?.isStopped = true
+          reply.keepFirst(start)
+          return reply.append(.transactionTooCostly, clusterVersion)
+        }
         reply.append(.transactionBudgetSpent, clusterVersion)
         continue
       }
       let room = max(end - reply.byteCount, Self.leastReplyBytesMax)
-      let before = (shard.scriptBytes, refusedReplies)
+      let before = (shard.scriptBytes, refusedReplies, reply.byteCount)
       perform(header, arguments, context, mayWrite: true, room: room, &reply)
-      budget.take(script: shard.scriptBytes - before.0)
+      if shard.checkpoint?.isStopped == true {
+        return reply.abortTransaction(from: start, errorStart: before.2)
+      }
+      if !hasCheckpoint { budget.take(script: shard.scriptBytes - before.0) }
       // The reply was built and discarded. Charge for that, so that it cannot repeat indefinitely.
       if refusedReplies != before.1 { end -= room / 4 }
     }
@@ -383,8 +402,8 @@ private struct WorkBudget {
     return true
   }
 
-  /// Charges a script after it has run, at a discount: its cost could not be known beforehand, and
-  /// exhausting the budget now would leave the transaction half executed.
+  /// Before cluster version 3, charges a script after it has run, at a discount: its cost could not
+  /// be known beforehand, and exhausting the budget now would leave the transaction half executed.
   mutating func take(script cost: Int) { left -= cost / 3 }
 }
 

@@ -238,6 +238,24 @@ internal import CCycladesTable
     }
   }
 
+  // MARK: - Undo
+
+  /// Makes the following changes undoable. Until `endUndo`, time must not advance, and no snapshot
+  /// may be begun, read or ended.
+  mutating func beginUndo() {
+    unsafe cyc_table_undo_begin(raw)
+    watched.beginUndo()
+  }
+
+  /// Keeps the changes since `beginUndo`, or rolls them back.
+  mutating func endUndo(rollingBack: Bool) {
+    unsafe cyc_table_undo_end(raw, rollingBack)
+    watched.endUndo(rollingBack: rollingBack)
+  }
+
+  /// The memory of the undo log, which is the same on all replicas.
+  var undoBytes: Int { Int(unsafe cyc_table_undo_bytes(raw)) }
+
   // MARK: - Keys that leave
 
   /// Starts a separate count of the keys from a slot on, which `countDeparting(_:)` advances; `nil`

@@ -25,6 +25,9 @@ struct WatchedKeys {
   /// The log time at which the table was found full of watches from that same time. Only a cache: a
   /// replica without it checks again.
   private var fullAt: UInt64?
+  /// While changes can be undone: the counter before them, and each changed key's earlier number.
+  private var undoneTo: UInt64?
+  private var replaced: [(key: [UInt8], change: UInt64)] = []
 
   private static let lifetime: UInt64 = 600_000
   /// The size limit of all watches together.
@@ -72,8 +75,23 @@ struct WatchedKeys {
   /// Notes that a key was changed, if it is watched.
   mutating func note(_ key: RawSpan) {
     guard let place = keys.index(forKey: key.array) else { return }
+    if let undoneTo, keys.values[place].change <= undoneTo {
+      replaced.append((keys.keys[place], keys.values[place].change))
+    }
     changes += 1
     keys.values[place].change = changes
+  }
+
+  /// Makes the changes that are noted from now on undoable. No key may be watched meanwhile.
+  mutating func beginUndo() { undoneTo = changes }
+
+  mutating func endUndo(rollingBack: Bool) {
+    if rollingBack, let undoneTo {
+      changes = undoneTo
+      for (key, change) in replaced { keys[key]?.change = change }
+    }
+    undoneTo = nil
+    if !replaced.isEmpty { replaced.removeAll(keepingCapacity: true) }
   }
 
   /// The number of a key's last change; `nil` when it is not watched, or not any more.
