@@ -247,7 +247,7 @@ extension StoreClient {
     guard !isRefreshing, !isClosed else { return }
     isRefreshing = true
     if plainPorts.isKnown { learnPlainPorts() }
-    begin(StoreCommand("CLUSTER", "SLOTS"), Route(effect: .none), within: .seconds(2)) { result in
+    begin(slotsQuery, Route(effect: .none), within: .seconds(2)) { result in
       if case .success(let reply) = result { _ = self.topology.update(reply) }
       // Rate-limit refreshes: many calls discover a stale map at the same time.
       Task { [weak self, executor = self.executor] in

@@ -48,6 +48,8 @@ public actor StoreClient {
   var pool = DedicatedPool()
   let hub: SubscriptionHub
   var isRefreshing = false
+  /// The command that asks for the slot map.
+  var slotsQuery = StoreCommand("CLUSTER", "SLOTS")
   var isTicking = false
   var isClosed = false
   let seeds: [NodeAddress]
@@ -125,7 +127,7 @@ public actor StoreClient {
   private func learn() async throws(StoreClientError) {
     for seed in seeds { topology.learn(seed) }
     let deadline = ContinuousClock.now + configuration.timeout
-    let slots = try await ask(StoreCommand("CLUSTER", "SLOTS"), by: deadline)
+    let slots = try await slots(by: deadline)
     guard topology.update(slots) else {
       throw StoreClientError(
         .badReply, .notDone, "the server's reply to CLUSTER SLOTS is not a list of shards")
@@ -136,6 +138,20 @@ public actor StoreClient {
         .badReply, .notDone, "the server's reply to COMMAND is not a list of commands")
     }
     _ = commandTable.storeIfNil(commands)
+  }
+
+  /// A plain port in standalone mode answers CLUSTER only within CYCLADES.
+  private func slots(by deadline: ContinuousClock.Instant) async throws(StoreClientError)
+    -> StoreReply
+  {
+    do throws(StoreClientError) {
+      return try await ask(slotsQuery, by: deadline)
+    } catch {
+      guard error.code == .server else { throw error }
+      slotsQuery = StoreCommand("CYCLADES", "CLUSTER", "SLOTS")
+      guard let slots = try? await ask(slotsQuery, by: deadline) else { throw error }
+      return slots
+    }
   }
 
   private func ask(

@@ -33,6 +33,12 @@ public struct StoreServerConfiguration: Sendable {
   public var clusterListen: SocketAddress
   /// The address of the plain port, for any client. Commands are forwarded to their shard's leader.
   public var plainListen: SocketAddress
+  /// The address of the sentinel port, which is a Redis Sentinel and serves no keys; `nil`, the
+  /// default, for none. The sentinel ports of all nodes name the same node's plain port.
+  public var sentinelListen: SocketAddress?
+  /// Whether the plain port answers as a standalone Redis does, without `CLUSTER` and `SENTINEL`.
+  /// Some clients take a server that answers those for a cluster or a sentinel.
+  public var isPlainPortStandalone = false
   /// The host name or address that clients are told, if it differs from that in ``peers``: behind
   /// NAT, in a container, or to match a certificate. At most 255 bytes, without whitespace.
   public var announcedHost: String?
@@ -40,6 +46,8 @@ public struct StoreServerConfiguration: Sendable {
   public var announcedPort: UInt16?
   /// The plain port that clients are told, if it differs from that of ``plainListen``.
   public var announcedPlainPort: UInt16?
+  /// The sentinel port that clients are told, if it differs from that of ``sentinelListen``.
+  public var announcedSentinelPort: UInt16?
   /// The address on which to listen for other nodes; `nil` uses this node's address in ``peers``.
   public var peerListen: SocketAddress?
   /// The data folder. It is created if missing, and refused if it belongs to another node or holds
@@ -116,10 +124,10 @@ public struct StoreServerConfiguration: Sendable {
   /// The path of a file of users and their permissions, in Redis' ACL format; `nil` means one user
   /// with all permissions. Use the same on all nodes. The file is reloaded when it changes.
   public var usersFile: String?
-  /// The TLS configuration of both client ports; `nil`, the default, disables TLS. If it has trust
+  /// The TLS configuration of the client ports; `nil`, the default, disables TLS. If it has trust
   /// roots, clients must present a certificate.
   public var tls: TLS?
-  /// The most clients served at once on both ports together (`maxclients`). Others get an error.
+  /// The most clients served at once on all ports together (`maxclients`). Others get an error.
   public var maximumClients = 10_000
   /// The leader lease, which lets a shard's leader serve reads without asking a quorum; `nil`, the
   /// default, disables it. Reads stay linearizable as long as no clock drifts beyond the lease's

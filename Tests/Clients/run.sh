@@ -5,10 +5,11 @@
 # usage: run.sh [CYCLADES [languages]]
 #
 # CYCLADES is the built executable, .build/release/cyclades by default. With `languages` the clients are those
-# of Debian for Node.js, PHP, Ruby and Go.
+# of Debian for Node.js, PHP, Ruby and Go, and the failover of Jedis and redis-py is checked.
 #
 # REQUESTS         requests of each benchmark (100000)
 # CYCLADES_PYTHON  a Python with redis-py, hiredis, valkey-py and valkey-glide (python3)
+# CYCLADES_JEDIS   a folder with the jars of Jedis and its dependencies (.build/tools/jedis)
 set -euo pipefail
 
 cyclades=${1:-.build/release/cyclades}
@@ -113,6 +114,10 @@ if [ "${2:-}" = languages ]; then
     REDIGO_VERSION="$(dpkg-query -W -f '${Version}' golang-github-gomodule-redigo-dev | sed 's/.*://; s/-.*//')" \
     go run go/main.go
   stop
+  echo "failover"
+  row=$("$python" "$clients/failover.py" "$cyclades" "${CYCLADES_JEDIS:-.build/tools/jedis}" $((port + 10))) \
+    || fail "the failover of Jedis or redis-py failed"
+  mapfile -t -O "${#rows[@]}" rows <<<"$row"
   echo
   table
   exit

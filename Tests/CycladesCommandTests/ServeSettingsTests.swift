@@ -59,6 +59,7 @@ struct ServeSettingsTests {
     let values = [
       "id": "2", "listen": "a:1", "plain": "a:2", "peer-listen": "a:3", "peers": "2=127.0.0.1:4",
       "announce-host": "db", "announce-port": "17001", "announce-plain-port": "16379",
+      "sentinel": "a:4", "announce-sentinel-port": "26379", "plain-mode": "standalone",
       "data": "d", "shards": "8", "cluster": "c", "max-value": "1MB", "max-clients": "5",
       "reactors": "1", "io": "uring", "log-level": "debug", "join": "127.0.0.1:5",
       "lease": "200", "leaders": "clients",
@@ -88,6 +89,8 @@ struct ServeSettingsTests {
       settings.node.listen == "a:1" && settings.node.plain == "a:2"
         && settings.node.peerListen == "a:3")
     #expect(settings.clients.announceHost == "db" && settings.clients.announcePort == 17001)
+    #expect(settings.node.sentinel == "a:4" && settings.clients.announceSentinelPort == 26379)
+    #expect(settings.clients.plainMode == "standalone")
     #expect(settings.clients.notifyKeyspaceEvents == "Ex")
     #expect(settings.access.passwordFile == "p" && settings.clients.announcePlainPort == 16379)
     let flags = ["--tls-certificate", "n", "--tls-key", "k", "--tls-roots", "r"]

@@ -129,7 +129,7 @@ extension StoreClient {
   private func waitForFailure(of node: NodeAddress) async -> Bool {
     var health = NodeHealth()
     while (try? await executor.sleep(for: configuration.replyTimeout)) != nil {
-      let result = await perform([Call(NodeHealth.probe, Route(effect: .none), at: node)])[0]
+      let result = await perform([Call(health.probe, Route(effect: .none), at: node)])[0]
       if Task.isCancelled { break }
       if case .failure(let error) = result, error.code == .timedOut { return true }
       if health.isCutOff(after: try? result.get()) { return true }

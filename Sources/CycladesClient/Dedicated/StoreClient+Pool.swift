@@ -184,11 +184,17 @@ extension StoreClient {
 /// Whether a node is in contact with the cluster. A node that is cut off still answers, but learns
 /// of no write and no message.
 struct NodeHealth {
-  static let probe = StoreCommand("CLUSTER", "INFO")
   private var failures = 0
+  /// A plain port in standalone mode answers CLUSTER only within CYCLADES.
+  private var isWrapped = false
+
+  var probe: StoreCommand {
+    isWrapped ? StoreCommand("CYCLADES", "CLUSTER", "INFO") : StoreCommand("CLUSTER", "INFO")
+  }
 
   /// Takes the reply to a probe. One failure may be a mere election, so it takes two in a row.
   mutating func isCutOff(after reply: StoreReply?) -> Bool {
+    if reply == nil { isWrapped.toggle() }
     let lines = reply?.string?.split(whereSeparator: \.isNewline) ?? []
     failures = lines.contains("cluster_state:fail") ? failures + 1 : 0
     return failures >= 2

@@ -141,6 +141,7 @@ actor SubscriptionHub {
           fail(subscriber, StoreClientError(.server, .notDone, message, error))
         case (.subscribe(let subscriber, let topic), _): confirm(topic, of: subscriber)
         case (.probe, .reply(let reply)): if health.isCutOff(after: reply) { return true }
+        case (.probe, .failure): _ = health.isCutOff(after: nil)
         default: break
         }
       case .timedOut: if wasExpecting { return wasAnswered }
@@ -149,7 +150,7 @@ actor SubscriptionHub {
       guard probeAt <= .now else { continue }
       if subscribers.isEmpty { return true }
       probeAt = .now + interval
-      send(NodeHealth.probe, .probe)
+      send(health.probe, .probe)
     }
   }
 

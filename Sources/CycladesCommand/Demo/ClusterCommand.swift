@@ -15,8 +15,8 @@ struct ClusterCommand: AsyncParsableCommand {
     abstract: "Run a development cluster on this machine.",
     discussion: """
       Each node is a process that listens on 127.0.0.1. Node i (from 1) uses PORT+i for cluster \
-      clients, PORT+100+i for any client, and PORT+200+i for other nodes. Its data is in \
-      DIR/node-i and its log in DIR/node-i.log.
+      clients, PORT+100+i for any client, PORT+200+i for other nodes, and PORT+400+i, if it is \
+      free, for Sentinel clients. Its data is in DIR/node-i and its log in DIR/node-i.log.
 
       Ctrl-C stops all nodes and keeps the data. Start again with the same options to continue.
       """)
@@ -72,6 +72,12 @@ struct ClusterCommand: AsyncParsableCommand {
       "Leader placement: 'spread' evenly, or near the 'clients'.", valueName: "policy"))
   var leaders = "spread"
 
+  @Option(
+    help: ArgumentHelp(
+      "With 'standalone', plain ports answer neither CLUSTER nor SENTINEL. (default: full)",
+      valueName: "mode"))
+  var plainMode: String?
+
   @OptionGroup(title: "Security") var tls: TLSSettings
 
   func validate() throws {
@@ -101,15 +107,17 @@ struct ClusterCommand: AsyncParsableCommand {
     let processes = NodeProcesses()
     onInterruption { _ in processes.isStopping.store(true, ordering: .releasing) }
     defer { processes.end() }
+    let sentinels = sentinelAddresses()
     for node in 1...nodes {
-      try processes.start(node, arguments(for: node), output: "\(data)/node-\(node).log")
+      try processes.start(
+        node, arguments(for: node, sentinels[node]), output: "\(data)/node-\(node).log")
     }
     let shards = try await waitForLeaders(processes, tls)
     guard !processes.isStopping.load(ordering: .acquiring) else { return }
-    writeAll(welcome(shards), to: STDOUT_FILENO)
+    writeAll(welcome(shards, sentinels), to: STDOUT_FILENO)
     while !processes.isStopping.load(ordering: .acquiring) {
       for (node, termination) in processes.reap() {
-        let rest = arguments(for: node).joined(separator: " ")
+        let rest = arguments(for: node, sentinels[node]).joined(separator: " ")
         let log = "\(data)/node-\(node).log"
         writeAll(
           "node \(node) \(termination.text). Last line of \(log): \(lastLine(ofFile: log))\n  "
@@ -137,7 +145,24 @@ struct ClusterCommand: AsyncParsableCommand {
     return own
   }
 
-  private func arguments(for node: Int) -> [String] {
+  /// The sentinel address of each node whose port is free. Few users need one, so a port that is
+  /// taken is only a warning.
+  private func sentinelAddresses() -> [Int: String] {
+    var addresses: [Int: String] = [:]
+    for node in 1...nodes {
+      let wanted = port + 400 + node
+      if let number = UInt16(exactly: wanted), (try? freePort(preferring: number)) == number {
+        addresses[node] = "127.0.0.1:\(number)"
+      } else {
+        writeAll(
+          "warning: port \(wanted) is not available, so node \(node) has no sentinel port\n",
+          to: STDERR_FILENO)
+      }
+    }
+    return addresses
+  }
+
+  private func arguments(for node: Int, _ sentinel: String?) -> [String] {
     let peers = (1...nodes).map { "\($0)=127.0.0.1:\(port + 200 + $0)" }
     var arguments = [
       "serve", "--id", "\(node)", "--cluster", cluster, "--listen", "127.0.0.1:\(port + node)",
@@ -145,6 +170,8 @@ struct ClusterCommand: AsyncParsableCommand {
       "--reactors", "\(reactors)", "--data", "\(data)/node-\(node)", "--io", io,
       "--lease", "\(lease)", "--leaders", leaders,
     ]
+    if let sentinel { arguments += ["--sentinel", sentinel] }
+    if let plainMode { arguments += ["--plain-mode", plainMode] }
     if let shards { arguments += ["--shards", "\(shards)"] }
     if let spareShards { arguments += ["--spare-shards", "\(spareShards)"] }
     if let maxValue { arguments += ["--max-value", maxValue] }
@@ -209,12 +236,12 @@ struct ClusterCommand: AsyncParsableCommand {
     return shards
   }
 
-  private func welcome(_ shards: Int) -> String {
-    var table = TextTable(["NODE", "ANY CLIENT", "CLUSTER CLIENTS", "DATA"])
+  private func welcome(_ shards: Int, _ sentinels: [Int: String]) -> String {
+    var table = TextTable(["NODE", "ANY CLIENT", "CLUSTER CLIENTS", "SENTINEL", "DATA"])
     for node in 1...nodes {
       table.append([
         "\(node)", "127.0.0.1:\(port + 100 + node)", "127.0.0.1:\(port + node)",
-        "\(data)/node-\(node)",
+        sentinels[node] ?? "-", "\(data)/node-\(node)",
       ])
     }
     let redis = "redis-cli" + (tls.tlsRoots.map { " --tls --cacert \($0)" } ?? "")

@@ -65,7 +65,9 @@ struct ServeCommand: AsyncParsableCommand {
     if let addresses = server.addresses {
       writeAll(
         "node \(configuration.node.rawValue) of cluster \(configuration.cluster) serves any client "
-          + "on \(addresses.plain), cluster clients on \(addresses.cluster)\n", to: STDOUT_FILENO)
+          + "on \(addresses.plain), cluster clients on \(addresses.cluster)"
+          + (addresses.sentinel.map { ", Sentinel clients on \($0)" } ?? "") + "\n",
+        to: STDOUT_FILENO)
     }
     try await server.run()
   }
@@ -92,6 +94,7 @@ struct ServeCommand: AsyncParsableCommand {
         switch cause.address {
         case configuration.plainListen: "--plain"
         case configuration.clusterListen: "--listen"
+        case configuration.sentinelListen: "--sentinel"
         default: "--peer-listen or --peers"
         }
       return CommandFailure("\(error). Choose another address with \(flag)")

@@ -115,10 +115,15 @@ final class ClusterView {
 
   /// Calls `done` once the local copy of the map includes all earlier changes, or the read has
   /// failed.
-  func refreshMap(_ done: @escaping () -> Void) {
+  func refreshMap(_ done: @escaping () -> Void) { readMap { _ in done() } }
+
+  /// Like `refreshMap`, with the outcome of the read.
+  func readMap(_ done: @escaping (Outcome) -> Void) {
     let context = requests.register { [self] outcome, reply in
-      guard outcome == .done, let epoch = RESPReader.integer(reply.rawSpan) else { return done() }
-      awaitMap(epoch, done)
+      guard outcome == .done, let epoch = RESPReader.integer(reply.rawSpan) else {
+        return done(outcome == .done ? .unknown : outcome)
+      }
+      awaitMap(epoch) { done(.done) }
     }
     host.read(mapGroup, context, RawSpan())
   }

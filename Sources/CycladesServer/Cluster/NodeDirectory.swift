@@ -1,12 +1,23 @@
 import CycladesPaxos
 import CycladesReplication
 
-/// One of the two ports that clients connect to.
+/// One of the ports that clients connect to.
 enum ClientPort {
   /// Speaks the Redis Cluster protocol: a key whose shard is led elsewhere gets MOVED.
   case cluster
   /// Serves every key, by forwarding to the shard's leader.
   case plain
+  /// Is a Redis Sentinel, and serves no keys.
+  case sentinel
+
+  /// The server mode that INFO and HELLO report.
+  var mode: String {
+    switch self {
+    case .cluster: "cluster"
+    case .plain: "standalone"
+    case .sentinel: "sentinel"
+    }
+  }
 }
 
 /// The address at which clients reach a listener: a host name or IP address, and a port.
@@ -24,6 +35,8 @@ struct NodeAnnouncement: Equatable, Sendable {
   var host: String
   var clusterPort: UInt16
   var plainPort: UInt16
+  /// Not in the handshake, whose format earlier releases fix, but in ``SentinelHello``.
+  var sentinelPort: UInt16?
 
   init(host: String, clusterPort: UInt16, plainPort: UInt16) {
     self.host = host
@@ -44,8 +57,9 @@ struct NodeAnnouncement: Equatable, Sendable {
   /// The string `clusterPort plainPort host`. The host is last, so it may contain anything.
   var bytes: [UInt8] { Array("\(clusterPort) \(plainPort) \(host)".utf8) }
 
-  func address(for port: ClientPort) -> ClientAddress {
-    ClientAddress(host: host, port: port == .cluster ? clusterPort : plainPort)
+  func address(for port: ClientPort) -> ClientAddress? {
+    let number = port == .sentinel ? sentinelPort : port == .cluster ? clusterPort : plainPort
+    return number.map { ClientAddress(host: host, port: $0) }
   }
 }
 

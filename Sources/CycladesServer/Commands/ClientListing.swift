@@ -47,7 +47,7 @@ struct ClientListing {
   }
 
   private func subscriptions(_ kind: Subscriptions.Kind) -> Int {
-    node.pubSub.subscriptionCount(kind, of: client)
+    client.pubSub.subscriptionCount(kind, of: client)
   }
 
   /// Redis' letters for the connection's state.

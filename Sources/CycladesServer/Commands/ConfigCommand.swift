@@ -42,6 +42,10 @@ extension ServerCommands {
 
   /// CONFIG SET outside a transaction, which replies once the other nodes have the values.
   static func changeConfig(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool? {
+    if arguments.count == 4, arguments.equals(1, "SET"), arguments.equals(2, "REQUIREPASS") {
+      UserChange(requiredPassword: [UInt8](copying: arguments[3])).submit(for: client)
+      return true
+    }
     // The synchronous handler reports an error.
     guard arguments.count > 3, arguments.equals(1, "SET"),
       (try? Configuration(client).set(arguments)) != nil
@@ -99,7 +103,9 @@ private struct Configuration {
     fixed["dir"] = configuration.directory
     fixed["io-threads"] = String(configuration.reactors)
     fixed["proto-max-bulk-len"] = String(configuration.maximumValueBytes)
-    fixed["requirepass"] = configuration.password ?? ""
+    // Only the hash is known of a password that was set at run time.
+    let isReplaced = node.access.users.isOverridden(Users.defaultName)
+    fixed["requirepass"] = isReplaced ? "" : configuration.password ?? ""
     return fixed
   }
 

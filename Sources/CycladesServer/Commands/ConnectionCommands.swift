@@ -65,7 +65,7 @@ extension ServerCommands {
   }
 
   private static func greet(_ client: ClientConnection, _ reply: inout Reply) {
-    reply.appendMap(7, client.session.version)
+    reply.appendMap(client.port == .sentinel ? 6 : 7, client.session.version)
     reply.appendBulk("server")
     reply.appendBulk("redis")
     reply.appendBulk("version")
@@ -75,9 +75,11 @@ extension ServerCommands {
     reply.appendBulk("id")
     reply.appendInteger(Int64(client.id))
     reply.appendBulk("mode")
-    reply.appendBulk(client.port == .cluster ? "cluster" : "standalone")
-    reply.appendBulk("role")
-    reply.appendBulk("master")
+    reply.appendBulk(client.port.mode)
+    if client.port != .sentinel {
+      reply.appendBulk("role")
+      reply.appendBulk("master")
+    }
     reply.appendBulk("modules")
     reply.appendArray(0)
   }
@@ -102,7 +104,8 @@ extension ServerCommands {
     _ client: ClientConnection, _ arguments: borrowing Arguments, user: Int?
   ) throws(CommandError) -> User {
     let name = user.map { arguments.string($0) } ?? Users.defaultName
-    guard let user = client.node.access.authenticate(name, arguments[(user ?? 0) + 1]) else {
+    guard let user = client.node.access.authenticate(name, arguments[(user ?? 0) + 1], for: client)
+    else {
       throw .other("WRONGPASS invalid username-password pair or user is disabled.")
     }
     return user
@@ -199,6 +202,7 @@ extension ServerCommands {
   static func asking(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
+    if client.isStandalone { throw clusterDisabled }
     reply.appendOK()
   }
 

@@ -4,7 +4,7 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL. Returns `nil` for any
+  /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL; and CLUSTER. Returns `nil` for any
   /// other.
   static func shardSubcommand(_ client: ClientConnection, _ arguments: borrowing Arguments)
     -> Bool?
@@ -13,6 +13,7 @@ extension ServerCommands {
     if arguments.equals(1, "ONCE") { return Sessions(client).runOnce(arguments) }
     if arguments.equals(1, "EXPORT") { return client.node.exports.run(arguments, for: client) }
     if arguments.equals(1, "ALL") { return runOnAllShards(client, arguments) }
+    if arguments.equals(1, "CLUSTER") { return runClusterCommand(client, arguments) }
     return nil
   }
 
@@ -73,7 +74,7 @@ extension ServerCommands {
     case "NODES" where (4...5).contains(arguments.count):
       MapChanges(client.node).submit(
         (2..<arguments.count).map { arguments.string($0).lowercased() }, &reply)
-    case "SESSION", "ONCE", "EXPORT", "ALL":
+    case "SESSION", "ONCE", "EXPORT", "ALL", "CLUSTER":
       throw .other("ERR CYCLADES \(arguments.string(1)) cannot be part of a transaction")
     default:
       throw .badSubcommand

@@ -12,7 +12,7 @@ extension ServerCommands {
     let choice = Info.Choice(arguments)
     let survey = KeyspaceSurvey(request: arguments)?.complete(for: client)
     var text = ""
-    for section in Info(client.node).sections(for: client, survey)
+    for section in Info.shown(Info(client.node).sections(for: client, survey), to: client)
     where choice.includes(section.name.lowercased(), isDetail: section.isDetail) {
       if !text.isEmpty { text += "\r\n" }
       text += "# \(section.name)\r\n"
@@ -99,7 +99,7 @@ struct Info {
       name: "Server",
       fields: [
         ("redis_version", node.redisVersion), ("cyclades_version", ServerVersion.cyclades),
-        ("redis_mode", port == .cluster ? "cluster" : "standalone"), ("os", "Linux"),
+        ("redis_mode", port.mode), ("os", "Linux"),
         ("arch_bits", "64"), ("process_id", String(getpid())),
         ("multiplexing_api", cluster.reactor.io == .uring ? "io_uring" : "epoll"),
         ("run_id", parts.compactMap(\.runID).joined()),

@@ -26,7 +26,9 @@ struct MapChanges {
     guard words.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
       return reply.appendError("ERR syntax error")
     }
-    guard !["join", "away", "back", "moved", "kept", "origin", "version"].contains(words[0]) else {
+    guard
+      !["join", "away", "back", "moved", "kept", "origin", "version", "users"].contains(words[0])
+    else {
       return reply.appendError("ERR '\(words[0])' is an internal change that only nodes submit")
     }
     var change = words.joined(separator: " ")

@@ -60,7 +60,7 @@ struct ServerCommands {
     ("readwrite", readWrite), ("asking", asking), ("command", command),
     ("info", info), ("role", role),
     ("multi", multi), ("discard", discard), ("unwatch", unwatch),
-    ("acl", access), ("pubsub", pubsub),
+    ("pubsub", pubsub),
     ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
     ("waitaof", waitForSync), ("lolwut", lolwut), ("replicaof", replicaOf), ("slaveof", replicaOf),
     ("failover", failOver), ("module", module), ("migrate", migrate), ("memory", memory),
@@ -76,7 +76,9 @@ struct ServerCommands {
   ]
 
   private static let partlyAsynchronous: [(String, PartialHandler, Handler)] = [
-    ("cluster", clusterKeys, cluster), ("cyclades", shardSubcommand, cyclades),
+    ("acl", changeUsers, access),
+    ("cluster", clusterKeysUnlessStandalone, clusterUnlessStandalone),
+    ("cyclades", shardSubcommand, cyclades),
     ("client", reply, client), ("function", changeFunctions, function),
     ("script", findScripts, script), ("config", changeConfig, config),
     ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
@@ -108,6 +110,9 @@ struct ServerCommands {
   func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
     -> Bool
   {
+    if client.port == .sentinel, let isStarted = SentinelPort.run(command, arguments, for: client) {
+      return isStarted
+    }
     switch actions[Int(command.code)] {
     case .async(let start): return start(client, arguments)
     case .partial(let start, _):

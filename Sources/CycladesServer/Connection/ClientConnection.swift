@@ -176,7 +176,8 @@ final class ClientConnection {
 
   /// Starts one command. Returns false if it must wait, which leaves it unparsed.
   private func execute(_ arguments: borrowing Arguments, _ request: RawSpan) -> Bool {
-    guard var command = Command.named(arguments[0]) else {
+    guard var command = Command.named(arguments[0]), port != .sentinel || SentinelPort.has(command)
+    else {
       lastCommand = nil
       if arguments.equals(0, "POST") || arguments.equals(0, "HOST:") {
         // Cross-protocol scripting: a web page can make a browser send commands in an HTTP body.
@@ -192,6 +193,11 @@ final class ClientConnection {
       lastSubcommand =
         arguments.count > 1 ? String(arguments.string(1).prefix(32)).lowercased() : ""
       command = command.executor(of: lastSubcommand)
+    }
+    if flags.contains(.awaitsUsers),
+      let isDone = node.access.startupGate.intercept(command, from: self)
+    {
+      return isDone
     }
     return node.dispatch(command, arguments, request, from: self)
   }

@@ -38,4 +38,6 @@ struct ClientFlags: OptionSet {
   static let subscribed = Self(rawValue: 1 << 3)
   /// CLIENT TRACKING is on.
   static let tracking = Self(rawValue: 1 << 4)
+  /// Connected before the node knew the current users.
+  static let awaitsUsers = Self(rawValue: 1 << 7)
 }

@@ -3,7 +3,7 @@ import CycladesStore
 import CycladesTransport
 import Logging
 
-/// The two client ports of a reactor, and the limit on connections.
+/// The client ports of a reactor, and the limit on connections.
 final class ClientListeners {
   /// `maxclients`: the clients served at once, on all reactors.
   var maximumClients: Int
@@ -12,7 +12,9 @@ final class ClientListeners {
 
   private let cluster: ClusterView
   private let statistics: Statistics
-  private let endpoints = [ClientEndpoint(.cluster), ClientEndpoint(.plain)]
+  private let endpoints = [
+    ClientEndpoint(.cluster), ClientEndpoint(.plain), ClientEndpoint(.sentinel),
+  ]
   private var listeners: [Listener] = []
   /// Connections over the limit that are being sent an error.
   private var refused: Set<ConnectionID> = []
@@ -37,21 +39,27 @@ final class ClientListeners {
 
   /// The bound addresses, after `listen`.
   var addresses: StoreServerAddresses {
-    StoreServerAddresses(cluster: listeners[0].address, plain: listeners[1].address)
+    StoreServerAddresses(
+      cluster: listeners[0].address, plain: listeners[1].address,
+      sentinel: listeners.dropFirst(2).first?.address)
   }
 
-  /// Binds both ports, and announces them to the other nodes.
+  /// Binds the ports, and announces them to the other nodes.
   func listen(at addresses: StoreServerAddresses, for node: StoreNode) throws {
-    for (endpoint, address) in zip(endpoints, [addresses.cluster, addresses.plain]) {
+    let all = [addresses.cluster, addresses.plain, addresses.sentinel].compactMap(\.self)
+    for (endpoint, address) in zip(endpoints, all) {
       endpoint.node = node
       listeners.append(
         try cluster.reactor.listen(
           on: address, sharing: cluster.share.sharing, tls: cluster.configuration.tls,
           endpoint: endpoint))
     }
-    cluster.directory.announce(
-      cluster.configuration.announcement(
-        clusterPort: listeners[0].address.port, plainPort: listeners[1].address.port))
+    var announcement = cluster.configuration.announcement(
+      clusterPort: listeners[0].address.port, plainPort: listeners[1].address.port)
+    announcement.sentinelPort = self.addresses.sentinel.map {
+      cluster.configuration.announcedSentinelPort ?? $0.port
+    }
+    cluster.directory.announce(announcement)
   }
 
   func close() {

@@ -26,7 +26,9 @@ extension StoreNode {
     } else {
       guard start(command, arguments, request, for: client) else { return false }
     }
-    if pubSub.isMonitored { pubSub.showToMonitors(command, arguments, of: client) }
+    if pubSub.isMonitored, client.port != .sentinel, !command.mayCarryPassword(arguments) {
+      pubSub.showToMonitors(command, arguments, of: client)
+    }
     // Other commands are counted, with their latency, when they complete.
     if client.submittedCount == submittedBefore || client.isBlocked {
       statistics.times.value.began(requested.code)
@@ -75,7 +77,7 @@ extension StoreNode {
     if admission.exhausted != nil, command.flags.contains(.denyOOM) {
       return admission.rejectForSpace(client)
     }
-    guard let scope = admission.heldBack else { return true }
+    guard let scope = admission.heldBack, client.port != .sentinel else { return true }
     if scope == .writes {
       let mayWrite =
         command.name == "exec"

@@ -34,6 +34,7 @@ final class StoreNode {
   let transactions: Transactions
   let blocking: Blocking
   let exports: ShardExports
+  let sentinel: Sentinel
 
   private let features: [any Feature]
   private let noticeReceivers: [NoticeKind: any Feature]
@@ -90,7 +91,8 @@ final class StoreNode {
 
     settings = SharedSettings(cluster)
     limits = ClientLimits(clients)
-    access = AccessControl(users, clients: clients)
+    access = AccessControl(
+      users, clients: clients, siblings: Siblings(siblings) { $0.access.stored })
     memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
     pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
@@ -104,10 +106,12 @@ final class StoreNode {
     blocking = Blocking(clients, router: router, siblings: Siblings(siblings) { $0.blocking })
     exports = ShardExports(
       clients, admission: admission, router: router, siblings: Siblings(siblings) { $0.exports })
+    sentinel = Sentinel(clients, pubSub: pubSub, siblings: Siblings(siblings) { $0.sentinel })
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
     features = [
-      cluster, clients, queries, settings, limits, access, CertificateWatcher(cluster), memory,
+      cluster, clients, queries, settings, limits, access, access.stored, access.denials, sentinel,
+      CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
       tracking, directory, transactions, router, blocking, exports,
     ]
@@ -121,6 +125,14 @@ final class StoreNode {
     blocking.onRestored = { [self] in finishDrainIfPossible() }
     queries.respond(to: .command) { [self] in commands.answer($0, on: self) }
     settings.onChange = { [self] in ConfigParameter.set($0, to: $1, on: self) }
+    access.describe = { ClientListing($0).line }
+    access.allowsSubscriptions = { permissions, client in
+      [.channel, .pattern, .shardChannel].allSatisfy { kind in
+        client.pubSub.subscribedNames(kind, of: client).allSatisfy {
+          permissions.allows(channel: $0, isPattern: kind == .pattern)
+        }
+      }
+    }
     hostDelegate.node = self
     host.delegate = hostDelegate
   }
@@ -154,7 +166,8 @@ final class StoreNode {
   func start(at addresses: StoreServerAddresses? = nil) throws {
     let configuration = cluster.configuration
     let configured = StoreServerAddresses(
-      cluster: configuration.clusterListen, plain: configuration.plainListen)
+      cluster: configuration.clusterListen, plain: configuration.plainListen,
+      sentinel: configuration.sentinelListen)
     try listeners.listen(at: addresses ?? configured, for: self)
     // Before the host's observer, so that what features submit at the end of an iteration leaves in
     // the same one.
@@ -281,6 +294,7 @@ final class StoreNode {
     guard shutdown == nil else { return }
     shutdown = Drain(done: done)
     listeners.close()
+    sentinel.stepDown()
     for client in clients.byAge { client.end() }
     cluster.reactor.schedule(after: cluster.configuration.drainTimeout) { [self] in
       shutdown?.hasTimedOut = true

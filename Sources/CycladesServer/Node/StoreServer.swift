@@ -5,12 +5,14 @@ public import CycladesTransport
 public import Logging
 import Synchronization
 
-/// The addresses of a server's two client ports.
+/// The addresses of a server's client ports.
 public struct StoreServerAddresses: Sendable, Hashable {
   /// The cluster port, for Redis Cluster clients, which follow MOVED.
   public var cluster: SocketAddress
   /// The plain port, for any client. Commands are forwarded to their shard's leader.
   public var plain: SocketAddress
+  /// The sentinel port, for Redis Sentinel clients; `nil` if the server has none.
+  public var sentinel: SocketAddress?
 }
 
 /// An embeddable node of a replicated key-value store that speaks the Redis protocol.

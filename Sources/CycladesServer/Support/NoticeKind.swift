@@ -18,6 +18,12 @@ enum NoticeKind: UInt8 {
   case split = 0x53
   /// Script lookups and SCRIPT FLUSH.
   case scripts = 0x54
+  /// A node's choice of master and its suspicions, as a sentinel.
+  case sentinel = 0x60
+  /// The revision of the stored users that a node enforces.
+  case users = 0x61
+  /// Entries of ACL LOG.
+  case denials = 0x62
   /// A query of other nodes, or an answer to one.
   case query = 0x6d
   /// The values of CONFIG SET.

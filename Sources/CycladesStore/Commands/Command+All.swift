@@ -367,13 +367,15 @@ extension Command {
     Command(
       145,
       "cyclades (STATUS | NODES change... | SESSION id | ONCE session request command... | "
-        + "ALL command... | EXPORT shard)",
+        + "ALL command... | CLUSTER subcommand... | EXPORT shard)",
       [], scope: .server, .server,
       since: "7.0.0", "Manages the Cyclades cluster and client sessions"),
     Command(
       277,
       "sentinel (GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | MYID | REPLICAS name | SENTINELS name "
-        + "| SLAVES name | HELP)",
+        + "| SLAVES name | GET-PRIMARY-ADDR-BY-NAME name | PRIMARY name | PRIMARIES | CKQUORUM name "
+        + "| FAILOVER name | IS-MASTER-DOWN-BY-ADDR ip port epoch runid | RESET pattern "
+        + "| IS-PRIMARY-DOWN-BY-ADDR ip port epoch runid | FLUSHCONFIG | PENDING-SCRIPTS | HELP)",
       [.loading, .stale, .fast], scope: .server, .cluster,
       since: "2.8.4", "Gives Redis Sentinel clients an address to connect to",
       categories: ["connection"]),

@@ -3,9 +3,11 @@ extension Command {
   static let transactions: [Command] = [
     Command(
       273,
-      "acl (WHOAMI | USERS | LIST | CAT [category] | DRYRUN username command... | HELP)",
+      "acl (WHOAMI | USERS | LIST | CAT [category] | DRYRUN username command... | "
+        + "SETUSER username [rule...] | GETUSER username | DELUSER username... | "
+        + "GENPASS [bits:integer] | LOG [operation] | LOAD | SAVE | HELP)",
       [.noScript, .loading, .stale], scope: .server, .server,
-      since: "6.0.0", "Inspects users and their permissions"),
+      since: "6.0.0", "Manages users and their permissions"),
     Command(
       256, "multi", prompt, scope: .server, .transactions,
       since: "1.2.0", "Begins a transaction: further commands are queued"),

@@ -6,25 +6,33 @@ public enum CommandReplies {
   public static func append(
     _ arguments: borrowing Arguments, _ version: RESPVersion, to reply: inout Reply
   ) {
-    guard arguments.count > 1 else { return appendInfo(Command.all, version, &reply) }
+    append(arguments, version, among: Command.all, to: &reply)
+  }
+
+  /// The same for a server that has only some of the commands.
+  package static func append(
+    _ arguments: borrowing Arguments, _ version: RESPVersion, among all: [Command],
+    to reply: inout Reply
+  ) {
+    guard arguments.count > 1 else { return appendInfo(all, version, &reply) }
     let count = arguments.count
     if arguments.equals(1, "COUNT") {
       guard count == 2 else { return appendWrongArity("count", &reply) }
-      reply.appendInteger(Int64(Command.all.count))
+      reply.appendInteger(Int64(all.count))
     } else if arguments.equals(1, "INFO") {
-      guard count > 2 else { return appendInfo(Command.all, version, &reply) }
+      guard count > 2 else { return appendInfo(all, version, &reply) }
       reply.appendArray(count - 2)
       for index in 2..<count {
-        if let command = Command.named(arguments[index]) {
+        if let command = Command.named(arguments[index]), all.contains(where: { $0 === command }) {
           appendInfo(command, version, &reply)
         } else {
           reply.appendNull(version)
         }
       }
     } else if arguments.equals(1, "DOCS") {
-      appendDocumentation(arguments, version, &reply)
+      appendDocumentation(arguments, all, version, &reply)
     } else if arguments.equals(1, "LIST") {
-      appendList(arguments, version, &reply)
+      appendList(arguments, all, version, &reply)
     } else if arguments.equals(1, "GETKEYS") || arguments.equals(1, "GETKEYSANDFLAGS") {
       appendKeys(arguments, withUse: !arguments.equals(1, "GETKEYS"), version, &reply)
     } else if arguments.equals(1, "HELP") {
@@ -189,13 +197,15 @@ extension Command.Join {
 
 extension CommandReplies {
   private static func appendDocumentation(
-    _ arguments: borrowing Arguments, _ version: RESPVersion, _ reply: inout Reply
+    _ arguments: borrowing Arguments, _ all: [Command], _ version: RESPVersion, _ reply: inout Reply
   ) {
-    var commands = Command.all
+    var commands = all
     if arguments.count > 2 {
       commands = []
       for index in 2..<arguments.count {
-        if let command = Command.named(arguments[index]) { commands.append(command) }
+        if let command = Command.named(arguments[index]), all.contains(where: { $0 === command }) {
+          commands.append(command)
+        }
       }
     }
     reply.appendMap(commands.count, version)
@@ -263,9 +273,9 @@ extension CommandReplies {
 
 extension CommandReplies {
   private static func appendList(
-    _ arguments: borrowing Arguments, _ version: RESPVersion, _ reply: inout Reply
+    _ arguments: borrowing Arguments, _ all: [Command], _ version: RESPVersion, _ reply: inout Reply
   ) {
-    var commands = Command.all
+    var commands = all
     var pattern: GlobPattern?
     if arguments.count > 2 {
       guard arguments.count == 5, arguments.equals(2, "FILTERBY") else {

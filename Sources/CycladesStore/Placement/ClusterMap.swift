@@ -34,6 +34,10 @@ public import CycladesRing
 ///     functions append         adds libraries; fails if a name exists
 ///     functions flush          replaces all libraries
 ///     functions delete name    removes a library
+///
+/// From cluster version 3 it holds the users that ACL commands have changed.
+///
+///     users name old new ...   replaces definitions, if they are still the old ones
 public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// A node of the cluster.
   public struct Node: Sendable, Equatable {
@@ -75,6 +79,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   private var round: UInt32 = 0
   /// The function libraries for FCALL.
   package private(set) var functions = FunctionLibraries()
+  /// The users that ACL commands have defined, changed or deleted.
+  package private(set) var users = StoredUsers()
   /// The cluster ID: a random number that distinguishes clusters of the same name. It is `nil`
   /// until the nodes have agreed on one.
   public private(set) var origin: UInt64?
@@ -166,6 +172,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       var changed = self
       if words.first == "functions" {
         try changed.changeFunctions(words, libraries)
+      } else if words.first == "users", version >= .v3 {
+        try changed.users.apply(words.dropFirst())
       } else {
         try changed.perform(words)
       }
@@ -354,6 +362,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     }
     if round > 0 { lines.append("round \(round)") }
     if version > .v1 { lines.append("version \(version.rawValue)") }
+    if let line = users.line { lines.append(line) }
     let text = Array(lines.joined(separator: "\n").utf8)
     return WholeSnapshot(functions.all.isEmpty ? text : text + [0] + functions.dump)
   }
@@ -370,6 +379,10 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       else { return nil }
       lines.removeLast()
       return number
+    }
+    var users = StoredUsers()
+    if lines.count > 1, lines[lines.count - 1].hasPrefix(StoredUsers.linePrefix) {
+      users = try StoredUsers(line: lines.removeLast())
     }
     let version = popNumber("version ")
     let round = popNumber("round ")
@@ -428,6 +441,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     self.epoch = epoch
     origin = head.count == 3 ? UInt64(head[2]) : nil
     self.functions = functions
+    self.users = users
     self.nodes = nodes
     self.splits = splits
     self.round = round ?? 0

@@ -22,8 +22,8 @@ struct NodeAnnouncementTests {
   @Test("each port of a node has its own address, IPv6 in brackets")
   func addresses() {
     let announcement = NodeAnnouncement(host: "::1", clusterPort: 1, plainPort: 2)
-    #expect(announcement.address(for: .cluster).description == "[::1]:1")
-    #expect(announcement.address(for: .plain).description == "[::1]:2")
+    #expect(announcement.address(for: .cluster)?.description == "[::1]:1")
+    #expect(announcement.address(for: .plain)?.description == "[::1]:2")
     #expect(ClientAddress(host: "h", port: 3).description == "h:3")
   }
 }

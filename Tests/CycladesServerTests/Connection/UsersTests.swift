@@ -23,9 +23,7 @@ extension ServerTests {
       }
     }
 
-    private static let refused = "NOPERM this user has no permissions to "
-
-    /// What Redis 7 answers to the same user, but for scripts and SORT.
+    /// What Valkey answers to the same user, but for scripts and SORT.
     @Test("a user may do what its rules say, and is told what not")
     func rules() throws {
       let file = try File(
@@ -54,30 +52,31 @@ extension ServerTests {
         #expect(!reply.isError("NOPERM"), "\(request)")
       }
       let refusals = [
-        ("GET other", "access one of the keys used as arguments"),
-        ("SET ro:1 2", "access one of the keys used as arguments"),
-        ("GET wo:1", "access one of the keys used as arguments"),
-        ("COPY wo:1 wo:2", "access one of the keys used as arguments"),
-        ("MGET app:1 x", "access one of the keys used as arguments"),
-        ("SORT app:1 STORE ro:1", "access one of the keys used as arguments"),
+        ("GET other", "access a key"),
+        ("SET ro:1 2", "access a key"),
+        ("GET wo:1", "access a key"),
+        ("COPY wo:1 wo:2", "access a key"),
+        ("MGET app:1 x", "access a key"),
+        ("SORT app:1 STORE ro:1", "access a key"),
         ("DEL app:1", "run the 'del' command"),
         ("CONFIG SET maxmemory 1", "run the 'config|set' command"),
-        ("SET wo:1 1 GET", "access one of the keys used as arguments"),
-        ("CONFIG NOTHING", "run the 'config|nothing' command"),
+        ("SET wo:1 1 GET", "access a key"),
         ("CLIENT KILL ID 7", "run the 'client|kill' command"),
         ("ACL LIST", "run the 'acl|list' command"),
-        ("PUBLISH foo 1", "access one of the channels used as arguments"),
-        ("SUBSCRIBE news:1 foo", "access one of the channels used as arguments"),
-        ("PSUBSCRIBE news:1*", "access one of the channels used as arguments"),
+        ("PUBLISH foo 1", "access a channel"),
+        ("SUBSCRIBE news:1 foo", "access a channel"),
+        ("PSUBSCRIBE news:1*", "access a channel"),
         ("CYCLADES EXPORT 0", "run the 'cyclades|export' command"),
         ("CYCLADES ALL FLUSHALL", "run the 'flushall' command"),
         ("CYCLADES ONCE 1 1 1 DEL app:1", "run the 'del' command"),
-        ("CYCLADES ONCE 1 1 1 EXEC 1 3 SET other 1", "access one of the keys used as arguments"),
+        ("CYCLADES ONCE 1 1 1 EXEC 1 3 SET other 1", "access a key"),
       ]
       for (request, text) in refusals {
         let reply = try client.ask(all: request.split(separator: " ").map(String.init))
-        #expect(reply == .error(Self.refused + text), "\(request)")
+        let who = text.hasPrefix("run") ? "User alice has no" : "No"
+        #expect(reply == .error("NOPERM \(who) permissions to \(text)"), "\(request)")
       }
+      #expect(try client.ask("CONFIG", "NOTHING").isError("ERR unknown subcommand"))
       for pattern in ["x*", "x*\u{301}"] {
         #expect(try client.ask("SORT", "app:1", "BY", pattern).isError("NOPERM"))
       }

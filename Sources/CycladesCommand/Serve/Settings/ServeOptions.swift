@@ -31,6 +31,12 @@ struct NodeOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
+      "The sentinel port, a Redis Sentinel that names a node's plain port. (default: none)",
+      valueName: "host:port"))
+  var sentinel: String?
+
+  @Option(
+    help: ArgumentHelp(
       "The peer port, for other nodes. (default: this node's address in --peers)",
       valueName: "host:port"))
   var peerListen: String?
@@ -122,6 +128,20 @@ struct ClientOptions: ParsableArguments {
     help: ArgumentHelp(
       "The plain port announced to clients. (default: the port of --plain)", valueName: "port"))
   var announcePlainPort: UInt16?
+
+  @Option(
+    help: ArgumentHelp(
+      "The sentinel port announced to clients. (default: the port of --sentinel)", valueName: "port"
+    ))
+  var announceSentinelPort: UInt16?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      With 'standalone', the plain port answers neither CLUSTER nor SENTINEL, for clients that \
+      probe what kind of server it is. (default: full)
+      """, valueName: "mode"))
+  var plainMode: String?
 
   @Option(
     help: ArgumentHelp(

@@ -18,10 +18,10 @@ struct ServeSettings: ParsableArguments {
 
   /// The names of the settings, as a configuration file has them.
   static let names = TLSSettings.names.union([
-    "id", "data", "plain", "listen", "peer-listen", "zone", "log-level",
+    "id", "data", "plain", "listen", "sentinel", "peer-listen", "zone", "log-level",
     "peers", "join", "cluster", "shards", "spare-shards", "evict-after",
     "announce-host", "announce-port", "announce-plain-port", "max-clients", "request-timeout",
-    "notify-keyspace-events",
+    "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
     "password-file", "users-file",
     "reactors", "lease", "leaders", "io",
@@ -42,10 +42,13 @@ struct ServeSettings: ParsableArguments {
     take(\.node.id)
     take(\.node.listen)
     take(\.node.plain)
+    take(\.node.sentinel)
     take(\.node.peerListen)
     take(\.clients.announceHost)
     take(\.clients.announcePort)
     take(\.clients.announcePlainPort)
+    take(\.clients.announceSentinelPort)
+    take(\.clients.plainMode)
     take(\.membership.peers)
     take(\.membership.join)
     take(\.node.data)
@@ -180,6 +183,12 @@ struct ServeSettings: ParsableArguments {
     }
     configuration.clusterListen = try address(try required(node.listen, "listen"), "listen")
     configuration.plainListen = try address(try required(node.plain, "plain"), "plain")
+    configuration.sentinelListen = try node.sentinel.map { try address($0, "sentinel") }
+    let plainMode = clients.plainMode?.lowercased()
+    guard [nil, "full", "standalone"].contains(plainMode) else {
+      throw ValidationError("--plain-mode must be 'full' or 'standalone'")
+    }
+    configuration.isPlainPortStandalone = plainMode == "standalone"
     if let peerListen = node.peerListen {
       configuration.peerListen = try address(peerListen, "peer-listen")
     }
@@ -189,6 +198,7 @@ struct ServeSettings: ParsableArguments {
     }
     configuration.announcedPort = clients.announcePort
     configuration.announcedPlainPort = clients.announcePlainPort
+    configuration.announcedSentinelPort = clients.announceSentinelPort
     if let shards = membership.shards { configuration.shards = shards }
     configuration.spareShards = membership.spareShards
     if let cluster = membership.cluster { configuration.cluster = cluster }

@@ -12,28 +12,64 @@ final class Permissions: Sendable {
     let uses: Command.KeyUse
   }
 
+  /// A rule of the form `~pattern`, `%R~pattern`, `%W~pattern` or `%RW~pattern`.
+  struct KeyRule {
+    let pattern: String
+    var uses: Command.KeyUse
+
+    init?(_ rule: String) {
+      guard let tilde = rule.firstIndex(of: "~") else { return nil }
+      switch rule[..<tilde].uppercased() {
+      case "", "%RW", "%WR": uses = [.reads, .changes]
+      case "%R": uses = .reads
+      case "%W": uses = .changes
+      default: return nil
+      }
+      pattern = String(rule[tilde...].dropFirst())
+    }
+
+    var text: String { (uses == .reads ? "%R~" : uses == .changes ? "%W~" : "~") + pattern }
+  }
+
   /// Why a request is refused.
   enum Refusal: Equatable {
     case command(String)
-    case key
-    case channel
+    case key(String)
+    case channel(String)
     /// SORT would read keys that are not among its arguments.
     case sorting
     /// A script could call this command, which the user may not run.
     case script(String)
 
     /// The error reply, in Redis' words if it has any.
-    var text: String {
+    func text(for user: String) -> String {
       switch self {
-      case .command(let name):
-        "NOPERM this user has no permissions to run the '\(name)' command"
-      case .key:
-        "NOPERM this user has no permissions to access one of the keys used as arguments"
-      case .channel:
-        "NOPERM this user has no permissions to access one of the channels used as arguments"
-      case .sorting: "NOPERM this user has no permissions for BY and GET with all keys"
-      case .script(let name):
-        "NOPERM this user has no permissions to run scripts, which could call '\(name)'"
+      case .key: "NOPERM No permissions to access a key"
+      case .channel: "NOPERM No permissions to access a channel"
+      case .command, .sorting, .script: "NOPERM \(explanation(for: user))"
+      }
+    }
+
+    /// The reply to ACL DRYRUN.
+    func explanation(for user: String) -> String {
+      let action =
+        switch self {
+        case .command(let name): "to run the '\(name)' command"
+        case .key(let name): "to access the '\(name)' key"
+        case .channel(let name): "to access the '\(name)' channel"
+        case .sorting: "for BY and GET with all keys"
+        case .script(let name): "to run scripts, which could call '\(name)'"
+        }
+      return "User \(user) has no permissions \(action)"
+    }
+
+    /// The `reason` and `object` of ACL LOG.
+    var logged: (reason: String, object: String) {
+      switch self {
+      case .command(let name), .script(let name): ("command", name)
+      case .key(let name): ("key", name)
+      case .channel(let name): ("channel", name)
+      case .sorting: ("command", "sort")
       }
     }
   }
@@ -52,6 +88,8 @@ final class Permissions: Sendable {
   private let scriptRefusal: Refusal?
   /// The same for read-only scripts.
   private let readingScriptRefusal: Refusal?
+  /// The rules in parentheses, each of which may allow what these do not.
+  private let selectors: [Permissions]
 
   /// All names that can be allowed.
   private static let allNames = Set(Command.all.flatMap(names))
@@ -63,9 +101,12 @@ final class Permissions: Sendable {
 
   /// The subcommands in `@admin` and `@dangerous` whose parent commands are mostly harmless.
   private static let dangerous: Set<String> = [
-    "acl|getuser", "acl|list", "acl|users", "client|kill", "client|list", "client|no-evict",
+    "acl|deluser", "acl|dryrun", "acl|getuser", "acl|list", "acl|load", "acl|log", "acl|save",
+    "acl|setuser", "acl|users", "sentinel|failover",
+    "client|kill", "client|list", "client|no-evict",
     "client|pause", "client|unblock", "client|unpause",
-    "config|get", "config|resetstat", "config|set", "cyclades|export", "cyclades|nodes",
+    "config|rewrite", "latency|doctor", "latency|graph", "config|get", "config|resetstat",
+    "config|set", "cyclades|export", "cyclades|nodes",
     "latency|histogram", "latency|history", "latency|latest", "latency|reset", "slowlog|get",
     "slowlog|len", "slowlog|reset",
   ]
@@ -73,87 +114,71 @@ final class Permissions: Sendable {
   /// The subcommands in `@write` whose parent command mostly reads.
   private static let writing = Command.functionWrites.map { "function|\($0)" }
 
+  /// Commands of Redis that this server may lack. Rules that were written for Redis name them.
+  private static let foreign: Set<String> = [
+    "bgrewriteaof", "pfdebug", "pfselftest", "psync", "replconf", "restore-asking",
+  ]
+
   // MARK: - Parsing
 
-  /// Whether a word has the form of a rule about commands, keys or channels.
-  static func isRule(_ word: Substring) -> Bool {
-    let keywords = [
-      "allkeys", "resetkeys", "allchannels", "resetchannels", "allcommands", "nocommands",
-    ]
-    return word.first.map("~%&+-".contains) == true || keywords.contains(word.lowercased())
+  /// The permissions that a user's rules give; `nil` if they allow everything.
+  static func make(_ rules: UserRules) -> Permissions? {
+    let root = rules.root
+    if root.keys == ["~*"], root.channels == ["&*"], names(of: root).isSuperset(of: allNames) {
+      return nil
+    }
+    return Permissions(root, selectors: rules.selectors.map { Permissions($0, selectors: []) })
   }
 
-  /// Parses rules; `nil` if they allow everything.
-  ///
-  /// - Throws: `AccessError` for a word that is not a command, key or channel rule.
-  static func parse(_ rules: [Substring]) throws(AccessError) -> Permissions? {
-    var names: Set<String> = []
-    var keys: [KeyPattern]? = []
-    var channels: [Substring]? = []
-    for rule in rules {
-      let rest = rule.dropFirst()
-      switch rule.lowercased() {
-      case "allkeys", "~*": keys = nil
-      case "resetkeys": keys = []
-      case "allchannels", "&*": channels = nil
-      case "resetchannels": channels = []
-      case "allcommands": names = allNames
-      case "nocommands": names = []
-      default:
-        switch rule.first {
-        case "~", "%": keys?.append(try keyPattern(rule))
-        case "&": channels?.append(rest)
-        case "+": names.formUnion(try named(rest.lowercased()))
-        case "-": names.subtract(try named(rest.lowercased()))
-        default:
-          throw AccessError(
-            "'\(rule)' is not a rule; rules look like on, >password, ~keys, &channels or +command, and "
-              + "a comment begins with '#'")
-        }
+  private static func names(of selector: UserRules.Selector) -> Set<String> {
+    selector.commands.reduce(into: []) { allowed, rule in
+      let named = names(in: rule) ?? []
+      if rule.hasPrefix("+") { return allowed.formUnion(named) }
+      // Forbidding a command also forbids the first arguments that it was allowed with.
+      allowed = allowed.filter {
+        !named.contains($0) && !named.contains(String($0.prefix { $0 != "|" }))
       }
     }
-    if names == allNames, keys == nil, channels == nil { return nil }
-    return Permissions(names, keys, channels)
   }
 
-  private static func keyPattern(_ rule: Substring) throws(AccessError) -> KeyPattern {
-    guard rule.first == "%" else {
-      return KeyPattern(pattern: GlobPattern(String(rule.dropFirst())), uses: [.reads, .changes])
-    }
-    let parts = rule.dropFirst().split(
-      separator: "~", maxSplits: 1, omittingEmptySubsequences: false)
-    let letters = parts[0].uppercased()
-    guard parts.count == 2, ["R", "W", "RW"].contains(letters) else {
-      throw AccessError("'\(rule)' is not of the form %R~pattern, %W~pattern or %RW~pattern")
-    }
-    var uses: Command.KeyUse = []
-    if letters.contains("R") { uses.insert(.reads) }
-    if letters.contains("W") { uses.insert(.changes) }
-    return KeyPattern(pattern: GlobPattern(String(parts[1])), uses: uses)
-  }
-
-  /// The names that a command or `@category` in a rule stands for.
-  private static func named(_ name: String) throws(AccessError) -> Set<String> {
+  /// The names that a rule such as `+get` or `-@write` stands for; `nil` if it names nothing known.
+  static func names(in rule: String) -> Set<String>? {
+    let name = String(rule.dropFirst())
     if name == "@all" { return allNames }
-    if name.hasPrefix("@") {
-      let category = String(name.dropFirst())
-      guard Command.accessCategories.contains(category) else {
-        throw AccessError("unknown category '\(name)'")
-      }
-      var names = Set(
-        Command.all.filter { $0.accessCategories.contains(category) }.flatMap { self.names(of: $0) }
-      )
-      if ["admin", "dangerous"].contains(category) { names.formUnion(dangerous) }
-      if category == "write" { names.formUnion(writing) }
-      return names
-    }
+    if name.hasPrefix("@") { return categories[String(name.dropFirst())] }
     if allNames.contains(name) { return [name] }
-    let names = allNames.filter { $0.hasPrefix(name + "|") }
-    guard !names.isEmpty else { throw AccessError("unknown command '\(name)'") }
-    return names
+    let subcommands = allNames.filter { $0.hasPrefix(name + "|") }
+    if !subcommands.isEmpty { return subcommands }
+    // As in `+select|1`, a command without subcommands may be allowed with one first argument.
+    let parts = name.split(separator: "|", omittingEmptySubsequences: false)
+    if rule.hasPrefix("+"), parts.count == 2, allNames.contains(String(parts[0])), !parts[1].isEmpty
+    {
+      return [name]
+    }
+    return foreign.contains(name) ? [] : nil
   }
 
-  private init(_ names: Set<String>, _ keys: [KeyPattern]?, _ channels: [Substring]?) {
+  /// The names in each category.
+  private static let categories: [String: Set<String>] = {
+    var all = Dictionary(uniqueKeysWithValues: Command.accessCategories.map { ($0, Set<String>()) })
+    for command in Command.all {
+      for category in command.accessCategories { all[category]?.formUnion(names(of: command)) }
+    }
+    for category in ["admin", "dangerous"] { all[category]?.formUnion(dangerous) }
+    all["write"]?.formUnion(writing)
+    return all
+  }()
+
+  private init(_ selector: UserRules.Selector, selectors: [Permissions]) {
+    let names = Self.names(of: selector)
+    let keys =
+      selector.keys == ["~*"]
+      ? nil
+      : selector.keys.compactMap(KeyRule.init).map {
+        KeyPattern(pattern: GlobPattern($0.pattern), uses: $0.uses)
+      }
+    let channels = selector.channels == ["&*"] ? nil : selector.channels.map { $0.dropFirst() }
+    self.selectors = selectors
     self.names = names
     self.keys = keys
     self.channels = channels?.map { GlobPattern(String($0)) }
@@ -179,13 +204,35 @@ final class Permissions: Sendable {
   // MARK: - Checking
 
   /// Whether the user may publish to every channel. If not, its scripts may not publish at all.
-  var mayPublishAnywhere: Bool { channels == nil && names.isSuperset(of: ["publish", "spublish"]) }
+  var mayPublishAnywhere: Bool {
+    ([self] + scriptSelectors).allSatisfy {
+      $0.channels == nil && $0.names.isSuperset(of: ["publish", "spublish"])
+    }
+  }
 
   /// Whether some keys are off limits. If so, the user's scripts may use only their declared keys.
-  var restrictsKeys: Bool { keys != nil }
+  var restrictsKeys: Bool { keys != nil || scriptSelectors.contains { $0.keys != nil } }
+
+  private var scriptSelectors: [Permissions] { selectors.filter { $0.readingScriptRefusal == nil } }
+
+  /// Whether the user may subscribe to a channel or pattern.
+  func allows(channel name: [UInt8], isPattern: Bool) -> Bool {
+    allowsItself(channel: name, isPattern: isPattern)
+      || selectors.contains { $0.allows(channel: name, isPattern: isPattern) }
+  }
 
   /// Why a request is refused; `nil` when it is not.
   func refusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
+    guard var refusal = ownRefusal(of: command, arguments) else { return nil }
+    for selector in selectors {
+      guard let other = selector.ownRefusal(of: command, arguments) else { return nil }
+      // A selector that allows the command has the more precise reason.
+      if case .command = refusal { refusal = other }
+    }
+    return refusal
+  }
+
+  private func ownRefusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
     let code = Int(command.code)
     if !codes[code], let refused = refusedName(of: command, arguments) { return .command(refused) }
     if command.flags.contains(.script),
@@ -202,24 +249,24 @@ final class Permissions: Sendable {
         let use = index < uses.count ? uses[index] : uses.last ?? [.reads, .changes]
         guard keys.contains(where: { $0.uses.isSuperset(of: use) && $0.pattern.matches(key) })
         else {
-          return .key
+          return .key(String(decoding: key.prefix(1024), as: UTF8.self))
         }
       }
       if command.looksAtOtherKeys(arguments) { return .sorting }
     }
-    if let channels, command.group == .pubsub {
-      return mayUse(channels, command, arguments) ? nil : .channel
-    }
+    if channels != nil, command.group == .pubsub { return refusedChannel(command, arguments) }
     return nil
   }
 
   /// The name of the forbidden command or subcommand; `nil` if it is allowed.
   private func refusedName(of command: Command, _ arguments: borrowing Arguments) -> String? {
-    guard !command.subcommands.isEmpty, arguments.count > 1 else { return command.name }
-    let subcommand = String(arguments.string(1).prefix(32)).lowercased()
+    guard arguments.count > 1 else { return command.name }
+    let subcommand = String(decoding: arguments.shortened(1, to: 128), as: UTF8.self).lowercased()
     let name = "\(command.name)|\(subcommand)"
+    if command.subcommands.isEmpty { return names.contains(name) ? nil : command.name }
     // These only wrap another command, which is checked by itself.
-    let isEnvelope = ["cyclades|once", "cyclades|session", "cyclades|all"].contains(name)
+    let isEnvelope = ["cyclades|once", "cyclades|session", "cyclades|all", "cyclades|cluster"]
+      .contains(name)
     return isEnvelope || names.contains(name) ? nil : name
   }
 
@@ -232,28 +279,30 @@ final class Permissions: Sendable {
     return false
   }
 
-  private func mayUse(
-    _ channels: [GlobPattern], _ command: Command, _ arguments: borrowing Arguments
-  ) -> Bool {
+  private func refusedChannel(_ command: Command, _ arguments: borrowing Arguments) -> Refusal? {
     let last: Int
     switch command.name {
     case "publish", "spublish": last = 1
     case "subscribe", "ssubscribe", "psubscribe": last = arguments.count - 1
-    default: return true
+    default: return nil
     }
     for index in 1..<last + 1 {
       let name = [UInt8](copying: arguments[index])
-      // A pattern can match more than a rule that matches it, so it must equal a rule.
-      let isAllowed =
-        command.name == "psubscribe"
-        ? channelNames.contains(name) : channels.contains { $0.matches(name) }
-      guard isAllowed else { return false }
+      guard allowsItself(channel: name, isPattern: command.name == "psubscribe") else {
+        return .channel(String(decoding: name.prefix(1024), as: UTF8.self))
+      }
     }
-    return true
+    return nil
+  }
+
+  private func allowsItself(channel name: [UInt8], isPattern: Bool) -> Bool {
+    guard let channels else { return true }
+    // A pattern can match more than a rule that matches it, so it must equal a rule.
+    return isPattern ? channelNames.contains(name) : channels.contains { $0.matches(name) }
   }
 }
 
-/// An error in the users file.
+/// An error in the users file, or in a change of users.
 struct AccessError: Error, CustomStringConvertible {
   let description: String
 

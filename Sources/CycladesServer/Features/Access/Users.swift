@@ -1,80 +1,66 @@
+import CycladesReplication
 import CycladesStore
 import FoundationEssentials
 
 /// An ACL user.
 final class User: Sendable {
   let name: String
-  /// Set by `nopass`: any password is accepted. `isOn` is set by `on` and `off`.
-  let needsNoPassword: Bool
-  let isOn: Bool
+  let rules: UserRules
   /// `nil` allows everything.
   let permissions: Permissions?
-  /// The rules as they were given, without the passwords.
-  let rules: String
-  private let passwords: [Password]
 
-  /// A user with all rights.
-  init(_ name: String, _ password: Password?) {
+  init(_ name: String, _ rules: UserRules) {
     self.name = name
-    needsNoPassword = password == nil
-    isOn = true
-    permissions = nil
-    rules = "on \(password == nil ? "nopass " : "")~* &* +@all"
-    passwords = password.map { [$0] } ?? []
-  }
-
-  /// Parses `on`, `off`, `nopass`, `>password` and the rules of `Permissions`, in order.
-  init(_ name: String, rules: [Substring]) throws(AccessError) {
-    var (isOn, needsNoPassword, passwords, others) = (false, false, [Password](), [Substring]())
-    var previous: Substring?
-    for rule in rules {
-      defer { previous = rule }
-      switch rule.lowercased() {
-      case "on": isOn = true
-      case "off": isOn = false
-      case "nopass": (needsNoPassword, passwords) = (true, [])
-      case "resetpass": (needsNoPassword, passwords) = (false, [])
-      case "reset": (isOn, needsNoPassword, passwords, others) = (false, false, [], [])
-      case "sanitize-payload", "skip-sanitize-payload": break
-      default:
-        guard rule.first != "#", rule.first != "!" else {
-          throw AccessError(
-            "a password is written as >password, not as its hash; for a comment, put a space after '#'"
-          )
-        }
-        // Error messages quote unknown rules, and must not quote a password.
-        guard Permissions.isRule(rule) || rule.first == ">" || previous?.first != ">" else {
-          throw AccessError(
-            "the word after the password is not a rule; write a password with spaces as >\"two words\""
-          )
-        }
-        guard rule.first != "<" else {
-          throw AccessError("'<password' is not supported; delete the >password rule instead")
-        }
-        guard rule != ">" else { throw AccessError("'>' needs a password directly after it") }
-        if rule.first == ">", let password = Password(String(rule.dropFirst())) {
-          passwords.append(password)
-          needsNoPassword = false
-        } else {
-          others.append(rule)
-        }
-      }
-    }
-    self.name = name
-    (self.isOn, self.needsNoPassword, self.passwords) = (isOn, needsNoPassword, passwords)
-    permissions = try Permissions.parse(others)
-    self.rules = ([isOn ? "on" : "off"] + (needsNoPassword ? ["nopass"] : []) + others)
-      .joined(separator: " ")
-  }
-
-  /// Whether two definitions of a user are equal.
-  func isSame(as other: User) -> Bool {
-    name == other.name && rules == other.rules && passwords == other.passwords
+    self.rules = rules
+    permissions = Permissions.make(rules)
   }
 
   /// Whether a password is one of the user's; the duration does not reveal which.
-  func accepts(_ guess: RawSpan) -> Bool {
-    passwords.reduce(needsNoPassword) { $1.matches(guess) || $0 }
+  func accepts(_ guess: PasswordHash) -> Bool {
+    rules.passwords.reduce(rules.needsNoPassword) { $1.matches(guess) || $0 }
+  }
+}
+
+extension UserRules {
+  /// Parses the rules of a line of the users file, in order.
+  fileprivate init(line rules: [Substring]) throws(AccessError) {
+    self.init()
+    var previous: Substring?
+    for rule in rules {
+      defer { previous = rule }
+      guard rule.first != "#", rule.first != "!" else {
+        throw AccessError(
+          "a password is written as >password, not as its hash; for a comment, put a space after '#'"
+        )
+      }
+      guard rule.first != "<" else {
+        throw AccessError("'<password' is not supported; delete the >password rule instead")
+      }
+      guard rule != ">" else { throw AccessError("'>' needs a password directly after it") }
+      do throws(Fault) {
+        try apply(Array(rule.utf8))
+      } catch .afterAllKeys, .afterAllChannels {
+        // Redundant, and accepted since the first release.
+      } catch {
+        throw AccessError(Self.explanation(of: rule, isAfterPassword: previous?.first == ">"))
+      }
+    }
+  }
+
+  private static func explanation(of rule: Substring, isAfterPassword: Bool) -> String {
+    let name = rule.dropFirst().lowercased()
+    switch rule.first {
+    case "+", "-": return "unknown \(name.hasPrefix("@") ? "category" : "command") '\(name)'"
+    case "%": return "'\(rule)' is not of the form %R~pattern, %W~pattern or %RW~pattern"
+    // Error messages quote unknown rules, and must not quote a password.
+    case _ where isAfterPassword:
+      return
+        "the word after the password is not a rule; write a password with spaces as >\"two words\""
+    default:
+      return
+        "'\(rule)' is not a rule; rules look like on, >password, ~keys, &channels or +command, and "
+        + "a comment begins with '#'"
+    }
   }
 }
 
@@ -87,59 +73,90 @@ final class User: Sendable {
 /// user reports on >other ~report:* +@read
 /// ```
 ///
-/// The file is reloaded when it changes, and `AccessControl` disconnects the clients of users that
-/// were removed or changed. A file with errors changes nothing.
+/// The file is reloaded when it changes; one with errors changes nothing. A user that the cluster
+/// map has, because an ACL command changed it, takes precedence over the file's.
 ///
 /// Each reactor has its own instance.
 final class Users {
   /// The user of connections that give no name.
   static let defaultName = "default"
 
+  /// The users in force. One whose rules stay the same stays the same object.
+  private(set) var all: [String: User] = [:]
+  /// The users of the file, or the default user if there is none.
+  private(set) var configured: [String: UserRules]
+  private var stored = StoredUsers()
   private let path: String?
-  private let password: Password?
-  private(set) var all: [String: User]
+  private let password: String?
   private var version: Version?
 
   /// - Throws: ``ServerError``, naming the invalid line.
   init(_ configuration: StoreServerConfiguration) throws {
     path = configuration.usersFile
-    password = Password(configuration.password)
-    all = [Self.defaultName: User(Self.defaultName, password)]
-    guard let path else { return }
-    version = Self.version(of: path)
-    do {
-      all = try Self.read(path, password)
-    } catch {
-      throw ServerError(.badConfiguration, "users: \(error)")
+    password = configuration.password.flatMap { $0.isEmpty ? nil : $0 }
+    configured = [Self.defaultName: UserRules(password: password)]
+    if let path {
+      version = Self.version(of: path)
+      do {
+        configured = try Self.read(path, password)
+      } catch {
+        throw ServerError(.badConfiguration, "users: \(error)")
+      }
     }
+    update(configured.keys)
   }
 
   /// The user of a new connection; `nil` if it must authenticate.
   var implicitUser: User? {
-    all[Self.defaultName].flatMap { $0.isOn && $0.needsNoPassword ? $0 : nil }
+    all[Self.defaultName].flatMap { $0.rules.isOn && $0.rules.needsNoPassword ? $0 : nil }
   }
 
   /// The user with this name and password; `nil` if either is wrong or the user is off.
   func authenticate(_ name: String, _ password: RawSpan) -> User? {
-    guard let user = all[name], user.accepts(password), user.isOn else { return nil }
+    // Hashed first, so that the duration does not reveal which users exist.
+    let guess = PasswordHash(of: [UInt8](copying: password))
+    guard let user = all[name], user.accepts(guess), user.rules.isOn else { return nil }
     return user
   }
 
-  /// Whether a user is still current: its line in the file has not changed.
-  func isCurrent(_ user: User) -> Bool { all[user.name] === user }
+  /// The rules of a user if the cluster map has these users; `nil` if there is no such user.
+  func rules(of name: String, given stored: StoredUsers) -> UserRules? {
+    guard let definition = stored.definitions[Array(name.utf8)] else { return configured[name] }
+    return definition.isEmpty ? nil : UserRules(stored: definition)
+  }
 
-  /// Reloads the file if it has changed; false if it has not.
+  /// Whether the cluster map overrides what the file says of a user.
+  func isOverridden(_ name: String) -> Bool { stored.definitions[Array(name.utf8)] != nil }
+
+  /// Puts the users of the cluster map in force.
+  func adopt(_ new: StoredUsers) {
+    let changed = Set(stored.definitions.keys).union(new.definitions.keys)
+      .filter { stored.definitions[$0] != new.definitions[$0] }
+    stored = new
+    update(changed.map { String(decoding: $0, as: UTF8.self) })
+  }
+
+  /// Reloads the file, and returns the names whose lines have changed; `nil` if the file has not.
   ///
-  /// - Throws: `AccessError`, once per version of the file. The previous users stay in effect.
-  func refresh() throws(AccessError) -> Bool {
-    guard let path else { return false }
+  /// - Throws: `AccessError`, once per version of the file unless `isForced`. The previous users
+  ///   stay in effect.
+  func refresh(isForced: Bool = false) throws(AccessError) -> [String]? {
+    guard let path else { return nil }
     let version = Self.version(of: path)
-    guard version != self.version else { return false }
+    guard version != self.version || isForced else { return nil }
     self.version = version
-    all = try Self.read(path, password).mapValues { user in
-      all[user.name].flatMap { $0.isSame(as: user) ? $0 : nil } ?? user
+    let new = try Self.read(path, password)
+    let changed = Set(configured.keys).union(new.keys).filter { configured[$0] != new[$0] }
+    configured = new
+    update(changed)
+    return changed.sorted()
+  }
+
+  private func update(_ names: some Sequence<String>) {
+    for name in names {
+      let rules = rules(of: name, given: stored)
+      if rules != all[name]?.rules { all[name] = rules.map { User(name, $0) } }
     }
-    return true
   }
 
   /// Identifies a version of the file. The modification time alone is too coarse.
@@ -156,8 +173,8 @@ final class Users {
       byteCount: found[.size] as? UInt64, date: found[.modificationDate] as? Date)
   }
 
-  private static func read(_ path: String, _ password: Password?) throws(AccessError) -> [String:
-    User]
+  private static func read(_ path: String, _ password: String?) throws(AccessError) -> [String:
+    UserRules]
   {
     let text: String
     do {
@@ -165,14 +182,14 @@ final class Users {
     } catch {
       throw AccessError(error.description)
     }
-    var users: [String: User] = [:]
+    var users: [String: UserRules] = [:]
     var lookalike: (name: String, line: Int)?
     for (index, text) in TextFile.lines(of: text).enumerated() {
       do throws(AccessError) {
         guard let line = try UserLine(text) else { continue }
         let name = line.name
         guard users[name] == nil else { throw AccessError("user '\(name)' is defined twice") }
-        users[name] = try User(name, rules: line.rules)
+        users[name] = try UserRules(line: line.rules)
         if name.lowercased() == defaultName { lookalike = (name, index + 1) }
       } catch {
         throw AccessError("\(path), line \(index + 1): \(error)")
@@ -190,7 +207,7 @@ final class Users {
           "\(path) does not define the default user: add 'user default off', or set a password"
         )
       }
-      users[defaultName] = User(defaultName, password)
+      users[defaultName] = UserRules(password: password)
     }
     return users
   }

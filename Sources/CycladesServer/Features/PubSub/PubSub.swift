@@ -20,6 +20,14 @@ final class PubSub: Feature {
   private var subscribers = ConnectionTable<ClientSubscriptions>()
   /// Messages that scripts have published on the shards that this reactor leads.
   private let outbox = Outbox()
+  /// Whether other nodes and reactors know nothing of these subscriptions.
+  private var isLocal = false
+
+  /// Makes a separate set of subscriptions, which gets only the messages of `deliverLocally`.
+  convenience init(local clients: Clients) {
+    self.init(clients, siblings: nil)
+    isLocal = true
+  }
 
   init(_ clients: Clients, siblings: Siblings<PubSub>?) {
     self.clients = clients
@@ -48,6 +56,11 @@ final class PubSub: Feature {
   /// The number of a client's subscriptions of a kind.
   func subscriptionCount(_ kind: Subscriptions.Kind, of client: ClientConnection) -> Int {
     subscribers[client.connection]?[kind].count ?? 0
+  }
+
+  /// The names of a client's subscriptions of a kind.
+  func subscribedNames(_ kind: Subscriptions.Kind, of client: ClientConnection) -> Set<[UInt8]> {
+    subscribers[client.connection]?[kind] ?? []
   }
 
   // MARK: - Subscribing
@@ -143,6 +156,7 @@ final class PubSub: Feature {
     _ kind: Subscriptions.Kind, _ name: [UInt8], of connection: ConnectionID, isSubscribed: Bool
   ) {
     record(kind, name, of: connection, isSubscribed: isSubscribed)
+    if isLocal { return }
     if kind != .monitor {
       cluster.host.remind(remote.change(kind, name, begins: isSubscribed).rawSpan)
     }
@@ -177,6 +191,9 @@ final class PubSub: Feature {
     cluster.host.notify(message.bytes.rawSpan)
     return deliver(message)
   }
+
+  /// Delivers a message to the subscribers of this reactor only.
+  func deliverLocally(_ message: PublishedMessage) { _ = deliver(message) }
 
   private func publishCounted(_ message: PublishedMessage) -> Int {
     clients.statistics.counters.messages += 1
