@@ -20,6 +20,8 @@ final class CommandTable: Sendable {
     var step = 0
     /// The position of the word that gives the number of keys that follow it.
     var count: Int?
+    /// The distance from one of those keys to the next.
+    var countedStep = 1
     /// The position from which to search for STREAMS, after which half of the words are keys.
     var streams: Int?
 
@@ -34,7 +36,7 @@ final class CommandTable: Sendable {
         let number = Int(String(decoding: words[count], as: UTF8.self)),
         number > 0
       {
-        keys += count + 1..<count + 1 + min(number, words.count - count - 1)
+        keys += stride(from: count + 1, to: words.count, by: countedStep).prefix(number)
       }
       if let keyword = streamsPosition(words) {
         keys += keyword + 1..<keyword + 1 + (words.count - keyword - 1) / 2
@@ -126,6 +128,8 @@ final class CommandTable: Sendable {
         let search = specification["begin_search"]?["spec"]
         if specification["find_keys"]?["type"]?.string == "keynum" {
           entry.count = search?["index"]?.integer.map { max($0, 0) }
+          let step = specification["find_keys"]?["spec"]?["keystep"]?.integer
+          entry.countedStep = max(step ?? 1, 1)
         } else if search?["keyword"]?.string == "STREAMS" {
           entry.streams = search?["startfrom"]?.integer.map { max($0, 1) }
         }

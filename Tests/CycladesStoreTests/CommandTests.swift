@@ -33,7 +33,7 @@ struct CommandTests {
         1 append, 2 decr, 3 decrby, 4 get, 5 getdel, 6 getex, 7 getrange, 8 getset, 9 incr, 10 \
         incrby, 11 incrbyfloat, 30 lcs, 12 mget, 13 mset, 14 msetnx, 15 psetex, 16 set, 17 setex, \
         18 \
-        setnx, 19 setrange, 20 strlen, 21 substr, 22 delifeq, 23 bitcount, 28 \
+        setnx, 19 setrange, 20 strlen, 21 substr, 22 delifeq, 360 msetex, 23 bitcount, 28 \
         bitfield, 29 bitfield_ro, 24 bitop, 25 bitpos, 26 getbit, 27 setbit, 40 copy, 41 del, 68 dump, 42 exists, 43 expire, 44 \
         expireat, 45 expiretime, 67 move, 46 persist, 47 pexpire, 48 pexpireat, 49 pexpiretime, 50 \
         pttl, 51 rename, 52 renamenx, 53 touch, 54 ttl, 55 type, 56 unlink, 57 dbsize, 58 \

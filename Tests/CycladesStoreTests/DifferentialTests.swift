@@ -14,7 +14,7 @@ import Testing
 /// counts a key that ended until somebody asks for it, so before a command that counts keys all keys
 /// are asked for.
 ///
-/// `Pair.isKnown` lists where the answers differ on purpose.
+/// `Pair.isKnown` and `KnownDifference` list where the answers differ on purpose.
 @Suite("Against redis-server", .enabled(if: RedisServer.isInstalled), .timeLimit(.minutes(20)))
 struct DifferentialTests {
   /// The number of commands that `make differential` asks for, or a short run.
@@ -24,6 +24,11 @@ struct DifferentialTests {
   private static let sharedCommands = Command.all.filter {
     $0.run != nil && Reference.chosen.has($0)
   }
+
+  /// Commands with options that only one side has.
+  private static let otherSyntax =
+    Reference.chosen.isValkey
+    ? ["geosearch", "geosearchstore", "zscan"] : ["bitcount", "hscan", "zrank", "zrevrank"]
 
   @Test("random commands are answered as by Redis", arguments: 1...4)
   func randomCommands(seed: UInt64) throws {
@@ -125,6 +130,29 @@ struct DifferentialTests {
     }
   }
 
+  @Test("long streams are trimmed node by node", .enabled(if: Reference.chosen.isValkey))
+  func approximateTrimming() throws {
+    let pair = try Pair(.v2)
+    var random = SeededRandom(4)
+    func below(_ end: Int) -> Int { Int.random(in: 0..<end, using: &random) }
+    for round in 0..<Self.commandCount / 2000 {
+      var (batch, time) = ([bytes("DEL s")], 1)
+      let size = [3, 40, 150, 3000][round % 4]
+      for _ in 0..<600 {
+        time += below(3) * below(1 << below(20))
+        let (field, number) = (below(9) == 0 ? "g 1 h" : "f", "\(below(1 << below(62)) - 5000)")
+        let value = below(3) == 0 ? number : String(repeating: "v", count: 1 + below(size))
+        let rule = below(2) == 0 ? "MAXLEN @ \(below(300))" : "MINID @ \(time - below(time))"
+        let trim = rule.replacing("@", with: below(5) == 0 ? "=" : "~")
+        batch.append(bytes("XADD s \(time)-* \(field) \(value)"))
+        if below(9) == 0 { batch.append(bytes("XDEL s \(time)")) }
+        if below(60) == 0 { batch.append(bytes("XTRIM s \(trim) \(["", "LIMIT 120"][below(2)])")) }
+      }
+      let differences = try pair.run(batch + [bytes("XINFO STREAM s")])
+      try #require(differences.isEmpty, "\(differences.prefix(1))")
+    }
+  }
+
   @Test("a scan in steps finds what Redis' finds", arguments: [RESPVersion.v2, .v3])
   func scans(version: RESPVersion) throws {
     let pair = try Pair(version)
@@ -157,10 +185,11 @@ struct DifferentialTests {
     harness.version = version
     // SET, GETEX, EVAL, XADD, BITFIELD, SORT and PFCOUNT have notes in Redis; MSETNX is not one that clients may split here. OBJECT,
     // MEMORY, XGROUP and XINFO are containers of subcommands there; KEYS and RANDOMKEY give the same tips in another order.
-    let different = Set([
-      "set", "getex", "msetnx", "object", "memory", "keys", "randomkey", "eval", "eval_ro",
-      "xadd", "xgroup", "xinfo", "bitfield", "sort", "sort_ro", "pfcount",
-    ])
+    let different = Set(
+      [
+        "set", "getex", "msetnx", "object", "memory", "keys", "randomkey", "eval", "eval_ro",
+        "xadd", "xgroup", "xinfo", "bitfield", "sort", "sort_ro", "pfcount",
+      ] + Self.otherSyntax)
     for command in Self.sharedCommands where !different.contains(command.name) {
       let words = ["COMMAND", "INFO", command.name].map { Array($0.utf8) }
       #expect(text(harness.run(words)) == text(try redis.call([words])[0]), "\(command.name)")
@@ -188,10 +217,11 @@ struct DifferentialTests {
     // Some are containers of subcommands in Redis; SET IFEQ is Valkey's; PFMERGE needs no source, GEOHASH and
     // GEOPOS no member. Of SORT and BITFIELD_RO Redis says also that the word before an argument is repeated
     // with it.
-    let different = Set([
-      "object", "memory", "xgroup", "xinfo", "set", "pfmerge", "sort", "sort_ro",
-      "bitfield_ro", "geohash", "geopos",
-    ])
+    let different = Set(
+      [
+        "object", "memory", "xgroup", "xinfo", "set", "pfmerge", "sort", "sort_ro",
+        "bitfield_ro", "geohash", "geopos",
+      ] + Self.otherSyntax)
     for command in Self.sharedCommands where !different.contains(command.name) {
       let words = ["COMMAND", "DOCS", command.name].map { Array($0.utf8) }
       let (ours, theirs) = (harness.run(words), try redis.call([words])[0])
@@ -224,7 +254,9 @@ struct DifferentialTests {
 
 /// A shard and a Redis that are given the same commands.
 final class Pair {
-  private static let timed: Set<String> = ["ttl", "pttl", "expiretime", "pexpiretime"]
+  private static let timed: Set<String> = [
+    "ttl", "pttl", "expiretime", "pexpiretime", "httl", "hpttl", "hexpiretime", "hpexpiretime",
+  ]
   /// Commands whose elements come in no order, alone or in pairs.
   private static let unordered: [String: Int] = [
     "smembers": 1, "sinter": 1, "sunion": 1, "sdiff": 1, "hkeys": 1, "hvals": 1, "keys": 1,
@@ -274,6 +306,7 @@ final class Pair {
     return zip(zip(sent, answers), try redis.call(sent)).compactMap { mine, theirs in
       let (words, ours) = mine
       if ours == theirs || isKnown(words) { return nil }
+      if Reference.chosen.isValkey, KnownDifference(words, ours, theirs) != nil { return nil }
       let (a, b) = (withoutMinusZero(ours), withoutMinusZero(theirs))
       if a == b || isSame(a, b, name(words)) { return nil }
       return Difference(words: words, ours: ours, theirs: theirs)
@@ -287,6 +320,7 @@ final class Pair {
         command.accepts(argumentCount: words.count)
       else { return false }
       let name = name(words)
+      if name == "xread", words.contains([UInt8(ascii: "+")]) { return false }
       return !["object", "memory", "xgroup", "xinfo", "sort"].contains(name)
         && Self.unordered[name] == nil
         && !Self.drawn.contains(name) && !Self.timed.contains(name) && !isKnown(words)
@@ -326,7 +360,11 @@ final class Pair {
       if nulls.contains(ours), nulls.contains(theirs) { return true }
     }
     // Redis takes what an earlier command left in errno for an element out of range.
-    if name.hasPrefix("sort"), text(theirs).hasPrefix("-ERR One or more scores") { return true }
+    if name.hasPrefix("sort"), text(theirs).hasPrefix("-ERR One or more scores"),
+      !Reference.chosen.isValkey
+    {
+      return true
+    }
     guard let a = Node(parsing: ours), let b = Node(parsing: theirs) else { return false }
     // A string that was changed in place is raw in Redis, however short.
     if name == "object", b.text == "raw" { return ["int", "embstr"].contains(a.text) }
@@ -344,6 +382,10 @@ final class Pair {
   /// scores, which a key may have that was copied or renamed.
   private func isSpecified(_ words: [[UInt8]]) -> Bool {
     let texts = words.map { String(decoding: $0, as: UTF8.self).lowercased() }
+    // Redis 8 and Valkey 9 take the first element for this one, by an overflow.
+    if ["lset", "lindex"].contains(texts[0]), texts.dropFirst(2).first == "\(Int64.max)" {
+      return !Reference.chosen.isValkey
+    }
     guard texts[0].hasSuffix("bylex") || texts[0] == "zlexcount" || texts.contains("bylex"),
       words.count > 2
     else { return true }
@@ -382,12 +424,14 @@ final class Pair {
   }
 
   private func isClose(_ ours: [UInt8], _ theirs: [UInt8], _ name: String) -> Bool {
-    func number(_ reply: [UInt8]) -> Int? {
-      guard reply.first == UInt8(ascii: ":") else { return nil }
-      return Int(String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self))
+    guard let a = Node(parsing: ours), let b = Node(parsing: theirs), a.isList == b.isList,
+      a.leaves.count == b.leaves.count
+    else { return false }
+    let tolerance = name.hasPrefix("p") || name.hasPrefix("hp") ? 10_000 : 10
+    return zip(a.leaves, b.leaves).allSatisfy { a, b in
+      guard let x = Int(text(a)), let y = Int(text(b)), x >= 0, y >= 0 else { return a == b }
+      return abs(x - y) <= tolerance
     }
-    guard let a = number(ours), let b = number(theirs), a >= 0, b >= 0 else { return false }
-    return abs(a - b) <= (name.hasPrefix("p") ? 10_000 : 10)
   }
 }
 

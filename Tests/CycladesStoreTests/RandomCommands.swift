@@ -10,10 +10,12 @@ struct RandomCommands {
   var random: SeededRandom
   private let commands: [Command]
   private let templates: [String: String]
+  private let isForValkey: Bool
 
   /// Draws only the commands and options that `reference` has.
   init(seed: UInt64, for reference: Reference = .redis7) {
     random = SeededRandom(seed)
+    isForValkey = reference.isValkey
     commands = Command.all.filter {
       $0.run != nil && !["spop", "dump"].contains($0.name) && !$0.flags.contains(.script)
         && reference.has($0)
@@ -69,8 +71,10 @@ struct RandomCommands {
 
   mutating func float() -> String {
     if chance(50) { return "\(Double(Int.random(in: -9999...9999, using: &random)) / 64)" }
+    // Valkey 9 no longer reads these, but Redis 8 does, and so do we.
+    if chance(10) { return isForValkey ? "16" : pick(["0x10", " 1.5"]) }
     return pick([
-      "3.0e3", "1e400", "-1e-400", "inf", "-inf", "nan", "0x10", "1.5abc", " 1.5", "1.5 ", "",
+      "3.0e3", "1e400", "-1e-400", "inf", "-inf", "nan", "1.5abc", "1.5 ", "",
       "0.1", "0.2", "1e17", "123456789012345678", "-0", "5e-324", "1e300", "1e4932", "1e-17",
       "99999999999999999999.5",
     ])
@@ -159,6 +163,10 @@ struct RandomCommands {
       return (0...Int.random(in: 0..<4, using: &random)).map { _ in key() }
     case "mset", "msetnx":
       return (0...Int.random(in: 0..<3, using: &random)).flatMap { _ in [key(), value()] }
+    case "msetex":
+      let pairs = arguments("mset", time)
+      return [Array((chance(90) ? "\(pairs.count / 2)" : integer()).utf8)] + pairs
+        + setOptions(time)
     case "setnx", "getset", "append":
       return [key(), value()]
     case "incrby", "decrby":
@@ -305,7 +313,13 @@ extension RandomCommands {
 
   /// The commands that Redis 7.0 lacks, and those that have gained options since.
   private static let currentTemplates: [String: String] = [
-    "delifeq": "key value"
+    "delifeq": "key value", "zrank": "zset member [WITHSCORE]",
+    "zrevrank": "zset member [WITHSCORE]",
+    "bitcount": "key [index [index [BYTE|BIT|FOO]]]",
+    "xread": "[COUNT count] STREAMS stream id|$|+",
+    "xadd": "stream [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] newid (field value)*",
+    "xtrim": "stream MAXLEN|MINID [=|~] threshold [LIMIT count]",
+    "xinfo": "GROUPS|STREAM|CONSUMERS|FOO stream [group|FULL]",
   ]
 
   private static let details = "[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]"

@@ -144,6 +144,11 @@ bool cyc_integer_parse(const uint8_t *text, size_t length, int64_t *value);
 /* Writes at most CYC_INTEGER_MAX_BYTES digits; returns their number. */
 size_t cyc_integer_format(int64_t value, uint8_t *out);
 
+/* Writes a double with about as few digits as identify it, as Redis does since 7.2; `out` holds
+ * CYC_DOUBLE_MAX_BYTES. Returns the bytes written. */
+enum { CYC_DOUBLE_MAX_BYTES = 32 };
+size_t cyc_double_format(double value, uint8_t *out);
+
 /* Parses a score, as ZADD does; never NaN. Lenient parsing is for the bounds of ranges, where Redis
  * also accepts an empty string, leading spaces and overflow. */
 bool cyc_double_parse(const uint8_t *text, size_t length, bool is_lenient, double *value);

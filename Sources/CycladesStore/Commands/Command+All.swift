@@ -123,6 +123,7 @@ extension Command {
       22, "delifeq key value", [.write], keys: .one("RM access delete"), .string,
       since: "9.0.0", "Deletes a key if its value equals the given one, as in Valkey"
     ) { $0.deleteIfEqual($1, &$2) },
+    setManyWithOptions,
   ]
 
   private static let keyspace: [Command] = [

@@ -2,7 +2,7 @@ extension Command {
   /// The bitmap commands.
   static let bitmaps: [Command] = [
     Command(
-      23, "bitcount key [start end [BYTE | BIT]]", [.readOnly], keys: .one("RO access"), .bitmap,
+      23, "bitcount key [start [end [BYTE | BIT]]]", [.readOnly], keys: .one("RO access"), .bitmap,
       since: "2.6.0", "Counts the set bits of a string",
       complexity: "O(N) where N is the length of the value"
     ) { $0.countBits($1, &$2) },

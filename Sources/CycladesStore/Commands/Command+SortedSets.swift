@@ -140,7 +140,7 @@ extension Command {
       complexity: "O(M log N) where M is the number of members stored"
     ) { $0.sortedRangeStore($1, &$2) },
     Command(
-      242, "zrank key member", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
+      242, "zrank key member [WITHSCORE]", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
       since: "2.0.0", "Returns the rank of a member, counted from the lowest score",
       complexity: "O(log N)"
     ) { $0.sortedRank($1, isReversed: false, &$2) },
@@ -187,7 +187,8 @@ extension Command {
       replacement: ("`ZRANGE` with the `REV` and `BYSCORE` arguments", "6.2.0")
     ) { $0.sortedRange($1, .score, isReversed: true, &$2) },
     Command(
-      250, "zrevrank key member", [.readOnly, .fast], keys: .one("RO access"), .sortedSet,
+      250, "zrevrank key member [WITHSCORE]", [.readOnly, .fast], keys: .one("RO access"),
+      .sortedSet,
       since: "2.0.0",
       "Returns the rank of a member, counted from the highest score",
       complexity: "O(log N)"
@@ -220,4 +221,16 @@ extension Command {
       complexity: "O(N K log N) where N is the total size of the K sets"
     ) { $0.storeSorted($1, .union, &$2) },
   ]
+}
+
+extension Command {
+  /// ZRANK and ZREVRANK before cluster version 3, by code. They differ in arity, which scripts and
+  /// transactions check before a handler runs.
+  static let version2Ranks: [UInt16: Command] = Dictionary(
+    uniqueKeysWithValues: all.filter { ["zrank", "zrevrank"].contains($0.name) }.map { new in
+      let old = Command(
+        new.code, "\(new.name) key member", new.flags, keys: new.keys, new.group, since: new.since,
+        new.summary, run: new.run)
+      return (new.code, old)
+    })
 }

@@ -48,6 +48,8 @@ public final class Command: Sendable {
     /// The position of the `numkeys` argument, if the command has one. That many keys follow it, in
     /// addition to a key at `first`.
     public let count: Int?
+    /// The distance from one of those keys to the next.
+    let countedStep: Int
     /// How each key is used, in Redis' terms, such as "RW access update": one string for all keys,
     /// or one per key.
     let uses: [String]
@@ -58,13 +60,15 @@ public final class Command: Sendable {
     let store: Int?
 
     init(
-      first: Int, last: Int, step: Int, count: Int? = nil, uses: [String], streams: Int? = nil,
+      first: Int, last: Int, step: Int, count: Int? = nil, countedStep: Int = 1, uses: [String],
+      streams: Int? = nil,
       store: Int? = nil
     ) {
       self.first = first
       self.last = last
       self.step = step
       self.count = count
+      self.countedStep = countedStep
       self.uses = uses
       self.streams = streams
       self.store = store
@@ -272,15 +276,16 @@ public final class Command: Sendable {
       }
       return KeyPositions(position: 1, end: target + 1, step: Swift.max(1, target - 1))
     }
-    guard let place = keys?.count else {
+    guard let place = keys?.count, let distance = keys?.countedStep else {
       // A subcommand may have fewer arguments than those with a key.
       return KeyPositions(
         position: first, end: last < 0 ? count + last + 1 : Swift.min(last + 1, count), step: step)
     }
     let stated = arguments.integer(place - 1 + nameCount) ?? 0
-    let counted = stated > 0 ? Int(Swift.min(stated, Int64(count - place - 1))) : 0
+    let counted = stated > 0 ? Int(Swift.min(stated, Int64((count - place - 1) / distance))) : 0
     return KeyPositions(
-      extra: first > 0 ? first : nil, position: place + 1, end: place + 1 + counted)
+      extra: first > 0 ? first : nil, position: place + 1, end: place + 1 + counted * distance,
+      step: distance)
   }
 }
 
@@ -312,9 +317,12 @@ extension Command {
   /// The command with a code; `nil` when there is none.
   public static func coded(_ code: UInt16) -> Command? { CommandIndex.shared.find(code) }
 
-  /// The command itself, or `nil` if a replica at that version must treat it as unknown, as older
+  /// The command as a replica at that version has it; `nil` if it must treat it as unknown, as older
   /// builds do.
-  func known(at version: ClusterVersion) -> Command? { clusterVersion <= version ? self : nil }
+  func known(at version: ClusterVersion) -> Command? {
+    guard clusterVersion <= version else { return nil }
+    return version < .v3 ? Self.version2Ranks[code] ?? self : self
+  }
 }
 
 /// Finds commands by name and by code.

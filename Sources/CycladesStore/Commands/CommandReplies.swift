@@ -132,7 +132,7 @@ extension CommandReplies {
         reply.appendMap(3, version)
         reply.appendPair("keynumidx", 0)
         reply.appendPair("firstkey", 1)
-        reply.appendPair("keystep", 1)
+        reply.appendPair("keystep", keys.countedStep)
         continue
       }
       reply.appendPair("index", keys.first + offset)

@@ -44,7 +44,7 @@ public struct ReplyJoin {
       sum += head.number ?? 0
       elements.append(contentsOf: reply.array.dropFirst(head.end))
     case .anyOne:
-      guard reply.byte(0) == UInt8(ascii: "$"), reply.byte(1) != UInt8(ascii: "-") else { return }
+      guard reply.byte(0) != UInt8(ascii: "_"), reply.byte(1) != UInt8(ascii: "-") else { return }
       // Reservoir sampling: each reply so far is kept with the same probability.
       sum += 1
       if Int64.random(in: 0..<sum) == 0 { elements = reply.array }

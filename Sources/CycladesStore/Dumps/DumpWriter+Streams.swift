@@ -3,13 +3,17 @@ internal import CycladesReplication
 /// Streams as Redis 7.0 writes them. `ValueDecoder+Streams.swift` has the layout.
 extension DumpWriter {
   mutating func append(stream: borrowing Collection) {
-    var nodes: [StreamNode] = []
+    var nodes: [PackedNode] = []
+    var last: StreamNode?
     let entries = stream.entries()
     stream.forEach(entries) { name, encoded in
       var words: [[UInt8]] = []
       StreamFields.forEach(encoded) { words.append($0.array) }
       let id = name.streamID(at: 1)
-      if nodes.last?.hasRoom(for: encoded.byteCount) != true { nodes.append(StreamNode(id, words)) }
+      if last?.append(id, encoded) != true {
+        last = StreamNode(id, encoded)
+        nodes.append(PackedNode(id, words))
+      }
       nodes[nodes.count - 1].append(id, words)
       return true
     }
@@ -44,7 +48,9 @@ extension DumpWriter {
       append(number: UInt64(bitPattern: delivery.count))
     }
     var consumers: [(name: [UInt8], seen: Int64)] = []
-    stream.forEachConsumer(of: name) { consumer, seen, _ in consumers.append((consumer, seen)) }
+    stream.forEachConsumer(of: name) { consumer, times, _ in
+      consumers.append((consumer, times.seen))
+    }
     append(length: consumers.count)
     for consumer in consumers {
       append(string: consumer.name.rawSpan)
@@ -61,8 +67,8 @@ extension DumpWriter {
   }
 }
 
-/// Consecutive entries of a stream in one listpack, within Redis' default limits.
-private struct StreamNode {
+/// Consecutive entries of a stream in one listpack.
+private struct PackedNode {
   let first: StreamID
   /// The fields of the first entry. Entries that have the same ones store only their values.
   private let fields: [[UInt8]]
@@ -74,8 +80,6 @@ private struct StreamNode {
   private static func fields(of words: [[UInt8]]) -> [[UInt8]] {
     stride(from: 0, to: words.count, by: 2).map { words[$0] }
   }
-
-  func hasRoom(for byteCount: Int) -> Bool { count < 100 && entries.bytes.count + byteCount < 4096 }
 
   mutating func append(_ id: StreamID, _ words: [[UInt8]]) {
     let (start, hasSameFields) = (entries.count, Self.fields(of: words) == fields)

@@ -50,7 +50,11 @@ extension SlotTable {
     case .scan:
       return scan(command, arguments, version, isVisited)
     case .shard:
-      return commonShard(command, arguments).map { .shard($0) } ?? .crossSlot
+      let isSplittable = command.optionsOfParts(arguments) != nil
+      if let shard = commonShard(command, arguments, whenSplit: isSplittable) {
+        return .shard(shard)
+      }
+      return isSplittable ? .parts(parts(command, arguments), .anyOne) : .crossSlot
     case .keys(let join):
       // The keys of a shard that is about to be split are separated already.
       if let shard = commonShard(command, arguments, whenSplit: true) { return .shard(shard) }

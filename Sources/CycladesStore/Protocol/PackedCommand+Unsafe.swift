@@ -64,6 +64,13 @@ public enum PackedCommand {
   public static func part(
     _ command: Command, _ arguments: borrowing Arguments, positions: [Int], _ version: RESPVersion
   ) -> [UInt8] {
+    if let options = command.optionsOfParts(arguments) {
+      var words = [Array(String(positions.count).utf8)]
+      for index in positions.flatMap({ [$0, $0 + 1] }) + options {
+        words.append(arguments[index].array)
+      }
+      return pack(command, words, version)
+    }
     let step = command.keys?.step ?? 1
     var selected: [cyc_resp_argument] = []
     selected.reserveCapacity(positions.count * step)

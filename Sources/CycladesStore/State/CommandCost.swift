@@ -58,6 +58,7 @@ private enum CommandCost {
       "xreadgroup", "xrevrange", "xtrim", "zmpop", "zrandmember", "zrange", "zrangebylex",
       "zrangebyscore", "zremrangebylex", "zremrangebyrank", "zremrangebyscore", "zrevrange",
       "zrevrangebylex", "zrevrangebyscore")
+    set(.none, "msetex")
     set(.string, "move", "rename", "renamenx")
     set(.list, "linsert", "lpos", "lrem")
     set(.bits, "bitcount", "bitpos")

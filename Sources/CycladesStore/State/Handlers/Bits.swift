@@ -38,17 +38,27 @@ extension Shard {
   }
 
   mutating func countBits(_ call: borrowing Invocation, _ reply: inout Reply) {
+    guard clusterVersion >= .v3 else { return countBitsByVersion2(call, &reply) }
+    guard let range = BitRange(call, from: 1, &reply), admits(call[0], .string, &reply) else {
+      return
+    }
+    guard let entry = table.find(call[0]), !range.isBackwards else { return reply.appendInteger(0) }
+    reply.appendInteger(Int64(entry.value.oneCount(in: range.bits(of: entry.value.byteCount))))
+  }
+
+  /// Looks at the key before the arguments, and wants an end with a start.
+  private func countBitsByVersion2(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .string, &reply) else { return }
     guard let entry = table.find(call[0]) else { return reply.appendInteger(0) }
-    guard call.count > 1 else { return reply.appendInteger(Int64(entry.value.oneCount)) }
-    guard call.count == 3 || call.count == 4 else { return reply.appendSyntaxError() }
-    guard let start = call[1].integer, let end = call[2].integer else {
-      return reply.appendNotInteger()
+    guard call.count != 2, call.count <= 4 else { return reply.appendSyntaxError() }
+    if call.count > 1 {
+      guard let start = call[1].integer, let end = call[2].integer else {
+        return reply.appendNotInteger()
+      }
+      if start < 0, end < 0, start > end { return reply.appendInteger(0) }
     }
-    if start < 0, end < 0, start > end { return reply.appendInteger(0) }
-    guard let unit = BitUnit(call, 3, &reply) else { return }
-    let bits = unit.bits(start, end, of: entry.value.byteCount)
-    reply.appendInteger(Int64(entry.value.oneCount(in: bits)))
+    guard let range = BitRange(call, from: 1, &reply) else { return }
+    reply.appendInteger(Int64(entry.value.oneCount(in: range.bits(of: entry.value.byteCount))))
   }
 
   /// The bytes that BITCOUNT or BITPOS may scan.
@@ -68,13 +78,12 @@ extension Shard {
     guard bit == 0 || bit == 1 else {
       return reply.appendError("ERR The bit argument must be 1 or 0.")
     }
+    // From cluster version 3, invalid arguments are an error whatever the key holds.
+    if clusterVersion >= .v3, BitRange(call, from: 2, &reply) == nil { return }
     guard admits(call[0], .string, &reply) else { return }
     guard let entry = table.find(call[0]) else { return reply.appendInteger(bit == 0 ? 0 : -1) }
-    guard call.count <= 5 else { return reply.appendSyntaxError() }
-    guard let start = call.count > 2 ? call[2].integer : 0 else { return reply.appendNotInteger() }
-    guard let unit = BitUnit(call, 4, &reply) else { return }
-    guard let end = call.count > 3 ? call[3].integer : -1 else { return reply.appendNotInteger() }
-    let bits = unit.bits(start, end, of: entry.value.byteCount)
+    guard let range = BitRange(call, from: 2, &reply) else { return }
+    let bits = range.bits(of: entry.value.byteCount)
     if let found = entry.value.firstBit(bit == 1, in: bits) {
       reply.appendInteger(Int64(found))
     } else {
@@ -126,6 +135,32 @@ extension Shard {
     }
     reply.appendInteger(Int64(length))
   }
+}
+
+/// The last arguments of BITCOUNT and BITPOS: `[start [end [BYTE | BIT]]]`.
+private struct BitRange {
+  private let start: Int64
+  private let end: Int64
+  private let unit: BitUnit
+
+  /// Parses the arguments from `first` on; replies with an error if one is invalid.
+  init?(_ call: borrowing Invocation, from first: Int, _ reply: inout Reply) {
+    guard call.count <= first + 3 else {
+      reply.appendSyntaxError()
+      return nil
+    }
+    let any = Int64.min...Int64.max
+    guard let start = call.count > first ? call.integer(at: first, in: any, &reply) : 0,
+      let unit = BitUnit(call, first + 2, &reply),
+      let end = call.count > first + 1 ? call.integer(at: first + 1, in: any, &reply) : -1
+    else { return nil }
+    (self.start, self.end, self.unit) = (start, end, unit)
+  }
+
+  /// Whether both ends count from the end of the value, and the start is after the end.
+  var isBackwards: Bool { start < 0 && end < start }
+
+  func bits(of byteCount: Int) -> Range<Int> { unit.bits(start, end, of: byteCount) }
 }
 
 /// The unit of the start and end arguments of BITCOUNT and BITPOS.

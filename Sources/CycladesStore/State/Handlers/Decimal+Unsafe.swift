@@ -44,6 +44,14 @@ func withDecimal<R>(
   }
 }
 
+/// Calls `body` with about the fewest digits that identify a number, in memory on the stack.
+func withShortDecimal<R>(_ value: Double, _ body: (RawSpan) -> R) -> R {
+  unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: CYC_DOUBLE_MAX_BYTES) { digits in
+    let count = unsafe cyc_double_format(value, digits.baseAddress)
+    return unsafe body(RawSpan(_unsafeStart: digits.baseAddress!, byteCount: count))
+  }
+}
+
 extension RawSpan {
   /// How strictly a score is read.
   enum DoubleNotation { case strict, lenient }

@@ -45,7 +45,7 @@ extension Shard {
     }
     guard let entry = table.find(call[1]) else { return reply.appendNull(call.version) }
     if call.arguments.equals(0, "ENCODING") {
-      reply.appendBulk(Self.encoding(entry))
+      reply.appendBulk(encoding(entry))
     } else if call.arguments.equals(0, "FREQ") {
       reply.appendError(
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
@@ -57,18 +57,40 @@ extension Shard {
   }
 
   /// The encoding that Redis would have chosen for a value.
-  private static func encoding(_ entry: borrowing Table.Entry) -> String {
+  private func encoding(_ entry: borrowing Table.Entry) -> String {
     let isLarge = entry.kind & ValueKind.largeBit != 0
     switch ValueKind(stored: entry.kind) {
     case .hash: return isLarge ? "hashtable" : "listpack"
-    case .list: return "quicklist"
-    case .set: return isLarge ? "hashtable" : "intset"
+    case .list:
+      let isPacked = clusterVersion >= .v3 && Collection(entry).fitsListpack(byteCount: 8192)
+      return isPacked ? "listpack" : "quicklist"
+    case .set:
+      guard isLarge else { return "intset" }
+      let members = Collection(entry)
+      let isPacked =
+        clusterVersion >= .v3 && members.count <= CompactLimits.members
+        && members.fitsListpack(elementByteCount: CompactLimits.itemBytes)
+      return isPacked ? "listpack" : "hashtable"
     case .sortedSet: return isLarge ? "skiplist" : "listpack"
     case .stream: return "stream"
     default:
       if entry.value.byteCount <= 20, entry.value.integer != nil { return "int" }
       return entry.value.byteCount <= 44 ? "embstr" : "raw"
     }
+  }
+}
+
+extension Collection {
+  /// Whether a listpack of the elements, and each of them, would have at most so many bytes.
+  fileprivate func fitsListpack(byteCount: Int = .max, elementByteCount: Int = .max) -> Bool {
+    // Its frame takes seven bytes, and an element at least two.
+    var room = byteCount - 7
+    guard count <= room / 2 else { return false }
+    forEach(0..<count) { element, _ in
+      room = element.byteCount > elementByteCount ? -1 : room - listpackSize(of: element)
+      return room >= 0
+    }
+    return room >= 0
   }
 }
 

@@ -199,10 +199,13 @@ extension Shard {
   mutating func scanSortedSet(_ call: borrowing Invocation, _ reply: inout Reply) {
     var isSmall = false
     if let entry = table.find(call[0]) { isSmall = entry.kind & ValueKind.largeBit == 0 }
+    let isShort = isSmall && clusterVersion >= .v3
     scan(call, .sortedSet, &reply) { member, value, reply in
       reply.appendBulk(member)
-      // Redis keeps a small set's whole scores as integers, and a scan shows them as such.
-      if isSmall, let whole = Int64(exactly: value.double), whole.magnitude <= 1 << 62 {
+      // A scan shows a small set's scores as Redis keeps them: short, and whole ones as integers.
+      if isShort {
+        withShortDecimal(value.double) { reply.appendBulk($0) }
+      } else if isSmall, let whole = Int64(exactly: value.double), whole.magnitude <= 1 << 62 {
         reply.appendBulk(String(whole))
       } else {
         reply.appendBulkDouble(value.double)

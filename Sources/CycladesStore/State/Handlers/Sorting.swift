@@ -206,7 +206,8 @@ extension Shard {
           keyed.append((element, 0))
           continue
         }
-        guard let number = text.rawSpan.parsedDouble(.lenient) else { return nil }
+        guard let number = text.rawSpan.parsedDouble(clusterVersion < .v3 ? .lenient : .strict)
+        else { return nil }
         keyed.append((element, number))
       }
       sorted = keyed.sorted { a, b in

@@ -62,6 +62,10 @@ extension Shard {
 
   mutating func getAndExpire(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let options = SetOptions(call, from: 1, family: .get, &reply) else { return }
+    // From cluster version 3, an invalid time is an error whatever the key holds.
+    if clusterVersion >= .v3, options.expiry != nil, options.deadline(call, &reply) == nil {
+      return
+    }
     guard table.contains(call[0]) else {
       keyspaceStats.recordLookup(found: false)
       return reply.appendNull(call.version)
@@ -166,11 +170,38 @@ extension Shard {
     }
     reply.appendInteger(1)
   }
+
+  mutating func setManyWithOptions(_ call: borrowing Invocation, _ reply: inout Reply) {
+    let text: StaticString = "ERR invalid numkeys value or out of range"
+    guard let count = call.integer(at: 0, in: 1...Int64(Int32.max), or: text, &reply) else {
+      return
+    }
+    let end = 1 + 2 * Int(count)
+    guard end <= call.count else { return reply.appendSyntaxError() }
+    guard let options = SetOptions(call, from: end, family: .setMany, &reply) else { return }
+    var deadline: Int64?
+    if options.expiry != nil {
+      deadline = options.deadline(call, &reply)
+      if deadline == nil { return }
+    }
+    for index in stride(from: 1, to: end, by: 2) {
+      guard admits(length: call[index + 1].byteCount, &reply) else { return }
+      if options.ifMissing || options.ifPresent, table.contains(call[index]) != options.ifPresent {
+        return reply.appendInteger(0)
+      }
+    }
+    for index in stride(from: 1, to: end, by: 2) {
+      let kept = options.keepsExpiry ? table.deadline(of: call[index]) : nil
+      put(call[index], call[index + 1], deadline: deadline, or: kept, call)
+      signalReady(call[index])
+    }
+    reply.appendInteger(1)
+  }
 }
 
-/// The options of SET and GETEX.
+/// The options of SET, MSETEX and GETEX.
 struct SetOptions {
-  enum Family { case set, get }
+  enum Family { case set, setMany, get }
 
   private(set) var ifMissing = false
   private(set) var ifPresent = false
@@ -200,17 +231,19 @@ struct SetOptions {
     _ call: borrowing Invocation, _ index: inout Int, _ family: Family
   ) -> Bool {
     let arguments = call.arguments
-    if family == .set {
+    if family != .get {
       if expected == nil {
         if arguments.equals(index, "NX"), !ifPresent { ifMissing = true; return true }
         if arguments.equals(index, "XX"), !ifMissing { ifPresent = true; return true }
-        if arguments.equals(index, "IFEQ"), !ifMissing, !ifPresent, index + 1 < call.count {
+        if family == .set, arguments.equals(index, "IFEQ"), !ifMissing, !ifPresent,
+          index + 1 < call.count
+        {
           index += 1
           expected = index
           return true
         }
       }
-      if arguments.equals(index, "GET") { returnsOld = true; return true }
+      if family == .set, arguments.equals(index, "GET") { returnsOld = true; return true }
       if arguments.equals(index, "KEEPTTL"), expiry == nil { keepsExpiry = true; return true }
     } else if arguments.equals(index, "PERSIST"), expiry == nil {
       persists = true

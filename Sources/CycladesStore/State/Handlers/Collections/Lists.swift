@@ -182,8 +182,10 @@ extension Shard {
   }
 
   mutating func listRemove(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard let count = call[1].integer else { return reply.appendNotInteger() }
-    guard admits(call[0], .list, &reply) else { return }
+    let least = clusterVersion < .v3 ? Int64.min : -Int64.max
+    guard let count = call.integer(at: 1, in: least...Int64.max, &reply),
+      admits(call[0], .list, &reply)
+    else { return }
     let limit = count == 0 ? Int.max : Int(clamping: count.magnitude)
     let ranks = matches(call[0], call[2], fromRight: count < 0, limit: limit)
     if !ranks.isEmpty {
@@ -280,12 +282,12 @@ extension Shard {
     guard let from = ListEnd(call, 2), let to = ListEnd(call, 3) else {
       return reply.appendSyntaxError()
     }
-    guard call.hasTimeout(at: 4, &reply) else { return }
+    guard call.hasTimeout(at: 4, clusterVersion, &reply) else { return }
     move(call, from, to, &reply)
   }
 
   mutating func rotateBlocking(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard call.hasTimeout(at: 2, &reply) else { return }
+    guard call.hasTimeout(at: 2, clusterVersion, &reply) else { return }
     move(call, .right, .left, &reply)
   }
 
@@ -327,7 +329,7 @@ extension Shard {
   /// BLPOP and BRPOP: pops from the first list that exists. If none does, the server blocks the
   /// client.
   mutating func popFirst(_ call: borrowing Invocation, _ end: ListEnd, _ reply: inout Reply) {
-    guard call.hasTimeout(at: call.count - 1, &reply) else { return }
+    guard call.hasTimeout(at: call.count - 1, clusterVersion, &reply) else { return }
     for index in 0..<call.count - 1 {
       guard let isThere = hasValue(call[index], .list, to: call, &reply) else { return }
       guard isThere else { continue }
@@ -353,7 +355,7 @@ extension Shard {
     guard let options = PopOptions(call, from: first, &reply) else { return }
     guard let end = ListEnd(call, options.whereIndex) else { return reply.appendSyntaxError() }
     guard let count = options.count(call, &reply),
-      first == 0 || call.hasTimeout(at: 0, &reply)
+      first == 0 || call.hasTimeout(at: 0, clusterVersion, &reply)
     else { return }
     for index in options.keys {
       guard let isThere = hasValue(call[index], .list, to: call, &reply) else { return }
@@ -405,14 +407,18 @@ struct PopOptions {
 
 extension Invocation {
   /// Whether an argument is a valid timeout in seconds; replies with an error if not.
-  func hasTimeout(at index: Int, _ reply: inout Reply) -> Bool {
+  func hasTimeout(at index: Int, _ rules: ClusterVersion, _ reply: inout Reply) -> Bool {
     let zero = [UInt8(ascii: "0")]
     if case .failure(.notFloat) = addDecimals(zero.rawSpan, self[index]) {
       reply.appendError("ERR timeout is not a float or out of range")
       return false
     }
-    // Redis converts to 64-bit milliseconds, and treats an overflow as negative.
     let seconds = self[index].parsedDouble(.lenient) ?? -1
+    guard rules < .v3 || seconds < Double(Int64.max - max(time, 0)) / 1000 else {
+      reply.appendError("ERR timeout is out of range")
+      return false
+    }
+    // Redis 7.0 converts to 64-bit milliseconds, and treats an overflow as negative.
     guard seconds >= 0, seconds < Double(Int64.max) / 1000 else {
       reply.appendError("ERR timeout is negative")
       return false

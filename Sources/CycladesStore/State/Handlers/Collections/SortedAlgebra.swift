@@ -89,7 +89,7 @@ extension Shard {
     for index in result.order {
       if isNested { reply.appendArray(2) }
       reply.appendBulk(result.members[index])
-      if combination.withScores { reply.appendDouble(result.scores[index], call.version) }
+      if combination.withScores { reply.appendScore(result.scores[index], scoreFormat(call)) }
     }
   }
 

@@ -210,7 +210,7 @@ extension Shard {
       members.forEachOrdered(ranks, isReversed: request.isReversed ?? false) { member, score in
         if isNested { reply.appendArray(2) }
         reply.appendBulk(member)
-        if withScores { reply.appendDouble(score, call.version) }
+        if withScores { reply.appendScore(score, scoreFormat(call)) }
         return !reply.isOverfull
       }
     }

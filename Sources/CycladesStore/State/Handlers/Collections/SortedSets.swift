@@ -115,10 +115,8 @@ extension Shard {
     if added > 0 { signalReady(call[0]) }
     if !options.increments {
       reply.appendInteger(options.countsChanged ? added + changed : added)
-    } else if let result {
-      reply.appendDouble(result, call.version)
     } else {
-      reply.appendNull(call.version)
+      reply.appendScore(result, scoreFormat(call))
     }
   }
 
@@ -151,7 +149,7 @@ extension Shard {
 
   mutating func sortedScore(_ call: borrowing Invocation, _ reply: inout Reply) {
     read(call[0], .sortedSet, &reply, missing: { $0.appendNull(call.version) }) { members, reply in
-      reply.appendScore(members.score(of: call[1]), call.version)
+      reply.appendScore(members.score(of: call[1]), scoreFormat(call))
     }
   }
 
@@ -163,7 +161,7 @@ extension Shard {
     read(call[0], .sortedSet, &reply, missing: missing) { members, reply in
       reply.appendArray(call.count - 1)
       for index in 1..<call.count {
-        reply.appendScore(members.score(of: call[index]), call.version)
+        reply.appendScore(members.score(of: call[index]), scoreFormat(call))
       }
     }
   }
@@ -171,12 +169,22 @@ extension Shard {
   mutating func sortedRank(
     _ call: borrowing Invocation, isReversed: Bool, _ reply: inout Reply
   ) {
-    read(call[0], .sortedSet, &reply, missing: { $0.appendNull(call.version) }) { members, reply in
-      guard let score = members.score(of: call[1]) else {
-        return reply.appendNull(call.version)
-      }
+    guard call.count <= (clusterVersion < .v3 ? 2 : 3) else {
+      return reply.appendWrongArity(call.command)
+    }
+    let withScore = call.count == 3
+    guard !withScore || call.arguments.equals(2, "WITHSCORE") else {
+      return reply.appendSyntaxError()
+    }
+    func missing(_ reply: inout Reply) {
+      if withScore { reply.appendNullArray(call.version) } else { reply.appendNull(call.version) }
+    }
+    read(call[0], .sortedSet, &reply, missing: missing) { members, reply in
+      guard let score = members.score(of: call[1]) else { return missing(&reply) }
       let rank = members.rank(of: score, call[1])
+      if withScore { reply.appendArray(2) }
       reply.appendInteger(Int64(isReversed ? members.count - 1 - rank : rank))
+      if withScore { reply.appendScore(score, scoreFormat(call)) }
     }
   }
 
@@ -194,10 +202,11 @@ extension Shard {
     }
     let withScores = call.count == 3
     guard !withScores || abs(count) <= Int64.max / 2 else { return reply.appendOutOfRange() }
+    let format = scoreFormat(call)
     appendRandom(call, .sortedSet, count, &reply) { members, rank, reply in
       if withScores && call.version == .v3 { reply.appendArray(2) }
       reply.appendBulk(members.member(rank))
-      if withScores { reply.appendDouble(members.value(rank).double, call.version) }
+      if withScores { reply.appendScore(members.value(rank).double, format) }
     } head: { count, reply in
       reply.appendArray(withScores && call.version == .v2 ? count * 2 : count)
     }
@@ -237,7 +246,7 @@ extension Shard {
       Collection(entry).forEachOrdered(ranks, isReversed: isMax) { member, score in
         if isNested { reply.appendArray(2) }
         reply.appendBulk(member)
-        reply.appendDouble(score, call.version)
+        reply.appendScore(score, scoreFormat(call))
         return !reply.isOverfull
       }
     }
@@ -249,7 +258,7 @@ extension Shard {
   /// BZPOPMIN and BZPOPMAX: pops from the first sorted set that exists. If none does, the server
   /// blocks the client.
   mutating func sortedPopFirst(_ call: borrowing Invocation, isMax: Bool, _ reply: inout Reply) {
-    guard call.hasTimeout(at: call.count - 1, &reply) else { return }
+    guard call.hasTimeout(at: call.count - 1, clusterVersion, &reply) else { return }
     for index in 0..<call.count - 1 {
       guard let isThere = hasValue(call[index], .sortedSet, to: call, &reply) else { return }
       guard isThere else { continue }
@@ -278,7 +287,7 @@ extension Shard {
       return reply.appendSyntaxError()
     }
     guard let count = options.count(call, &reply),
-      first == 0 || call.hasTimeout(at: 0, &reply)
+      first == 0 || call.hasTimeout(at: 0, clusterVersion, &reply)
     else { return }
     for index in options.keys {
       guard let isThere = hasValue(call[index], .sortedSet, to: call, &reply) else { return }
@@ -290,11 +299,5 @@ extension Shard {
       return take(call[index], taken, isMax: isMax, isNested: true, call, &reply)
     }
     reply.appendNullArray(call.version)
-  }
-}
-
-extension Reply {
-  fileprivate mutating func appendScore(_ score: Double?, _ version: RESPVersion) {
-    if let score { appendDouble(score, version) } else { appendNull(version) }
   }
 }

@@ -132,8 +132,15 @@ private struct SearchRequest {
     center = .member
     guard let entry = shard.table.find(call[key]) else { return true }
     middle = Collection(entry).score(of: call[index]).map { GeoPoint(score: $0) }
-    if middle == nil { reply.appendError("ERR could not decode requested zset member") }
-    return middle != nil
+    if middle != nil { return true }
+    if shard.clusterVersion < .v3 {
+      reply.appendError("ERR could not decode requested zset member")
+    } else {
+      var text = Array("ERR member ".utf8)
+      text.append(text: call[index])
+      reply.appendError(bytes: text + Array(" does not exist".utf8))
+    }
+    return false
   }
 
   /// Parses a size; replies with an error if it is not a number.

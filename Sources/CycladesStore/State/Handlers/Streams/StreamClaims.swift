@@ -73,6 +73,7 @@ extension Shard {
       }
     }
     let most = deliveriesMax(to: consumer, of: group)
+    if clusterVersion >= .v3 { touchConsumer(consumer, group, call[0], at: call.time) }
     reply.appendCounted(call) { reply in
       var count = 0
       for id in ids where count < most {
@@ -108,11 +109,9 @@ extension Shard {
     _ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery, _ old: StreamDelivery?,
     _ call: borrowing Invocation
   ) {
-    let time = call.time
-    notifyNewConsumer(delivery.consumer, group, call[0])
-    _ = table.edit(call[0], .stream, creates: false) { edit in
-      edit.touchConsumer(delivery.consumer, group, at: time)
-      edit.deliver(id, group, delivery, insteadOf: old)
+    touchConsumer(delivery.consumer, group, call[0], at: call.time, isActive: true)
+    _ = table.edit(call[0], .stream, creates: false) {
+      $0.deliver(id, group, delivery, insteadOf: old)
     }
   }
 
@@ -150,6 +149,7 @@ extension Shard {
     var (claimed, gone) = (0, [StreamID]())
     var entries = reply.fragment
     let most = deliveriesMax(to: consumer, of: group)
+    if clusterVersion >= .v3 { touchConsumer(consumer, group, call[0], at: call.time) }
     while attempts > 0, claimed + gone.count < limit, claimed < most, let from = next {
       attempts -= 1
       guard let id = firstPending(group, from: from, call[0]) else {

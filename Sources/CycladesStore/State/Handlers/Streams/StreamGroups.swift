@@ -23,12 +23,7 @@ extension Shard {
       else { return }
       let (group, consumer) = (call[2].array, call[3].array)
       let isThere = contains(StreamKey.consumer(group, consumer).rawSpan, in: call[1])
-      if !isThere {
-        notifyNewConsumer(consumer, group, call[1])
-        _ = table.edit(call[1], .stream, creates: false) {
-          $0.touchConsumer(consumer, group, at: call.time)
-        }
-      }
+      if !isThere { touchConsumer(consumer, group, call[1], at: call.time) }
       reply.appendInteger(isThere ? 0 : 1)
     } else if call.arguments.equals(0, "DELCONSUMER") {
       guard hasArguments(4, exactly: true, &reply), admitsGroup(call, mustExist: true, &reply)
@@ -304,16 +299,15 @@ extension Reply {
 }
 
 extension Collection {
-  /// Visits the consumers of a group, with the time each was last seen and its number of pending
-  /// entries.
+  /// Visits the consumers of a group, each with its number of pending entries.
   func forEachConsumer(
-    of group: [UInt8], _ visit: (_ name: [UInt8], _ seen: Int64, _ pending: Int) -> Void
+    of group: [UInt8],
+    _ visit: (_ name: [UInt8], _ consumer: StreamConsumer, _ pending: Int) -> Void
   ) {
     let prefix = StreamKey.consumers(group)
     forEach(ranks(of: prefix)) { key, value in
       let name = key.extracting(prefix.count..<key.byteCount).array
-      let seen = value.byteCount == 8 ? Int64(bitPattern: value.bigEndian(at: 0)) : 0
-      visit(name, seen, ranks(of: StreamKey.owned(group, name)).count)
+      visit(name, StreamConsumer(value), ranks(of: StreamKey.owned(group, name)).count)
       return true
     }
   }

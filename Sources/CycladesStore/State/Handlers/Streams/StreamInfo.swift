@@ -27,6 +27,7 @@ extension Shard {
     guard admits(call[1], .stream, &reply) else { return }
     guard let entry = table.find(call[1]) else { return reply.appendError("ERR no such key") }
     let stream = Collection(entry)
+    let rules = clusterVersion
     if isStream {
       appendStream(stream, call, &reply)
     } else if isGroups {
@@ -37,18 +38,22 @@ extension Shard {
         reply.appendField("name", name)
         reply.appendField("consumers", stream.ranks(of: StreamKey.consumers(name)).count)
         reply.appendField("pending", stream.ranks(of: StreamKey.pending(name)).count)
-        reply.appendProgress(of: group, stream, call.version)
+        reply.appendProgress(of: group, stream, call.version, rules)
       }
     } else {
       let group = call[2].array
       guard stream.group(group) != nil else { return reply.appendNoGroup(call, key: 1, group: 2) }
       reply.appendCounted(call) { reply in
         var count = 0
-        stream.forEachConsumer(of: group) { name, seen, pending in
-          reply.appendMap(3, call.version)
+        stream.forEachConsumer(of: group) { name, consumer, pending in
+          reply.appendMap(rules < .v3 ? 3 : 4, call.version)
           reply.appendField("name", name)
           reply.appendField("pending", pending)
-          reply.appendField("idle", Int(max(0, call.time - seen)))
+          reply.appendField("idle", Int(max(0, call.time - consumer.seen)))
+          if rules >= .v3 {
+            let active = consumer.activeOrSeen
+            reply.appendField("inactive", active < 0 ? -1 : Int(max(0, call.time - active)))
+          }
           count += 1
         }
         return count
@@ -75,12 +80,11 @@ extension Shard {
       }
     }
     let (state, entries) = (stream.stream, stream.entries())
-    // Redis stores entries in blocks of a hundred, in a radix tree.
-    let blocks = (entries.count + 99) / 100
+    let (nodeCount, rules) = (stream.nodeCount, clusterVersion)
     reply.appendMap(isFull ? 9 : 10, call.version)
     reply.appendField("length", entries.count)
-    reply.appendField("radix-tree-keys", blocks)
-    reply.appendField("radix-tree-nodes", blocks + 1)
+    reply.appendField("radix-tree-keys", nodeCount)
+    reply.appendField("radix-tree-nodes", nodeCount + 1)
     reply.appendField("last-generated-id", state.last)
     reply.appendField("max-deleted-entry-id", state.deleted)
     reply.appendField("entries-added", Int(state.added))
@@ -107,15 +111,16 @@ extension Shard {
     for (name, group) in groups {
       reply.appendMap(7, call.version)
       reply.appendField("name", name)
-      reply.appendProgress(of: group, stream, call.version)
+      reply.appendProgress(of: group, stream, call.version, rules)
       reply.appendPending(StreamKey.pending(name), of: name, stream, limit, namesConsumer: true)
       reply.appendBulk("consumers")
       reply.appendCounted(call) { reply in
         var count = 0
-        stream.forEachConsumer(of: name) { consumer, seen, _ in
-          reply.appendMap(4, call.version)
+        stream.forEachConsumer(of: name) { consumer, times, _ in
+          reply.appendMap(rules < .v3 ? 4 : 5, call.version)
           reply.appendField("name", consumer)
-          reply.appendField("seen-time", Int(seen))
+          reply.appendField("seen-time", Int(times.seen))
+          if rules >= .v3 { reply.appendField("active-time", Int(times.activeOrSeen)) }
           reply.appendPending(
             StreamKey.owned(name, consumer), of: name, stream, limit, namesConsumer: false)
           count += 1
@@ -156,18 +161,11 @@ extension Reply {
 
   /// Appends a group's last delivered ID, entries read and lag; a null for what is unknown.
   fileprivate mutating func appendProgress(
-    of group: StreamGroup, _ stream: borrowing Collection, _ version: RESPVersion
+    of group: StreamGroup, _ stream: borrowing Collection, _ version: RESPVersion,
+    _ rules: ClusterVersion
   ) {
     appendField("last-delivered-id", group.last)
-    let added = stream.stream.added
-    var lag: Int64?
-    if added == 0 {
-      lag = 0
-    } else if let read = group.read, !stream.hasGaps(from: group.last) {
-      lag = added &- read
-    } else {
-      lag = stream.distance(to: group.last).map { added &- $0 }
-    }
+    let lag = stream.lag(of: group, rules)
     for (name, value) in [("entries-read", group.read), ("lag", lag)] {
       appendBulk(name)
       if let value { appendInteger(value) } else { appendNull(version) }

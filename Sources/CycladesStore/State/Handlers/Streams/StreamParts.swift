@@ -10,6 +10,7 @@ internal import CycladesReplication
 /// 3 u32 size, group | consumer              a consumer
 /// 4 u32 size, group | id                    an entry that was delivered and not acknowledged
 /// 5 u32 size, group | u32 size, consumer | id    ... and to whom
+/// 6 id                                      a ``StreamNode``, by its first entry
 /// ```
 ///
 /// Numbers are big-endian. Trees count their items, so no section needs a counter.
@@ -18,6 +19,9 @@ enum StreamKey {
   static let entries: [UInt8] = [1]
   static let groups: [UInt8] = [2]
   static let allConsumers: [UInt8] = [3]
+  static let nodes: [UInt8] = [6]
+
+  static func node(_ first: StreamID) -> [UInt8] { join(nodes, first) }
 
   static func entry(_ id: StreamID) -> [UInt8] { join(entries, id) }
 
@@ -109,6 +113,29 @@ struct StreamGroup {
   }
 }
 
+/// When a consumer last tried to get entries, and when it last got some, in milliseconds of log time.
+struct StreamConsumer {
+  var seen: Int64
+  /// -1 for never; `nil` if it is not recorded, as before cluster version 3.
+  var active: Int64?
+
+  init(seen: Int64, active: Int64?) { (self.seen, self.active) = (seen, active) }
+
+  init(_ bytes: RawSpan) {
+    seen = bytes.byteCount >= 8 ? Int64(bitPattern: bytes.bigEndian(at: 0)) : 0
+    active = bytes.byteCount >= 16 ? Int64(bitPattern: bytes.bigEndian(at: 8)) : nil
+  }
+
+  var activeOrSeen: Int64 { active ?? seen }
+
+  var bytes: [UInt8] {
+    var bytes: [UInt8] = []
+    bytes.append(bigEndian: UInt64(bitPattern: seen))
+    if let active { bytes.append(bigEndian: UInt64(bitPattern: active)) }
+    return bytes
+  }
+}
+
 /// A pending entry: delivered to a consumer, and not yet acknowledged.
 struct StreamDelivery {
   var consumer: [UInt8]
@@ -185,6 +212,11 @@ extension Collection {
     return isThere ? StreamGroup(value(rank)) : nil
   }
 
+  func consumer(_ group: [UInt8], _ name: [UInt8]) -> StreamConsumer? {
+    let (rank, isThere) = find(StreamKey.consumer(group, name).rawSpan)
+    return isThere ? StreamConsumer(value(rank)) : nil
+  }
+
   func delivery(_ group: [UInt8], _ id: StreamID) -> StreamDelivery? {
     let (rank, isThere) = find(StreamKey.pending(group, id).rawSpan)
     return isThere ? StreamDelivery(value(rank)) : nil
@@ -192,11 +224,18 @@ extension Collection {
 }
 
 extension Shard {
-  /// Records the keyspace event for a consumer that is about to be created, unless it exists.
-  func notifyNewConsumer(_ consumer: [UInt8], _ group: [UInt8], _ key: RawSpan) {
-    guard table.events != nil, !contains(StreamKey.consumer(group, consumer).rawSpan, in: key)
-    else { return }
-    notify(.stream, "xgroup-createconsumer", key)
+  /// Updates a consumer's seen time, and its active time if it got entries. Creates the consumer if
+  /// needed.
+  mutating func touchConsumer(
+    _ name: [UInt8], _ group: [UInt8], _ key: RawSpan, at time: Int64, isActive: Bool = false
+  ) {
+    let old = withStream(at: key) { $0.consumer(group, name) }
+    if old == nil { notify(.stream, "xgroup-createconsumer", key) }
+    let active = isActive ? time : old?.activeOrSeen ?? -1
+    let new = StreamConsumer(seen: time, active: clusterVersion >= .v3 ? active : nil)
+    _ = table.edit(key, .stream, creates: false) {
+      $0.put(StreamKey.consumer(group, name), new.bytes)
+    }
   }
 
   /// Whether a group's and a consumer's names may be this long together; replies with an error if
@@ -251,13 +290,6 @@ extension CollectionEdit {
   func removePending(_ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery) {
     _ = remove(StreamKey.pending(group, id).rawSpan)
     _ = remove(StreamKey.owned(group, delivery.consumer, id).rawSpan)
-  }
-
-  /// Updates a consumer's seen time, and creates the consumer if needed.
-  func touchConsumer(_ consumer: [UInt8], _ group: [UInt8], at time: Int64) {
-    var seen: [UInt8] = []
-    seen.append(bigEndian: UInt64(bitPattern: time))
-    put(StreamKey.consumer(group, consumer), seen)
   }
 }
 

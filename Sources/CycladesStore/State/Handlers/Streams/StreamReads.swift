@@ -12,13 +12,14 @@ private struct StreamReading {
   /// The default COUNT of a read that has blocked.
   private static let waitedLimit = 1000
 
-  init?(_ call: borrowing Invocation, isGroup: Bool, _ reply: inout Reply) {
+  init?(_ call: borrowing Invocation, isGroup: Bool, _ rules: ClusterVersion, _ reply: inout Reply)
+  {
     var index = 0
     while index < call.count, !call.arguments.equals(index, "STREAMS") || index + 1 == call.count {
       let hasValue = index + 1 < call.count
       if hasValue, call.arguments.equals(index, "BLOCK") {
         index += 1
-        guard call.hasMilliseconds(at: index, &reply) else { return nil }
+        guard call.hasMilliseconds(at: index, rules, &reply) else { return nil }
       } else if hasValue, call.arguments.equals(index, "COUNT") {
         index += 1
         guard let count = call[index].integer else {
@@ -53,8 +54,11 @@ private struct StreamReading {
       return nil
     }
     guard names % 2 == 0 else {
+      let (name, symbol) =
+        rules < .v3 ? ("XREAD", "$") : isGroup ? ("'xreadgroup'", ">") : ("'xread'", "$")
       reply.appendError(
-        "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
+        "ERR Unbalanced \(name) list of streams: for each stream key an ID or '\(symbol)' must be "
+          + "specified.")
       return nil
     }
     keys = index + 1..<index + 1 + names / 2
@@ -67,13 +71,19 @@ private struct StreamReading {
 }
 
 extension Invocation {
-  fileprivate func hasMilliseconds(at index: Int, _ reply: inout Reply) -> Bool {
+  fileprivate func hasMilliseconds(at index: Int, _ rules: ClusterVersion, _ reply: inout Reply)
+    -> Bool
+  {
     guard let timeout = self[index].integer else {
       reply.appendError("ERR timeout is not an integer or out of range")
       return false
     }
     guard timeout >= 0 else {
       reply.appendError("ERR timeout is negative")
+      return false
+    }
+    guard rules < .v3 || timeout <= .max - max(time, 0) else {
+      reply.appendError("ERR timeout is out of range")
       return false
     }
     return true
@@ -83,7 +93,7 @@ extension Invocation {
 /// XREAD and XREADGROUP.
 extension Shard {
   mutating func readStreams(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard let reading = StreamReading(call, isGroup: false, &reply),
+    guard let reading = StreamReading(call, isGroup: false, clusterVersion, &reply),
       admitsRepetition(call, reading.keys, &reply)
     else { return }
     var starts: [StreamID?] = []
@@ -92,6 +102,8 @@ extension Shard {
       guard let isThere = hasValue(call[index], .stream, to: call, &reply) else { return }
       if call.arguments.equals(name, "$") {
         starts.append(isThere ? last(of: call[index]).next : nil)
+      } else if call.arguments.equals(name, "+"), clusterVersion >= .v3 {
+        starts.append(isThere ? lastEntry(of: call[index]) : nil)
       } else if call.arguments.equals(name, ">") {
         return reply.appendError(
           "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
@@ -118,6 +130,10 @@ extension Shard {
 
   private func last(of key: RawSpan) -> StreamID { withStream(at: key) { $0.stream.last } ?? .zero }
 
+  private func lastEntry(of key: RawSpan) -> StreamID? {
+    withStream(at: key) { stream in stream.entries().last.map { stream.id(at: $0) } }
+  }
+
   /// Replies with the last ID of each stream, which is what `$` stands for; zero for a missing
   /// stream.
   func appendLastIDs(_ keys: borrowing Arguments, _ reply: inout Reply) {
@@ -132,9 +148,11 @@ extension Shard {
   }
 
   mutating func readGroup(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard let reading = StreamReading(call, isGroup: true, &reply), let group = reading.group,
+    guard let reading = StreamReading(call, isGroup: true, clusterVersion, &reply),
+      let group = reading.group,
       admitsRepetition(call, reading.keys, &reply)
     else { return }
+    let isCurrent = clusterVersion >= .v3
     // Where to start in the consumer's pending entries; `nil` for `>`, which asks for new ones.
     var starts: [StreamID?] = []
     for index in reading.keys {
@@ -147,11 +165,12 @@ extension Shard {
         return reply.appendNoKeyOrGroup(
           call[index], group.rawSpan, " in XREADGROUP with GROUP option")
       }
-      if call.arguments.equals(name, "$") {
+      if call.arguments.equals(name, "$") || call.arguments.equals(name, "+") && isCurrent {
+        let symbol = call.arguments.string(name)
         return reply.appendError(
-          "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history "
-            + "of this consumer by specifying a proper ID, or use the > ID to get new messages. "
-            + "The $ ID would just return an empty result set.")
+          "ERR The \(symbol) ID is meaningless in the context of XREADGROUP: you want to read the "
+            + "history of this consumer by specifying a proper ID, or use the > ID to get new "
+            + "messages. The \(symbol) ID would just return an empty result set.")
       } else if call.arguments.equals(name, ">") {
         starts.append(nil)
       } else {
@@ -169,6 +188,9 @@ extension Shard {
           count += 1
         } else if deliver(call[index], group, reading, call, after: count, &reply) {
           count += 1
+        } else if isCurrent, !call.hasWaited {
+          // A retry that finds nothing changes nothing, and so cannot wake other clients.
+          touchConsumer(reading.consumer, group, call[index], at: call.time)
         }
       }
       return count
@@ -202,10 +224,8 @@ extension Shard {
       }
     }
     if reply.isOverfull { return }
-    let time = call.time
-    notifyNewConsumer(reading.consumer, group, key)
+    touchConsumer(reading.consumer, group, key, at: call.time)
     _ = table.edit(key, .stream, creates: false) { edit in
-      edit.touchConsumer(reading.consumer, group, at: time)
       for (id, delivery) in repeated { edit.put(StreamKey.pending(group, id), delivery.bytes) }
     }
   }
@@ -218,6 +238,7 @@ extension Shard {
   ) -> Bool {
     var deliveries: [(id: StreamID, old: StreamDelivery?)] = []
     let most = reading.acknowledges ? .max : deliveriesMax(to: reading.consumer, of: group)
+    let rules = clusterVersion
     let state = withStream(at: key) { stream -> StreamGroup? in
       guard var state = stream.group(group), let start = state.last.next else { return nil }
       let ranks = stream.entries(from: start).prefix(min(reading.limit, most))
@@ -229,11 +250,7 @@ extension Shard {
       guard isWhole else { return nil }
       for rank in ranks {
         let id = stream.id(at: rank)
-        if let read = state.read, !stream.hasGaps(from: id) {
-          state.read = read &+ 1
-        } else {
-          state.read = stream.distance(to: id)
-        }
+        state.read = stream.entriesRead(by: state, through: id, rules)
         state.last = id
         if !reading.acknowledges { deliveries.append((id, stream.delivery(group, id))) }
       }
@@ -241,35 +258,14 @@ extension Shard {
     }
     guard let state else { return false }
     let time = call.time
-    notifyNewConsumer(reading.consumer, group, key)
+    touchConsumer(reading.consumer, group, key, at: time, isActive: !reading.acknowledges)
     _ = table.edit(key, .stream, creates: false) { edit in
       edit.put(StreamKey.group(group), state.bytes)
-      edit.touchConsumer(reading.consumer, group, at: time)
       for (id, old) in deliveries {
         edit.deliver(id, group, StreamDelivery(to: reading.consumer, time: time), insteadOf: old)
       }
     }
     return true
-  }
-}
-
-extension Collection {
-  /// The number of entries ever added up to an ID; `nil` if deletions in the middle make that
-  /// unknown.
-  func distance(to id: StreamID) -> Int64? {
-    let (state, entries) = (stream, entries())
-    if state.added == 0 { return 0 }
-    if entries.isEmpty, id <= state.last { return state.added }
-    if id >= state.last { return id == state.last ? state.added : nil }
-    let first = firstID
-    guard state.deleted == .zero || state.deleted < first, id <= first else { return nil }
-    return state.added &- Int64(entries.count) &+ (id == first ? 1 : 0)
-  }
-
-  /// Whether XDEL may have removed entries at or after an ID.
-  func hasGaps(from start: StreamID) -> Bool {
-    let deleted = stream.deleted
-    return deleted != .zero && !entries().isEmpty && firstID <= deleted && start <= deleted
   }
 }
 

@@ -1,88 +1,5 @@
 internal import CycladesReplication
 
-/// The trimming options of XADD and XTRIM.
-private struct StreamTrim {
-  enum Rule {
-    /// MAXLEN: keep this many entries.
-    case length(Int64)
-    /// MINID: keep no entry before this one.
-    case first(StreamID)
-  }
-
-  var rule: Rule?
-  /// The most entries to remove at once; `nil` for no limit.
-  var limit: Int64?
-  var createsStream = true
-  /// The first argument after the options.
-  var end = 1
-
-  /// With `~`, entries are removed in whole blocks, counted from the first entry ever added, and by
-  /// default at most a hundred blocks, as with Redis' default settings.
-  static let blockLength: UInt64 = 100
-  private static let usualLimit: Int64 = 10_000
-
-  private(set) var isApproximate = false
-  private var given: Int64?
-
-  /// Parses the options before XADD's ID, or all options of XTRIM; replies with an error if one is
-  /// invalid.
-  init?(_ call: borrowing Invocation, isAdding: Bool, _ reply: inout Reply) {
-    while end < call.count {
-      let hasMore = end + 1 < call.count
-      let isLength = call.arguments.equals(end, "MAXLEN")
-      if hasMore, isLength || call.arguments.equals(end, "MINID") {
-        guard rule == nil else {
-          reply.appendError(
-            "ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
-          return nil
-        }
-        isApproximate = end + 2 < call.count && call.arguments.equals(end + 1, "~")
-        if isApproximate || end + 2 < call.count && call.arguments.equals(end + 1, "=") { end += 1 }
-        end += 1
-        if isLength {
-          guard
-            let length = call.count(at: end, or: "ERR The MAXLEN argument must be >= 0.", &reply)
-          else { return nil }
-          rule = .length(length)
-        } else {
-          guard let id = StreamID(call, end, &reply) else { return nil }
-          rule = .first(id)
-        }
-      } else if hasMore, call.arguments.equals(end, "LIMIT") {
-        end += 1
-        given = call.count(at: end, or: "ERR The LIMIT argument must be >= 0.", &reply)
-        guard given != nil else { return nil }
-      } else if isAdding, call.arguments.equals(end, "NOMKSTREAM") {
-        createsStream = false
-      } else if isAdding {
-        break
-      } else {
-        reply.appendSyntaxError()
-        return nil
-      }
-      end += 1
-    }
-    limit = isApproximate ? given ?? Self.usualLimit : nil
-    if limit == 0 { limit = nil }
-  }
-
-  /// Whether the options are compatible; replies with an error if not.
-  func isValid(isAdding: Bool, _ reply: inout Reply) -> Bool {
-    guard rule != nil || isAdding && given ?? 0 == 0 else {
-      reply.appendError(
-        isAdding
-          ? "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
-          : "ERR syntax error, XTRIM must be called with a trimming strategy")
-      return false
-    }
-    guard given == nil || isApproximate else {
-      reply.appendError("ERR syntax error, LIMIT cannot be used without the special ~ option")
-      return false
-    }
-    return true
-  }
-}
-
 extension Invocation {
   /// Parses a non-negative integer; replies with an error if it is invalid.
   func count(at index: Int, or text: StaticString, _ reply: inout Reply) -> Int64? {
@@ -98,7 +15,7 @@ extension Invocation {
   }
 }
 
-/// XADD, XTRIM, XDEL, XLEN, XRANGE and XSETID.
+/// XADD, XDEL, XLEN, XRANGE and XSETID.
 extension Shard {
   mutating func addEntry(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard let trim = StreamTrim(call, isAdding: true, &reply) else { return }
@@ -132,9 +49,16 @@ extension Shard {
     state.last = id
     // Wrapping, because XSETID may have set the largest value.
     state.added &+= 1
+    var node: StreamNode?
+    if clusterVersion >= .v3 {
+      node =
+        withStream(at: call[0]) { $0.lastNode(adding: id, fields.rawSpan) }
+        ?? StreamNode(id, fields.rawSpan)
+    }
     _ = table.edit(call[0], .stream, creates: true) { edit in
       edit.put(StreamKey.whole, state.bytes)
       edit.put(StreamKey.entry(id), fields)
+      if let node { edit.put(StreamKey.node(node.first), node.bytes) }
     }
     reply.append(id)
     notify(.stream, "xadd", call[0])
@@ -181,54 +105,24 @@ extension Shard {
     }
   }
 
-  /// Trims the start of a stream; returns the number of entries removed.
-  private mutating func shorten(_ key: RawSpan, _ trim: StreamTrim) -> Int64 {
-    guard let rule = trim.rule else { return 0 }
-    let found = withStream(at: key) { stream -> (first: Int, count: Int64)? in
-      let entries = stream.entries()
-      var count: Int64 =
-        switch rule {
-        case .length(let length): Int64(entries.count) - length
-        case .first(let id): id.previous.map { Int64(stream.entries(through: $0).count) } ?? 0
-        }
-      count = min(count, trim.limit ?? .max)
-      if trim.isApproximate {
-        let end = UInt64(bitPattern: stream.stream.added &- Int64(entries.count) &+ count)
-        count -= Int64(end % StreamTrim.blockLength)
-      }
-      return count > 0 ? (entries.lowerBound, count) : nil
-    }
-    guard let (first, count) = found else { return 0 }
-    _ = table.edit(key, .stream, creates: false) { edit in
-      for _ in 0..<count { edit.remove(at: first) }
-    }
-    notify(.stream, "xtrim", key)
-    return count
-  }
-
-  mutating func trimStream(_ call: borrowing Invocation, _ reply: inout Reply) {
-    guard let trim = StreamTrim(call, isAdding: false, &reply),
-      trim.isValid(isAdding: false, &reply)
-    else { return }
-    guard admits(call[0], .stream, &reply) else { return }
-    reply.appendInteger(shorten(call[0], trim))
-  }
-
   mutating func deleteEntries(_ call: borrowing Invocation, _ reply: inout Reply) {
     guard admits(call[0], .stream, &reply) else { return }
     guard var state = withStream(at: call[0], { $0.stream }) else { return reply.appendInteger(0) }
     guard let ids = call.streamIDs(from: 1, &reply) else { return }
-    let removed = table.edit(call[0], .stream, creates: false) { edit in
-      var removed: Int64 = 0
+    var removed: [StreamID] = []
+    _ = table.edit(call[0], .stream, creates: false) { edit in
       for id in ids where edit.remove(StreamKey.entry(id).rawSpan) {
-        removed += 1
+        removed.append(id)
         state.deleted = max(state.deleted, id)
       }
-      if removed > 0 { edit.put(StreamKey.whole, state.bytes) }
-      return removed
+      if !removed.isEmpty { edit.put(StreamKey.whole, state.bytes) }
     }
-    if removed ?? 0 > 0 { notify(.stream, "xdel", call[0]) }
-    reply.appendInteger(removed ?? 0)
+    for id in removed {
+      guard let node = withStream(at: call[0], { $0.emptyNode(around: id) }) else { continue }
+      _ = table.edit(call[0], .stream, creates: false) { $0.remove(StreamKey.node(node).rawSpan) }
+    }
+    if !removed.isEmpty { notify(.stream, "xdel", call[0]) }
+    reply.appendInteger(Int64(removed.count))
   }
 
   mutating func streamLength(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -286,6 +180,10 @@ extension Shard {
     guard admits(call[0], .stream, &reply) else { return }
     guard var state = withStream(at: call[0], { $0.stream }) else {
       return reply.appendError("ERR no such key")
+    }
+    guard last >= state.deleted || clusterVersion < .v3 else {
+      return reply.appendError(
+        "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
     }
     let top = withStream(at: call[0]) { stream -> (id: StreamID, length: Int)? in
       let entries = stream.entries()
