@@ -47,6 +47,7 @@ struct ConfigParameter: Sendable {
     integer("slowlog-log-slower-than", -1...Int.max, { $0.statistics.slowLog.limits.microseconds })
     {
       $0.statistics.slowLog.limits.microseconds = $1
+      $0.feed.logsAll = $1 == 0
     },
     integer("slowlog-max-len", 0...10_000, { $0.statistics.slowLog.limits.count }) {
       $0.statistics.slowLog.limits.count = $1

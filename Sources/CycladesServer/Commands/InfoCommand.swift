@@ -11,14 +11,18 @@ extension ServerCommands {
   ) throws(CommandError) {
     let choice = Info.Choice(arguments)
     let survey = KeyspaceSurvey(request: arguments)?.complete(for: client)
-    var text = ""
+    var text: [UInt8] = []
     for section in Info.shown(Info(client.node).sections(for: client, survey), to: client)
     where choice.includes(section.name.lowercased(), isDetail: section.isDetail) {
-      if !text.isEmpty { text += "\r\n" }
-      text += "# \(section.name)\r\n"
-      for (name, value) in section.fields { text += "\(name):\(value)\r\n" }
+      if !text.isEmpty { text += "\r\n".utf8 }
+      text += "# \(section.name)\r\n".utf8
+      for (name, value) in section.fields { text += "\(name):\(value)\r\n".utf8 }
+      text += section.rawLines
     }
-    reply.appendVerbatim(text, client.session.version)
+    guard client.session.version == .v3 else { return reply.appendBulk(text) }
+    reply.append(contentsOf: "=\(text.count + 4)\r\ntxt:".utf8)
+    reply.append(contentsOf: text)
+    reply.append("\r\n")
   }
 }
 
@@ -38,6 +42,8 @@ struct Info {
     var fields: [(String, String)]
     /// Whether the default INFO omits it.
     var isDetail = false
+    /// Lines after the fields, which need not be UTF-8.
+    var rawLines: [UInt8] = []
   }
 
   /// The sections that a request names.
@@ -227,9 +233,14 @@ struct Info {
   }
 
   private func errorSection(_ parts: [ReactorReport]) -> Section {
-    let counts = parts.errors.byCode.sorted { $0.key < $1.key }
-    return Section(
-      name: "Errorstats", fields: counts.map { ("errorstat_\($0.key)", "count=\($0.value)") })
+    var section = Section(name: "Errorstats", fields: [])
+    let counts = parts.errors.byCode.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    for (code, count) in counts {
+      section.rawLines += "errorstat_".utf8
+      section.rawLines += code
+      section.rawLines += ":count=\(count)\r\n".utf8
+    }
+    return section
   }
 
   private func keyspaceSection(_ databases: [KeyspaceSurvey.Database]) -> Section {

@@ -59,6 +59,8 @@ extension ServerCommands {
       "fragmentation.bytes": figures.resident - figures.used,
     ]
     let ratios: KeyValuePairs<String, Double> = [
+      "dataset.percentage": 100 * Double(figures.used)
+        / Double(max(figures.allocated, figures.used, 1)),
       "peak.percentage": figures.percentOfPeak, "fragmentation": figures.fragmentation,
     ]
     reply.appendMap(counts.count + ratios.count, version)

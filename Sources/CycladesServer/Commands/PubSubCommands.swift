@@ -48,10 +48,11 @@ extension ServerCommands {
     return true
   }
 
-  /// MONITOR: shows the client every command of this node's clients from now on.
+  /// MONITOR: shows the client every command from its reply on.
   static func monitor(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
-    client.respond { $0.appendOK() }
     client.node.pubSub.startMonitoring(client)
+    client.node.feed.addMonitor(client)
+    client.node.queries.confirmDelivery(to: client)
     return true
   }
 

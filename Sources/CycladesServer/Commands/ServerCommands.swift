@@ -139,5 +139,6 @@ struct ServerCommands {
     } catch {
       reply.append(error, command, arguments)
     }
+    client.node.feed.logUntimed(command, arguments, of: client)
   }
 }

@@ -4,8 +4,8 @@ import CycladesStore
 extension ServerCommands {
   /// SLOWLOG GET [count] | LEN | RESET | HELP
   ///
-  /// The entries are those of all reactors of this node. They name no client, because every replica
-  /// executes the writes that were sent to any node.
+  /// The entries are those of all reactors of this node. Those that shards timed name no client,
+  /// because every replica executes the writes that were sent to any node.
   static func slowLog(
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
@@ -34,7 +34,7 @@ extension ServerCommands {
       reply.appendHelp([
         "SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "GET [<count>]", "    Return the latest slow commands (default: 10, -1 means all):",
-        "    ID, timestamp, microseconds, arguments, and two empty client fields.",
+        "    ID, timestamp, microseconds, arguments, client address and name.",
         "LEN", "    Return the number of entries.", "RESET", "    Clear the slow log.",
       ])
     } else {
@@ -59,8 +59,7 @@ extension Reply {
     appendInteger(Int64(entry.microseconds))
     appendArray(entry.words.count)
     for word in entry.words { appendBulk(word) }
-    // The client's address and name.
-    appendBulk("")
-    appendBulk("")
+    appendBulk(entry.client.address)
+    appendBulk(entry.client.name)
   }
 }

@@ -26,9 +26,7 @@ extension StoreNode {
     } else {
       guard start(command, arguments, request, for: client) else { return false }
     }
-    if pubSub.isMonitored, client.port != .sentinel, !command.mayCarryPassword(arguments) {
-      pubSub.showToMonitors(command, arguments, of: client)
-    }
+    if feed.isActive { feed.note(command, arguments, of: client) }
     // Other commands are counted, with their latency, when they complete.
     if client.submittedCount == submittedBefore || client.isBlocked {
       statistics.times.value.began(requested.code)

@@ -25,6 +25,7 @@ final class StoreNode {
 
   let settings: SharedSettings
   let limits: ClientLimits
+  let feed: CommandFeed
   let access: AccessControl
   let memory: MemoryManager
   let pubSub: PubSub
@@ -91,6 +92,7 @@ final class StoreNode {
 
     settings = SharedSettings(cluster)
     limits = ClientLimits(clients)
+    feed = CommandFeed(clients)
     access = AccessControl(
       users, clients: clients, siblings: Siblings(siblings) { $0.access.stored })
     memory = MemoryManager(cluster, statistics: statistics, admission: admission, host: siblings)
@@ -110,7 +112,8 @@ final class StoreNode {
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
     features = [
-      cluster, clients, queries, settings, limits, access, access.stored, access.denials, sentinel,
+      cluster, clients, queries, settings, limits, feed, access, access.stored, access.denials,
+      sentinel,
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
       tracking, directory, transactions, router, blocking, exports,

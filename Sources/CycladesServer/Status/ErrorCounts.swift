@@ -6,7 +6,7 @@ import CycladesTransport
 /// reply, such as EXEC's, are not counted.
 struct ErrorCounts: Sendable {
   private(set) var total: UInt64 = 0
-  private(set) var byCode: [String: UInt64] = [:]
+  private(set) var byCode: [[UInt8]: UInt64] = [:]
 
   /// Scripts can invent codes. Beyond this many, new ones count only towards the total.
   private static let codesMax = 128
@@ -17,10 +17,10 @@ struct ErrorCounts: Sendable {
     total += 1
     let start = (1..<min(error.byteCount, Self.codeBytesMax)).map { error.byte(at: $0) }
     let end = start.firstIndex(of: UInt8(ascii: " ")) ?? 0
-    add(1, of: end > 0 ? String(decoding: start[..<end], as: UTF8.self) : "ERR")
+    add(1, of: end > 0 ? Array(start[..<end]) : Array("ERR".utf8))
   }
 
-  private mutating func add(_ count: UInt64, of code: String) {
+  private mutating func add(_ count: UInt64, of code: [UInt8]) {
     if byCode[code] != nil || byCode.count < Self.codesMax { byCode[code, default: 0] += count }
   }
 

@@ -25,6 +25,8 @@ package final class SlowLog {
     package var microseconds: Int
     /// The command's name and arguments, truncated.
     package var words: [[UInt8]]
+    /// Empty for a command that a shard has timed.
+    package var client = (address: "", name: "")
   }
 
   private static let wordsMax = 32
@@ -59,21 +61,34 @@ package final class SlowLog {
   /// Records a command that began at `start`, if it was slow.
   func note(_ call: borrowing Invocation, since start: Instant) {
     let microseconds = Int((Instant.current() - start) / .microseconds(1))
-    guard microseconds >= limits.microseconds, limits.count > 0 else { return }
+    guard microseconds >= limits.microseconds else { return }
+    let words = Self.words(Array(call.command.name.utf8), call.arguments)
+    append(Entry(id: nextID, time: call.time, microseconds: microseconds, words: words))
+  }
+
+  /// Records a client's request that is not timed, as taking no time.
+  package func note(
+    untimed request: borrowing Arguments, at time: Int64, client: (address: String, name: String)
+  ) {
+    let words = Self.words(request[0].array, request.dropFirst(1))
+    append(Entry(id: nextID, time: time, microseconds: 0, words: words, client: client))
+  }
+
+  private func append(_ entry: Entry) {
+    guard limits.count > 0 else { return }
     if queue.count == limits.count { queue.removeFirst() }
-    queue.append(
-      Entry(id: nextID, time: call.time, microseconds: microseconds, words: Self.words(of: call)))
+    queue.append(entry)
     nextID += step
   }
 
-  private static func words(of call: borrowing Invocation) -> [[UInt8]] {
-    let isLong = call.count >= wordsMax
-    let shown = isLong ? wordsMax - 2 : call.count
-    var words = [Array(call.command.name.utf8)]
+  private static func words(_ name: [UInt8], _ arguments: borrowing Arguments) -> [[UInt8]] {
+    let isLong = arguments.count >= wordsMax
+    let shown = isLong ? wordsMax - 2 : arguments.count
+    var words = [name]
     for index in 0..<shown {
-      words.append(KeyName.own(call.arguments.shortened(index, to: wordBytesMax)))
+      words.append(KeyName.own(arguments.shortened(index, to: wordBytesMax)))
     }
-    if isLong { words.append(Array("... (\(call.count - shown) more arguments)".utf8)) }
+    if isLong { words.append(Array("... (\(arguments.count - shown) more arguments)".utf8)) }
     return words
   }
 }

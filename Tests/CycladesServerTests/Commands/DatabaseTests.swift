@@ -24,7 +24,7 @@ extension ServerTests {
           #expect(try client.ask("MGET", "k1", "k2", "none").elements[0] == .bulk("\(number)"))
           #expect(try client.ask("DBSIZE") == .integer(20))
           #expect(try client.ask("KEYS", "k1?").elements.count == 10)
-          // INFO counts the node's own copies, which may be a heartbeat behind.
+          // If a leader is slow to answer, INFO counts the node's own copy, which may lag.
           let line = "db\(number * 7):keys=20"
           let deadline = ContinuousClock.now + .seconds(10)
           var isTold = false

@@ -80,7 +80,7 @@ extension ServerTests {
     @Test("with a policy keys go instead, whichever node has no room", arguments: [1, 2], [1, 4])
     func eviction(full: NodeID, shards: Int) async throws {
       try await withCluster(reactors: shards > 1 ? [1: 2] : [:], shards: shards) { cluster in
-        let client = try cluster.client(of: full)
+        let client = try TestClient(port: cluster.clusterPort(of: full))
         let limit = 300_000
         #expect(
           try client.ask(
@@ -104,8 +104,8 @@ extension ServerTests {
           #expect(try await (limit / 2..<limit).contains(used(node)))
         }
         let evicted = try TestCluster.nodes.map { node in
-          let lines = try cluster.client(of: node).ask("INFO", "stats").text?.split(
-            separator: "\r\n")
+          let lines = try TestClient(port: cluster.clusterPort(of: node)).ask("INFO", "stats")
+            .text?.split(separator: "\r\n")
           let line = lines?.first { $0.hasPrefix("evicted_keys:") }
           return try #require(line.flatMap { Int($0.dropFirst("evicted_keys:".count)) })
         }

@@ -139,15 +139,15 @@ extension ServerTests {
         #expect(try client.ask("SLOWLOG", "LEN") == .integer(shards))
         #expect(try client.ask("SLOWLOG", "GET").elements.count == 10)
         let entries = try client.ask("SLOWLOG", "GET", "-1").elements
-        #expect(Set(entries.map { $0.elements[0] }.map { "\($0)" }).count == shards)
+        // The two commands before this one are there, too.
+        #expect(Set(entries.map { $0.elements[0] }.map { "\($0)" }).count == shards + 2)
 
-        // Of constant time ones nobody is told.
         #expect(try client.ask("SET", "k", "v") == .ok)
         let long = String(repeating: "x", count: 200)
         #expect(try client.ask("SETRANGE", "k", "1", long) == .integer(201))
         let keys = (0..<40).map { "{k}\($0)" }
         #expect(try client.ask(all: ["DEL"] + keys) == .integer(0))
-        let latest = try client.ask("SLOWLOG", "GET", "2").elements
+        let latest = try client.ask("SLOWLOG", "GET", "-1").elements
         let cut = String(repeating: "x", count: 128) + "... (72 more bytes)"
         let words = latest.map { $0.elements[3].elements }
         #expect(words.contains([.bulk("setrange"), .bulk("k"), .bulk("1"), .bulk(cut)]))
@@ -156,9 +156,8 @@ extension ServerTests {
 
         #expect(try client.ask("CONFIG", "SET", "slowlog-max-len", "3") == .ok)
         #expect(try client.ask("SLOWLOG", "LEN") == .integer(3))
-        #expect(try client.ask("SLOWLOG", "RESET") == .ok)
-        #expect(try client.ask("SLOWLOG", "LEN") == .integer(0))
         #expect(try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "-1") == .ok)
+        #expect(try client.ask("SLOWLOG", "RESET") == .ok)
         #expect(try client.ask("KEYS", "*").elements.count == 1)
         #expect(try client.ask("SLOWLOG", "LEN") == .integer(0))
         #expect(try client.ask("SLOWLOG", "GET", "-2").isError("ERR count should"))
@@ -197,7 +196,7 @@ extension ServerTests {
         #expect(histogram[1].elements[3].elements.last == .integer(4))
         #expect(try clients[3].ask("LATENCY", "LATEST") == .array([]))
         #expect(try clients[3].ask("LATENCY", "HISTORY").isError("ERR wrong number"))
-        #expect(try clients[3].ask("LATENCY", "DOCTOR").isError("ERR unknown subcommand"))
+        #expect(try clients[3].ask("LATENCY", "NURSE").isError("ERR unknown subcommand"))
       }
     }
 

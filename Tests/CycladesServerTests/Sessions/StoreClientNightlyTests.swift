@@ -97,7 +97,7 @@ extension ServerTests {
           let admin = try cluster.client(of: 1)
           _ = try admin.ask("CYCLADES", "NODES", "SPLIT", "0")
           for node in TestCluster.nodes {
-            _ = try cluster.client(of: node).ask(
+            _ = try TestClient(port: cluster.clusterPort(of: node)).ask(
               "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
           }
           try await Task.sleep(for: .milliseconds(40))

@@ -290,7 +290,7 @@ extension ServerTests {
           return acknowledged
         }
       }
-      let ports = TestCluster.nodes.map { cluster.plainPort(of: $0) }
+      let ports = TestCluster.nodes.map { cluster.clusterPort(of: $0) }
       let cutting = Task.detached {
         var cuts = 0
         while !isOver.value.load(ordering: .relaxed) {

@@ -63,12 +63,13 @@ extension ServerTests {
       for text in ["-", "-NOWORD\r\n", "-" + String(repeating: "x", count: 40) + " y\r\n"] {
         errors.note(Array(text.utf8).rawSpan)
       }
-      #expect(errors.byCode == ["ERR": 3])
+      #expect(errors.byCode == [Array("ERR".utf8): 3])
       for number in 0..<200 { errors.note(Array("-E\(number) x\r\n".utf8).rawSpan) }
       #expect(errors.byCode.count == 128 && errors.total == 203)
       var sum = errors
       sum.add(errors)
-      #expect(sum.byCode["ERR"] == 6 && sum.byCode["E0"] == 2 && sum.total == 406)
+      #expect(sum.byCode[Array("ERR".utf8)] == 6 && sum.byCode[Array("E0".utf8)] == 2)
+      #expect(sum.total == 406)
     }
   }
 }

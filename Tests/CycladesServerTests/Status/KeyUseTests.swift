@@ -15,8 +15,8 @@ extension ServerTests {
         let client = try cluster.client(of: 1)
         func sum(_ figure: String) throws -> Int {
           try TestCluster.nodes.reduce(0) { sum, node in
-            let lines = try cluster.client(of: node).ask("INFO", "stats").text?.split(
-              whereSeparator: \.isNewline)
+            let lines = try TestClient(port: cluster.clusterPort(of: node)).ask("INFO", "stats")
+              .text?.split(whereSeparator: \.isNewline)
             let line = try #require(lines?.first(where: { $0.hasPrefix(figure + ":") }))
             return sum + (Int(line.dropFirst(figure.count + 1)) ?? 0)
           }

@@ -3,14 +3,11 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Publish/subscribe and MONITOR.
+/// Publish/subscribe.
 ///
 /// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a
 /// client may subscribe and publish at any node.
 final class PubSub: Feature {
-  /// Whether any client of this node runs MONITOR.
-  private(set) var isMonitored = false
-
   private let clients: Clients
   private let cluster: ClusterView
   private let siblings: Siblings<PubSub>?
@@ -172,7 +169,6 @@ final class PubSub: Feature {
     } else {
       subscriptions.remove(kind, name, connection)
     }
-    isMonitored = subscriptions.count(.monitor) > 0
   }
 
   // MARK: - Publishing
@@ -245,19 +241,8 @@ final class PubSub: Feature {
 
   // MARK: - MONITOR
 
+  /// Makes a monitor a subscriber, which may send few commands. ``CommandFeed`` feeds it.
   func startMonitoring(_ client: ClientConnection) { add(.monitor, [], for: client) }
-
-  /// Shows a command to this node's monitors, unless it may carry a password or is MONITOR itself.
-  func showToMonitors(
-    _ command: Command, _ arguments: borrowing Arguments, of client: ClientConnection
-  ) {
-    guard !command.flags.contains(.noAuth), command.name != "monitor" else { return }
-    let line = MonitorLine.make(arguments, from: client)
-    subscriptions.forEach(.monitor, []) { connection in
-      guard let reactor = connection.reactor else { return clients[connection]?.push(line) ?? () }
-      siblings?.tell(reactor) { $0.clients[connection.local]?.push(line) }
-    }
-  }
 
   // MARK: - Feature
 
