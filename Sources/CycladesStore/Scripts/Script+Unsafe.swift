@@ -324,6 +324,7 @@ internal import CycladesReplication
           unsafe reply.limitNext(
             cyc_script_room(answer), elementBytes: Int(CYC_SCRIPT_ELEMENT_BYTES))
         }
+      unsafe shard.pointee.notifyLookups(call)
       unsafe run(&shard.pointee, call, &reply)
       if unsafe reply.endLimit(start) {
         unsafe reply.append(.scriptReplyTooLong, shard.pointee.clusterVersion)

@@ -6,7 +6,6 @@ internal import CycladesReplication
 /// Keys are restored by the table's undo log, so no command has to know of this. Any other state
 /// that a command can change must be saved here.
 struct Checkpoint {
-  fileprivate let ready: [[UInt8]]
   fileprivate let draws: DrawCount
   fileprivate let eventCount: Int
   fileprivate let messageCount: Int
@@ -23,7 +22,7 @@ extension Shard {
   mutating func beginCheckpoint() -> Bool {
     guard clusterVersion >= .v3, checkpoint == nil else { return false }
     checkpoint = Checkpoint(
-      ready: ready, draws: draws, eventCount: table.events?.count ?? 0,
+      draws: draws, eventCount: table.events?.count ?? 0,
       messageCount: outbox?.count ?? 0, budget: ScriptBudget(steps: scriptLimits.steps))
     table.beginUndo()
     return true
@@ -34,7 +33,6 @@ extension Shard {
     guard let checkpoint = checkpoint.take() else { preconditionFailure("no checkpoint was begun") }
     table.endUndo(rollingBack: checkpoint.isStopped)
     guard checkpoint.isStopped else { return }
-    ready = checkpoint.ready
     draws = checkpoint.draws
     table.events?.keepFirst(checkpoint.eventCount)
     outbox?.keepFirst(checkpoint.messageCount)

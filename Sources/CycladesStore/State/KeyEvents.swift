@@ -1,7 +1,7 @@
 /// Collects the keyspace notifications of a shard.
 ///
-/// Not replicated: each replica records what it applies, and its node decides which subscribers to
-/// notify.
+/// Not replicated: each replica records what it applies. Of all replicas of all shards, at most one
+/// marks an event as to be announced to subscribers.
 package final class KeyEvents {
   /// The classes of events, as in `notify-keyspace-events`.
   package struct Kinds: OptionSet, Sendable {
@@ -28,11 +28,18 @@ package final class KeyEvents {
     /// flush.
     package static let changes = Kinds(rawValue: 4096)
 
+    /// A read of a missing key.
+    package static let keyMiss = Kinds(rawValue: 8192)
+    /// A key is created. The event of its command follows.
+    package static let newKey = Kinds(rawValue: 16384)
+    /// The classes that are no changes, and that `A` does not include.
+    package static let lookups: Kinds = [.keyMiss, .newKey]
+
     private static let all = Kinds(rawValue: 1023)
     private static let letters: [(letter: Character, kind: Kinds)] = [
       ("g", .generic), ("$", .string), ("l", .list), ("s", .set), ("h", .hash), ("z", .sortedSet),
-      ("x", .expired), ("e", .evicted), ("t", .stream), ("d", .module), ("K", .byKey),
-      ("E", .byName),
+      ("x", .expired), ("e", .evicted), ("t", .stream), ("d", .module), ("n", .newKey),
+      ("K", .byKey), ("E", .byName), ("m", .keyMiss),
     ]
     /// All valid flag letters.
     package static let known = "A" + letters.map { String($0.letter) }.joined()
@@ -49,7 +56,7 @@ package final class KeyEvents {
 
     /// The flag letters, as Redis prints them.
     package var text: String {
-      let rest = isSuperset(of: Self.all) ? subtracting(Self.all) : self
+      let rest = isSuperset(of: Self.all) ? subtracting([Self.all, .newKey]) : self
       return (rest == self ? "" : "A")
         + Self.letters.filter { rest.contains($0.kind) }.map { String($0.letter) }.joined()
     }
@@ -57,7 +64,8 @@ package final class KeyEvents {
     /// Whether events must be recorded: for client tracking, or because both a class and a channel
     /// are enabled.
     package var areNoted: Bool {
-      contains(.changes) || !isDisjoint(with: [.byKey, .byName]) && !isDisjoint(with: Self.all)
+      contains(.changes)
+        || !isDisjoint(with: [.byKey, .byName]) && !isDisjoint(with: [Self.all, .lookups])
     }
   }
 
@@ -66,12 +74,18 @@ package final class KeyEvents {
     package let kind: Kinds
     package let name: StaticString
     package let key: [UInt8]
+    /// The client that caused it, if its command names one.
+    package let author: CommandAuthor?
+    /// Whether this replica is the one to publish it.
+    package let isAnnounced: Bool
   }
 
   /// Lists the shards of a node that have pending events, so that the others need not be polled.
   package final class Signal {
     package fileprivate(set) var shards: [UInt32] = []
     package init() {}
+
+    func raise(_ shard: UInt32) { shards.append(shard) }
 
     /// The shards that recorded events since the last call, in ascending order.
     package func take() -> [UInt32] {
@@ -80,23 +94,63 @@ package final class KeyEvents {
     }
   }
 
-  var kinds: Kinds
-  private let signal: Signal
-  private let shard: UInt32
+  /// The author of the current command.
+  var author: CommandAuthor?
+  /// Whether this replica announces the current entry; see `AnnouncingMachine`.
+  var isAnnouncing = true
+  /// The shard owns the slots below this one. During a split two shards have the other keys, and
+  /// would both announce their expiry.
+  var ownedSlotsEnd = KeySlot.count
+  /// Whether keys that had expired when they migrated here still wait to be removed.
+  var hasInheritedBacklog = false
+  /// The keys that did not exist before the current command, if `needsLookups`.
+  var missingKeys: Set<[UInt8]> = []
+  /// The keys on which clients are blocked: those of this node, and those in the shard's queues.
+  var watches: (local: KeyWatch?, queued: KeyWatch?)
+
+  private var kinds: Kinds = []
+  private var signal = Signal()
+  private var shard: UInt32 = 0
   private var events: [Event] = []
 
-  /// Makes a collector for these kinds; `nil` if they enable nothing.
-  init?(_ kinds: Kinds, _ signal: Signal, of shard: UInt32) {
-    guard kinds.areNoted else { return nil }
-    self.kinds = kinds
+  /// The events that give their key a new value, whether or not it had one.
+  private static let replacements: Set = ["rename_to", "move_to", "copy_to", "restore"]
+
+  /// Whether anyone is interested in events.
+  var isNeeded: Bool { !kinds.isEmpty || watches.local != nil || watches.queued != nil }
+
+  /// Whether commands must look up their keys before they run.
+  var needsLookups: Bool { isAnnouncing && !kinds.isDisjoint(with: .lookups) }
+
+  /// Records these kinds from now on.
+  func record(_ kinds: Kinds, _ signal: Signal, of shard: UInt32) {
+    self.kinds = kinds.areNoted ? kinds : []
     self.signal = signal
     self.shard = shard
+    if self.kinds.isEmpty { events = [] }
+    missingKeys = []
   }
 
   func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan) {
-    guard kinds.contains(kind) || kinds.contains(.changes) else { return }
-    if events.isEmpty { signal.shards.append(shard) }
-    events.append(Event(kind: kind, name: name, key: key.array))
+    let isChange = kind.isDisjoint(with: .lookups)
+    if isChange {
+      watches.local?.note(key)
+      watches.queued?.note(key)
+      if kinds.contains(.newKey), kind != .expired,
+        missingKeys.remove(key.array) != nil || Self.replacements.contains("\(name)")
+      {
+        note(.newKey, "new", key)
+      }
+    }
+    let isAnnounced =
+      kinds.contains(kind) && isAnnouncing && !(hasInheritedBacklog && kind == .expired)
+      && (ownedSlotsEnd == KeySlot.count || KeySlot(key).rawValue < ownedSlotsEnd)
+    guard isAnnounced || isChange && kinds.contains(.changes) else { return }
+    if events.isEmpty { signal.raise(shard) }
+    events.append(
+      Event(
+        kind: kind, name: name, key: key.array, author: kind == .expired ? nil : author,
+        isAnnounced: isAnnounced))
   }
 
   var count: Int { events.count }

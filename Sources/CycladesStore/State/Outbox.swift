@@ -1,7 +1,7 @@
 /// Messages that scripts have published and that are not yet delivered to subscribers.
 ///
-/// Not replicated: every replica runs a script, but only the leader publishes. Around a failover a
-/// message may be delivered twice, or lost. Not thread-safe.
+/// Not replicated: every replica runs a script, but only the leader that proposed it publishes. So
+/// a message may be lost in a failover, but is never delivered twice. Not thread-safe.
 package final class Outbox {
   /// A message from PUBLISH or SPUBLISH.
   package struct Message {
@@ -32,7 +32,7 @@ package final class Outbox {
 extension StoreShard {
   /// Receives what scripts publish; `nil` on followers, which discard it.
   package var outbox: Outbox? {
-    get { shard.outbox }
-    set { shard.outbox = newValue }
+    get { shard.leaderOutbox }
+    set { shard.leaderOutbox = newValue }
   }
 }

@@ -14,11 +14,20 @@ struct Shard: ~Copyable {
   let isAlone: Bool
   /// Whether this shard owns the whole keyspace.
   var hasAllSlots: Bool { isAlone && !ownership.wasSplit }
-  /// The keys on which clients of this node are blocked, and those of them that were written to.
-  var awaited: Set<[UInt8]> = []
-  var ready: [[UInt8]] = []
-  /// Where scripts publish.
-  var outbox: Outbox?
+  /// The blocked clients of all nodes, from cluster version 3.
+  var waiters = WaitQueues()
+  /// The keys that blocked clients of this node watch.
+  let awaited = KeyWatch()
+  /// The collector of keyspace events. The table has it only while it is needed.
+  let events = KeyEvents()
+  /// Whether this replica announces the current entry; see `AnnouncingMachine`.
+  var isAnnouncing = true {
+    didSet { events.isAnnouncing = isAnnouncing }
+  }
+  /// Set while this replica leads.
+  var leaderOutbox: Outbox?
+  /// Where the current script publishes.
+  var outbox: Outbox? { isAnnouncing ? leaderOutbox : nil }
   var keyspaceStats = KeyspaceStats()
   /// Counts random draws, so that consecutive ones differ.
   var draws = DrawCount()
@@ -26,6 +35,7 @@ struct Shard: ~Copyable {
   var ownership = SlotOwnership() {
     didSet {
       isMoving = !ownership.isOwner || ownership.wasSplit || ownership.migratingFrom != nil
+      events.ownedSlotsEnd = ownership.isOwner ? ownership.end : 0
       if ownership.departing != oldValue.departing {
         table.countDeparting(from: ownership.departing)
       }
@@ -52,7 +62,7 @@ struct Shard: ~Copyable {
     return counts
   }
 
-  /// Records a keyspace event, if events are enabled.
+  /// Records a keyspace event, if events are enabled, and wakes the clients blocked on its key.
   @inline(__always)
   func notify(_ kind: KeyEvents.Kinds, _ event: StaticString, _ key: RawSpan) {
     if let events = table.events { events.note(kind, event, key) }
@@ -63,17 +73,6 @@ struct Shard: ~Copyable {
     guard let events = table.events else { return }
     events.note(kind, event, key)
     if !table.contains(key) { events.note(.generic, "del", key) }
-  }
-
-  /// Signals that clients blocked on a key may be able to proceed.
-  @inline(__always)
-  mutating func signalReady(_ key: RawSpan) {
-    if !awaited.isEmpty { signalAwaited(key) }
-  }
-
-  private mutating func signalAwaited(_ key: RawSpan) {
-    let key = key.array
-    if awaited.contains(key), !ready.contains(key) { ready.append(key) }
   }
 }
 

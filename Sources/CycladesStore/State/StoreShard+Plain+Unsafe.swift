@@ -24,15 +24,16 @@ extension StoreShard {
     let key = bytes.part(command.first)
     if command.header.code == Self.getCode, command.header.count == 1 {
       let isRESP3 = command.header.flags & UInt8(CYC_PACKED_RESP3) != 0
+      if shard.needsLookups { shard.lookUp(key, reads: true, writes: false) }
       _ = shard.appendValue(of: key, isRESP3 ? .v3 : .v2, &reply)
       return true
     }
     guard command.header.code == Self.setCode, command.header.count == 2, mayWrite, !isFull(),
       Int(command.second.length) <= shard.valueBytesMax, key.byteCount <= Self.keyBytesMax
     else { return false }
+    if shard.needsLookups { shard.lookUp(key, reads: false, writes: true) }
     shard.table.put(key, bytes.part(command.second), deadline: nil)
     shard.notify(.string, "set", key)
-    shard.signalReady(key)
     reply.appendOK()
     return true
   }

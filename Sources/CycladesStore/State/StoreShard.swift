@@ -119,6 +119,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// - Complexity: O(log *n*) for *n* keys with a TTL.
   public func advance(to time: UInt64) {
     let count = shard.table.advance(to: time)
+    if shard.events.hasInheritedBacklog { shard.events.hasInheritedBacklog = hasExpiryBacklog }
     if shard.outbox != nil { shard.keyspaceStats.recordExpired(count) }
   }
 
@@ -133,15 +134,23 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// Applies a packed command and appends its RESP reply.
   public func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    perform(command, context, mayWrite: true, &reply)
+    shard.waiters.beginCommand()
+    switch PackedCommand.code(of: command) {
+    case PackedCommand.waitCode: performWait(command, context, mayWrite: true, &reply)
+    case PackedCommand.authorCode: performAuthored(command, context, &reply)
+    default: perform(command, context, mayWrite: true, &reply)
+    }
   }
 
   /// Executes a packed read-only command, and rejects any other.
   public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    if PackedCommand.code(of: query) == PackedCommand.waitCode {
+      return performWait(query, context, mayWrite: false, &reply)
+    }
     perform(query, context, mayWrite: false, &reply)
   }
 
-  private func perform(
+  func perform(
     _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) {
     // `reply` also holds the replies to earlier commands of the batch, which may be other clients'.
@@ -245,6 +254,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     let stated = isScript && !mayWrite ? stateBytesMax : context.stateBytesMax
     shard.bytesMax = min(memoryBytesMax, stated > 0 ? Int(clamping: stated) : Shard.boundless)
     if command.isReadOnly, shard.keyspaceStats.isCounting { countLookups(command, arguments) }
+    shard.notifyLookups(call)
     let start = reply.limitNext(min(room, replyBytesMax))
     let started = slowLog?.begin(command)
     let hasCheckpoint = isScript && shard.beginCheckpoint()
@@ -427,48 +437,5 @@ extension StoreShard {
     if limit < 0 { return reply.appendInteger(count) }
     reply.appendArray(Int(count))
     reply.append(contentsOf: keys.bytes)
-  }
-}
-
-// MARK: - Events
-
-extension StoreShard {
-  /// Starts recording these kinds of keyspace events for ``takeEvents()``. `signal` gets the
-  /// shard's number whenever events are pending. Local to this replica.
-  package func noteEvents(
-    _ kinds: KeyEvents.Kinds, _ signal: KeyEvents.Signal, of number: UInt32 = 0
-  ) {
-    if kinds.areNoted, let events = shard.table.events {
-      events.kinds = kinds
-    } else if kinds.areNoted || shard.table.events != nil {
-      shard.table.events = KeyEvents(kinds, signal, of: number)
-    }
-  }
-
-  /// The keyspace events since the last call, in order.
-  package func takeEvents() -> [KeyEvents.Event] { shard.table.events?.take() ?? [] }
-}
-
-// MARK: - Waiting
-
-extension StoreShard {
-  /// Registers that a client of this node is blocked on a key. Local to this replica, and not part
-  /// of the replicated state.
-  public func await(_ key: [UInt8]) { shard.awaited.insert(key) }
-
-  /// Whether, on this replica, a key has the wrong type for the blocking commands of a group.
-  package func holdsOther(than group: Command.Group, under key: [UInt8]) -> Bool {
-    guard let entry = shard.table.find(key.rawSpan) else { return false }
-    let kind = ValueKind(stored: entry.kind)
-    return group == .sortedSet ? kind != .sortedSet : group == .list && kind != .list
-  }
-
-  /// Undoes ``await(_:)``.
-  public func forget(_ key: [UInt8]) { shard.awaited.remove(key) }
-
-  /// The awaited keys that commands have written to since the last call, in order.
-  public func takeReady() -> [[UInt8]] {
-    defer { shard.ready.removeAll() }
-    return shard.ready
   }
 }

@@ -40,8 +40,6 @@ extension Shard {
     for index in 0..<keys.count where table.remove(keys[index]) {
       removed += 1
       notify(kind, event, keys[index])
-      // Wake clients that are blocked in XREADGROUP, so they learn that the stream is gone.
-      signalReady(keys[index])
     }
     reply.appendInteger(removed)
   }
@@ -182,7 +180,7 @@ extension Shard {
       removeAll(of: call.database)
     }
     notify(.changes, "flush", RawSpan())
-    ready = Array(awaited)
+    signalKeys(inDatabase: call.command.name == "flushall" ? nil : call.database)
     reply.appendOK()
   }
 }

@@ -144,9 +144,11 @@ extension StoreShard {
     }
     shard.ownership.taken += 1
     if let time = parts[4].unsigned {
+      // First, because the source has announced these expiries.
+      shard.table.advance(to: time)
+      shard.events.hasInheritedBacklog = hasExpiryBacklog
       shard.ownership.isOwner = true
       shard.ownership.time = time
-      shard.table.advance(to: time)
       // Sessions opened here get IDs that the source never assigns: a client that is unaware of the
       // split may still present one of the source's.
       sessions.lastID = max(sessions.lastID, UInt64(group) << 48)

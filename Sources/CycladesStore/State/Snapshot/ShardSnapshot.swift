@@ -17,6 +17,7 @@ public import CycladesReplication
 ///  seed   | 7 | u64 seed |
 ///  rounds | 8 | u32 of arrival | u32 of departure |
 ///  rules  | 9 | u32 cluster version |
+///  waiters|10 | see `WaitQueues.encode` |
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -31,6 +32,7 @@ public import CycladesReplication
 ///   0; see `SlotOwnership`.
 /// - `rules` is present above cluster version 1, except in copies for backups and jobs: no log
 ///   continues from those, and the first release can then read them.
+/// - `waiters` is present once a client has blocked at cluster version 3, except in those copies.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -38,7 +40,9 @@ enum SnapshotFormat {
   static let pieceBytesMax = 1 << 20
   static let noDeadline = UInt64.max
 
-  enum Record: UInt8 { case head, key, more, end, client, slots, watched, seed, rounds, rules }
+  enum Record: UInt8 {
+    case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters
+  }
 }
 
 extension StoreShard {
@@ -84,6 +88,8 @@ final class ShardSnapshot: SnapshotSource {
   private let sessions: ClientSessions
   private let ownership: SlotOwnership
   private let watched: WatchedKeys
+  /// Encoded at once, because waiters change in place.
+  private var waiters = Reply()
   private let seed: UInt64?
   private let clusterVersion: ClusterVersion
   private var sessionsWritten = 0
@@ -102,6 +108,7 @@ final class ShardSnapshot: SnapshotSource {
     sessions = owner.sessions
     ownership = owner.shard.ownership
     watched = owner.shard.table.watched
+    if owner.shard.waiters.hasCounted { owner.shard.waiters.encode(into: &waiters) }
     seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
@@ -139,6 +146,10 @@ final class ShardSnapshot: SnapshotSource {
       if watched.hasCounted {
         part.append(SnapshotFormat.Record.watched.rawValue)
         watched.encode(into: &part)
+      }
+      if waiters.byteCount > 0, !isLent {
+        part.append(SnapshotFormat.Record.waiters.rawValue)
+        part.append(waiters)
       }
     }
     let pieceBytes = max(1, min(byteCountTarget, SnapshotFormat.pieceBytesMax))

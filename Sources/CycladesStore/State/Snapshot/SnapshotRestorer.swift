@@ -43,6 +43,9 @@ struct SnapshotRestorer {
         shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
       case .watched:
         watched = try WatchedKeys(&reader)
+      case .waiters:
+        shard.waiters = try WaitQueues(&reader)
+        shard.updateEventRecording()
       case .seed:
         guard shard.table.count == 0 else { throw reader.damage(.misplacedSeed) }
         shard.table.reseed(to: try reader.integer())

@@ -11,13 +11,14 @@ extension Shard {
 
   /// Whether a key holds a value of this type for a blocking command. For another type it replies
   /// with WRONGTYPE and returns `nil`, unless the command has blocked before: then the key counts
-  /// as missing.
+  /// as missing, like one whose elements are due to earlier waiters.
   func hasValue(
     _ key: RawSpan, _ kind: ValueKind, to call: borrowing Invocation, _ reply: inout Reply
   ) -> Bool? {
     guard let entry = table.find(key) else { return false }
-    if ValueKind(stored: entry.kind) == kind { return true }
-    if call.hasWaited { return false }
+    if ValueKind(stored: entry.kind) == kind { return kind == .stream || !withholds(key) }
+    // A consumer group is gone with its stream, so its readers do not wait for another.
+    if call.hasWaited, clusterVersion < .v3 || call.command.name != "xreadgroup" { return false }
     reply.appendWrongType()
     return nil
   }
