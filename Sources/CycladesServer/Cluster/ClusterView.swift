@@ -92,6 +92,14 @@ final class ClusterView {
     host.write(group, context, command.rawSpan)
   }
 
+  /// Submits a query on the node's own behalf.
+  func read(
+    _ query: [UInt8], from group: UInt32, _ completion: @escaping InternalRequests.Completion
+  ) {
+    let context = requests.register(completion)
+    host.read(group, context, query.rawSpan)
+  }
+
   /// Completes an internal request.
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     requests.remove(context)?(outcome, [UInt8](copying: reply))
@@ -101,6 +109,12 @@ final class ClusterView {
 
   /// This reactor's copy of the cluster map; `nil` until it has received one.
   var map: ClusterMap? { rebalancer?.map }
+
+  /// Whether all replicas of a shard know the entries of a cluster version. Until this node has a
+  /// map, its replica tells.
+  func hasReached(_ version: ClusterVersion, in group: UInt32) -> Bool {
+    map?.version ?? host.shard(group)?.clusterVersion ?? .v1 >= version
+  }
 
   /// The Paxos group of the cluster map, which follows those of the shards.
   var mapGroup: UInt32 { UInt32(configuration.shardGroups) }

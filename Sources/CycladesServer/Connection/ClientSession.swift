@@ -38,6 +38,8 @@ struct ClientFlags: OptionSet {
   static let subscribed = Self(rawValue: 1 << 3)
   /// CLIENT TRACKING is on.
   static let tracking = Self(rawValue: 1 << 4)
+  /// CLIENT TRACKING is on, with NOLOOP.
+  static let noLoop = Self(rawValue: 1 << 5)
   /// Connected before the node knew the current users.
   static let awaitsUsers = Self(rawValue: 1 << 7)
 }

@@ -170,8 +170,13 @@ final class Router {
     let pending = client.pendingCommand(
       for: group, isWrite: isWrite,
       byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
-    let context = RequestID(sequence: client.replies.expect(pending)).context(of: client.connection)
+    let id = RequestID(sequence: client.replies.expect(pending))
+    if client.flags.contains(.noLoop), kind == .write {
+      submit(PackedCommand.pack(command, arguments, version), pending, id, for: client)
+      return true
+    }
     client.began(pending)
+    let context = id.context(of: client.connection)
     host.submit(command, arguments, version, to: group, isWrite: isWrite, context)
     return true
   }
@@ -194,7 +199,8 @@ final class Router {
   ) {
     client.began(pending)
     if pending.isWrite {
-      host.write(pending.group, id.context(of: client.connection), bytes.rawSpan)
+      let authored = client.authored(bytes, for: pending.group)
+      host.write(pending.group, id.context(of: client.connection), authored.rawSpan)
     } else {
       host.read(pending.group, id.context(of: client.connection), bytes.rawSpan)
     }

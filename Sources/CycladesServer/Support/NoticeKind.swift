@@ -30,6 +30,8 @@ enum NoticeKind: UInt8 {
   case settings = 0x6e
   /// Commands for MONITOR, or a request for them.
   case monitor = 0x6f
+  /// The turn of blocked clients has come.
+  case turn = 0x69
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

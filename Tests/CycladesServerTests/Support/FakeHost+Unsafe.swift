@@ -25,6 +25,8 @@ class FakeHost: ShardHost {
     var whileOpening: @Sendable () -> Void = {}
     /// Whether writes are done only when their outcome was said to be unknown.
     var isLate = false
+    /// The cluster version of the shards.
+    var version = ClusterVersion.v1
   }
 
   weak var delegate: (any ReplicaHostDelegate)?
@@ -47,6 +49,11 @@ class FakeHost: ShardHost {
     self.machines = machines
     self.reactor = reactor
     self.announcement = announcement
+    let upgrade = PackedCommand.upgrade(to: script.version)
+    var reply = Reply()
+    for machine in machines {
+      machine.apply(upgrade.rawSpan, ApplyContext(group: 0, slot: 0, time: 0), reply: &reply)
+    }
   }
 
   func shard(_ group: UInt32) -> StoreShard? {

@@ -6,8 +6,7 @@ import CycladesTransport
 /// attempt to its reply.
 ///
 /// A shard never blocks: each attempt is one log entry that pops or returns null. The client's node
-/// does the waiting. So a shard keeps no state for a client, and nobody loses a place in a queue at
-/// a failover.
+/// does the waiting, and the shard's queues only decide whose attempt may succeed.
 ///
 /// No element is lost, as far as a server can know:
 /// - At most one attempt is in flight, and a timeout waits for its outcome. So a client is never
@@ -36,8 +35,15 @@ final class BlockedPop {
   /// The side from which a list is popped, or the end of a sorted set.
   let isFromLeft: Bool
   let version: RESPVersion
-  /// Its arrival number among all waiters.
+  /// Its arrival number among the waiters of this reactor.
   var number: UInt64 = 0
+  /// Whether it waits in its shard's replicated queues (``QueuedPops``), instead of watching this
+  /// node's replica (``BlockedPops``).
+  var isQueued = false
+  /// Its place in the order of arrival over all nodes; 0 until a shard has assigned one.
+  var ticket: UInt64 = 0
+  /// The epoch in which it joined its shard's queues; `nil` while it is not in them.
+  var epoch: UInt64?
   /// Whether an attempt is in flight, or its elements are being restored.
   var isInFlight = false
   /// Whether an attempt has found nothing, or it has queued behind other waiters.

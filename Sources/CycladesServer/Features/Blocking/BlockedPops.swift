@@ -2,10 +2,11 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// The blocked commands of a reactor's clients, in FIFO queues by key.
+/// The blocked commands of a reactor's clients that watch this node's replicas, in FIFO queues by
+/// key.
 ///
-/// The order holds within one reactor. Between reactors or nodes, the attempt that commits first
-/// gets the element.
+/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: below
+/// cluster version 3, or when its queues are full. Their order holds only within one reactor.
 struct BlockedPops {
   private struct Key: Hashable {
     var group: UInt32

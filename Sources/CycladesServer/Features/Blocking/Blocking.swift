@@ -1,11 +1,14 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
 /// Blocking commands: BLPOP and its kin, and XREAD and XREADGROUP with BLOCK.
 ///
-/// It attempts a client's command, and again whenever one of its keys is written, until it succeeds
-/// or times out. ``BlockedPop`` explains how no element is lost.
+/// It attempts a client's command, and again whenever it is woken, until it succeeds or times out.
+/// A command waits either for its turn in its shard's queues (``QueuedPops``), or for any change of
+/// its keys in this node's replica (``BlockedPops``). ``BlockedPop`` explains how no element is
+/// lost.
 final class Blocking: Feature, BlockingHandler {
   /// Called after an element that was popped for a departed client has been restored.
   var onRestored: (() -> Void)?
@@ -16,6 +19,8 @@ final class Blocking: Feature, BlockingHandler {
   private let router: Router
   private let siblings: Siblings<Blocking>?
   private var queues = BlockedPops()
+  private let queued: QueuedPops
+  private let turns: WaitTurns
   /// The command on which each blocked client waits.
   private var current = ConnectionTable<BlockedPop>()
 
@@ -32,10 +37,14 @@ final class Blocking: Feature, BlockingHandler {
     self.siblings = siblings
     cluster = clients.cluster
     reactor = cluster.reactor
+    queued = QueuedPops(cluster)
+    turns = WaitTurns(cluster)
+    queued.wake = { [weak self] in self?.wake($0) }
+    turns.deliverLocally = { [weak self] in self?.deliver($0) }
   }
 
   /// The number of commands that wait.
-  var count: Int { queues.count }
+  var count: Int { queues.count + queued.count }
 
   /// Whether an element was, or may have been, popped for a client that is gone.
   var hasElementsToRestore: Bool { queues.hasElementsToRestore }
@@ -71,7 +80,8 @@ final class Blocking: Feature, BlockingHandler {
       version: version)
     if command.group == .stream { pop.endsQuery = StreamEnds(arguments, keys) }
     let timeout = command.timeout(arguments)
-    let mustQueue = timeout != nil && isBehindOthers(pop)
+    pop.isQueued = command.name != "xread" && cluster.hasReached(.v3, in: group)
+    let mustQueue = !pop.isQueued && timeout != nil && isBehindOthers(pop)
     pop.hasWaited = mustQueue
     // The keys are watched before the first attempt, so that no push after its outcome is missed.
     enqueue(pop)
@@ -130,6 +140,7 @@ final class Blocking: Feature, BlockingHandler {
   func completeAttempt(of client: ClientConnection, _ outcome: Outcome, _ reply: RawSpan) {
     let pop = current[client.connection]!
     pop.isInFlight = false
+    let isInQueues = pop.isQueued && outcome == .done && queued.record(reply, of: pop)
     if Self.isRetryable(outcome) {
       if let ending = pop.ending { return conclude(pop, ending, for: client) }
       reactor.schedule(after: Self.retryDelay) { [weak self] in
@@ -145,17 +156,23 @@ final class Blocking: Feature, BlockingHandler {
     if outcome == .done, RESPReader.isNull(reply) {
       pop.hasWaited = true
       if let ending = pop.ending { return conclude(pop, ending, for: client) }
-      if pop.isStale { attempt(pop) }
+      if pop.isQueued, !isInQueues {
+        // Moving inspects shards, which is not allowed during a completion.
+        reactor.schedule(after: .zero) { [weak self] in self?.move(pop, wasRefused: true) }
+      } else if pop.isStale {
+        attempt(pop)
+      }
       return
     }
     detach(client)
     if outcome == .unknown {
       // It keeps its place until it is known whether it popped an element, which is then restored.
       pop.isInFlight = true
-      queues.orphan(pop)
+      orphan(pop)
     } else if reactor.isOpen(client.connection) {
       dequeue(pop)
     } else {
+      if pop.isQueued { queued.orphan(pop) }
       return restore(pop, outcome, reply)
     }
     if outcome == .done {
@@ -200,7 +217,26 @@ final class Blocking: Feature, BlockingHandler {
 
   // MARK: - Feature
 
+  var noticeKinds: [NoticeKind] { [.turn] }
+
+  func start() {
+    for group in 0..<cluster.mapGroup { turns.leadershipChanged(group) }
+  }
+
+  func leadershipChanged(_ group: UInt32) { turns.leadershipChanged(group) }
+
+  func receive(_ notice: RawSpan, from peer: NodeID) {
+    if let notice = TurnNotice(notice) { queued.receive(notice) }
+  }
+
+  private func deliver(_ notice: TurnNotice) {
+    let index = Int(notice.reactor)
+    if index == cluster.share.index { return queued.receive(notice) }
+    if index < cluster.share.count { siblings?.tell(index) { $0.queued.receive(notice) } }
+  }
+
   func release() {
+    queued.release()
     queues = BlockedPops()
     current = ConnectionTable()
     onRestored = nil
@@ -208,6 +244,7 @@ final class Blocking: Feature, BlockingHandler {
 
   /// Wakes the longest waiter of each key that was written.
   func iterationEnding() {
+    turns.announce()
     for (group, key) in queues.takeUnwatched() { unwatch(key, of: group) }
     guard !queues.isEmpty else { return }
     for group in queues.groups.keys.sorted() {
@@ -227,14 +264,17 @@ final class Blocking: Feature, BlockingHandler {
   /// Attempts the commands that wait in a split shard, which moves them to the new owner of their
   /// keys.
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {
-    for split in completedSplits { queues.pops(in: UInt32(split.source)).forEach(wake) }
+    for split in completedSplits {
+      let source = UInt32(split.source)
+      (queued.pops(in: source) + queues.pops(in: source)).forEach(wake)
+    }
   }
 
   func connectionClosed(_ client: ClientConnection) {
     guard let pop = current[client.connection] else { return }
     detach(client)
     if pop.isInFlight {
-      queues.orphan(pop)
+      orphan(pop)
     } else {
       dequeue(pop)
       wakeSuccessors(of: pop)
@@ -243,7 +283,7 @@ final class Blocking: Feature, BlockingHandler {
 
   /// Makes sure that another iteration follows soon, because a watched key may have been written.
   func scheduleWakeUp() {
-    guard !queues.isEmpty, !queues.isWakeUpScheduled else { return }
+    guard !queues.isEmpty || turns.hasNews, !queues.isWakeUpScheduled else { return }
     queues.isWakeUpScheduled = true
     reactor.schedule(after: .zero) { [weak self] in self?.queues.isWakeUpScheduled = false }
   }
@@ -251,6 +291,7 @@ final class Blocking: Feature, BlockingHandler {
   // MARK: - Waiting
 
   private func enqueue(_ pop: BlockedPop) {
+    if pop.isQueued { return queued.add(pop) }
     queues.add(pop)
     watch(pop.keys, of: pop.pending.group)
     schedulePoll(pop)
@@ -259,7 +300,16 @@ final class Blocking: Feature, BlockingHandler {
   private func dequeue(_ pop: BlockedPop) {
     if let timer = pop.timer { reactor.cancel(timer) }
     pop.timer = nil
-    queues.remove(pop)
+    remove(pop)
+  }
+
+  private func remove(_ pop: BlockedPop) {
+    if pop.isQueued { queued.remove(pop) } else { queues.remove(pop) }
+  }
+
+  private func orphan(_ pop: BlockedPop) {
+    queues.orphan(pop)
+    if pop.isQueued { queued.orphan(pop) }
   }
 
   private func schedulePoll(_ pop: BlockedPop) {
@@ -306,9 +356,9 @@ final class Blocking: Feature, BlockingHandler {
   }
 
   /// Wakes the waiters after a pop that has left its queues. Stream readers are all woken by every
-  /// write.
+  /// write, and queued pops by their shard's leader.
   private func wakeSuccessors(of pop: BlockedPop) {
-    if pop.command.group == .stream { return }
+    if pop.isQueued || pop.command.group == .stream { return }
     for key in pop.keys { wake(pop.pending.group, key) }
   }
 
@@ -322,7 +372,8 @@ final class Blocking: Feature, BlockingHandler {
     pop.isInFlight = true
     pop.isStale = false
     client.began(pop.pending)
-    let packed = pop.endsQuery?.packed ?? pop.packed
+    let command = pop.isQueued ? queued.attempt(pop) : pop.endsQuery?.packed ?? pop.packed
+    let packed = client.authored(command, for: pop.pending.group)
     cluster.host.write(pop.pending.group, pop.context, packed.rawSpan)
   }
 
@@ -333,11 +384,15 @@ final class Blocking: Feature, BlockingHandler {
     return UInt32(cluster.table.shard(of: key.rawSpan))
   }
 
-  private func move(_ pop: BlockedPop) {
+  /// Has a pop follow its keys to another shard. One that `wasRefused` by the queues of the right
+  /// shard watches this node's replica instead.
+  private func move(_ pop: BlockedPop, wasRefused: Bool = false) {
+    let hasMoved = pop.pending.group != owner(of: pop)
     guard !pop.isInFlight, let client = clients[pop.connection], current[pop.connection] === pop,
-      pop.pending.group != owner(of: pop)
+      hasMoved || wasRefused
     else { return }
-    queues.remove(pop)
+    remove(pop)
+    if !hasMoved { pop.isQueued = false }
     pop.move(to: owner(of: pop))
     client.replies.redirect(pop.sequence, pop.pending)
     enqueue(pop)
@@ -351,6 +406,7 @@ final class Blocking: Feature, BlockingHandler {
   func completeOrphan(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     // An unknown outcome is reported again once the shard is reachable.
     guard outcome != .unknown, let pop = queues.takeOrphan(context) else { return }
+    if pop.isQueued, outcome == .done { queued.record(reply, of: pop) }
     restore(pop, outcome, reply)
     onRestored?()
   }

@@ -3,6 +3,13 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
+/// A change of a key in a replica.
+struct KeyChange: Sendable {
+  let key: [UInt8]
+  /// The ID of the client that made it, if that is a client of this node with NOLOOP.
+  var author: UInt64?
+}
+
 /// Wants to know which keys change in the replicas of a reactor.
 protocol KeyChangeObserver: AnyObject {
   func needsChanges(at now: Instant) -> Bool
@@ -10,17 +17,17 @@ protocol KeyChangeObserver: AnyObject {
   /// Reports the keys that changed in this iteration; `nil` means all.
   ///
   /// - Parameter isSweep: whether this is one of the periodic looks at all shards.
-  func keysChanged(_ keys: [[UInt8]]?, isSweep: Bool)
+  func keysChanged(_ changes: [KeyChange]?, isSweep: Bool)
 
   /// Changes are not being reported, because `needsChanges` was false.
   func changesNotReported()
 }
 
-/// Collects key events from this reactor's replicas. A shard's leader publishes them as keyspace
-/// notifications, and every replica reports them to the observer.
+/// Collects key events from this reactor's replicas. The leader that proposed a write publishes
+/// its events as keyspace notifications, and every replica reports them to the observer.
 ///
-/// As in Redis, delivery is best-effort: around a failover an event may be published twice or not
-/// at all.
+/// As in Redis, delivery is at most once: the events of a leader's last entries may be lost with
+/// it.
 final class KeyspaceEvents: Feature {
   var config: KeyspaceEventConfig {
     didSet { if config.kinds != oldValue.kinds { sweptAt = nil } }
@@ -74,7 +81,7 @@ final class KeyspaceEvents: Feature {
     let kinds = config.kinds.union(isObserved ? .changes : [])
     guard kinds.areNoted || isRecording else { return }
     isRecording = kinds.areNoted
-    var changed: [[UInt8]]? = []
+    var changed: [KeyChange]? = []
     for group in isSweep ? Array(0..<UInt32(cluster.configuration.shardGroups)) : signalled {
       guard let shard = host.shard(group) else { continue }
       let isLeader = host.leader(of: group) == cluster.id
@@ -82,12 +89,16 @@ final class KeyspaceEvents: Feature {
         // In an idle shard a key would otherwise expire only when it is read, or much later.
         host.read(group, .ignored, RawSpan())
       }
-      // Followers record too, so that a new leader publishes what the old one did not get to.
       let events = shard.takeEvents()
       shard.noteEvents(kinds, signal, of: group)
       for event in events {
-        if event.kind == .changes { changed = nil } else { changed?.append(event.key) }
-        if isLeader, config.kinds.contains(event.kind) { publish(event) }
+        if event.kind == .changes {
+          changed = nil
+        } else if event.kind.isDisjoint(with: .lookups) {
+          let author = event.author?.node == cluster.id.rawValue ? event.author?.client : nil
+          changed?.append(KeyChange(key: event.key, author: author))
+        }
+        if event.isAnnounced, config.kinds.contains(event.kind) { publish(event) }
       }
     }
     if isObserved {

@@ -27,9 +27,12 @@ struct TrackedKeys {
 
   /// Removes and returns the readers of a key: each is invalidated once, until it reads the key
   /// again.
-  mutating func take(_ key: [UInt8]) -> Set<ConnectionID> {
-    guard let clients = readers.removeValue(forKey: key) else { return [] }
+  ///
+  /// - Parameter spared: a reader that stays. It is not invalidated, so it still has the key cached.
+  mutating func take(_ key: [UInt8], except spared: ConnectionID?) -> Set<ConnectionID> {
+    guard var clients = readers.removeValue(forKey: key) else { return [] }
     byteCount -= key.count + Self.overhead + (clients.count - 1) * Self.readerBytes
+    if let spared, clients.remove(spared) != nil { _ = note(key, spared) }
     return clients
   }
 }

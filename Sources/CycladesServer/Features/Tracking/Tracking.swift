@@ -31,6 +31,8 @@ final class Tracking: Feature, KeyChangeObserver {
   private let siblings: Siblings<Tracking>?
   /// The options of this reactor's tracking clients.
   private var trackers: [ConnectionID: TrackingOptions] = [:]
+  /// The connections of those with NOLOOP, by client ID.
+  private var authors: [UInt64: ConnectionID] = [:]
   private var keys = TrackedKeys()
   private var sources: [Source] = []
   /// Until when other reactors are assumed to have tracking clients.
@@ -73,6 +75,7 @@ final class Tracking: Feature, KeyChangeObserver {
     }
     trackers[client.connection] = options
     client.flags.insert(.tracking)
+    setNoLoop(options.isNoLoop, for: client)
     observeChanges()
   }
 
@@ -80,6 +83,12 @@ final class Tracking: Feature, KeyChangeObserver {
   func disable(for client: ClientConnection) {
     guard client.flags.remove(.tracking) != nil else { return }
     trackers[client.connection] = nil
+    setNoLoop(false, for: client)
+  }
+
+  private func setNoLoop(_ isNoLoop: Bool, for client: ClientConnection) {
+    authors[client.id] = isNoLoop ? client.connection : nil
+    if isNoLoop { client.flags.insert(.noLoop) } else { client.flags.remove(.noLoop) }
   }
 
   /// CLIENT CACHING
@@ -133,11 +142,13 @@ final class Tracking: Feature, KeyChangeObserver {
   // MARK: - Changes
 
   func needsChanges(at now: Instant) -> Bool {
-    !trackers.isEmpty || siblingsTrackUntil.map { now < $0 } == true
+    // A reactor that is in a long command cannot renew its request.
+    !trackers.isEmpty
+      || siblingsTrackUntil.map { now < $0 || cluster.host.isStalled(cluster.id) } == true
   }
 
-  func keysChanged(_ keys: [[UInt8]]?, isSweep: Bool) {
-    invalidateOnAllReactors(keys)
+  func keysChanged(_ changes: [KeyChange]?, isSweep: Bool) {
+    invalidateOnAllReactors(changes)
     guard isSweep else { return }
     remindSiblings()
     checkSources()
@@ -194,13 +205,13 @@ final class Tracking: Feature, KeyChangeObserver {
   // MARK: - Invalidating
 
   /// In this and the following methods, `nil` means all keys.
-  private func invalidateOnAllReactors(_ changed: [[UInt8]]?) {
+  private func invalidateOnAllReactors(_ changed: [KeyChange]?) {
     guard changed?.isEmpty != true else { return }
     invalidate(changed)
     siblings?.tellOthers { $0.invalidate(changed) }
   }
 
-  private func invalidate(_ changed: [[UInt8]]?) {
+  private func invalidate(_ changed: [KeyChange]?) {
     if trackers.isEmpty { return }
     let broadcastClients = broadcastClients
     guard let changed else {
@@ -211,17 +222,33 @@ final class Tracking: Feature, KeyChangeObserver {
       return
     }
     var keysByClient: [ConnectionID: [[UInt8]]] = [:]
-    var seen: Set<[UInt8]> = []
-    for key in changed where seen.insert(key).inserted {
+    for change in Self.merged(changed) {
+      let (key, author) = (change.key, change.author.flatMap { authors[$0] })
       // A client that read the key before it switched to BCAST is told only once.
-      for connection in keys.take(key) where broadcastClients[connection] == nil {
+      for connection in keys.take(key, except: author) where broadcastClients[connection] == nil {
         keysByClient[connection, default: []].append(key)
       }
-      for (connection, options) in broadcastClients where options.covers(KeyName.own(key)) {
+      for (connection, options) in broadcastClients
+      where connection != author && options.covers(KeyName.own(key)) {
         keysByClient[connection, default: []].append(key)
       }
     }
     for (connection, keys) in keysByClient { invalidate(keys, for: connection) }
+  }
+
+  /// One change per key, which has an author only if all its changes have the same.
+  private static func merged(_ changes: [KeyChange]) -> [KeyChange] {
+    var merged: [KeyChange] = []
+    var indices: [[UInt8]: Int] = [:]
+    for change in changes {
+      guard let index = indices[change.key] else {
+        indices[change.key] = merged.count
+        merged.append(change)
+        continue
+      }
+      if merged[index].author != change.author { merged[index].author = nil }
+    }
+    return merged
   }
 
   /// Sends an invalidation to a tracking client, or to the client that it redirects to.

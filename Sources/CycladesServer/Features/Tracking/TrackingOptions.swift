@@ -16,8 +16,7 @@ struct TrackingOptions {
   private(set) var choice = Choice.all
   /// The key prefixes of BCAST mode; an empty prefix matches all keys. `nil` in the default mode.
   private(set) var prefixes: [[UInt8]]?
-  /// NOLOOP, which is only reported: invalidating a client's own writes costs it another read, but
-  /// is safe.
+  /// NOLOOP: the client's own writes are not invalidated.
   private(set) var isNoLoop = false
   /// The ID of the client that receives the invalidations instead (REDIRECT).
   private(set) var redirection: UInt64?

@@ -109,8 +109,6 @@ extension Shard {
     }
     let kept = options.keepsExpiry ? table.deadline(of: key) : nil
     put(key, value, deadline: deadline, or: kept, call)
-    // The string may have replaced a value that a client is blocked on.
-    signalReady(key)
     if !options.returnsOld { reply.appendOK() }
   }
 
@@ -193,7 +191,6 @@ extension Shard {
     for index in stride(from: 1, to: end, by: 2) {
       let kept = options.keepsExpiry ? table.deadline(of: call[index]) : nil
       put(call[index], call[index + 1], deadline: deadline, or: kept, call)
-      signalReady(call[index])
     }
     reply.appendInteger(1)
   }

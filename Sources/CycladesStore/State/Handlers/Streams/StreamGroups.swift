@@ -148,8 +148,6 @@ extension Shard {
       _ = edit.remove(StreamKey.group(group).rawSpan)
     }
     notify(.stream, "xgroup-destroy", key)
-    // Wake clients that are blocked on the group, so they learn that it is gone.
-    signalReady(key)
     return true
   }
 

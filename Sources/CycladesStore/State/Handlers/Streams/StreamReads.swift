@@ -9,7 +9,7 @@ private struct StreamReading {
   /// The positions of the keys. As many IDs follow them.
   var keys = 0..<0
 
-  /// The default COUNT of a read that has blocked.
+  /// The default COUNT of a read that has blocked, below cluster version 3.
   private static let waitedLimit = 1000
 
   init?(_ call: borrowing Invocation, isGroup: Bool, _ rules: ClusterVersion, _ reply: inout Reply)
@@ -66,7 +66,7 @@ private struct StreamReading {
       reply.appendError("ERR Missing GROUP option for XREADGROUP")
       return nil
     }
-    if call.hasWaited, limit == .max { limit = Self.waitedLimit }
+    if call.hasWaited, limit == .max, rules < .v3 { limit = Self.waitedLimit }
   }
 }
 
@@ -158,7 +158,7 @@ extension Shard {
     for index in reading.keys {
       let name = index + reading.keys.count
       guard let isThere = hasValue(call[index], .stream, to: call, &reply) else { return }
-      if !isThere, call.hasWaited {
+      if !isThere, call.hasWaited, !isCurrent {
         return reply.appendError("UNBLOCKED the stream key no longer exists")
       }
       guard withStream(at: call[index], { $0.group(group) }) != nil else {
@@ -186,7 +186,9 @@ extension Shard {
           reply.appendStreamName(call[index], call.version)
           repeatDeliveries(call[index], group, reading, from: start, call, &reply)
           count += 1
-        } else if deliver(call[index], group, reading, call, after: count, &reply) {
+        } else if !withholds(call[index]),
+          deliver(call[index], group, reading, call, after: count, &reply)
+        {
           count += 1
         } else if isCurrent, !call.hasWaited {
           // A retry that finds nothing changes nothing, and so cannot wake other clients.

@@ -63,7 +63,6 @@ extension Shard {
     reply.append(id)
     notify(.stream, "xadd", call[0])
     _ = shorten(call[0], trim)
-    signalReady(call[0])
   }
 
   /// The ID argument of XADD.
