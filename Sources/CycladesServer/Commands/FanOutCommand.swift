@@ -31,6 +31,8 @@ extension Command {
   /// The fan-out command that a request for this command stands for, if any.
   func fanOut(_ arguments: borrowing Arguments) -> (any FanOutCommand)? {
     switch name {
+    case "client" where arguments.count > 1 && arguments.equals(1, "TRACKING"):
+      RedirectionLookup(request: arguments)
     case "client": ClientAction(request: arguments)
     case "config": StatisticsReset(request: arguments)
     case "info": KeyspaceSurvey(request: arguments)

@@ -1,3 +1,4 @@
+import CycladesPaxos
 import CycladesReplication
 import CycladesStore
 
@@ -9,7 +10,12 @@ extension ServerCommands {
     if arguments.equals(2, "OFF") { return client.node.tracking.disable(for: client) }
     guard arguments.equals(2, "ON") else { throw .syntax }
     let options = try TrackingOptions(arguments, before: client.node.tracking.options(of: client))
-    try client.node.tracking.enable(options, for: client)
+    if let id = options.redirection, client.node.clients.client(id: id) == nil,
+      client.node.commands.answers.allSatisfy(\.records.isEmpty)
+    {
+      throw .other("ERR The client ID you want redirect to does not exist")
+    }
+    client.node.tracking.enable(options, for: client)
   }
 
   /// CLIENT CACHING (YES | NO)
@@ -56,4 +62,20 @@ extension ServerCommands {
   static func redirection(of client: ClientConnection) -> Int64 {
     client.node.tracking.options(of: client).map { Int64($0.redirection ?? 0) } ?? -1
   }
+}
+
+/// Looks for the target of CLIENT TRACKING ON REDIRECT. Its reactor answers with a record.
+struct RedirectionLookup: FanOutCommand {
+  private let id: UInt64
+
+  init?(request: borrowing Arguments) {
+    guard request.count > 4, request.equals(1, "TRACKING"), request.equals(2, "ON"),
+      let id = (try? TrackingOptions(request, before: nil))?.redirection
+    else { return nil }
+    self.id = id
+  }
+
+  func concerns(_ peer: NodeID) -> Bool { ClientID.isAssigned(id, by: peer) }
+
+  func perform(on node: StoreNode) -> [[UInt8]] { node.clients.client(id: id) == nil ? [] : [[]] }
 }

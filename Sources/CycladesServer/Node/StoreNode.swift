@@ -99,7 +99,8 @@ final class StoreNode {
     pubSub = PubSub(clients, siblings: Siblings(siblings) { $0.pubSub })
     keyspaceEvents = KeyspaceEvents(cluster, pubSub: pubSub)
     tracking = Tracking(
-      clients, events: keyspaceEvents, siblings: Siblings(siblings) { $0.tracking })
+      clients, events: keyspaceEvents, queries: queries,
+      siblings: Siblings(siblings) { $0.tracking })
     let directory = ScriptDirectory(cluster, siblings: Siblings(siblings) { $0.scripts.directory })
     scripts = Scripts(cluster, directory: directory, router: router, access: access)
     transactions = Transactions(

@@ -29,6 +29,7 @@ final class Tracking: Feature, KeyChangeObserver {
   private let cluster: ClusterView
   private let events: KeyspaceEvents
   private let siblings: Siblings<Tracking>?
+  private let remote: RemoteInvalidations
   /// The options of this reactor's tracking clients.
   private var trackers: [ConnectionID: TrackingOptions] = [:]
   /// The connections of those with NOLOOP, by client ID.
@@ -47,12 +48,17 @@ final class Tracking: Feature, KeyChangeObserver {
   private static let interval = Duration.seconds(1)
   private static let validity = Duration.seconds(3)
 
-  init(_ clients: Clients, events: KeyspaceEvents, siblings: Siblings<Tracking>?) {
+  init(
+    _ clients: Clients, events: KeyspaceEvents, queries: ClusterQueries,
+    siblings: Siblings<Tracking>?
+  ) {
     self.clients = clients
     self.events = events
     self.siblings = siblings
     cluster = clients.cluster
+    remote = RemoteInvalidations(clients, queries: queries)
     events.observer = self
+    remote.onArrival { [self] in push($0, toClient: $1) }
   }
 
   private var now: Instant { cluster.reactor.now }
@@ -66,13 +72,7 @@ final class Tracking: Feature, KeyChangeObserver {
   func options(of client: ClientConnection) -> TrackingOptions? { trackers[client.connection] }
 
   /// CLIENT TRACKING ON
-  func enable(_ options: TrackingOptions, for client: ClientConnection) throws(CommandError) {
-    // A missing client of another reactor shows at the first invalidation.
-    if let id = options.redirection,
-      id == 0 || clients.reactor(ofClient: id) == nil && clients.client(id: id) == nil
-    {
-      throw .other("ERR The client ID you want redirect to does not exist")
-    }
+  func enable(_ options: TrackingOptions, for client: ClientConnection) {
     trackers[client.connection] = options
     client.flags.insert(.tracking)
     setNoLoop(options.isNoLoop, for: client)
@@ -255,6 +255,9 @@ final class Tracking: Feature, KeyChangeObserver {
   private func invalidate(_ keys: [[UInt8]]?, for connection: ConnectionID) {
     guard let options = trackers[connection], let client = clients[connection] else { return }
     guard let id = options.redirection else { return push(keys, to: client, isRedirected: false) }
+    guard ClientID.isAssigned(id, by: cluster.id) else {
+      return remote.send(keys, toClient: id) { [weak self] in self?.targetFailed(id) ?? false }
+    }
     guard let reactor = clients.reactor(ofClient: id), let siblings else {
       if !push(keys, toClient: id) { redirectionBroke(for: connection) }
       return
@@ -286,6 +289,15 @@ final class Tracking: Feature, KeyChangeObserver {
         reply.appendArray(keys.count)
         for key in keys { reply.appendBulk(KeyName.own(key)) }
       })
+  }
+
+  /// Tells the clients that redirect to a client of another node; returns whether there are any.
+  private func targetFailed(_ id: UInt64) -> Bool {
+    let affected = trackers.filter { $0.value.redirection == id }
+    for (connection, options) in affected where !options.isBroken {
+      redirectionBroke(for: connection)
+    }
+    return !affected.isEmpty
   }
 
   private func redirectionBroke(for connection: ConnectionID) {
