@@ -13,6 +13,8 @@
  */
 #include "entry.h"
 
+#include "timed.h"
+
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -70,7 +72,8 @@ size_t cyc_entry_bytes(const cyc_entry *entry) {
 uint64_t cyc_entry_cost(const cyc_entry *entry) {
   const size_t bytes = (size_t)CYC_ENTRY_HEAD + entry->key_length + entry->value_length;
   const size_t timer = entry->timer != 0 ? sizeof(cyc_timer) : 0;
-  return rounded(bytes) + 8 + BUCKET_SHARE + timer + trees_cost(entry);
+  const size_t scheduled = cyc_entry_is_timed(entry) ? sizeof(cyc_timer) + entry->key_length : 0;
+  return rounded(bytes) + 8 + BUCKET_SHARE + timer + scheduled + trees_cost(entry);
 }
 
 static uint32_t room(uint32_t key_length, uint32_t capacity) {
@@ -120,7 +123,7 @@ void cyc_entry_free(cyc_entry *entry, cyc_tree_garbage *garbage) {
 
 void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned count) {
   assert(count * sizeof(cyc_tree) <= entry->capacity);
-  for (unsigned i = 0; i < count; i++) {
+  for (unsigned i = cyc_entry_tree_count(entry); i < count; i++) {
     cyc_entry_trees(entry)[i] = (cyc_tree){.order = orders[i]};
   }
   entry->value_length = (uint32_t)(count * sizeof(cyc_tree));
@@ -130,6 +133,9 @@ void cyc_entry_sum_trees(cyc_entry *entry) {
   cyc_tree *first = cyc_entry_trees(entry);
   const uint64_t words[2] = {cyc_tree_digest(first), first->count};
   entry->sum = XXH3_64bits(words, sizeof words);
+  if (!cyc_entry_is_timed(entry)) return;
+  const uint64_t deadlines = cyc_tree_digest(first + 1);
+  entry->sum = XXH3_64bits_withSeed(&deadlines, sizeof deadlines, entry->sum);
 }
 
 uint32_t cyc_entry_grown(uint32_t needed) {

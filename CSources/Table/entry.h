@@ -54,7 +54,7 @@ static inline const cyc_tree *cyc_entry_trees_const(const cyc_entry *entry) {
 /* Frees an entry; the nodes of its trees go to the garbage list. */
 void cyc_entry_free(cyc_entry *entry, cyc_tree_garbage *garbage);
 
-/* Initialises an entry's value with empty trees. */
+/* Adds empty trees to an entry's value until it has `count`. */
 void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned count);
 
 /* Brings the sum of an entry up to date after its trees changed. */

@@ -80,6 +80,7 @@ void cyc_part_add(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   part->used += times * cyc_entry_cost(entry);
   counts->keys += times;
   if (deadline != CYC_DEADLINE_NONE) counts->expiring += times;
+  if (cyc_entry_is_timed(entry)) counts->timed += times;
 }
 
 void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, uint32_t bound) {

@@ -214,7 +214,11 @@ bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *
   if (entry->kind & CYC_KIND_TREES) {
     const cyc_tree *tree = cyc_entry_trees_const(entry);
     piece->total = tree->count;
-    piece->bytes = cyc_tree_run(tree, snapshot->offset, bytes, &piece->count, &piece->byte_count);
+    if (cyc_entry_is_timed(entry)) piece->total += tree[1].count;
+    piece->is_deadlines = snapshot->offset >= tree->count;
+    const uint64_t rank = snapshot->offset - (piece->is_deadlines ? tree->count : 0);
+    if (piece->is_deadlines) tree++;
+    piece->bytes = cyc_tree_run(tree, rank, bytes, &piece->count, &piece->byte_count);
   } else {
     const uint64_t rest = entry->value_length - snapshot->offset;
     piece->total = entry->value_length;

@@ -268,13 +268,14 @@ void cyc_space_balance(cyc_space *space) {
 
 void cyc_space_open(cyc_space *space) {
   *space = (cyc_space){.bits = BITS_MIN, .now = allocate_zeroed(array_bytes(BITS_MIN))};
+  space->schedule.order = CYC_TREE_INDEX;
 }
 
 uint64_t cyc_space_overhead(const cyc_space *space) {
   uint64_t buckets = (UINT64_C(1) << space->bits) + space->overflow;
   if (space->old != NULL) buckets += UINT64_C(1) << space->old_bits;
   return buckets * sizeof(bucket) - (space->old != NULL ? space->unmapped : 0)
-      + (uint64_t)space->heap.capacity * sizeof(cyc_timer);
+      + (uint64_t)space->heap.capacity * sizeof(cyc_timer) + cyc_tree_cost(&space->schedule);
 }
 
 /* ---- Retired spaces ---------------------------------------------------------------------------*/
@@ -301,6 +302,7 @@ void cyc_retired_free(cyc_retired **retired, uint64_t buckets, cyc_tree_garbage 
   while (*retired != NULL && buckets > 0) {
     cyc_retired *item = *retired;
     cyc_space *space = &item->space;
+    cyc_tree_drop(&space->schedule, garbage);
     if (space->old != NULL && item->cleared == 0) {
       /* The part below the frontier is zeroed or unmapped. */
       const bool grows = space->bits > space->old_bits;

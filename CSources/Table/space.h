@@ -22,6 +22,7 @@ typedef struct cyc_space {
   uint64_t overflow; /* buckets outside the arrays */
   uint64_t entry_bytes;
   cyc_heap heap;
+  cyc_tree schedule; /* of the timed entries (timed.h) */
 } cyc_space;
 
 /* Where an entry is. */

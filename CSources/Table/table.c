@@ -14,8 +14,6 @@
 #include <string.h>
 
 enum {
-  EXPIRE_STEP = 256,    /* keys removed by one call of advance */
-  SETTLE_STEP = 64,  /* keys after which malloc sorts what was freed */
   RETIRED_STEP = 4,     /* retired buckets freed by one insertion or removal */
   RETIRED_CLEAR = 8,    /* by removing all keys */
   RETIRED_SWEEP = 128,  /* and by one sweep */
@@ -94,6 +92,11 @@ static void add_to_sums(cyc_table *table, const cyc_entry *entry, uint64_t times
   const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
   if (table->part.holds != NULL) cyc_part_add(table, entry, times);
   if (deadline != CYC_DEADLINE_NONE) table->counts[cyc_class_of(table, entry)].expiring += times;
+  if (cyc_entry_is_timed(entry)) {
+    table->counts[cyc_class_of(table, entry)].timed += times;
+    if (times == 1) cyc_schedule_add(&table->space.schedule, entry);
+    else cyc_schedule_remove(&table->space.schedule, entry, &table->garbage);
+  }
   table->digest += times * cyc_entry_digest(entry, deadline);
   table->used += times * cyc_entry_cost(entry);
   table->space.entry_bytes += times * cyc_entry_bytes(entry);
@@ -143,13 +146,6 @@ cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry)
   };
 }
 
-/* Reports an expired entry that is about to be removed. */
-static void report_expiry(const cyc_table *table, cyc_place at) {
-  if (table->on_expiry == NULL) return;
-  const cyc_table_item item = cyc_table_item_of(table, cyc_entry_at(at));
-  table->on_expiry(table->on_expiry_context, &item);
-}
-
 /* Finds a key for writing; an expired one is removed first. */
 static bool find(
     cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
@@ -158,7 +154,7 @@ static bool find(
     cyc_usage_note(table, cyc_entry_at(*at));
     return true;
   }
-  report_expiry(table, *at);
+  cyc_table_report_expiry(table, *at);
   cyc_table_remove_at(table, *at);
   return false;
 }
@@ -194,7 +190,11 @@ void cyc_table_prefetch(const cyc_table *table, const cyc_table_key *keys, uint3
 uint64_t cyc_table_version(const cyc_table *table, const uint8_t *key, uint32_t length) {
   const cyc_entry *entry = look_up(table, key, length);
   if (entry == NULL) return 0;
-  return cyc_entry_digest(entry, cyc_heap_deadline(&table->space.heap, entry)) | 1;
+  uint64_t version = cyc_entry_digest(entry, cyc_heap_deadline(&table->space.heap, entry));
+  if (cyc_entry_is_timed(entry)) {
+    version += 2 * cyc_timed_count_expired(cyc_entry_trees_const(entry), table->time);
+  }
+  return version | 1;
 }
 
 uint64_t cyc_table_cost(const cyc_table *table, const uint8_t *key, uint32_t length) {
@@ -266,7 +266,7 @@ void cyc_table_put(
   const uint64_t hash = cyc_entry_hash(key, length, table->seed);
   cyc_place at;
   const bool is_new = !cyc_space_find(&table->space, hash, key, length, &at);
-  if (!is_new && cyc_table_is_expired(table, cyc_entry_at(at))) report_expiry(table, at);
+  if (!is_new && cyc_table_is_expired(table, cyc_entry_at(at))) cyc_table_report_expiry(table, at);
   cyc_entry *entry = is_new ? add(table, hash, key, length, value_length)
                             : renew(table, at, key, length, value_length);
   cyc_usage_note(table, entry);
@@ -334,6 +334,11 @@ cyc_tree *cyc_table_open(
     assert(cyc_entry_tree_count(entry) != 0);
     cyc_table_discount(table, entry);
     preserve(table, entry, 0, 0);
+    if (count == CYC_TIMED_TREES) {
+      const uint32_t needed = count * (uint32_t)sizeof(cyc_tree);
+      if (needed > entry->capacity) entry = cyc_table_reserve(table, table->open, needed);
+      cyc_entry_init_trees(entry, orders, count);
+    }
     table->is_open_new = false;
     return cyc_entry_trees(entry);
   }
@@ -354,18 +359,33 @@ void cyc_table_mark(cyc_table *table, uint8_t bits) {
   cyc_entry_at(table->open)->kind |= bits;
 }
 
+bool cyc_table_is_open_timed(const cyc_table *table) {
+  return cyc_entry_is_timed(cyc_entry_at(table->open));
+}
+
 cyc_tree_garbage *cyc_table_garbage(cyc_table *table) {
   return &table->garbage;
+}
+
+void cyc_table_recount_trees(cyc_table *table, cyc_entry *entry) {
+  if (cyc_entry_is_timed(entry) && cyc_entry_trees(entry)[1].count == 0) {
+    entry->value_length = sizeof(cyc_tree);
+  }
+  cyc_entry_sum_trees(entry);
+  cyc_table_recount(table, entry);
 }
 
 void cyc_table_close(cyc_table *table) {
   const cyc_place at = table->open;
   assert(at.bucket != NULL);
   cyc_entry *entry = cyc_entry_at(at);
-  cyc_entry_sum_trees(entry);
-  cyc_table_recount(table, entry);
+  cyc_table_recount_trees(table, entry);
   table->open = (cyc_place){0};
   if (cyc_entry_trees(entry)->count == 0) {
+    cyc_table_remove_at(table, at);
+  } else if (cyc_entry_is_timed(entry) && cyc_timed_is_over(entry, table->time)) {
+    /* The caller removed the last member that had not expired, and reports that the key is gone. */
+    cyc_table_report(table, entry, CYC_EXPIRY_MEMBERS);
     cyc_table_remove_at(table, at);
   } else if (table->is_open_new) {
     balance(table);
@@ -400,55 +420,6 @@ bool cyc_table_copy_from(
   const cyc_table_item item = cyc_table_get(other, key, length);
   return put_copy(table, &item, key, length);
 }
-
-/* ---- Time -------------------------------------------------------------------------------------*/
-
-uint64_t cyc_table_next_deadline(const cyc_table *table) {
-  const cyc_heap *heap = &table->space.heap;
-  if (heap->count == 0) return CYC_DEADLINE_NONE;
-  const uint64_t first = heap->timers[0].deadline;
-  return first > table->time ? first : table->time + 1;
-}
-
-bool cyc_table_has_expired(const cyc_table *table) {
-  const cyc_heap *heap = &table->space.heap;
-  return heap->count != 0 && heap->timers[0].deadline <= table->time;
-}
-
-/* Makes malloc sort its list of freed chunks now. glibc defers that: after a million keys had been
- * freed, one unrelated allocation sorted ten thousand chunks, which took 32 ms. The size is above
- * the thread cache's limit, because a cached chunk would be returned without sorting. */
-static void settle_allocator(void) {
-  void *volatile piece = malloc(1536);
-  free(piece);
-}
-
-uint64_t cyc_table_advance(cyc_table *table, uint64_t time) {
-  if (time > table->time) table->time = time;
-  const cyc_heap *heap = &table->space.heap;
-  uint64_t removed = 0;
-  while (removed < EXPIRE_STEP && heap->count != 0 && heap->timers[0].deadline <= table->time) {
-    const cyc_entry *due = heap->timers[0].entry;
-    cyc_place at;
-    const bool found = cyc_space_find(
-        &table->space, due->hash, due->bytes, due->key_length, &at);
-    assert(found);
-    (void)found;
-    report_expiry(table, at);
-    cyc_table_remove_at(table, at);
-    removed++;
-    if (removed % SETTLE_STEP == 0) settle_allocator();
-  }
-  cyc_table_sweep(table);
-  return removed;
-}
-
-void cyc_table_on_expiry(cyc_table *table, cyc_table_visitor visit, void *context) {
-  table->on_expiry = visit;
-  table->on_expiry_context = context;
-}
-
-void cyc_table_take_over(cyc_table *table, uint64_t time) { table->time = time; }
 
 /* ---- Sums -------------------------------------------------------------------------------------*/
 

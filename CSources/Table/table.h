@@ -3,6 +3,7 @@
 #define CYC_TABLE_INTERNAL_H
 
 #include "space.h"
+#include "timed.h"
 
 #include <assert.h>
 
@@ -30,8 +31,9 @@ struct cyc_table {
   cyc_table_classifier class_of; /* NULL: all keys are of class 0 */
   cyc_key_counts counts[CYC_TABLE_CLASSES];
   cyc_part part;
-  cyc_table_visitor on_expiry; /* called for expired keys; may be NULL */
+  cyc_expiry_visitor on_expiry; /* may be NULL */
   void *on_expiry_context;
+  uint64_t expired_members;
   uint64_t arrivals;   /* keys that are new in this period */
   uint64_t hand;       /* where the next keys are that may have to go (usage.c) */
   uint64_t timer_hand; /* the same among those with a deadline */
@@ -52,6 +54,14 @@ cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry)
 void cyc_table_discount(cyc_table *table, const cyc_entry *entry);
 void cyc_table_recount(cyc_table *table, const cyc_entry *entry);
 
+/* As `cyc_table_recount`, for an entry whose trees have changed. */
+void cyc_table_recount_trees(cyc_table *table, cyc_entry *entry);
+
+/* Tells the table's `on_expiry`. */
+void cyc_table_report(const cyc_table *table, const cyc_entry *entry, cyc_expiry what);
+/* The same for an expired entry that is about to be removed. */
+void cyc_table_report_expiry(const cyc_table *table, cyc_place at);
+
 /* Gives the entry at a place room for `capacity` bytes; it may get another address. */
 cyc_entry *cyc_table_reserve(cyc_table *table, cyc_place at, uint32_t capacity);
 
@@ -66,6 +76,7 @@ void cyc_table_retire(cyc_table *table, cyc_space *space);
 /* Whether an entry has expired but is not yet removed. */
 static inline bool cyc_table_is_expired(const cyc_table *table, const cyc_entry *entry) {
   const cyc_heap *heap = &table->space.heap;
+  if (cyc_entry_is_timed(entry) && cyc_timed_is_over(entry, table->time)) return true;
   return heap->count != 0 && heap->timers[0].deadline <= table->time
       && cyc_heap_deadline(heap, entry) <= table->time;
 }

@@ -41,7 +41,9 @@ struct CommandTests {
         sort_ro, 64 memory, 150 hdel, 151 \
         hexists, 152 hget, 153 hgetall, 154 hincrby, 155 hincrbyfloat, 156 hkeys, 157 hlen, \
         158 hmget, 159 hmset, 160 hrandfield, 161 hscan, 162 hset, 163 hsetnx, 164 hstrlen, \
-        165 hvals, 170 blmove, 171 blmpop, 172 blpop, 173 brpop, 174 brpoplpush, 175 lindex, \
+        165 hvals, 340 hexpire, 341 hpexpire, 342 hexpireat, 343 hpexpireat, 344 httl, 345 hpttl, \
+        346 hexpiretime, 347 hpexpiretime, 348 hpersist, 349 hgetex, 350 hsetex, 351 hgetdel, \
+        170 blmove, 171 blmpop, 172 blpop, 173 brpop, 174 brpoplpush, 175 lindex, \
         176 linsert, 177 llen, 178 lmove, 179 lmpop, 180 lpop, 181 lpos, 182 lpush, 183 \
         lpushx, 184 lrange, 185 lrem, 186 lset, 187 ltrim, 188 rpop, 189 rpoplpush, 190 rpush, \
         191 rpushx, 200 sadd, 201 scard, 202 sdiff, 203 sdiffstore, 204 sinter, 205 \

@@ -122,6 +122,13 @@ struct RandomCommands {
     return options
   }
 
+  /// `FIELDS numfields` and that many times a template; now and then with a wrong number.
+  private mutating func fieldList(_ template: String) -> [[UInt8]] {
+    let count = Int.random(in: 1...4, using: &random)
+    return fill("FIELDS") + [Array((chance(96) ? "\(count)" : integer()).utf8)]
+      + (0..<count).flatMap { _ in fill(template) }
+  }
+
   mutating func next(time: Int64) -> [[UInt8]] {
     let command =
       chance(25)
@@ -159,6 +166,19 @@ struct RandomCommands {
       var words = [key(), Array(moment.utf8)]
       while chance(30) { words.append(anyCase(pick(["NX", "XX", "GT", "LT", "GT", "LT", "ZZ"]))) }
       return words
+    case "hexpire", "hpexpire", "hexpireat", "hpexpireat":
+      let moment = moment(
+        time, isAbsolute: name.hasSuffix("at"), isSeconds: !name.hasPrefix("hp"))
+      return fill("hash") + [Array(moment.utf8)] + fill("[NX|XX|GT|LT [XX|GT|LT]]")
+        + fieldList("field")
+    case "httl", "hpttl", "hexpiretime", "hpexpiretime", "hpersist", "hgetdel":
+      return fill("hash") + fieldList("field")
+    case "hgetex":
+      return fill("hash [PERSIST]") + (chance(60) ? expiry(time) : []) + fieldList("field")
+    case "hsetex":
+      return fill("hash [NX|XX|FNX|FXX [FNX|FXX]]")
+        + (chance(70) ? expiry(time) : fill("[KEEPTTL]"))
+        + fieldList("field value")
     case "mget", "del", "unlink", "exists", "touch":
       return (0...Int.random(in: 0..<4, using: &random)).map { _ in key() }
     case "mset", "msetnx":
@@ -320,6 +340,7 @@ extension RandomCommands {
     "xadd": "stream [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] newid (field value)*",
     "xtrim": "stream MAXLEN|MINID [=|~] threshold [LIMIT count]",
     "xinfo": "GROUPS|STREAM|CONSUMERS|FOO stream [group|FULL]",
+    "hscan": "hash 0 [NOVALUES] [MATCH glob] [COUNT count] [NOVALUES]",
   ]
 
   private static let details = "[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC|DESC]"

@@ -120,21 +120,34 @@ struct RestoreVerificationTests {
     #expect(restore(Self.stream(groups: Self.group(consumers: [97])), at: version) == 1)
   }
 
-  @Test("hashes in the encodings for field TTLs are read from version 2 on, unless a field has one")
+  @Test("hashes in the encodings for field TTLs are read from version 2 on, and their TTLs from 3")
   func fieldTTLs() {
     let time = Self.littleEndian(4_000_000_000_000, bytes: 8)
     for hasTTL in [false, true] {
       let ttl: UInt8 = hasTTL ? 1 : 0
+      let listpack = Self.listpack(
+        raw: [1, 1, 2, 1] + (hasTTL ? [0xf4] + time + [9] : [0, 1]), count: 3)
       let values: [(format: UInt8, parts: [[UInt8]])] = [
         (12, [[24], time, [1, ttl, 1, 97, 1, 98]]),
-        (12, [[25], time, Self.string(Self.numbers([1, 2, ttl]))]),
+        (12, [[25], time, Self.string(listpack)]),
         (80, [[22, 1, 1, 97, 1, 98], hasTTL ? time : Self.littleEndian(-1, bytes: 8)]),
       ]
       for (format, parts) in values {
         let value = Array(parts.joined())
         #expect(restore(value, at: .v1, format: format) == nil)
         #expect(restore(value, at: .v2, format: format) == (hasTTL ? nil : 1))
+        #expect(restore(value, at: .v3, format: format) == 1)
+        #expect(restore(value.dropLast(), at: .v3, format: format) == nil)
+      }
+      // Release candidates of Redis 7.4.
+      let delay = hasTTL ? [0x81] + time.reversed() : [0]
+      for value in [[22, 1] + delay + [1, 97, 1, 98], [23] + Self.string(listpack)] {
+        #expect(restore(value, at: .v2, format: 12) == nil)
+        #expect(restore(value, at: .v3, format: 12) == 1)
       }
     }
+    let negative = Self.littleEndian(-2, bytes: 8)
+    #expect(restore([22, 1, 1, 97, 1, 98] + negative, at: .v3, format: 80) == nil)
+    #expect(restore([24] + negative + [1, 9, 1, 97, 1, 98], at: .v3, format: 12) == nil)
   }
 }

@@ -7,11 +7,13 @@
  *   space.c     buckets; incremental growth and shrinking
  *   entry.c     one key with its value in one allocation; digests
  *   deadline.c  the heap of expiry times
+ *   expiry.c    the removal of what has expired
  *   snapshot.c  copy-on-write snapshots
  *   undo.c      the undo log
  *   usage.c     access statistics and eviction
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
  *   node.c      the nodes of their trees
+ *   timed.c     collections whose members have deadlines (CCycladesTimed.h)
  *
  * Not thread-safe. Nothing here reads a clock or a random source: two tables made with the same
  * seed and given the same calls hold the same state and report the same digest. Memory exhaustion
@@ -24,6 +26,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "CCycladesTimed.h"
 #include "CCycladesTree.h"
 
 typedef struct cyc_table cyc_table;
@@ -74,6 +77,7 @@ void cyc_table_classify(cyc_table *table, cyc_table_classifier class_of);
 typedef struct cyc_key_counts {
   uint64_t keys;
   uint64_t expiring; /* those with a deadline */
+  uint64_t timed;    /* those with members that have one */
 } cyc_key_counts;
 cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class);
 
@@ -90,7 +94,8 @@ typedef struct cyc_table_key {
  * those of a batch can overlap. Changes nothing. */
 void cyc_table_prefetch(const cyc_table *table, const cyc_table_key *keys, uint32_t count);
 
-/* A digest of a key's value and deadline, never 0; 0 when there is no such key. O(1). */
+/* A digest of a key's value and deadline, never 0; 0 when there is no such key. It changes as soon
+ * as a member expires. O(1), or O(log n) for a timed collection. */
 uint64_t cyc_table_version(const cyc_table *table, const uint8_t *key, uint32_t length);
 
 /* A key's share of the used bytes (cyc_table_state); 0 if it is missing. O(1). */
@@ -122,13 +127,16 @@ bool cyc_table_remove(cyc_table *table, const uint8_t *key, uint32_t length);
  * may be called but `mark` and `garbage`.
  *
  * Without the key, `count` empty trees of the given orders are made; with a count of 0, NULL is
- * returned and nothing is open. A key that is there must have trees.
+ * returned and nothing is open. A key that is there must have trees. With CYC_TIMED_TREES, it gets
+ * those that it lacks, and `close` takes them away again if no member has a deadline.
  */
 cyc_tree *cyc_table_open(
     cyc_table *table, const uint8_t *key, uint32_t length, uint8_t kind, const uint8_t *orders,
     uint32_t count);
 /* Adds bits to the kind of the open key. */
 void cyc_table_mark(cyc_table *table, uint8_t bits);
+/* Whether the open key has the trees of a timed collection. */
+bool cyc_table_is_open_timed(const cyc_table *table);
 /* The list on which tree functions put nodes to be freed. */
 cyc_tree_garbage *cyc_table_garbage(cyc_table *table);
 void cyc_table_close(cyc_table *table);
@@ -150,19 +158,32 @@ void cyc_table_clear(cyc_table *table);
 bool cyc_table_sweep(cyc_table *table);
 
 /* When to call advance next: the earliest deadline, or the millisecond after the table's time while
- * expired keys wait to be removed; CYC_DEADLINE_NONE if there is nothing to do. O(1). */
+ * expired keys or members wait to be removed; CYC_DEADLINE_NONE if there is nothing to do. */
 uint64_t cyc_table_next_deadline(const cyc_table *table);
 
-/* Whether expired keys wait to be removed. O(1). */
+/* Whether expired keys or members wait to be removed. */
 bool cyc_table_has_expired(const cyc_table *table);
 
 /* Advances the table's time, which never goes back. Keys with a deadline at or before it have
  * expired, and are invisible to everything but the sums. Each call removes a bounded number of
- * them, earliest first, and returns that number. */
+ * them, earliest first, and returns that number. It removes expired members in the same way. */
 uint64_t cyc_table_advance(cyc_table *table, uint64_t time);
 
-/* Calls `visit` for every expired key before it is removed; NULL turns that off. */
-void cyc_table_on_expiry(cyc_table *table, cyc_table_visitor visit, void *context);
+/* How many members `advance` has removed from this table so far. */
+uint64_t cyc_table_expired_members(const cyc_table *table);
+
+/* What has expired. */
+typedef enum cyc_expiry {
+  CYC_EXPIRY_KEY,
+  CYC_EXPIRY_MEMBERS,
+  CYC_EXPIRY_LAST_MEMBERS /* and the key goes with them */
+} cyc_expiry;
+
+/* Must not change the table. */
+typedef void (*cyc_expiry_visitor)(void *context, const cyc_table_item *item, cyc_expiry what);
+
+/* Calls `visit` for every expired key, and batch of members, that is removed; NULL turns it off. */
+void cyc_table_on_expiry(cyc_table *table, cyc_expiry_visitor visit, void *context);
 
 /* How eviction ranks keys: the key of least merit goes first. */
 typedef enum cyc_merit {
@@ -226,7 +247,8 @@ uint64_t cyc_table_undo_bytes(const cyc_table *table);
 
 /* A part of one key's value: of a string at most the bytes asked for, of trees a run of packed
  * items of the first tree of about that size. A value comes in order, its pieces one right after
- * the other. An empty value comes as one empty piece. */
+ * the other. An empty value comes as one empty piece. In a timed collection, the items of the
+ * second tree follow, and count as items of the value. */
 typedef struct cyc_table_piece {
   cyc_table_item item;
   const uint8_t *bytes;
@@ -234,6 +256,7 @@ typedef struct cyc_table_piece {
   uint32_t count;  /* bytes, or items */
   uint64_t offset; /* bytes, or items, that came before */
   uint64_t total;  /* bytes, or items, of the whole value */
+  bool is_deadlines; /* the items are of the second tree */
 } cyc_table_piece;
 
 /* Returns the sums of the table at this moment. O(1), but O(n) once in 65535 calls. */

@@ -7,7 +7,11 @@ struct DumpWriter {
   private(set) var format: UInt16 = 9
 
   /// Appends a value's type, the name of its key if it has one, and the value.
-  mutating func append(_ entry: borrowing Table.Entry, named name: [UInt8]? = nil) {
+  ///
+  /// - Parameter time: hash fields that have expired by this log time are left out.
+  mutating func append(
+    _ entry: borrowing Table.Entry, named name: [UInt8]? = nil, at time: UInt64 = 0
+  ) {
     switch ValueKind(stored: entry.kind) {
     case .string:
       begin(type: 0, name)
@@ -15,12 +19,7 @@ struct DumpWriter {
     case .list, .set:
       begin(type: ValueKind(stored: entry.kind) == .list ? 1 : 2, name)
       append(Collection(entry)) { writer, element, _ in writer.append(string: element) }
-    case .hash:
-      begin(type: 4, name)
-      append(Collection(entry)) { writer, field, value in
-        writer.append(string: field)
-        writer.append(string: value)
-      }
+    case .hash: append(HashFields(entry, at: time), name)
     case .sortedSet:
       begin(type: 5, name)
       append(Collection(entry)) { writer, member, score in
@@ -30,6 +29,24 @@ struct DumpWriter {
     default:
       begin(type: 19, name, format: 10)
       append(stream: Collection(entry))
+    }
+  }
+
+  /// With TTLs, in the encoding of Redis 7.4; see ``ValueDecoder/timedFields(_:)``.
+  private mutating func append(_ fields: borrowing HashFields, _ name: [UInt8]?) {
+    // Redis rejects later expiry times, which are after the year 10000.
+    let latest: UInt64 = 1 << 48 - 1
+    let earliest = fields.earliestDeadline.map { min($0, latest) }
+    begin(type: earliest == nil ? 4 : 24, name, format: earliest == nil ? 9 : 12)
+    if let earliest { append(littleEndian: earliest) }
+    append(length: fields.count)
+    fields.forEach { field, value in
+      if let earliest {
+        append(number: fields.deadline(of: field).map { min($0, latest) - earliest + 1 } ?? 0)
+      }
+      append(string: field)
+      append(string: value)
+      return true
     }
   }
 

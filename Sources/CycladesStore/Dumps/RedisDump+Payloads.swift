@@ -38,9 +38,11 @@ extension RedisDump {
   /// - Parameter bytesMax: roughly how much more memory than the payload the commands may take.
   static func commands(
     of payload: [UInt8], _ name: [UInt8],
-    growingBy bytesMax: Int = StoreShard.largestValueByteCount, isLegacy: Bool = false
+    growingBy bytesMax: Int = StoreShard.largestValueByteCount,
+    version: ClusterVersion = .latest
   ) throws -> [[[UInt8]]] {
-    var decoder = decoder(of: payload, isLegacy: isLegacy)
+    var decoder = decoder(of: payload, isLegacy: version < .v2)
+    decoder.keepsFieldTTLs = version >= .v3
     decoder.limitGrowth(to: bytesMax, size: payload.count - trailerBytes)
     let commands = try decoder.commands(try decoder.reader.byte(), name, nil)
     try verifyEnd(of: payload, decoder)
@@ -66,7 +68,7 @@ extension RedisDump {
       }
       key.commands = try decoder.commands(try decoder.reader.byte(), key.name, key.deadline)
       try verifyEnd(of: payload, decoder)
-      key.unsupported = decoder.unsupported
+      (key.unsupported, key.lastFieldDeadline) = (decoder.unsupported, decoder.lastFieldDeadline)
     } catch let damage as DumpReader.Damage {
       guard damage.kind == .unsupported else {
         throw DumpReader.Damage(description: "\(key.label): \(damage)", kind: damage.kind)

@@ -18,7 +18,9 @@ package struct RedisDump {
     /// The first one creates the key, the others add to it. Empty for an empty collection, which
     /// Redis skips too.
     package var commands: [[[UInt8]]] = []
-    /// Why Cyclades cannot store the key, such as "has hash fields with a TTL". There are no
+    /// When a hash loses its last field, if all of them have a TTL.
+    package var lastFieldDeadline: UInt64?
+    /// Why Cyclades cannot store the key, such as "has the module type ReJSON-RL". There are no
     /// commands then.
     package var unsupported: String?
 
@@ -124,7 +126,7 @@ package struct RedisDump {
       throw DumpReader.Damage(
         description: "\(key.label), which starts at byte \(start): \(damage)", kind: damage.kind)
     }
-    key.unsupported = decoder.unsupported
+    (key.unsupported, key.lastFieldDeadline) = (decoder.unsupported, decoder.lastFieldDeadline)
     keyCount.read += 1
     return key
   }

@@ -10,6 +10,11 @@ struct ValueDecoder {
   var isValkey = false
   /// Hash fields that expired by this time, in milliseconds since 1970, are dropped.
   var now: UInt64 = 0
+  /// Whether hash fields may have a TTL, as from cluster version 3.
+  var keepsFieldTTLs = true
+  /// When the value that was decoded last loses its last field, if it is a hash and all its fields
+  /// have a TTL.
+  private(set) var lastFieldDeadline: UInt64?
   /// Metadata that was skipped because Cyclades has no use for it.
   var leftOut: Set<String> = []
   /// Why the value that was decoded last cannot be stored, as a predicate of "the key".
@@ -44,7 +49,7 @@ struct ValueDecoder {
   mutating func commands(
     _ type: UInt8, _ name: [UInt8], _ deadline: UInt64?
   ) throws -> [[[UInt8]]] {
-    unsupported = nil
+    (unsupported, lastFieldDeadline) = (nil, nil)
     let commands = try decode(type, name, deadline)
     return unsupported == nil ? commands : []
   }
@@ -77,16 +82,28 @@ struct ValueDecoder {
     case 4: (command, elements) = ("HSET", try strings(2))
     case 13: (command, elements) = ("HSET", try packed(PackedList.ziplist))
     case 16: (command, elements) = ("HSET", try packed(PackedList.listpack))
-    case 22 where isValkey: (command, elements) = ("HSET", try valkeyHashWithTTLs())
-    case 24 where !isValkey: (command, elements) = ("HSET", try hashTableWithTTLs())
-    case 25 where !isValkey: (command, elements) = ("HSET", try hashListpackWithTTLs())
+    case 22...25: return try hash(name, try timedFields(type), deadline)
     default: throw unknown(type)
     }
     return elements.isEmpty
       ? [] : try collection(command, name, elements).finished(expiringAt: deadline)
   }
 
-  private func unknown(_ type: UInt8) -> DumpReader.Damage {
+  private mutating func hash(
+    _ name: [UInt8], _ fields: TimedFields, _ deadline: UInt64?
+  ) throws -> [[[UInt8]]] {
+    if fields.pairs.isEmpty { return [] }
+    var commands = try collection("HSET", name, fields.pairs)
+    for case (let index, let expiry?) in fields.deadlines.enumerated() {
+      commands.expire(fields.pairs[2 * index], at: expiry)
+    }
+    if !fields.deadlines.contains(nil) {
+      lastFieldDeadline = fields.deadlines.compactMap { $0 }.max()
+    }
+    return commands.finished(expiringAt: deadline)
+  }
+
+  func unknown(_ type: UInt8) -> DumpReader.Damage {
     DumpReader.Damage(description: "RDB type \(type) is not supported", kind: .unsupported)
   }
 
@@ -165,58 +182,6 @@ struct ValueDecoder {
       try count(elements: elements.count - before)
     }
     return elements
-  }
-
-  // MARK: Hashes whose fields can expire
-
-  /// Valkey 9: `length | { field | value | i64 expiry, or -1 } ...`.
-  private mutating func valkeyHashWithTTLs() throws -> [[UInt8]] {
-    var pairs: [[UInt8]] = []
-    for _ in 0..<(try reader.length()) {
-      let pair = [try reader.string(), try reader.string()]
-      let expiry = try reader.littleEndian(UInt64.self)
-      if try keepsField(expiringAt: expiry == .max ? nil : expiry) { pairs += pair }
-    }
-    return pairs
-  }
-
-  /// Redis 7.4: `u64 earliest expiry | length | { expiry - earliest + 1, or 0 | field | value }
-  /// ...`.
-  private mutating func hashTableWithTTLs() throws -> [[UInt8]] {
-    let earliest = try reader.littleEndian(UInt64.self)
-    var pairs: [[UInt8]] = []
-    for _ in 0..<(try reader.length()) {
-      let delay = try reader.number()
-      let pair = [try reader.string(), try reader.string()]
-      if try keepsField(expiringAt: delay == 0 ? nil : earliest &+ delay &- 1) { pairs += pair }
-    }
-    return pairs
-  }
-
-  /// Redis 7.4: `u64 earliest expiry | listpack of { field | value | expiry, or 0 } ...`. A hash
-  /// keeps this encoding after its last TTL was removed.
-  private mutating func hashListpackWithTTLs() throws -> [[UInt8]] {
-    _ = try reader.littleEndian(UInt64.self)
-    let elements = try packed(PackedList.listpack)
-    guard elements.count.isMultiple(of: 3) else {
-      throw reader.damage("a hash field is incomplete")
-    }
-    var pairs: [[UInt8]] = []
-    for index in stride(from: 0, to: elements.count, by: 3) {
-      guard let expiry = UInt64(String(decoding: elements[index + 2], as: UTF8.self)) else {
-        throw reader.damage("the expiry of a hash field is not a number")
-      }
-      if try keepsField(expiringAt: expiry == 0 ? nil : expiry) {
-        pairs += elements[index..<index + 2]
-      }
-    }
-    return pairs
-  }
-
-  private mutating func keepsField(expiringAt expiry: UInt64?) throws -> Bool {
-    guard let expiry else { return true }
-    if expiry > now { try markUnsupported("has hash fields with a TTL") }
-    return false
   }
 
   // MARK: Modules

@@ -21,6 +21,8 @@ private enum CommandCost {
   case pairs
   /// As many items as COUNT asks for.
   case scanStep
+  /// The fields of a hash that have expired, which it skips until they are removed.
+  case expiredFields
   /// Every item of every set.
   case union
   /// The smallest set, and as many lookups in each other set.
@@ -51,8 +53,8 @@ private enum CommandCost {
     }
     set(
       .none, "bitfield", "blmove", "blmpop", "blpop", "brpop", "brpoplpush", "bzmpop", "del",
-      "delifeq", "flushall", "geoadd", "geodist", "geohash", "geopos", "getrange", "hgetall",
-      "hkeys", "hrandfield", "hvals", "lindex", "lmove", "lmpop", "lrange", "lset", "ltrim",
+      "delifeq", "flushall", "geoadd", "geodist", "geohash", "geopos", "getrange",
+      "lindex", "lmove", "lmpop", "lrange", "lset", "ltrim",
       "memory", "mset", "msetnx", "object", "psetex", "restore", "rpoplpush", "set", "setbit",
       "setex", "setrange", "smembers", "srandmember", "substr", "xgroup", "xrange", "xread",
       "xreadgroup", "xrevrange", "xtrim", "zmpop", "zrandmember", "zrange", "zrangebylex",
@@ -64,6 +66,7 @@ private enum CommandCost {
     set(.bits, "bitcount", "bitpos")
     set(.pairs, "lcs")
     set(.scanStep, "hscan", "sscan", "zscan")
+    set(.expiredFields, "hgetall", "hkeys", "hrandfield", "hvals")
     set(.union, "sunion", "sunionstore", "zunion", "zunionstore")
     set(.intersection, "sinter", "sintercard", "sinterstore", "zinter", "zintercard", "zinterstore")
     set(.difference, "sdiff", "sdiffstore", "zdiff", "zdiffstore")
@@ -114,6 +117,7 @@ extension Shard {
       let pairs = min(byteCount(call[0]), valueBytesMax) * min(byteCount(call[1]), valueBytesMax)
       return min(pairs, valueBytesMax / 4) / 8
     case .scanStep: return scanStepCost(call)
+    case .expiredFields: return expiredFieldCount(of: call[0]) * Self.itemBytes
     case .intersection:
       let sets = sources(of: call)
       let smallest = sets.min { itemCount(call[$0]) < itemCount(call[$1]) }
@@ -187,7 +191,8 @@ extension Shard {
   /// The cost of one HSCAN, SSCAN or ZSCAN.
   private func scanStepCost(_ call: borrowing Invocation) -> Int {
     var (count, matchFactor) = (Int64(10), 1)
-    for index in stride(from: 2, to: call.count - 1, by: 2) {
+    // NOVALUES shifts the other options.
+    for index in stride(from: 2, to: call.count - 1, by: clusterVersion >= .v3 ? 1 : 2) {
       if call.arguments.equals(index, "COUNT") { count = call[index + 1].integer ?? count }
       if call.arguments.equals(index, "MATCH") { matchFactor = Self.matchFactor(call[index + 1]) }
     }

@@ -131,25 +131,26 @@ package final class KeyEvents {
     missingKeys = []
   }
 
-  func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan) {
+  /// - Parameter isExpiry: whether time caused the event, and not the current command.
+  func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan, isExpiry: Bool = false) {
     let isChange = kind.isDisjoint(with: .lookups)
     if isChange {
       watches.local?.note(key)
       watches.queued?.note(key)
-      if kinds.contains(.newKey), kind != .expired,
+      if kinds.contains(.newKey), !isExpiry,
         missingKeys.remove(key.array) != nil || Self.replacements.contains("\(name)")
       {
         note(.newKey, "new", key)
       }
     }
     let isAnnounced =
-      kinds.contains(kind) && isAnnouncing && !(hasInheritedBacklog && kind == .expired)
+      kinds.contains(kind) && isAnnouncing && !(hasInheritedBacklog && isExpiry)
       && (ownedSlotsEnd == KeySlot.count || KeySlot(key).rawValue < ownedSlotsEnd)
     guard isAnnounced || isChange && kinds.contains(.changes) else { return }
     if events.isEmpty { signal.raise(shard) }
     events.append(
       Event(
-        kind: kind, name: name, key: key.array, author: kind == .expired ? nil : author,
+        kind: kind, name: name, key: key.array, author: isExpiry ? nil : author,
         isAnnounced: isAnnounced))
   }
 

@@ -1,4 +1,4 @@
-/// Redis' `keyspace_hits`, `keyspace_misses` and `expired_keys`.
+/// Redis' `keyspace_hits`, `keyspace_misses`, `expired_keys` and `expired_subkeys`.
 ///
 /// Not replicated. Every replica applies the log, but only the leader counts it. Within scripts
 /// only string reads, such as GET and MGET, are counted.
@@ -6,6 +6,7 @@ package struct KeyspaceStats: Sendable {
   package private(set) var hits: UInt64 = 0
   package private(set) var misses: UInt64 = 0
   package private(set) var expired: UInt64 = 0
+  package private(set) var expiredFields: UInt64 = 0
   /// Whether this replica counts the current command.
   var isCounting = false
 
@@ -15,6 +16,7 @@ package struct KeyspaceStats: Sendable {
     sum.hits += more.hits
     sum.misses += more.misses
     sum.expired += more.expired
+    sum.expiredFields += more.expiredFields
   }
 
   /// Counts a hit or a miss.
@@ -23,7 +25,10 @@ package struct KeyspaceStats: Sendable {
     if isFound { hits += 1 } else { misses += 1 }
   }
 
-  mutating func recordExpired(_ count: UInt64) { expired += count }
+  mutating func recordExpired(_ count: (keys: UInt64, fields: UInt64)) {
+    expired += count.keys
+    expiredFields += count.fields
+  }
 }
 
 extension StoreShard {

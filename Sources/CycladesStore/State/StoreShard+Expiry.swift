@@ -5,7 +5,7 @@ extension StoreShard: ExpiringMachine {
 }
 
 extension StoreShard: TimedMachine {
-  /// Whether a query reads a key that has expired by `time`, or may read any key.
+  /// Whether a query reads a key or hash field that has expired by `time`, or may read any key.
   package func isDue(_ query: RawSpan, by time: UInt64) -> Bool {
     // Scripts and SORT can read keys that are not among their arguments.
     guard let header = PackedCommand.decode(query, into: arguments),
@@ -14,7 +14,10 @@ extension StoreShard: TimedMachine {
     else { return true }
     let given = Arguments(query, arguments)
     for position in command.keyPositions(ofPacked: given) {
-      if let deadline = shard.table.deadline(of: given[position]), deadline <= time { return true }
+      guard let entry = shard.table.find(given[position]) else { continue }
+      if let deadline = entry.deadline, deadline <= time { return true }
+      guard entry.hasFieldTTLs else { continue }
+      if let next = HashFields(entry, at: logTime).earliestDeadline, next <= time { return true }
     }
     return false
   }

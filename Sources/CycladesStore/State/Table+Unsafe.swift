@@ -17,11 +17,13 @@ internal import CCycladesTable
       guard let events else { return unsafe cyc_table_on_expiry(raw, nil, nil) }
       unsafe cyc_table_on_expiry(
         raw,
-        { context, item in
+        { context, item, what in
           let events = unsafe Unmanaged<KeyEvents>.fromOpaque(context!).takeUnretainedValue()
           let item = unsafe item!.pointee
           let key = unsafe RawSpan(_unsafeStart: item.key, byteCount: Int(item.key_length))
-          events.note(.expired, "expired", key)
+          if what == CYC_EXPIRY_KEY { return events.note(.expired, "expired", key, isExpiry: true) }
+          events.note(.hash, "hexpired", key, isExpiry: true)
+          if what == CYC_EXPIRY_LAST_MEMBERS { events.note(.generic, "del", key, isExpiry: true) }
         }, Unmanaged.passUnretained(events).toOpaque())
     }
   }
@@ -86,7 +88,7 @@ internal import CCycladesTable
 
   var nextDeadline: UInt64? { unsafe Self.deadline(cyc_table_next_deadline(raw)) }
 
-  /// Whether expired keys wait to be removed.
+  /// Whether expired keys or hash fields wait to be removed.
   var hasExpiredKeys: Bool { unsafe cyc_table_has_expired(raw) }
 
   @_lifetime(borrow self)
@@ -207,10 +209,14 @@ internal import CCycladesTable
   /// until `advance` removes them.
   mutating func takeOver(at time: UInt64) { unsafe cyc_table_take_over(raw, time) }
 
-  /// Expires the keys that are due at or before `time`, removes a bounded number of them, and
-  /// returns that number.
+  /// Expires the keys and hash fields that are due at or before `time`, removes a bounded number of
+  /// them, and returns those numbers.
   @discardableResult
-  mutating func advance(to time: UInt64) -> UInt64 { unsafe cyc_table_advance(raw, time) }
+  mutating func advance(to time: UInt64) -> (keys: UInt64, fields: UInt64) {
+    let before = unsafe cyc_table_expired_members(raw)
+    let keys = unsafe cyc_table_advance(raw, time)
+    return (keys, unsafe cyc_table_expired_members(raw) - before)
+  }
 
   /// Visits keys in the order of their hashes, at least `count` of them if there are as many at or
   /// after `cursor`; start with 0.
@@ -289,6 +295,8 @@ internal import CCycladesTable
     /// How many bytes, or items, the whole value has, and how many of them came before.
     let total: UInt64
     let offset: UInt64
+    /// Whether the items are the expiry times of a hash's fields, which follow the fields.
+    let isDeadlines: Bool
     let bytes: RawSpan
 
     @_lifetime(copy key, copy bytes)
@@ -299,6 +307,7 @@ internal import CCycladesTable
       unsafe deadline = piece.item.deadline
       unsafe total = piece.total
       unsafe offset = piece.offset
+      unsafe isDeadlines = piece.is_deadlines
     }
   }
 

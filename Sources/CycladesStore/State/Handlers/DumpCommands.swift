@@ -12,7 +12,7 @@ extension Shard {
       return reply.append(.streamNotDumpable, clusterVersion)
     }
     var writer = DumpWriter()
-    writer.append(entry)
+    writer.append(entry, at: table.sums.time)
     reply.appendBulk(writer.finished())
   }
 
@@ -33,7 +33,7 @@ extension Shard {
     do {
       commands = try RedisDump.commands(
         of: payload, key, growingBy: min(room, StoreShard.largestValueByteCount),
-        isLegacy: clusterVersion < .v2)
+        version: clusterVersion)
     } catch {
       let kind = (error as? DumpReader.Damage)?.kind
       if kind == .tooLarge, room < StoreShard.largestValueByteCount {
@@ -53,7 +53,11 @@ extension Shard {
     let refusal = make(by: commands, time: call.time, slot: call.slot, isLogged: call.isLogged)
     swap(&table, &made)
     if let refusal { return reply.append(contentsOf: refusal) }
-    _ = table.copy(call[0], from: made)
+    guard table.copy(call[0], from: made) else {
+      // All fields of the hash have expired.
+      if table.remove(call[0]) { notify(.generic, "del", call[0]) }
+      return reply.appendOK()
+    }
     if let deadline { table.setDeadline(call[0], UInt64(deadline)) }
     notify(.generic, "restore", call[0])
     signalReady(call[0])

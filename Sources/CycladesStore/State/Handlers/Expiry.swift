@@ -31,6 +31,14 @@ extension Invocation {
     let (sum, sumOverflows) = scaled.addingReportingOverflow(base == .relative ? time : 0)
     return scaledOverflows || sumOverflows ? nil : sum
   }
+
+  /// An expiry time as the TTL family returns it.
+  func time(until deadline: UInt64, _ unit: TimeUnit, _ base: TimeBase) -> Int64 {
+    let milliseconds = base == .absolute ? Int64(deadline) : max(Int64(deadline) - time, 0)
+    // Round without adding first, which would overflow for the latest expiry times.
+    let seconds = milliseconds / 1000 + (milliseconds % 1000 >= 500 ? 1 : 0)
+    return unit == .seconds ? seconds : milliseconds
+  }
 }
 
 /// The EXPIRE and TTL families, and PERSIST.
@@ -58,7 +66,8 @@ extension Shard {
   mutating func expire(
     _ call: borrowing Invocation, _ unit: TimeUnit, _ base: TimeBase, _ reply: inout Reply
   ) {
-    guard let condition = ExpiryCondition(call, &reply) else { return }
+    var condition = ExpiryCondition()
+    guard condition.read(call, 2..<call.count, &reply) else { return }
     guard let value = call[1].integer else { return reply.appendNotInteger() }
     guard let deadline = call.deadline(value, unit, base) else {
       return reply.appendInvalidExpiry(call)
@@ -75,11 +84,7 @@ extension Shard {
   ) {
     guard let entry = table.find(call[0]) else { return reply.appendInteger(-2) }
     guard let deadline = entry.deadline else { return reply.appendInteger(-1) }
-    let milliseconds =
-      base == .absolute ? Int64(deadline) : max(Int64(deadline) - call.time, 0)
-    // Round without adding first, which would overflow for the latest expiry times.
-    let seconds = milliseconds / 1000 + (milliseconds % 1000 >= 500 ? 1 : 0)
-    reply.appendInteger(unit == .seconds ? seconds : milliseconds)
+    reply.appendInteger(call.time(until: deadline, unit, base))
   }
 
   mutating func persist(_ call: borrowing Invocation, _ reply: inout Reply) {
@@ -87,15 +92,18 @@ extension Shard {
   }
 }
 
-/// The options of the EXPIRE family.
-private struct ExpiryCondition {
+/// The options of the EXPIRE and HEXPIRE families.
+struct ExpiryCondition {
   private var ifNone = false
   private var ifSome = false
   private var ifLater = false
   private var ifEarlier = false
 
-  init?(_ call: borrowing Invocation, _ reply: inout Reply) {
-    for index in 2..<max(call.count, 2) {
+  /// Reads some more options; returns false after replying with an error.
+  mutating func read(_ call: borrowing Invocation, _ range: Range<Int>, _ reply: inout Reply)
+    -> Bool
+  {
+    for index in range {
       if call.arguments.equals(index, "NX") {
         ifNone = true
       } else if call.arguments.equals(index, "XX") {
@@ -106,18 +114,19 @@ private struct ExpiryCondition {
         ifEarlier = true
       } else {
         reply.appendUnsupportedOption(call[index])
-        return nil
+        return false
       }
     }
     if ifNone && (ifSome || ifLater || ifEarlier) {
       reply.appendError(
         "ERR NX and XX, GT or LT options at the same time are not compatible")
-      return nil
+      return false
     }
     if ifLater && ifEarlier {
       reply.appendError("ERR GT and LT options at the same time are not compatible")
-      return nil
+      return false
     }
+    return true
   }
 
   /// A key without a TTL counts as expiring infinitely late.

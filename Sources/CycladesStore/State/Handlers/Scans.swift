@@ -37,13 +37,26 @@ private struct ScanOptions {
   private(set) var count = 10
   private var filter: NameFilter?
   private(set) var type: String?
+  /// NOVALUES.
+  private(set) var omitsValues = false
 
-  /// Reads options from `start` to `end`; `nil` after replying with an error.
+  /// Reads the options of a scan of a collection of some kind, or of keys; `nil` after replying with
+  /// an error.
   init?(
-    _ call: borrowing Invocation, _ range: Range<Int>, allowsType: Bool, _ reply: inout Reply
+    _ call: borrowing Invocation, _ range: Range<Int>, of kind: ValueKind?,
+    _ version: ClusterVersion, _ reply: inout Reply
   ) {
     var index = range.lowerBound
     while index < range.upperBound {
+      if version >= .v3, call.arguments.equals(index, "NOVALUES") {
+        guard kind == .hash else {
+          reply.appendError("ERR NOVALUES option can only be used in HSCAN")
+          return nil
+        }
+        omitsValues = true
+        index += 1
+        continue
+      }
       guard index + 1 < range.upperBound else {
         reply.appendSyntaxError()
         return nil
@@ -61,7 +74,7 @@ private struct ScanOptions {
       } else if call.arguments.equals(index, "MATCH") {
         filter = NameFilter(call[index + 1], &reply)
         if filter == nil { return nil }
-      } else if allowsType, call.arguments.equals(index, "TYPE") {
+      } else if kind == nil, call.arguments.equals(index, "TYPE") {
         type = call.arguments.string(index + 1).lowercased()
       } else {
         reply.appendSyntaxError()
@@ -110,7 +123,8 @@ extension Shard {
         cursor = ScanCursor(slots: cursor.slot..<ownership.end, position: cursor.position)
       }
     }
-    guard var options = ScanOptions(call, 1..<call.count - 1, allowsType: true, &reply) else {
+    guard var options = ScanOptions(call, 1..<call.count - 1, of: nil, clusterVersion, &reply)
+    else {
       return
     }
     var elements = reply.fragment
@@ -223,7 +237,9 @@ extension Shard {
     guard let cursor = call[1].unsigned else { return reply.appendError("ERR invalid cursor") }
     guard let entry = table.find(call[0]) else { return reply.appendScanEnd() }
     guard ValueKind(stored: entry.kind) == kind else { return reply.appendWrongType() }
-    guard var options = ScanOptions(call, 2..<call.count, allowsType: false, &reply) else { return }
+    guard var options = ScanOptions(call, 2..<call.count, of: kind, clusterVersion, &reply) else {
+      return
+    }
     let isSmall = entry.kind & ValueKind.largeBit == 0
     let items = Collection(entry)
     let start = isSmall ? 0 : items.rank(atPosition: UInt32(truncatingIfNeeded: cursor))
@@ -238,8 +254,12 @@ extension Shard {
     }
     var elements = reply.fragment
     var count = 0
+    // Only a hash can have expired members.
+    let fields = HashFields(entry, at: table.sums.time)
     items.forEach(start..<end) { member, value in
-      if options.admits(member) { count += append(member, value, &elements) }
+      guard !fields.isExpired(member), options.admits(member) else { return true }
+      if options.omitsValues { elements.appendBulk(member) }
+      count += options.omitsValues ? 1 : append(member, value, &elements)
       return true
     }
     guard options.isWithinBudget(clusterVersion, &reply) else { return }

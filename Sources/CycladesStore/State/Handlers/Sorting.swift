@@ -235,8 +235,8 @@ extension Shard {
     let kind = ValueKind(stored: entry.kind)
     guard let field else { return kind == .string ? entry.value.array : nil }
     guard kind == .hash else { return nil }
-    let fields = Collection(entry)
-    let (rank, isThere) = fields.find(field.rawSpan)
-    return isThere ? fields.value(rank).array : nil
+    let fields = HashFields(entry, at: table.sums.time)
+    guard let rank = fields.rank(of: field.rawSpan) else { return nil }
+    return fields.stored.value(rank).array
   }
 }

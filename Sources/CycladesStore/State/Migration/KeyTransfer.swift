@@ -10,13 +10,25 @@ internal import CycladesReplication
 ///  sessions | 2 | u64 last session |                         the target drops its sessions first
 ///  client   | 3 | as in a snapshot |
 ///  watched  | 4 | as in a snapshot |                         after all keys
+///  fields   | 5 | u8 is first | u64 deadline | u32 key bytes | u32 piece bytes | key |
+///           |   | { u64 deadline | u32 field bytes | u32 value bytes | field | value } ... |
 /// ```
 ///
 /// Little-endian. A piece holds a key and some of its value: bytes of a string, or whole items of a
 /// collection. The piece at offset 0 replaces the key's old value. Each record states where it
-/// belongs, so the target keeps no state between parts.
+/// belongs, so the target keeps no state between parts. From cluster version 3, `fields` records
+/// take the place of pieces for a hash with field TTLs.
 enum KeyTransfer {
-  enum Record: UInt8 { case gone, piece, sessions, client, watched }
+  enum Record: UInt8 { case gone, piece, sessions, client, watched, fields }
+
+  /// Where the next piece of a value begins.
+  enum Position: Equatable {
+    /// In bytes or items.
+    case offset(Int)
+    case field([UInt8])
+
+    static let start = offset(0)
+  }
 
   /// Applies the records of a part, validating every byte.
   static func take(
@@ -32,6 +44,7 @@ enum KeyTransfer {
         let size: UInt32 = try reader.integer()
         _ = shard.table.remove(try reader.span(size))
       case .piece: try takePiece(&reader, &shard)
+      case .fields: try takeFields(&reader, &shard)
       case .sessions:
         sessions = ClientSessions()
         sessions.lastID = try reader.integer()
@@ -88,16 +101,21 @@ enum KeyTransfer {
 }
 
 extension Shard {
-  /// Appends about `byteCount` bytes of a key's value from an offset, but at least one item, or a
-  /// record that the key is missing. Returns the next offset; `nil` at the end.
+  /// Appends about `byteCount` bytes of a key's value from a position, but at least one item, or a
+  /// record that the key is missing. Returns the next position; `nil` at the end.
   func appendPiece(
-    of key: RawSpan, from offset: Int, byteCount: Int, to part: inout Reply
-  ) -> Int? {
+    of key: RawSpan, from position: KeyTransfer.Position, byteCount: Int, to part: inout Reply
+  ) -> KeyTransfer.Position? {
     guard let entry = table.find(key) else {
       part.append(KeyTransfer.Record.gone.rawValue)
       part.append(littleEndian: UInt32(key.byteCount))
       part.append(key)
       return nil
+    }
+    guard case .offset(let offset) = position, !entry.hasFieldTTLs else {
+      let first: [UInt8]? = if case .field(let name) = position { name } else { nil }
+      return appendFields(of: key, entry, from: first, byteCount: byteCount, to: &part)
+        .map { .field($0) }
     }
     func append(_ piece: RawSpan) {
       part.append(KeyTransfer.Record.piece.rawValue)
@@ -122,7 +140,7 @@ extension Shard {
       next = offset + run.count
       append(run.bytes)
     }
-    return next < total ? next : nil
+    return next < total ? .offset(next) : nil
   }
 }
 
@@ -152,7 +170,7 @@ package struct DepartingKeys {
   /// The number of passes over changed keys so far.
   private(set) var passCount = 0
   /// How much of the first key in the queue was read.
-  private var offset = 0
+  private var read = KeyTransfer.Position.start
   /// The sessions as of the moment when the keys stopped changing, and how many of them were read.
   /// The source goes on opening sessions for the slots that stay.
   private var departing: (sessions: ClientSessions, readCount: Int)?
@@ -184,13 +202,13 @@ package struct DepartingKeys {
         continue
       }
       // A key that changed while it was being read is sent again from the start.
-      if offset > 0, store.shard.changes?.contains(key) == true {
-        (offset, queue) = (0, queue.dropFirst())
+      if read != .start, store.shard.changes?.contains(key) == true {
+        (read, queue) = (.start, queue.dropFirst())
         continue
       }
       let next = store.shard.appendPiece(
-        of: key.rawSpan, from: offset, byteCount: byteCountTarget, to: &part)
-      offset = next ?? 0
+        of: key.rawSpan, from: read, byteCount: byteCountTarget, to: &part)
+      read = next ?? .start
       if next == nil { queue = queue.dropFirst() }
     }
     return part.bytes

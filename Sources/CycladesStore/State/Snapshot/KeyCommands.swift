@@ -15,6 +15,9 @@ package struct KeyCommands {
   private var full: [[[UInt8]]] = []
   private var open: [[UInt8]]
   private var byteCount = 0
+  /// The fields of a hash that have a TTL, by their expiry time.
+  private var expiringFields: [UInt64: [[UInt8]]] = [:]
+  private static let fieldExpiry = "HPEXPIREAT"
 
   /// Begins a collection whose elements are added by `command`, which takes any number of them.
   package init(_ command: String, _ key: [UInt8], argumentsMax: Int = 1024) {
@@ -36,10 +39,31 @@ package struct KeyCommands {
     byteCount += size
   }
 
+  /// Gives a field of a hash an expiry time, in milliseconds since 1970.
+  mutating func expire(_ field: [UInt8], at deadline: UInt64) {
+    expiringFields[deadline, default: []].append(field)
+  }
+
+  /// Whether the commands of a key give hash fields a TTL, which needs cluster version 3.
+  package static func setsFieldTTLs(_ commands: [[[UInt8]]]) -> Bool {
+    commands.contains { $0[0].elementsEqual(fieldExpiry.utf8) }
+  }
+
+  private var fieldExpiries: [[[UInt8]]] {
+    expiringFields.sorted { $0.key < $1.key }.flatMap { deadline, fields in
+      var lists = KeyCommands(Self.fieldExpiry, head[1], argumentsMax: max(1, argumentsMax - 3))
+      for field in fields { lists.add(field) }
+      return (lists.full + [lists.open]).map { words -> [[UInt8]] in
+        let middle = ["\(deadline)", "FIELDS", "\(words.count - 2)"].map { Array($0.utf8) }
+        return lists.head + middle + words[2...]
+      }
+    }
+  }
+
   /// All commands for a non-empty collection that expires at `deadline`, in milliseconds since
   /// 1970.
   package func finished(expiringAt deadline: UInt64?) -> [[[UInt8]]] {
-    full + [open] + Self.expiry(head[1], at: deadline)
+    full + [open] + fieldExpiries + Self.expiry(head[1], at: deadline)
   }
 
   /// The command that sets a key's expiry time; none without one.

@@ -26,8 +26,8 @@ extension StoreShard: LendingMachine {
   ///
   /// The first command creates the key, and the others add to it, in order. Each has at most
   /// `argumentsMax` arguments after the key, and holds about 1 MiB or a single element, so any
-  /// store that accepted the element accepts the command. Keys that have expired by log time are
-  /// skipped. The shard must not be used meanwhile.
+  /// store that accepted the element accepts the command. Keys and hash fields that have expired by
+  /// log time are skipped. The shard must not be used meanwhile.
   public func forEachKey(
     argumentsMax: Int = 1024, _ visit: (_ commands: [[[UInt8]]]) throws -> Void
   ) rethrows {
@@ -56,7 +56,15 @@ extension Shard {
     case .string: return KeyCommands.string(key, entry.value, expiringAt: entry.deadline)
     case .stream:
       return Collection(entry).streamCommands(key) + KeyCommands.expiry(key, at: entry.deadline)
-    case .hash: command = "HSET"
+    case .hash:
+      var commands = KeyCommands("HSET", key, argumentsMax: argumentsMax)
+      let fields = HashFields(entry, at: table.sums.time)
+      fields.forEach { field, value in
+        commands.add(field.array, value.array)
+        if let deadline = fields.deadline(of: field) { commands.expire(field.array, at: deadline) }
+        return true
+      }
+      return commands.finished(expiringAt: entry.deadline)
     case .list: command = "RPUSH"
     case .set: command = "SADD"
     default: command = "ZADD"
@@ -64,7 +72,6 @@ extension Shard {
     var commands = KeyCommands(command, key, argumentsMax: argumentsMax)
     Collection(entry).forEach { member, value in
       switch kind {
-      case .hash: commands.add(member.array, value.array)
       case .sortedSet: commands.add(Array(String(value.double).utf8), member.array)
       default: commands.add(member.array)
       }

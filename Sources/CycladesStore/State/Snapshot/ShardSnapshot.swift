@@ -18,6 +18,7 @@ public import CycladesReplication
 ///  rounds | 8 | u32 of arrival | u32 of departure |
 ///  rules  | 9 | u32 cluster version |
 ///  waiters|10 | see `WaitQueues.encode` |
+///  ttls   |11 | u32 piece bytes | piece |                    of the hash begun before
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -26,6 +27,8 @@ public import CycladesReplication
 /// - Keys come in no particular order. `total` counts the bytes of a string or the items of a
 ///   collection, whose pieces hold whole items. A value longer than a piece continues in the next
 ///   records, which may be in the next part.
+/// - From cluster version 3, the expiry times of a hash's fields follow the fields in `ttls` records.
+///   They count as items of the hash.
 /// - The head's session is the newest ID. The live sessions follow, sorted by ID.
 /// - `seed` precedes all keys. It is missing if the log began before seeds were random.
 /// - `slots` is present if the shard took part in a migration, followed by `rounds` unless both are
@@ -41,7 +44,7 @@ enum SnapshotFormat {
   static let noDeadline = UInt64.max
 
   enum Record: UInt8 {
-    case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters
+    case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs
   }
 }
 
@@ -170,7 +173,7 @@ final class ShardSnapshot: SnapshotSource {
           part.append(littleEndian: UInt32(piece.bytes.byteCount))
           part.append(piece.key)
         } else {
-          part.append(SnapshotFormat.Record.more.rawValue)
+          part.append((piece.isDeadlines ? SnapshotFormat.Record.fieldTTLs : .more).rawValue)
           part.append(littleEndian: UInt32(piece.bytes.byteCount))
         }
         part.append(piece.bytes)

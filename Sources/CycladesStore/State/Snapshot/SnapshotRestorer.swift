@@ -29,8 +29,8 @@ struct SnapshotRestorer {
         if version > 1 { sessions.lastID = try reader.integer() }
       case .key:
         try takeKey(&reader, &shard)
-      case .more:
-        try takeMore(&reader, &shard)
+      case .more, .fieldTTLs:
+        try takeMore(&reader, &shard, isDeadlines: record == .fieldTTLs)
       case .client:
         guard open == nil else { throw reader.damage(.incompleteValue) }
         try sessions.decode(&reader)
@@ -95,11 +95,12 @@ struct SnapshotRestorer {
   }
 
   private mutating func takeMore(
-    _ reader: inout ByteReader, _ shard: inout Shard
+    _ reader: inout ByteReader, _ shard: inout Shard, isDeadlines: Bool
   ) throws(RecordError) {
     let pieceBytes: UInt32 = try reader.integer()
     let piece = try reader.span(pieceBytes)
-    guard let (key, kind, before, total) = open, !piece.isEmpty else {
+    guard let (key, kind, before, total) = open, !piece.isEmpty, !isDeadlines || kind == .hash
+    else {
       throw reader.damage(.orphanPiece)
     }
     var taken = before
@@ -107,6 +108,12 @@ struct SnapshotRestorer {
       guard piece.byteCount <= total - before else { throw reader.damage(.oversizedPiece) }
       _ = shard.table.write(key.rawSpan, at: before, piece)
       taken += piece.byteCount
+    } else if isDeadlines {
+      let count = shard.table.edit(key.rawSpan, kind, creates: true, setsTTLs: true) {
+        $0.append(deadlines: piece)
+      }
+      guard let count = count ?? nil else { throw reader.damage(.invalidItems) }
+      taken += count
     } else {
       taken += try take(piece, key.rawSpan, kind, isLarge: false, &reader, &shard)
     }

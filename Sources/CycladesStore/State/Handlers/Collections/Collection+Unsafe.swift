@@ -46,6 +46,9 @@ struct ValueKind: Equatable {
     }
   }
 
+  /// The order of each tree of a hash with field TTLs; see `CCycladesTimed.h`.
+  fileprivate static let timedOrders = hash.orders + sortedSet.orders
+
   /// The length of the hash that precedes a member in its tree key; 0 in lists and streams.
   fileprivate var headByteCount: Int { self == .list || self == .stream ? 0 : 4 }
 }
@@ -418,15 +421,17 @@ extension Table {
   /// Edits the collection of a key, which must be missing or have this type. A collection that ends
   /// up empty is removed with its key.
   ///
+  /// - Parameter setsTTLs: whether `change` may give fields of a hash a TTL. Needs `creates`.
   /// - Returns: the result of `change`; `nil`, without calling it, if the key is missing and
   ///   `creates` is false.
   mutating func edit<R>(
-    _ key: RawSpan, _ kind: ValueKind, creates: Bool, _ change: (borrowing CollectionEdit) -> R
+    _ key: RawSpan, _ kind: ValueKind, creates: Bool, setsTTLs: Bool = false,
+    _ change: (borrowing CollectionEdit) -> R
   ) -> R? {
     let isWatched = !watched.isEmpty && watched.contains(key)
     let before = isWatched ? version(of: key) : 0
     defer { if isWatched, version(of: key) != before { watched.note(key) } }
-    let orders = creates ? kind.orders : []
+    let orders = !creates ? [] : setsTTLs ? ValueKind.timedOrders : kind.orders
     let raw = unsafe raw
     let trees = unsafe key.withTreeBytes { bytes, length in
       unsafe cyc_table_open(raw, bytes, length, kind.rawValue, orders, UInt32(orders.count))
@@ -449,7 +454,7 @@ private func treeKey(
 }
 
 extension RawSpan {
-  fileprivate func withTreeBytes<R>(_ body: (UnsafePointer<UInt8>?, UInt32) -> R) -> R {
+  func withTreeBytes<R>(_ body: (UnsafePointer<UInt8>?, UInt32) -> R) -> R {
     unsafe withUnsafeBytes { raw in
       unsafe body(raw.baseAddress?.assumingMemoryBound(to: UInt8.self), UInt32(raw.count))
     }
