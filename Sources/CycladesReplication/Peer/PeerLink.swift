@@ -37,8 +37,8 @@ final class PeerLink: Endpoint {
   private var waitingBytes = 0
   /// An upper bound on the gossip bytes in the send queue.
   private var gossipBytes = 0
-  /// The send queue at the last `sampleDelay`.
-  private var backlog = (byteCount: 0, at: UInt64(0))
+  /// The send queue at the last `sampleDelay`, and the start of the delay that is not counted yet.
+  private var backlog = (byteCount: 0, since: UInt64(0))
   /// Whether the delay timer runs. Frames delayed after an early flush share the same timer.
   private var isTimed = false
 
@@ -90,13 +90,15 @@ final class PeerLink: Endpoint {
     return gossipBytes <= PeerLink.gossipQueueMax
   }
 
-  /// For how long, since the last call, frames have waited behind a backlog that the peer is
-  /// reading, such as a huge reply; in nanoseconds.
+  /// For how much longer frames have waited behind a backlog, such as a huge reply, in nanoseconds.
+  /// The time counts only once the peer has read some more of it.
   func sampleDelay() -> UInt64 {
     let (before, now) = (backlog, host.reactor.now.nanoseconds)
     backlog = (connection.map(host.reactor.queuedBytes) ?? 0, now)
-    let isDraining = before.byteCount >= PeerLink.backlogMin && backlog.byteCount < before.byteCount
-    return isDraining ? now - before.at : 0
+    guard before.byteCount >= PeerLink.backlogMin else { return 0 }
+    if backlog.byteCount < before.byteCount { return now - before.since }
+    backlog.since = before.since
+    return 0
   }
 
   /// Sends a sealed frame without copying it.
