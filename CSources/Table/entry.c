@@ -14,6 +14,7 @@
 #include "entry.h"
 
 #include "timed.h"
+#include "zeros.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -107,7 +108,7 @@ cyc_entry *cyc_entry_clone(const cyc_entry *entry) {
   clone->sum = entry->sum;
   clone->value_length = entry->value_length;
   clone->kind = entry->kind;
-  memcpy(cyc_entry_value(clone), cyc_entry_value_const(entry), entry->value_length);
+  cyc_zeros_copy(cyc_entry_value(clone), cyc_entry_value_const(entry), entry->value_length);
   for (unsigned i = 0; i < cyc_entry_tree_count(clone); i++) {
     cyc_tree_share(&cyc_entry_trees(clone)[i]);
   }
@@ -161,6 +162,16 @@ static uint64_t chunk_sum(const uint8_t *value, uint32_t length, uint32_t from, 
   return sum;
 }
 
+/* The same for whole chunks of zeros. Reading them from the value would fault in its pages. */
+static uint64_t zero_chunk_sum(uint32_t from, uint32_t to) {
+  static const uint8_t zeros[CHUNK];
+  uint64_t sum = 0;
+  for (uint32_t at = from; at < to; at += CHUNK) {
+    sum += XXH3_64bits_withSeed(zeros, CHUNK, at / CHUNK + 1);
+  }
+  return sum;
+}
+
 void cyc_entry_assign(cyc_entry *entry, const uint8_t *value, uint32_t length) {
   assert(length <= entry->capacity);
   if (length != 0) memcpy(cyc_entry_value(entry), value, length);
@@ -173,12 +184,17 @@ void cyc_entry_write(
   assert(count != 0 && (uint64_t)offset + count <= entry->capacity);
   uint8_t *value = cyc_entry_value(entry);
   const uint32_t end = offset + count, old = entry->value_length;
-  const uint32_t from = offset < old ? offset : old; /* the first byte that changes */
+  uint32_t from = offset < old ? offset : old; /* the first byte that changes */
   const uint32_t length = end > old ? end : old;
   /* Chunks that change, or did not exist: a last chunk that becomes longer changes as well. */
   const uint32_t to = length > old ? length : end;
   entry->sum -= chunk_sum(value, old, from, to);
-  if (offset > old) memset(value + old, 0, offset - old);
+  if (offset > old) cyc_zeros_fill(value + old, offset - old);
+  if (offset / CHUNK > old / CHUNK + 1) {
+    const uint32_t gap = (old / CHUNK + 1) * CHUNK;
+    from = offset / CHUNK * CHUNK;
+    entry->sum += chunk_sum(value, length, old, gap) + zero_chunk_sum(gap, from);
+  }
   memcpy(value + offset, bytes, count);
   entry->value_length = length;
   entry->sum += chunk_sum(value, length, from, to);
