@@ -15,13 +15,13 @@ static const cyc_script_prices version1 = {
 };
 
 // A step takes about 10 nanoseconds, and at least 2.7 of Redis' time, on the machine of
-// docs/limits.md. That page says how both are measured.
+// docs/limits.md. ScriptPriceTests.swift has Redis' times.
 static const cyc_script_prices version3 = {
   .is_exact = true,
   .small_block = 6, .block_bytes = 16, .string = 3, .string_bytes = 32, .copied_bytes = 32,
   .read_bytes = 4, .written_bytes = 4, .source_bytes = 1, .cache_miss = 4, .number = 24,
   .error = 40,
-  .command = 80, .argument = 24, .received_value = 18, .returned_value = 20,
+  .command = 56, .argument = 20, .received_value = 14, .returned_value = 20,
   .next_item = 3, .shifted_item = 2, .visited_item = 4, .sorted_item = 6, .json_value = 5,
   .json_number = 40, .json_separator = 10, .msgpack_value = 4, .struct_item = 6, .math_function = 9,
   .power = 16,

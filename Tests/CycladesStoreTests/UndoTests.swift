@@ -132,6 +132,7 @@ struct UndoTests {
     "a script cannot fill the memory with what it writes or publishes",
     arguments: [
       ("redis.pcall('rpush', 'l', s)", "-OOM"),
+      ("redis.call('setrange', i, 50000, 'x')", "-ERR the script exceeded its memory limit"),
       ("redis.call('publish', 'news', s)", "-ERR the script exceeded its memory limit"),
       (
         "redis.call('set', s .. i, 1) redis.call('del', s .. i)", "-ERR the script exceeded its mem"
@@ -141,6 +142,7 @@ struct UndoTests {
     let call = Harness()
     call.stateBytesMax = 1 << 20
     call.shard.shard.scriptLimits.memoryBytes = 4 << 20...4 << 20
+    if error != "-OOM" { call.shard.shard.scriptLimits.growthBytes = 1 << 20 }
     let script = "local s = ('x'):rep(1e5) for i = 1, 1e9 do \(body) end"
     #expect(call("EVAL", script, "0").hasPrefix(error) && call.shard.keyCount == 0)
   }

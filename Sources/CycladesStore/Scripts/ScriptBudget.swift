@@ -3,10 +3,12 @@ internal import CycladesReplication
 /// The limits of scripts from cluster version 3. They decide what replicas apply, so only tests
 /// change them.
 struct ScriptLimits {
-  /// About ten seconds, and at least what Redis does in four.
+  /// About fifteen seconds, and what Redis does in four or more.
   var steps: UInt64 = 1_500_000_000
   /// A script may use as much memory as its shard has room for, within these bounds.
   var memoryBytes = (256 << 20)...(2 << 30)
+  /// How much a script may add to the keys and values, even if its node has room for more.
+  var growthBytes = 4 << 30
 }
 
 /// What is left to a script, or to all scripts of a transaction.
@@ -15,6 +17,8 @@ struct ScriptBudget {
   /// The memory of messages and keyspace events, which are held back until the end. It is counted
   /// on every replica, whether it records them or not.
   var heldBytes = 0
+  /// The size of the keys and values after the first write.
+  var startBytes: UInt64?
 }
 
 extension Shard {
@@ -22,8 +26,6 @@ extension Shard {
   private static let version1Limits: (steps: UInt64, memoryBytes: Int) = (20_000_000, 64 << 20)
   /// The memory of an event or a message, besides its key or its channel and payload.
   private static let (eventBytes, messageBytes) = (48, 96)
-  /// The units of ``cost(of:)`` that one step pays for, and the bytes that it fills with zeros.
-  private static let (stepCost, stepZeros) = (8, 8)
 
   /// The errors of commands that are limits of Cyclades, and not faults of the script.
   private static let limitErrors = Set(
@@ -44,14 +46,6 @@ extension Shard {
     scriptBytes += Int(steps) * Self.scriptStepBytes
     checkpoint?.budget.steps -= steps
     if isStopped { checkpoint?.isStopped = true }
-  }
-
-  /// The steps that a script pays before a command, for scanning and zero-filling values.
-  func scriptSteps(for call: borrowing Invocation) -> UInt64 {
-    let cost = Self.mayBeCostly(call.command) ? cost(of: call) : 0
-    let zeros = call.command.growth != nil ? growth(by: call) : 0
-    guard clusterVersion >= .v3 else { return UInt64(cost / Self.scriptStepBytes + zeros / 64) }
-    return UInt64(cost / Self.stepCost + zeros / Self.stepZeros)
   }
 
   /// The error that stops a script instead of a command, if an argument is larger than any value
@@ -96,7 +90,13 @@ extension Shard {
       if Self.mayBeCostly(command) { _ = table.sweep() }
     }
     checkpoint?.budget.heldBytes = heldBytes
-    guard max(heldBytes, table.undoBytes) > memoryBytes else { return nil }
+    let usedBytes = table.sums.usedBytes
+    let startBytes = checkpoint?.budget.startBytes ?? usedBytes
+    checkpoint?.budget.startBytes = startBytes
+    guard
+      max(heldBytes, table.undoBytes) > memoryBytes
+        || usedBytes > startBytes + UInt64(scriptLimits.growthBytes)
+    else { return nil }
     return "ERR the script exceeded its memory limit; write or publish less per call."
   }
 }

@@ -163,22 +163,8 @@ extension Shard {
     _ key: RawSpan, _ element: RawSpan, fromRight: Bool, limit: Int, scanned: Int = .max
   ) -> [Int] {
     guard let entry = table.find(key) else { return [] }
-    let elements = Collection(entry)
-    var ranks: [Int] = []
-    if fromRight {
-      for step in 0..<min(elements.count, scanned) where ranks.count < limit {
-        let rank = elements.count - 1 - step
-        if elements.member(rank).isEqual(to: element) { ranks.append(rank) }
-      }
-    } else {
-      var rank = 0
-      elements.forEach(0..<min(elements.count, scanned)) { candidate, _ in
-        if candidate.isEqual(to: element) { ranks.append(rank) }
-        rank += 1
-        return ranks.count < limit
-      }
-    }
-    return ranks
+    return Collection(entry).ranks(
+      of: element, fromRight: fromRight, limit: limit, scanned: scanned)
   }
 
   mutating func listRemove(_ call: borrowing Invocation, _ reply: inout Reply) {
