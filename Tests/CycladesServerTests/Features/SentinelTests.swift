@@ -1,6 +1,8 @@
+import CycladesClient
 import CycladesPaxos
 import CycladesReplication
 import CycladesTransport
+import Logging
 import Testing
 
 @testable import CycladesServer
@@ -163,7 +165,7 @@ extension ServerTests {
     }
 
     @Test("a plain port in standalone mode says nothing of a cluster")
-    func standalone() throws {
+    func standalone() async throws {
       let server = try FakeServer { $0.isPlainPortStandalone = true }
       defer { server.stop() }
       let client = try server.client()
@@ -174,6 +176,10 @@ extension ServerTests {
       #expect(try client.ask("SENTINEL", "MASTERS").isError("ERR unknown command"))
       #expect(try client.ask("INFO").text?.contains("cluster_name") == false)
       #expect(try client.ask("CYCLADES", "CLUSTER", "SLOTS").elements.count == 16)
+      let own = try await StoreClient.connect(
+        to: ["127.0.0.1:\(server.ports.plain)"], configuration: .patient, logger: SingleNode.logger)
+      #expect(try await own.ask("SET a 1") == "OK")
+      await own.close()
       #expect(try server.clusterClient().ask("CLUSTER", "SLOTS").elements.count == 16)
     }
   }

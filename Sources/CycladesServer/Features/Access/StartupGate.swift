@@ -38,8 +38,8 @@ final class StartupGate {
     let isDiagnostic =
       Self.diagnostics.contains(command.name)
       || Self.diagnostics.contains(command.fullName(client.lastSubcommand))
-    let deadline =
-      (waitingSince[client.connection] ?? cluster.reactor.now) + cluster.configuration.timeout
+    let since = waitingSince[client.connection] ?? cluster.reactor.now
+    let deadline = max(since + cluster.configuration.timeout, diagnosticsAt ?? since)
     let (isOpen, isLate) = (isOpen(forDiagnostic: isDiagnostic), cluster.reactor.now >= deadline)
     let isWaiting = client.pausesForLookup(unless: isOpen || isLate) { resume in
       waitingSince.insert(cluster.reactor.now, for: client.connection)

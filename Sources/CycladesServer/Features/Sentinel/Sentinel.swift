@@ -143,7 +143,9 @@ final class Sentinel: Feature {
     let map = cluster.map
     // A node that is being drained will stop soon.
     let leaving = Set(map?.nodes.filter(\.isDraining).map { NodeID(rawValue: $0.id) } ?? [])
-    let nodes = cluster.knownNodes
+    // Highest ID first. Some clients listen only to the first sentinel of their list, which could
+    // not tell them of its own hang.
+    let nodes = cluster.knownNodes.reversed()
     return MasterElection.View(
       nodes: nodes.filter { !leaving.contains($0) } + nodes.filter(leaving.contains),
       connected: Set(cluster.host.peers.filter(\.isConnected).map(\.node)),
