@@ -66,6 +66,20 @@ struct ServerChangesTests {
   }
 
   @Test(
+    "from cluster version 3, the TTLs of hash fields are followed",
+    arguments: [
+      ("HPERSIST h FIELDS 1 a", "HPERSIST h FIELDS 1 a"),
+      ("HSETEX nx fnx KEEPTTL FIELDS 1 NX XX", "HSETEX nx KEEPTTL FIELDS 1 NX XX"),
+      ("HSETEX h FIELDS 1 a b FXX PXAT 5", "HSETEX h PXAT 5 FIELDS 1 a b"),
+      ("HSETEX h FIELDS 2 a b", "HSETEX h FIELDS 2 a b"),
+    ])
+  func fieldTTLs(said: String, done: String) throws {
+    func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
+    var changes = ServerChanges(hasFieldTTLs: true)
+    #expect(try changes.requests([words(said)]) == [words(done)])
+  }
+
+  @Test(
     "keys of a server that is followed do not end by themselves",
     arguments: [
       ("SET a b PXAT 1000", "SET a b PXAT 4503599627371496"),
@@ -78,6 +92,10 @@ struct ServerChangesTests {
       ("EXPIREAT a 1", "PEXPIREAT a 4503599627371496"),
       ("PEXPIREAT a 9223372036854775807", "PEXPIREAT a 9007199254740992"),
       ("EXPIRE a", "EXPIRE a"),
+      ("HPEXPIREAT h 1000 GT FIELDS 1 a", "HPEXPIREAT h 4503599627371496 GT FIELDS 1 a"),
+      ("HEXPIRE h 1 FIELDS 1 a", "HPEXPIREAT h 4503599627371506 FIELDS 1 a"),
+      ("HSETEX h PXAT 1000 FIELDS 1 a b", "HSETEX h PXAT 4503599627371496 FIELDS 1 a b"),
+      ("HSETEX h FIELDS 1 EX 1", "HSETEX h FIELDS 1 EX 1"),
     ])
   func postponedDeadlines(said: String, done: String) {
     func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }

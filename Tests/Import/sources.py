@@ -13,7 +13,6 @@ import subprocess
 import sys
 import unittest
 
-import redis
 from fixtures import Client, Servers, contents, wait_for
 
 CYCLADES = sys.argv.pop(1)
@@ -186,21 +185,43 @@ class ImportTest(unittest.TestCase):
             source.delete("document")
             self.assert_same(source)
 
-    def test_hash_fields_with_ttl(self):
+    def hashes_with_ttls(self):
         source = self.servers.source()
         self.require(source, "hexpire")
         fill(source, 2000)
-        for name, value in (("small", "v"), ("large", "v" * 100)):
-            source.hset(name, mapping={"a": value, "b": 2})
-            source.execute_command("HEXPIRE", name, 1000, "FIELDS", 1, "a")
-            self.refused(source.url, f"'{name}' of database 0 has hash fields with a TTL")
-            with self.assertRaises(redis.ResponseError):
-                self.target.restore(name, 0, source.dump(name))
-            source.execute_command("HPERSIST", name, "FIELDS", 1, "a")
-        self.imported(source.url)
+        for name, count in (("small", 3), ("large", 3000)):
+            source.hset(name, mapping={f"f{number}": number for number in range(count)})
+            for number in range(1, count, 2):
+                source.execute_command("HEXPIRE", name, 1000 + number % 7, "FIELDS", 1, f"f{number}")
+        source.expire("large", 5000)
+        return source
+
+    def assert_same_field_ttls(self, source):
         self.assert_same(source)
-        self.target.restore("small", 0, source.dump("small"), replace=True)
-        self.assert_same(source)
+        for name in ("small", "large"):
+            fields = source.hkeys(name)
+            command = ("HPEXPIRETIME", name, "FIELDS", len(fields), *fields)
+            self.assertEqual(self.target.execute_command(*command), source.execute_command(*command))
+
+    def test_hash_fields_with_ttl(self):
+        source = self.hashes_with_ttls()
+        for flags in ((), ("--scan",)):
+            self.target.flushall()
+            self.imported(source.url, *flags)
+            self.assert_same_field_ttls(source)
+        for name in ("small", "large"):
+            self.target.restore(name, max(source.pexpiretime(name), 0), source.dump(name), replace=True, absttl=True)
+        self.assert_same_field_ttls(source)
+
+    def test_follow_hash_fields_with_ttl(self):
+        source = self.hashes_with_ttls()
+        follower = self.follow(source.url)
+        for command in ("HPERSIST large FIELDS 1 f1", "HPEXPIRE large 1 FIELDS 1 f2", "HINCRBYFLOAT large f3 0.5",
+                        "HEXPIRE large 9000 GT FIELDS 2 f4 f5", "HEXPIRE small 2000 FIELDS 1 f0"):
+            source.execute_command(*command.split())
+        wait_for(lambda: source.hlen("large") == 2999, "the field to expire")
+        self.finish(follower)
+        self.assert_same_field_ttls(source)
 
     def test_limits_of_the_target(self):
         source = self.servers.source("--databases", 20)

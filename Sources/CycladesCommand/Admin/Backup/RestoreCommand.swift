@@ -13,7 +13,7 @@ struct RestoreCommand: AsyncParsableCommand {
       The whole backup is verified before anything is written. Keys keep their expiry times, so \
       keys that have expired since the backup are not restored.
 
-      To restore into Redis 7, pipe the output of --commands into 'redis-cli --pipe'.
+      To restore into Redis, pipe the output of --commands into 'redis-cli --pipe'.
       """)
 
   @Option(
@@ -66,6 +66,7 @@ struct RestoreCommand: AsyncParsableCommand {
       )
     }
     let count = try await TargetCluster.with(connect) { cluster in
+      if try await !cluster.hasFieldTTLs() { try Self.refuseFieldTTLs(in: backup) }
       var (count, begun) = (0, 0)
       if let functions = backup.functions {
         var dialogue = try await cluster.dialogue()
@@ -94,6 +95,18 @@ struct RestoreCommand: AsyncParsableCommand {
     }
     terminal.clear()
     print("Restored \(count.grouped) keys in \(time.text).")
+  }
+
+  private static func refuseFieldTTLs(in backup: BackupSet) throws {
+    for copy in backup.copies {
+      try copy.forEachKey(backup.cluster) { commands in
+        guard KeyCommands.setsFieldTTLs(commands) else { return }
+        let name = String(decoding: KeyName.own(commands[0][1]).prefix(128), as: UTF8.self)
+        throw CommandFailure(
+          "key '\(name)' \(TargetCluster.needsFieldTTLs). Upgrade all nodes first. Nothing was written"
+        )
+      }
+    }
   }
 
   private static func restoring(_ functions: Data) -> [[UInt8]] {

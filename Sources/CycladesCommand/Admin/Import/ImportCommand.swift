@@ -12,8 +12,8 @@ struct ImportCommand: AsyncParsableCommand {
     abstract:
       "Import a Redis server, a Redis Cluster or an RDB file into an empty cluster.",
     discussion: """
-      The whole source is read and checked first. If anything cannot be imported, such as hash \
-      fields with a TTL, nothing is written.
+      The whole source is read and checked first. If anything cannot be imported, such as the \
+      key of a module, nothing is written.
 
       A source server keeps serving. It is read by replication, or by SCAN and DUMP if it refuses \
       replication. Its password comes from REDISCLI_AUTH, or from \
@@ -23,7 +23,7 @@ struct ImportCommand: AsyncParsableCommand {
       With --follow, later changes are applied too, so that clients can switch over with a short \
       pause. Wait until the progress line says 'level' (caught up), stop the writers, and press \
       Ctrl-C. When this command has exited, start the writers with the new address. Until then, \
-      keys expire only when the source expires them.
+      keys and hash fields expire only when the source expires them.
       """)
 
   @Option(
@@ -126,13 +126,13 @@ struct ImportCommand: AsyncParsableCommand {
       let followers = try await followers(of: source, importer, into: cluster, limits)
       let count = try await Follower.run(followers, terminal)
       try await source.cluster?.verifyUnchanged()
-      try await Self.restoreTTLs(cluster, terminal)
+      try await Self.restoreTTLs(cluster, limits, terminal)
       print("Applied \(count.grouped) changes. The cluster has caught up with the source.")
     } catch {
       let advice = add && !follow ? "repeat the command" : "start again with an empty cluster"
       var message = "\(error). The import is incomplete: \(advice)"
       // The imported keys may be the only copy left, so restore their TTLs.
-      if follow, (try? await Self.restoreTTLs(cluster, terminal)) == nil {
+      if follow, (try? await Self.restoreTTLs(cluster, limits, terminal)) == nil {
         message += ". The TTLs of some keys were not restored"
       }
       throw CommandFailure(message)
@@ -204,7 +204,7 @@ struct ImportCommand: AsyncParsableCommand {
       }
       let changes = ServerChanges(
         database: metadata.replicationDatabase, ownsAllKeys: !add && source.copies.count == 1,
-        allowsPartial: allowPartial)
+        allowsPartial: allowPartial, hasFieldTTLs: limits.hasFieldTTLs)
       let server = try await RedisServer(copy.endpoint)
       followers.append(
         Follower(
@@ -214,11 +214,17 @@ struct ImportCommand: AsyncParsableCommand {
     return followers
   }
 
-  private static func restoreTTLs(_ cluster: TargetCluster, _ terminal: Terminal) async throws {
+  private static func restoreTTLs(
+    _ cluster: TargetCluster, _ limits: TargetLimits, _ terminal: Terminal
+  ) async throws {
     do {
       try await retrying(for: .seconds(60)) {
         try await SuspendedTTLs.restoreTTLs(cluster) {
           terminal.progress(nil, "setting TTLs, \($0.grouped) keys")
+        }
+        guard limits.hasFieldTTLs else { return }
+        try await SuspendedTTLs.restoreFieldTTLs(cluster) {
+          terminal.progress(nil, "setting TTLs, \($0.grouped) hash fields")
         }
       }
     } catch {

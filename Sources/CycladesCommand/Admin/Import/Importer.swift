@@ -29,7 +29,7 @@ struct Importer {
   /// The positions, among the keys of all snapshots, of those that cannot be imported.
   private var skipped: Set<Int> = []
   private var problems = (count: 0, first: "")
-  /// The expiry of each key with a TTL that was written.
+  /// When each key that was written expires, if it does.
   private var deadlines: [UInt64] = []
 
   private static let problemsShownMax = 20
@@ -162,7 +162,8 @@ struct Importer {
               !skipped.contains(position)
             else { continue }
             batch.add(commands(of: key))
-            if !options.follows, let deadline = key.deadline { deadlines.append(deadline) }
+            let deadline = min(key.deadline ?? .max, key.lastFieldDeadline ?? .max)
+            if !options.follows, deadline < .max { deadlines.append(deadline) }
           }
           keysWritten += batch.keyCount
           terminal.progress(Double(reader.offset) / Double(size), "\(keysWritten.grouped) keys")

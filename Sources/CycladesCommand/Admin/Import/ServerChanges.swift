@@ -1,7 +1,7 @@
 import CycladesStore
 
 /// Translates a server's replication stream into the commands that the cluster runs, which are
-/// those of Redis 7.0.
+/// those of Redis 7.0 and, from cluster version 3, those for the TTLs of hash fields.
 struct ServerChanges {
   typealias Words = [[UInt8]]
 
@@ -10,19 +10,24 @@ struct ServerChanges {
   private var mustSelect: Bool
   private let ownsAllKeys: Bool
   private let allowsPartial: Bool
+  private let hasFieldTTLs: Bool
 
   /// Commands that change no key here: those of the connection, transaction brackets, messages, and
-  /// what concerns field TTLs and idempotency IDs, which the cluster does not have.
+  /// what concerns idempotency IDs, which the cluster does not have.
   private static let ignored: Set<String> = [
-    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "HPERSIST", "XCFGSET",
-    "XIDMPRECORD",
+    "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "XCFGSET", "XIDMPRECORD",
   ]
 
   /// - Parameters:
   ///   - ownsAllKeys: whether all keys of the cluster come from this server, so that it may flush
   ///     them.
   ///   - allowsPartial: whether to drop changes in databases that the cluster does not have.
-  init(database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false) {
+  ///   - hasFieldTTLs: whether hash fields can have a TTL in the cluster.
+  init(
+    database: Int = 0, ownsAllKeys: Bool = true, allowsPartial: Bool = false,
+    hasFieldTTLs: Bool = false
+  ) {
+    self.hasFieldTTLs = hasFieldTTLs
     (self.database, self.ownsAllKeys, self.allowsPartial) = (database, ownsAllKeys, allowsPartial)
     mustSelect = (1..<KeyName.databaseCount).contains(database)
   }
@@ -37,7 +42,7 @@ struct ServerChanges {
 
   private mutating func translate(_ words: Words) throws -> [Words] {
     let name = words.first.map(Self.name) ?? "PING"
-    if Self.ignored.contains(name) { return [] }
+    if Self.ignored.contains(name) || name == "HPERSIST" && !hasFieldTTLs { return [] }
     switch name {
     case "SELECT":
       database = Int(String(decoding: words.last!, as: UTF8.self)) ?? 0
@@ -51,7 +56,8 @@ struct ServerChanges {
       // MOVE and COPY can write to a database that the cluster has.
       if allowsPartial, name != "MOVE", name != "COPY" { return [] }
       throw Self.refusal(words, "the cluster has no database \(database)")
-    case "RESTORE" where words.count >= 4: return try Self.restoring(words)
+    case "RESTORE" where words.count >= 4: return try restoring(words)
+    case "HSETEX" where hasFieldTTLs: return [Self.withoutConditions(words)]
     default: return Self.older(name, words) ?? [words]
     }
   }
@@ -64,12 +70,15 @@ struct ServerChanges {
 
   /// Decodes `RESTORE key ttl payload [ABSTTL]` here, because a cluster of version 1 misreads some
   /// payloads.
-  private static func restoring(_ words: Words) throws -> [Words] {
+  private func restoring(_ words: Words) throws -> [Words] {
     // The connection has selected the database.
     var key = RedisDump.Key(words[1], database: 0, deadline: nil)
     _ = try RedisDump.decode(words[3], into: &key, now: 0)
-    if let reason = key.unsupported { throw refusal(words, "the key \(reason)") }
-    let expire = words[4...].contains { name($0) == "ABSTTL" } ? "PEXPIREAT" : "PEXPIRE"
+    if let reason = key.unsupported { throw Self.refusal(words, "the key \(reason)") }
+    if !hasFieldTTLs, KeyCommands.setsFieldTTLs(key.commands) {
+      throw Self.refusal(words, "the key \(TargetCluster.needsFieldTTLs)")
+    }
+    let expire = words[4...].contains { Self.name($0) == "ABSTTL" } ? "PEXPIREAT" : "PEXPIRE"
     return [[Array("DEL".utf8), words[1]]] + key.commands
       + (words[2] == Array("0".utf8) ? [] : [[Array(expire.utf8), words[1], words[2]]])
   }
@@ -82,6 +91,21 @@ struct ServerChanges {
 
   private static let conditions: Set<String> = ["IFEQ", "IFNE", "IFDEQ", "IFDNE"]
   private static let ends: Set<String> = ["EX", "PX", "EXAT", "PXAT"]
+
+  /// `HSETEX key [options] FIELDS ...` without its conditions. They held at the source, but may fail
+  /// here, where nothing has expired yet.
+  private static func withoutConditions(_ words: Words) -> Words {
+    guard let list = words.indices.dropFirst(2).first(where: { name(words[$0]) == "FIELDS" }),
+      let count = words.dropFirst(list + 1).first.flatMap({ Int(name($0)) }),
+      (0...(words.count - list - 2) / 2).contains(count)
+    else { return words }
+    // Redis also takes options after the fields.
+    let end = list + 2 + 2 * count
+    let options = (words[2..<list] + words[end...]).filter {
+      !["NX", "XX", "FNX", "FXX"].contains(name($0))
+    }
+    return Array(words[..<2]) + options + words[list..<end]
+  }
 
   /// Rewrites a change in Redis 7.0 commands; `nil` if it needs no rewriting or has no equivalent.
   ///
