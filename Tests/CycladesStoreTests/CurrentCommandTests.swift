@@ -1,3 +1,4 @@
+import CycladesReplication
 import Testing
 
 @testable import CycladesStore
@@ -89,6 +90,38 @@ struct CurrentCommandTests {
     check("XTRIM s MAXLEN 0 => 100", on: harness)
     check("XADD s MAXLEN 0 1 f v; XSETID s 202 ENTRIESADDED 202 MAXDELETEDID 202", on: empty)
     #expect(harness.shard.digest == empty.shard.digest)
+  }
+
+  @Test(
+    "RESTORE does not take trimmed entries that are still pending for deleted ones",
+    arguments: [0, 1])
+  func restoredStream(length: Int) throws {
+    let harness = Harness()
+    fill(harness, 1...3)
+    check(
+      "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; XTRIM s MAXLEN \(length)", on: harness
+    )
+    let payload = try #require(Node(parsing: harness.run(bytes("DUMP s")))?.leaves.first)
+    _ = harness.run(bytes("RESTORE t 0") + [payload])
+    #expect(harness("XINFO", "STREAM", "t", "FULL") == harness("XINFO", "STREAM", "s", "FULL"))
+  }
+
+  @Test("MSETEX is divided among shards unless it has a condition")
+  func dividedSetMany() {
+    let (table, parser) = (SlotTable(foundingCount: 16), RequestParser())
+    for (options, isDivided) in [("EX 9", true), ("NX EX 9", false)] {
+      let raw = request(bytes("MSETEX 2 a 1 b 2 \(options)"))
+      _ = parser.parse(raw.rawSpan)
+      let arguments = parser.arguments(of: raw.rawSpan)
+      guard case .parts(let parts, _) = table.route(.setManyWithOptions, arguments, .v2) else {
+        #expect(!isDivided)
+        continue
+      }
+      let last = PackedCommand.part(
+        .setManyWithOptions, arguments, positions: parts[1].positions, .v2)
+      #expect(
+        isDivided && last == PackedCommand.pack(.setManyWithOptions, bytes("1 b 2 EX 9"), .v2))
+    }
   }
 
   @Test("before cluster version 3, the arity of ZRANK is what older replicas check")

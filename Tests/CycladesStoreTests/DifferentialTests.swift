@@ -25,10 +25,21 @@ struct DifferentialTests {
     $0.run != nil && Reference.chosen.has($0)
   }
 
-  /// Commands with options that only one side has.
+  /// Commands whose COMMAND INFO is not that of the reference. Against Valkey: DELIFEQ and HGETEX
+  /// need more permissions here, and a client may not split MSETEX, as it may not MSETNX. Against
+  /// Redis 7.0: what has changed since. Against both: what has lost `noscript`.
+  private static let otherInfo =
+    (Reference.chosen.isValkey
+      ? ["delifeq", "hgetex", "msetex"] : ["scan", "sinterstore", "zrank", "zrevrank"])
+    + ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"]
+
+  /// The same for COMMAND DOCS: options that only Valkey has or that are grouped otherwise, and what
+  /// has changed since Redis 7.0.
   private static let otherSyntax =
     Reference.chosen.isValkey
-    ? ["geosearch", "geosearchstore", "zscan"] : ["bitcount", "hscan", "zrank", "zrevrank"]
+    ? ["georadius", "georadiusbymember", "geosearch", "geosearchstore", "zscan"]
+      + sharedCommands.filter { $0.group == .hash && $0.clusterVersion == .v3 }.map(\.name)
+    : ["bitcount", "bitop", "hscan", "lcs", "xclaim", "xsetid", "zrank", "zrevrank"]
 
   @Test("random commands are answered as by Redis", arguments: 1...4)
   func randomCommands(seed: UInt64) throws {
@@ -189,17 +200,17 @@ struct DifferentialTests {
       [
         "set", "getex", "msetnx", "object", "memory", "keys", "randomkey", "eval", "eval_ro",
         "xadd", "xgroup", "xinfo", "bitfield", "sort", "sort_ro", "pfcount",
-      ] + Self.otherSyntax)
+      ] + Self.otherInfo)
     for command in Self.sharedCommands where !different.contains(command.name) {
       let words = ["COMMAND", "INFO", command.name].map { Array($0.utf8) }
       #expect(text(harness.run(words)) == text(try redis.call([words])[0]), "\(command.name)")
     }
     for line in [
       "COMMAND GETKEYS MSET a 1 b 2", "COMMAND GETKEYS GET a b", "COMMAND GETKEYS NOSUCH a",
-      "COMMAND GETKEYS DBSIZE", "COMMAND GETKEYSANDFLAGS RENAME a b", "COMMAND FOO",
+      "COMMAND GETKEYS KEYS a", "COMMAND GETKEYSANDFLAGS RENAME a b", "COMMAND FOO",
       "COMMAND COUNT x", "COMMAND LIST x", "COMMAND LIST FILTERBY MODULE x",
       "COMMAND LIST FILTERBY PATTERN SETR*", "COMMAND LIST FILTERBY x y",
-      "COMMAND GETKEYSANDFLAGS GET", "COMMAND INFO nosuch", "COMMAND DOCS nosuch",
+      "COMMAND GETKEYSANDFLAGS", "COMMAND INFO nosuch", "COMMAND DOCS nosuch",
       "COMMAND GETKEYS EVAL x 0", "COMMAND GETKEYSANDFLAGS EVAL x 0",
       "COMMAND LIST FILTERBY PATTERN SCRIPT|K*", "COMMAND LIST FILTERBY PATTERN cl*t|list",
     ] {
@@ -308,7 +319,7 @@ final class Pair {
       if ours == theirs || isKnown(words) { return nil }
       if Reference.chosen.isValkey, KnownDifference(words, ours, theirs) != nil { return nil }
       let (a, b) = (withoutMinusZero(ours), withoutMinusZero(theirs))
-      if a == b || isSame(a, b, name(words)) { return nil }
+      if a == b || isSame(a, b, words) { return nil }
       return Difference(words: words, ours: ours, theirs: theirs)
     }
   }
@@ -352,7 +363,8 @@ final class Pair {
     return (all { harness.run($0) }, try all { try redis.call([$0])[0] })
   }
 
-  private func isSame(_ ours: [UInt8], _ theirs: [UInt8], _ name: String) -> Bool {
+  private func isSame(_ ours: [UInt8], _ theirs: [UInt8], _ words: [[UInt8]]) -> Bool {
+    let name = name(words)
     if Self.timed.contains(name) { return isClose(ours, theirs, name) }
     // Redis waited before it said so; which null then comes is the server's to choose.
     if found(Array(name.utf8))?.isBlocking == true {
@@ -374,7 +386,10 @@ final class Pair {
     {
       return true
     }
-    if let width = Self.unordered[name] { return a.sorted(by: width) == b.sorted(by: width) }
+    if let width = Self.unordered[name] {
+      let width = words.contains { text($0).uppercased() == "NOVALUES" } ? 1 : width
+      return a.sorted(by: width) == b.sorted(by: width)
+    }
     return Self.drawn.contains(name) && a.shape == b.shape
   }
 

@@ -15,6 +15,17 @@ struct KeyEventTests {
     "\(database == 0 ? "" : "\(database): ")\(name) \(CycladesStoreTests.text(key))"
   }
 
+  /// A time in the past deletes a key. Redis calls that `del`, and Valkey `expired`, which the test
+  /// does not listen for.
+  private static func isExpiryInValkey(_ words: [[UInt8]], _ ours: [String], _ theirs: [String])
+    -> Bool
+  {
+    let name = CycladesStoreTests.text(words[0]).lowercased()
+    return Reference.chosen.isValkey && theirs.isEmpty && ours.count == 1
+      && ours[0].contains("del ")
+      && ["set", "getex", "expire", "expireat", "pexpire", "pexpireat"].contains(name)
+  }
+
   @Test(
     "random commands tell of what Redis tells, in the same order",
     .enabled(if: RedisServer.isInstalled),
@@ -52,7 +63,7 @@ struct KeyEventTests {
           if words[1] == "end" { break }
           theirs.append(Self.text(String(words[1]), message[3], of: Int(words[0])!))
         }
-        if events != theirs {
+        if events != theirs, !Self.isExpiryInValkey(words, events, theirs) {
           differences += 1
           Issue.record(
             "\(words.map { CycladesStoreTests.text($0) })\nours   \(events)\ntheirs \(theirs)")

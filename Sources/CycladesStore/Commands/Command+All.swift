@@ -61,7 +61,8 @@ extension Command {
       since: "2.6.0", "Adds a number to the floating point value of a key"
     ) { $0.incrementByFloat($1, &$2) },
     Command(
-      30, "lcs key1:key key2:key [LEN] [IDX] [MINMATCHLEN len] [WITHMATCHLEN]", [.readOnly],
+      30, "lcs key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:integer] [WITHMATCHLEN]",
+      [.readOnly],
       keys: Command.KeySpec(first: 1, last: 2, step: 1, uses: ["RO access"]), .string,
       since: "7.0.0", "Finds the longest common subsequence of two strings",
       complexity: "O(N M) where N and M are the lengths of the values",
@@ -252,7 +253,7 @@ extension Command {
       [.readOnly], scope: .scan, .generic,
       since: "2.8.0", "Iterates over the keys with a cursor",
       complexity: "O(1) per call, O(N) for all N keys",
-      tips: ["nondeterministic_output", "request_policy:special"]
+      tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"]
     ) { $0.scan($1, &$2) },
     Command(
       63, "object (ENCODING key | REFCOUNT key | IDLETIME key | FREQ key | HELP)",

@@ -22,7 +22,7 @@ extension Command {
       complexity: "O(1) per field"
     ) { $0.editFields($1, onlyReads: true, &$2) },
     Command(
-      24, "bitop operation destkey:key key...", [.write, .denyOOM],
+      24, "bitop (AND | OR | XOR | NOT) destkey:key key...", [.write, .denyOOM],
       keys: KeySpec(first: 2, last: -1, step: 1, uses: ["OW update", "RO access"]), .bitmap,
       since: "2.6.0", "Stores the bitwise AND, OR, XOR or NOT of strings",
       complexity: "O(N) where N is the length of all values"

@@ -37,7 +37,7 @@ extension Command {
     ) { $0.countIntersection($1, &$2) },
     Command(
       206, "sinterstore destination key...",
-      [.write, .denyOOM], keys: .storing("RW update", "RO access"), .set,
+      [.write, .denyOOM], keys: .storing("OW update", "RO access"), .set,
       since: "1.0.0", "Stores the intersection of sets",
       complexity: "O(N K log N) where N is the size of the smallest of K sets"
     ) { $0.storeSets($1, .intersection, &$2) },

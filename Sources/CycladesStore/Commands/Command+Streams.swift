@@ -25,7 +25,7 @@ extension Command {
     Command(
       83,
       "xclaim key group consumer min-idle-time id... [IDLE ms:integer] "
-        + "[TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
+        + "[TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]",
       [.write, .fast], keys: .one("RW update"), .stream,
       since: "5.0.0", "Claims pending entries of another consumer",
       complexity: "O(log N) per entry where N is the number of pending entries",
@@ -99,8 +99,8 @@ extension Command {
     ) { $0.streamRange($1, isReversed: true, &$2) },
     Command(
       93,
-      "xsetid key last-id [ENTRIESADDED entries_added:integer] "
-        + "[MAXDELETEDID max_deleted_entry_id]",
+      "xsetid key last-id [ENTRIESADDED entries-added:integer] "
+        + "[MAXDELETEDID max-deleted-id]",
       [.write, .denyOOM, .fast], keys: .one("RW update"), .stream,
       since: "5.0.0", "Sets a stream's last ID and counters"
     ) { $0.setStreamID($1, &$2) },

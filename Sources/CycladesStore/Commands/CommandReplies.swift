@@ -309,7 +309,7 @@ extension CommandReplies {
     _ reply: inout Reply
   ) {
     let count = arguments.count - 2
-    guard count >= 2 else {
+    guard count >= 1 else {
       return appendWrongArity(withUse ? "getkeysandflags" : "getkeys", &reply)
     }
     guard let command = Command.named(arguments[2]) else {

@@ -42,7 +42,7 @@ extension RedisDump {
     version: ClusterVersion = .latest
   ) throws -> [[[UInt8]]] {
     var decoder = decoder(of: payload, isLegacy: version < .v2)
-    decoder.keepsFieldTTLs = version >= .v3
+    decoder.version = version
     decoder.limitGrowth(to: bytesMax, size: payload.count - trailerBytes)
     let commands = try decoder.commands(try decoder.reader.byte(), name, nil)
     try verifyEnd(of: payload, decoder)

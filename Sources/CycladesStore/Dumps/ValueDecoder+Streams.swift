@@ -45,7 +45,7 @@ extension ValueDecoder {
   }
 
   mutating func stream(_ name: [UInt8], form: UInt8) throws -> [[[UInt8]]] {
-    var commands = StreamCommands(name)
+    var commands = StreamCommands(name, version: version)
     var entries = EntryTally()
     for _ in 0..<(try reader.length()) {
       let nodeKey = try reader.string()

@@ -10,8 +10,10 @@ struct ValueDecoder {
   var isValkey = false
   /// Hash fields that expired by this time, in milliseconds since 1970, are dropped.
   var now: UInt64 = 0
-  /// Whether hash fields may have a TTL, as from cluster version 3.
-  var keepsFieldTTLs = true
+  /// The cluster version for which commands are made.
+  var version = ClusterVersion.latest
+  /// Whether hash fields may have a TTL.
+  var keepsFieldTTLs: Bool { version >= .v3 }
   /// When the value that was decoded last loses its last field, if it is a hash and all its fields
   /// have a TTL.
   private(set) var lastFieldDeadline: UInt64?

@@ -202,7 +202,7 @@ extension Shard {
       var keyed: [(element: [UInt8], number: Double)] = []
       for element in elements {
         let text = by.map { value(of: call[$0], for: element) } ?? element
-        guard let text, !text.isEmpty else {
+        guard let text, !text.isEmpty || clusterVersion >= .v3 else {
           keyed.append((element, 0))
           continue
         }

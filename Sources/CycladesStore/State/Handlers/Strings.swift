@@ -107,8 +107,12 @@ extension Shard {
         return
       }
     }
-    let kept = options.keepsExpiry ? table.deadline(of: key) : nil
-    put(key, value, deadline: deadline, or: kept, call)
+    if let deadline, deadline <= call.time, clusterVersion >= .v3 {
+      if table.remove(key) { notify(.generic, "del", key) }
+    } else {
+      let kept = options.keepsExpiry ? table.deadline(of: key) : nil
+      put(key, value, deadline: deadline, or: kept, call)
+    }
     if !options.returnsOld { reply.appendOK() }
   }
 

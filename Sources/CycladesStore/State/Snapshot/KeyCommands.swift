@@ -99,8 +99,11 @@ package struct StreamCommands {
   private var groups: [[[UInt8]]] = []
   /// Entries that were deleted but are still pending.
   private var removed: [StreamID] = []
+  private let version: ClusterVersion
 
-  package init(_ key: [UInt8]) { self.key = key }
+  package init(_ key: [UInt8], version: ClusterVersion = .latest) {
+    (self.key, self.version) = (key, version)
+  }
 
   /// All commands, in order.
   package var all: [[[UInt8]]] {
@@ -112,11 +115,14 @@ package struct StreamCommands {
     // Only an existing entry can be claimed, so deleted ones are added, claimed and deleted again.
     var (added, removals) = (entries.map { (id: Self.id($0[2]), command: $0) }, [[[UInt8]]]())
     var last = StreamID.zero
+    // XDEL would set `max-deleted-entry-id`, which XSETID cannot set back to 0-0.
+    let trimmedEnd = version < .v3 ? .zero : added.first?.id ?? .max
     for id in removed.sorted() where id > last {
       last = id
       added.append((id, command("XADD", [], id.string, "-", "-")))
-      removals.append(command("XDEL", [], id.string))
+      if id >= trimmedEnd { removals.append(command("XDEL", [], id.string)) }
     }
+    if version >= .v3 { removals.append(command("XTRIM", [], "MAXLEN", "\(entries.count)")) }
     added.sort { $0.id < $1.id }
     return added.map(\.command) + groups + removals + [state]
   }
