@@ -201,7 +201,9 @@ static bool take_typed(lua_State *L, cyc_script_buffer *reply, int depth) {
     bool is_known = true;
     if (i == 0 && type == LUA_TNUMBER) {
       char digits[64];
-      length = (size_t)snprintf(digits, sizeof digits, "%.17g", lua_tonumber(L, -1));
+      length = run_of(L)->script->format
+                 ? run_of(L)->script->format(lua_tonumber(L, -1), (uint8_t *)digits)
+                 : (size_t)snprintf(digits, sizeof digits, "%.17g", lua_tonumber(L, -1));
       if (resp3) append_line(reply, ',', digits, length);
       else append_bulk(L, reply, digits, length);
     } else if ((i == 1 || i == 2) && type == LUA_TTABLE) {

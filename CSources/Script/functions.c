@@ -177,6 +177,10 @@ static void push_loading_globals(lua_State *L) {
   lua_pushcfunction(L, register_function);
   lua_setfield(L, -2, "register_function");
   cyc_script_seal(L, cyc_script_no_such_name);
+  if (run_of(L)->script->version >= 3) {
+    lua_pushvalue(L, -1);
+    lua_setfield(L, -3, "server");
+  }
   lua_setfield(L, -2, "redis");
   cyc_script_seal(L, cyc_script_no_such_name);
 }

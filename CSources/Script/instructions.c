@@ -62,8 +62,9 @@ static const TString *constant_string(lua_State *L, lua_Debug *here, uint32_t in
 // NULL if the operand is no string, or a constant that must be short.
 static const TString *operand_string(lua_State *L, lua_Debug *here, uint32_t operand) {
   if (operand < BITRK) return string_of(&L->base[operand]);
-  // A constant is no longer than the script, and most scripts are short.
-  bool may_be_long = run_of(L)->script->source.length >= CYC_SCRIPT_LONG_STRING;
+  // Without loadstring, a constant is no longer than the script, and most scripts are short.
+  const cyc_script *script = run_of(L)->script;
+  bool may_be_long = script->version >= 3 || script->source.length >= CYC_SCRIPT_LONG_STRING;
   return may_be_long ? constant_string(L, here, operand - BITRK) : NULL;
 }
 

@@ -37,6 +37,7 @@ typedef struct cyc_script_run_state {
   uint32_t flags;     // the script's own
   cyc_script_bytes function;  // the library function to call
   bool is_loading;    // a library is registering its functions
+  bool allows_sparse_json;  // see json.c
   uint64_t random;
   cyc_script_buffer answer;  // of redis.call
   cyc_script_buffer reply;
@@ -155,6 +156,12 @@ bool cyc_script_check_json(lua_State *L);
 
 // Fills the globals of a new state.
 int cyc_script_open_library(lua_State *L);
+// Adds those of cluster version 3.
+int cyc_script_extend_library(lua_State *L);
+// Pushes the `coroutine` library.
+void cyc_script_open_coroutines(lua_State *L);
+// Calls the command that is on the stack, with flags besides the script's, and pushes its reply.
+int cyc_script_execute(lua_State *L, bool raises, uint32_t flags);
 // Installs the pattern functions in the `string` table on top of the stack.
 void cyc_script_open_patterns(lua_State *L);
 // Redirects the transcendental functions of the table `math` on top to those of math.c.

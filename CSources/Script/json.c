@@ -8,12 +8,18 @@
 
 #include "internal.h"
 
+#include <math.h>
+
 enum {
   // Bytes of JSON read or written per step.
   READ_BYTES = 4,
   // cjson counts bytes in an int, and reserves six for each byte of a string that it encodes.
   BUFFER_BYTES_MAX = 1 << 30,
   STRING_BYTES_MAX = BUFFER_BYTES_MAX / 6,
+  // Steps per element of an array that may be sparse; enough to keep the result below 2 GiB.
+  HOLE_STEPS = 8,
+  // The cost of cjson.new.
+  MODULE_STEPS = 1000,
   // The nesting limit of encoded tables.
   JSON_DEPTH = 1000,
   // The initial size of a buffer without a size hint.
@@ -93,11 +99,16 @@ static void pay_for_value(lua_State *L, int depth) {
   pay_for_scalar(L, -1);
   if (!lua_istable(L, -1) || depth > JSON_DEPTH) return;
   luaL_checkstack(L, 2, "excessive nesting");
+  lua_Number length = 0;
   lua_pushnil(L);
   while (lua_next(L, -2)) {
+    if (lua_type(L, -2) == LUA_TNUMBER) length = fmax(length, lua_tonumber(L, -2));
     if (lua_type(L, -2) == LUA_TSTRING) pay_for_scalar(L, -2);
     pay_for_value(L, depth + 1);
     lua_pop(L, 1);
+  }
+  if (run_of(L)->allows_sparse_json) {
+    cyc_script_spend(L, HOLE_STEPS * (uint64_t)fmin(length, INT32_MAX));
   }
 }
 
@@ -137,15 +148,38 @@ static int limit_depth(lua_State *L) {
   return cyc_script_call_wrapped(L);
 }
 
+// cjson.encode_sparse_array(convert, ratio, safe). With more holes than the defaults allow, one
+// value can encode as a billion nulls.
+static int allow_sparse(lua_State *L) {
+  const lua_Integer ratio = luaL_optinteger(L, 2, 2), safe = luaL_optinteger(L, 3, 10);
+  if (ratio < 1 || ratio > 2 || safe < 0 || safe > 10) run_of(L)->allows_sparse_json = true;
+  return cyc_script_call_wrapped(L);
+}
+
+static int wrap_module(lua_State *L);
+
+static int new_module(lua_State *L) {
+  cyc_script_spend(L, MODULE_STEPS);
+  cyc_script_call_wrapped(L);
+  return wrap_module(L);
+}
+
 int cyc_script_open_json(lua_State *L) {
-  // `new` would make a module without the wrappers, and sparse arrays let one value encode as a
-  // billion nulls.
-  static const char *const left_out[] = {"new", "encode_sparse_array"};
   lua_pushcfunction(L, luaopen_cjson);
   lua_call(L, 0, 1);
-  for (size_t i = 0; i < sizeof left_out / sizeof *left_out; i++) {
-    lua_pushnil(L);
-    lua_setfield(L, -2, left_out[i]);
+  return wrap_module(L);
+}
+
+// Makes the functions of the module on top charge for their work.
+static int wrap_module(lua_State *L) {
+  static const luaL_Reg later[] = {{"new", new_module}, {"encode_sparse_array", allow_sparse}};
+  for (size_t i = 0; i < sizeof later / sizeof *later; i++) {
+    if (run_of(L)->script->version >= 3) {
+      cyc_script_wrap(L, later[i].name, later[i].func);
+    } else {
+      lua_pushnil(L);
+      lua_setfield(L, -2, later[i].name);
+    }
   }
   cyc_script_wrap(L, "encode", encode);
   cyc_script_wrap(L, "encode_max_depth", limit_depth);

@@ -4,7 +4,7 @@
 // Files, processes, clocks, modules, coroutines, the collector and the loading of further code are
 // removed. Functions that could be slow (string.rep, table.insert and others) or nondeterministic
 // (tostring shows a table's address; math.random continues from the last script) are reimplemented.
-// Those that only need to be charged for have a wrapper.
+// Those that only need to be charged for have a wrapper. Cluster version 3 has more: extensions.c.
 
 #ifdef CYCLADES_SCRIPTS
 
@@ -15,6 +15,8 @@
 #include <string.h>
 
 enum {
+  // The Redis version that scripts see before cluster version 3.
+  REDIS_VERSION = 0x07000f,
   // The base cost of a SHA-1.
   HASH_STEPS = 50,
   // The cost of fmod, which works digit by digit.
@@ -287,10 +289,15 @@ void cyc_script_answer_with(cyc_script_answer *answer, const uint8_t *reply, siz
 
 enum { DIGITS_BYTES = 32 };
 
-// As "%.17g", which gives more digits than Lua's own conversion. That is slow for integers.
-static const char *format_number(double number, char *digits) {
+// With all digits, unlike Lua's own conversion. The general ways are slow for integers.
+static const char *format_number(const cyc_script *script, double number, char *digits) {
   if (!(number >= 1 && number < 1e15) || number != (double)(int64_t)number) {
-    snprintf(digits, DIGITS_BYTES, "%.17g", number);
+    if (script->format) {
+      // Adding 0 drops the sign of a zero.
+      digits[script->format(number + 0.0, (uint8_t *)digits)] = 0;
+    } else {
+      snprintf(digits, DIGITS_BYTES, "%.17g", number);
+    }
     return digits;
   }
   char *at = digits + DIGITS_BYTES;
@@ -299,7 +306,7 @@ static const char *format_number(double number, char *digits) {
   return at;
 }
 
-static int execute(lua_State *L, bool raises) {
+int cyc_script_execute(lua_State *L, bool raises, uint32_t flags) {
   run_state *run = run_of(L);
   int count = lua_gettop(L);
   if (count == 0) {
@@ -311,7 +318,7 @@ static int execute(lua_State *L, bool raises) {
   for (int i = 1; i <= count; i++) {
     if (lua_type(L, i) == LUA_TNUMBER) {
       char digits[DIGITS_BYTES];
-      lua_pushstring(L, format_number(lua_tonumber(L, i), digits));
+      lua_pushstring(L, format_number(run->script, lua_tonumber(L, i), digits));
       lua_replace(L, i);
     } else if (lua_type(L, i) != LUA_TSTRING) {
       return cyc_script_fail(L, raises,
@@ -327,7 +334,7 @@ static int execute(lua_State *L, bool raises) {
   cyc_script_spend(L, run->prices->command + run->prices->argument * (uint64_t)count);
   run->answer.steps = run->steps;
   run->answer.memory = run->memory;
-  run->script->call(run->script->context, words, (uint32_t)count, run->flags,
+  run->script->call(run->script->context, words, (uint32_t)count, run->flags | flags,
                     &run->answer);
   run->steps = run->answer.steps;
   cyc_script_spend(L, run->answer.length / 16);
@@ -337,9 +344,9 @@ static int execute(lua_State *L, bool raises) {
   return is_error && raises ? lua_error(L) : 1;
 }
 
-static int call(lua_State *L) { return execute(L, true); }
+static int call(lua_State *L) { return cyc_script_execute(L, true, 0); }
 
-static int try_call(lua_State *L) { return execute(L, false); }
+static int try_call(lua_State *L) { return cyc_script_execute(L, false, 0); }
 
 static int status_reply(lua_State *L) {
   if (lua_gettop(L) != 1 || lua_type(L, 1) != LUA_TSTRING) {
@@ -413,7 +420,7 @@ static void open_redis(lua_State *L) {
   } numbers[] = {
     {"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3},
     {"REPL_NONE", 0}, {"REPL_AOF", 1},    {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2},
-    {"REPL_ALL", 3},  {"REDIS_VERSION_NUM", CYC_SCRIPT_REDIS_VERSION},
+    {"REPL_ALL", 3},  {"REDIS_VERSION_NUM", REDIS_VERSION},
   };
   lua_newtable(L);
   luaL_register(L, NULL, functions);
@@ -421,7 +428,7 @@ static void open_redis(lua_State *L) {
     lua_pushinteger(L, numbers[i].value);
     lua_setfield(L, -2, numbers[i].name);
   }
-  const int version = CYC_SCRIPT_REDIS_VERSION;
+  const int version = REDIS_VERSION;
   lua_pushfstring(L, "%d.%d.%d", version >> 16, version >> 8 & 0xff, version & 0xff);
   lua_setfield(L, -2, "REDIS_VERSION");
   lua_setglobal(L, "redis");

@@ -188,7 +188,8 @@ _Thread_local run_state *cyc_script_running;
 static _Thread_local locale_t outer_locale;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static arena *idle;
+// Those for cluster version 3 have another image.
+static arena *idle[2];
 
 static const int private = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 
@@ -207,7 +208,7 @@ static arena *reserve(void) {
   return (arena *)found;
 }
 
-static arena *make(void) {
+static arena *make(bool is_extended) {
   const char *fault = cyc_script_check_runtime();
   assert(!fault);
   arena *a = reserve();
@@ -218,6 +219,7 @@ static arena *make(void) {
   a->run.state = lua_newstate(allocate, a);
   assert(a->run.state);
   int code = lua_cpcall(a->run.state, cyc_script_open_library, NULL);
+  if (code == 0 && is_extended) code = lua_cpcall(a->run.state, cyc_script_extend_library, NULL);
   assert(code == 0 && a->large.next == &a->large);
   a->image = a->bytes + a->mark.used;
   memcpy(a->image, a->bytes, a->mark.used);
@@ -230,14 +232,15 @@ static arena *make(void) {
 }
 
 lua_State *cyc_script_begin(run_state run) {
+  const bool is_extended = run.script->version >= 3;
   pthread_mutex_lock(&lock);
-  arena *a = idle;
-  if (a) idle = a->next;
+  arena *a = idle[is_extended];
+  if (a) idle[is_extended] = a->next;
   pthread_mutex_unlock(&lock);
   // Lua parses, prints and compares by the locale, which a program that embeds the store may have
   // set. The C library hands out the "C" locale without allocating.
   outer_locale = uselocale(newlocale(LC_ALL_MASK, "C", NULL));
-  if (!a) a = make();
+  if (!a) a = make(is_extended);
   run.state = a->run.state;
   run.prices = cyc_script_prices_of(run.script->version);
   a->run = run;
@@ -259,9 +262,10 @@ void cyc_script_end(lua_State *L) {
   while (a->extension_count > 0) munmap(a->extensions[--a->extension_count], ARENA_BYTES);
   memcpy(a->bytes, a->image, (size_t)(a->image - a->bytes));
   a->mark = *a->pristine;
+  const bool is_extended = a->run.script->version >= 3;
   pthread_mutex_lock(&lock);
-  a->next = idle;
-  idle = a;
+  a->next = idle[is_extended];
+  idle[is_extended] = a;
   pthread_mutex_unlock(&lock);
 }
 

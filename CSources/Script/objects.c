@@ -107,9 +107,16 @@ const char *luaO_pushfstring(lua_State *L, const char *format, ...) {
   return message;
 }
 
-// Scripts have short chunk names that start with `@` or `=`, so nothing needs abbreviating.
+// A chunk's name starts with `@` or `=`. One of loadstring is named by the start of its source.
 void luaO_chunkid(char *name, const char *source, size_t size) {
-  snprintf(name, size, "%s", *source == '@' || *source == '=' ? source + 1 : source);
+  if (*source == '@' || *source == '=') {
+    snprintf(name, size, "%s", source + 1);
+    return;
+  }
+  const int most = (int)(size - sizeof " [string \"...\"] ");
+  int length = 0;
+  while (length < most && !strchr("\r\n", source[length])) length++;
+  snprintf(name, size, "[string \"%.*s%s\"]", length, source, source[length] ? "..." : "");
 }
 
 #endif

@@ -235,8 +235,10 @@ static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buff
   }
   size_t length = (size_t)(end - text->start);
   const size_t named = sizeof function - 1;
-  bool is_fine = length > named && memcmp(text->start, function, named) == 0;
-  if (is_fine) {
+  bool is_fine = true;
+  if (run->script->function.length > 0) {
+    run->function = run->script->function;
+  } else if (length > named && memcmp(text->start, function, named) == 0) {
     run->function = (cyc_script_bytes){text->start + named, length - named};
   } else {
     char *line = strndup((const char *)text->start, length);
@@ -259,6 +261,13 @@ static bool take_shebang(run_state *run, cyc_script_bytes *text, cyc_script_buff
 // Compiles the script and pushes it as a function; false if that fails, with the reason in `why`.
 static bool load(lua_State *L, cyc_script_bytes text, cyc_script_buffer *why) {
   if (!take_shebang(run_of(L), &text, why)) return false;
+  const cyc_script_bytes code = run_of(L)->script->bytecode;
+  if (code.length > 0) {
+    cyc_script_spend(L, code.length / prices_of(L)->read_bytes);
+    if (luaL_loadbuffer(L, (const char *)code.start, code.length, "") == 0) return true;
+    cyc_script_stop_if_spent(L);
+    lua_pop(L, 1);
+  }
   const char *start = (const char *)text.start;
   bool is_compiled = text.length > 0 && start[0] == LUA_SIGNATURE[0];
   const char *source = run_of(L)->function.length > 0 ? "@user_function" : "@user_script";
@@ -347,6 +356,39 @@ void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t
     snprintf(error, CYC_SCRIPT_ERROR_BYTES, "%s", message);
   }
   cyc_script_end(L);
+}
+
+typedef struct compilation {
+  cyc_script_buffer bytecode;
+  uint64_t steps;
+} compilation;
+
+static int append_bytecode(lua_State *L, const void *bytes, size_t length, void *buffer) {
+  (void)L;
+  cyc_script_append(buffer, bytes, length);
+  return 0;
+}
+
+static int dump(lua_State *L) {
+  compilation *result = lua_touserdata(L, 1);
+  run_state *run = run_of(L);
+  if (!load(L, run->script->source, &run->answer)) return 0;
+  lua_dump(L, append_bytecode, &result->bytecode);
+  result->steps = VERSION3_CHECK_STEPS - run->steps;
+  return 0;
+}
+
+uint8_t *cyc_script_to_bytecode(cyc_script_bytes text, bool is_library, size_t *length,
+                                uint64_t *steps) {
+  // The function's name is not part of the bytecode.
+  const cyc_script script = {
+    .source = text, .function = {(const uint8_t *)"f", is_library}, .version = 3};
+  compilation result = {0};
+  char error[CYC_SCRIPT_ERROR_BYTES];
+  cyc_script_try(dump, script, &result, VERSION3_CHECK_STEPS, error);
+  *length = result.bytecode.length;
+  *steps = result.steps;
+  return result.bytecode.bytes;
 }
 
 bool cyc_script_check(cyc_script_bytes text, uint32_t version, char *error) {

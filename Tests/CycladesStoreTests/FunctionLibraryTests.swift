@@ -46,7 +46,9 @@ struct FunctionLibraryTests {
     for function in library.functions {
       let words = [function.name, "1", "stock", "5"]
       let expected = text(try redis.call([bytes(["FCALL"] + words)])[0])
-      let script = String(decoding: library.script(calling: function), as: UTF8.self)
+      let script = String(
+        decoding: FunctionLibrary.script(library.code, calling: Array(function.name.utf8)),
+        as: UTF8.self)
       #expect(
         text(harness.run(bytes(["EVAL", script] + words.dropFirst()))) == expected, "\(function)")
     }
@@ -58,7 +60,9 @@ struct FunctionLibraryTests {
   @Test("one call sees nothing of what another left")
   func forgets() throws {
     let (library, harness) = (try FunctionLibrary(Array(Self.shop.utf8)), Harness())
-    let script = String(decoding: library.script(calling: library.functions[0]), as: UTF8.self)
+    let script = String(
+      decoding: FunctionLibrary.script(
+        library.code, calling: Array(library.functions[0].name.utf8)), as: UTF8.self)
     for total in ["1", "2", "3"] {
       #expect(
         text(harness.run(bytes(["EVAL", script, "1", "k", "1"])))
@@ -120,7 +124,9 @@ struct FunctionLibraryTests {
       redis.register_function('count', function() return n end)
       """
     let library = try FunctionLibrary(Array(code.utf8))
-    let script = String(decoding: library.script(calling: library.functions[0]), as: UTF8.self)
+    let script = String(
+      decoding: FunctionLibrary.script(
+        library.code, calling: Array(library.functions[0].name.utf8)), as: UTF8.self)
     #expect(text(Harness().run(bytes(["EVAL", script, "0"]))) == ":10000\\r\\n")
   }
 

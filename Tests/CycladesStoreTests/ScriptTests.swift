@@ -621,8 +621,8 @@ struct ScriptTests {
     #expect(both("return redis.call('dbsize')") == ":500\\r\\n")
     #expect(both("return #redis.call('keys', 'job:1*')") == ":111\\r\\n")
     #expect(both("return redis.call('keys', '*')").contains("job:499"))
-    #expect(both("return redis.call('scan', 0, 'match', 'job:?')[1]") == "$1\\r\\n0\\r\\n")
-    #expect(both("return #redis.call('scan', 0, 'count', 7)[2]") == ":500\\r\\n")
+    #expect(both("return redis.call('scan', 0, 'count', 500)[1]") == "$1\\r\\n0\\r\\n")
+    #expect(both("return #redis.call('scan', 0, 'count', 7)[2]") == ":7\\r\\n")
     #expect(both("return redis.call('scan', 'x')").hasPrefix("-ERR invalid cursor"))
     #expect(both("return redis.call('scan', 0, 'count')").hasPrefix("-ERR syntax error"))
     for _ in 0..<20 { #expect(both("return redis.call('randomkey')").contains("job:")) }

@@ -8,6 +8,7 @@
  *   instructions.c  the cost of instructions
  *   library.c       the globals: Lua's standard library and `redis`; more of them are in
  *                   lists.c, pattern.c, json.c, msgpack.c and struct.c
+ *   extensions.c    the globals that cluster version 3 adds, with coroutines.c
  *   math.c          `math` and `^`, with the same results on every processor
  *   functions.c     function libraries (FUNCTION LOAD, FCALL)
  *   interning.c, tables.c, objects.c
@@ -35,14 +36,13 @@ typedef struct cyc_script_bytes {
 /* Receives the reply to a command that a script calls. */
 typedef struct cyc_script_answer cyc_script_answer;
 
-/* The Redis version that scripts see, in the form of redis.REDIS_VERSION_NUM. */
-enum { CYC_SCRIPT_REDIS_VERSION = 0x07000f };
-
 /* The flags of a script's shebang line, or of a function. Other flags have no effect here. */
 enum {
   CYC_SCRIPT_ONLY_READS = 1, /* no-writes */
   CYC_SCRIPT_ALLOWS_OOM = 2, /* allow-oom */
   CYC_SCRIPT_READS_RESP3 = 1 << 16, /* set by redis.setresp(3) */
+  /* For redis.acl_check_cmd: the reply is whether the command is allowed, as an integer. */
+  CYC_SCRIPT_ONLY_CHECKS = 1 << 17,
 };
 
 /* The name of a flag by its bit number, from 0; NULL after the last one. */
@@ -60,6 +60,9 @@ bool cyc_script_pay(cyc_script_answer *answer, uint64_t steps);
 /* Ends the script at a limit once the command returns, with an error that it cannot catch. */
 void cyc_script_stop(cyc_script_answer *answer, const char *error);
 
+/* The time that the script has run, by the steps that it has taken. */
+uint64_t cyc_script_microseconds(const cyc_script_answer *answer);
+
 /* The bytes that the script may still allocate. */
 size_t cyc_script_memory_left(const cyc_script_answer *answer);
 
@@ -72,9 +75,13 @@ size_t cyc_script_room(const cyc_script_answer *answer);
 /* Copies a command's reply, which is in RESP3 if the flags say so. */
 void cyc_script_answer_with(cyc_script_answer *answer, const uint8_t *reply, size_t length);
 
-/* `source` may be a library; its first line then names the function: "#!lua function=NAME". */
 typedef struct cyc_script {
   cyc_script_bytes source;
+  /* If `source` is a library, the function to call. Its first line may name that instead:
+   * "#!lua function=NAME". */
+  cyc_script_bytes function;
+  /* What `cyc_script_to_bytecode` made of the source, to be loaded in its place; or nothing. */
+  cyc_script_bytes bytecode;
   const cyc_script_bytes *keys;
   uint32_t key_count;
   const cyc_script_bytes *arguments;
@@ -89,6 +96,8 @@ typedef struct cyc_script {
   /* The budget; at most 2 GiB of memory. */
   uint64_t steps_max;
   size_t memory_max;
+  /* Writes a number in fewer than 32 bytes, and returns its length; NULL for "%.17g". */
+  size_t (*format)(double number, uint8_t *digits);
   cyc_script_call *call;
   void *context;
   /* Set by the run: the steps that it took, and whether it was stopped at a limit. */
@@ -102,6 +111,11 @@ const char *cyc_script_check_runtime(void);
 
 /* Runs a script. The caller must free() the reply, which has `length` bytes. */
 uint8_t *cyc_script_run(cyc_script *script, size_t *length);
+
+/* Compiles a script or a library by the rules of cluster version 3, and sets the steps that this
+ * takes. The caller must free() the bytecode, which is NULL if the source does not compile. */
+uint8_t *cyc_script_to_bytecode(cyc_script_bytes source, bool is_library, size_t *length,
+                                uint64_t *steps);
 
 /* The name by which EVALSHA knows a script: its SHA-1 in 40 hexadecimal digits, and a zero. */
 enum { CYC_SCRIPT_NAME_BYTES = 41 };

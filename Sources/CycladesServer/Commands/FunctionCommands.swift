@@ -3,11 +3,17 @@ import CycladesStore
 
 /// FUNCTION and its subcommands.
 extension ServerCommands {
-  /// The subcommands that change libraries, which reply once the change is committed. Returns `nil`
-  /// for any other.
+  /// The subcommands that change libraries, which reply once all nodes have the change. Returns `nil`
+  /// for any other, after reading the cluster map if it shows the libraries.
   static func changeFunctions(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool?
   {
-    guard Command.functionWrites.contains(arguments.string(1).lowercased()) else { return nil }
+    let (subcommand, cluster) = (arguments.string(1).lowercased(), client.node.cluster)
+    let isChange = Command.functionWrites.contains(subcommand)
+    let needsMap = isChange ? cluster.map == nil : ["list", "dump", "stats"].contains(subcommand)
+    if client.pausesForLookup(unless: !needsMap || cluster.rebalancer == nil, cluster.refreshMap) {
+      return false
+    }
+    guard isChange else { return nil }
     let change: FunctionChange
     do throws(CommandError) {
       change = try FunctionChange(arguments)
@@ -20,16 +26,20 @@ extension ServerCommands {
       return true
     }
     let sequence = client.waitForTask()
-    client.node.cluster.changeMap(change.command) { [weak client] outcome, answer in
-      client?.completeBarrier(sequence) { _, reply in
-        if outcome != .done {
-          Refusals.append(outcome, to: &reply)
-        } else if answer.first == UInt8(ascii: "+"), let name = change.loadedName {
-          reply.appendBulk(name)
-        } else {
-          reply.append(contentsOf: answer)
-        }
+    cluster.changeMap(change.command) { [weak client] outcome, answer in
+      var reply = Reply()
+      let isChanged = outcome == .done && answer.first == UInt8(ascii: "+")
+      if outcome != .done {
+        Refusals.append(outcome, to: &reply)
+      } else if isChanged, let name = change.loadedName {
+        reply.appendBulk(name)
+      } else {
+        reply.append(contentsOf: answer)
       }
+      let complete: () -> Void = { [weak client, reply] in
+        client?.completeBarrier(sequence) { $1.append(contentsOf: reply.bytes) }
+      }
+      if isChanged { client?.node.peerBarrier.awaitMaps(complete) } else { complete() }
     }
     return true
   }
@@ -39,14 +49,14 @@ extension ServerCommands {
     _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
   ) throws(CommandError) {
     let subcommand = arguments.string(1).uppercased()
-    let libraries = client.node.scripts.libraries?.all ?? []
+    let scripts = client.node.scripts
     switch subcommand {
     case "LIST":
-      try list(libraries, arguments, client.session.version, &reply)
+      try list(scripts.loadedLibraries().all, arguments, client.session.version, &reply)
     case "STATS" where arguments.count == 2:
-      stats(libraries, client.session.version, &reply)
+      stats(try scripts.loadedLibraries().all, client.session.version, &reply)
     case "DUMP" where arguments.count == 2:
-      reply.appendBulk(FunctionLibraries.dump(of: libraries))
+      reply.appendBulk(try scripts.loadedLibraries().dump)
     case "KILL" where arguments.count == 2:
       throw .other("NOTBUSY No scripts in execution right now.")
     case "HELP" where arguments.count == 2:

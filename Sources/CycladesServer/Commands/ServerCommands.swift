@@ -70,8 +70,7 @@ struct ServerCommands {
     ("watch", watch), ("exec", exec), ("subscribe", subscribe), ("unsubscribe", unsubscribe),
     ("psubscribe", subscribeToPatterns), ("punsubscribe", unsubscribeFromPatterns),
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
-    ("evalsha", evaluateByName), ("evalsha_ro", evaluateByName),
-    ("fcall", evaluateByName), ("fcall_ro", evaluateByName), ("monitor", monitor),
+    ("monitor", monitor),
     ("shutdown", shutDown),
   ]
 
@@ -80,7 +79,10 @@ struct ServerCommands {
     ("cluster", clusterKeysUnlessStandalone, clusterUnlessStandalone),
     ("cyclades", shardSubcommand, cyclades),
     ("client", reply, client), ("function", changeFunctions, function),
-    ("script", findScripts, script), ("config", changeConfig, config),
+    ("script", findScripts, script),
+    ("evalsha", evaluateByName, refuseCall), ("evalsha_ro", evaluateByName, refuseCall),
+    ("fcall", evaluateByName, refuseCall), ("fcall_ro", evaluateByName, refuseCall),
+    ("config", changeConfig, config),
     ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
   ]
 

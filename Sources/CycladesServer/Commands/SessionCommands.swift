@@ -66,7 +66,9 @@ struct Sessions {
     if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers) }
     guard let command = sessionCommand(inner) else { return true }
     guard let group = group(of: command, inner) else { return true }
-    return node.router.submit(.write, to: group, for: client) {
+    var scripts = ScriptBatch()
+    add(command, inner, to: &scripts)
+    return node.scripts.submit(scripts, .write, to: group, for: client) {
       PackedCommand.once(numbers: numbers, command, inner, version)
     } != nil
   }
@@ -74,6 +76,7 @@ struct Sessions {
   /// Runs a transaction that arrived as one request.
   private func runTransactionOnce(_ arguments: borrowing Arguments, _ numbers: [[UInt8]]) -> Bool {
     var transaction = TransactionBuilder()
+    var scripts = ScriptBatch()
     var group: UInt32?
     var start = 2
     guard arguments.count > 1, let count = arguments.integer(1), count > 0 else {
@@ -96,6 +99,7 @@ struct Sessions {
       }
       group = own
       transaction.append(command, request, client.session.version)
+      add(command, request, to: &scripts)
       start += 1 + Int(words)
     }
     guard start == arguments.count, let group else {
@@ -103,9 +107,17 @@ struct Sessions {
       return true
     }
     let (builder, version) = (transaction, client.session.version)
-    return node.router.submit(.write, to: group, for: client) {
+    return node.scripts.submit(scripts, .write, to: group, for: client) {
       PackedCommand.once(numbers: numbers, builder, version)
     } != nil
+  }
+
+  private func add(
+    _ command: Command, _ arguments: borrowing Arguments, to scripts: inout ScriptBatch
+  ) {
+    guard command.flags.contains(.script) else { return }
+    let source = node.scripts.directory.add(arguments[1]).source
+    scripts.add(ScriptCall(command: command, source: source), arguments)
   }
 
   /// Validates a command for use in a session. Returns `nil` after responding with an error.
@@ -115,7 +127,7 @@ struct Sessions {
       node.admission.rejectForSpace(client)
       return nil
     }
-    if command.flags.contains(.script), let refusal = Scripts.refusal(of: arguments[1]) {
+    if command.flags.contains(.script), let refusal = node.scripts.refusal(of: arguments[1]) {
       client.respond { $0.appendError(refusal) }
       return nil
     }

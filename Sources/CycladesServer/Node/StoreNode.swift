@@ -19,6 +19,7 @@ final class StoreNode {
   let router: Router
   let databases: Databases
   let queries: ClusterQueries
+  let peerBarrier: PeerBarrier
   let commands: CommandRunner
   /// The host, if the node has more than one reactor.
   let siblings: SharedHost?
@@ -84,6 +85,7 @@ final class StoreNode {
     queries = ClusterQueries(
       cluster, host: siblings?.host ?? host as? ReplicaHost,
       siblings: Siblings(siblings) { $0.queries })
+    peerBarrier = PeerBarrier(cluster, queries: queries)
     commands = CommandRunner(cluster, queries: queries, siblings: siblings)
     splitter = cluster.rebalancer == nil ? nil : ShardSplitter(cluster)
     upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
@@ -102,7 +104,7 @@ final class StoreNode {
       clients, events: keyspaceEvents, queries: queries,
       siblings: Siblings(siblings) { $0.tracking })
     let directory = ScriptDirectory(cluster, siblings: Siblings(siblings) { $0.scripts.directory })
-    scripts = Scripts(cluster, directory: directory, router: router, access: access)
+    scripts = Scripts(cluster, directory: directory, router: router, access: access, pubSub: pubSub)
     transactions = Transactions(
       clients, admission: admission, router: router, scripts: scripts, tracking: tracking,
       runner: commands)
@@ -117,7 +119,7 @@ final class StoreNode {
       sentinel,
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
-      tracking, directory, transactions, router, blocking, exports,
+      tracking, directory, scripts.window, transactions, router, blocking, exports,
     ]
     noticeReceivers = Dictionary(
       uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }

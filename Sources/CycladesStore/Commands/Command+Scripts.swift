@@ -1,4 +1,4 @@
-/// Scripting. EVALSHA and FCALL are resolved to the script's source before they reach a shard.
+/// Scripting. EVALSHA and FCALL reach a shard as EVAL, with their source.
 extension Command {
   static let scripts: [Command] = [
     Command(
@@ -42,7 +42,8 @@ extension Command {
       since: "7.0.0", "Runs a cached read-only script by its SHA-1",
       complexity: "Depends on the script"),
     Command(
-      272, "script (LOAD script | EXISTS sha1... | FLUSH [ASYNC | SYNC] | KILL | HELP)",
+      272,
+      "script (LOAD script | EXISTS sha1... | FLUSH [ASYNC | SYNC] | KILL | DEBUG mode | HELP)",
       [.noScript], scope: .server, .scripting,
       since: "2.6.0", "Manages this node's script cache",
       complexity: "O(N) where N is the length of the script, or the number of names"),

@@ -1,7 +1,7 @@
 /// A pattern of Redis' glob language: `*`, `?`, `[abc]`, `[^a]`, `[a-z]`, and `\` before a literal
 /// byte. Matches bytes, not characters.
 public struct GlobPattern: Sendable {
-  private let pattern: [UInt8]
+  let pattern: [UInt8]
 
   /// Makes a pattern. Every string is a valid one.
   public init(_ pattern: String) { self.pattern = Array(pattern.utf8) }

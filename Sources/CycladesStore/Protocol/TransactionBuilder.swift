@@ -100,8 +100,9 @@ extension Command {
   /// Whether a transaction may hold the command, if all that it concerns is in one shard.
   public var isTransactional: Bool { scope != .server }
 
-  /// Whether scripts may call the command. RESTORE, FLUSHDB and FLUSHALL are excluded, or else a
-  /// user who is denied dangerous commands would have to be denied all scripts.
+  /// Whether scripts without a ``ScriptContext`` may call the command. RESTORE, FLUSHDB and FLUSHALL
+  /// are excluded, or else a user who is denied dangerous commands would have to be denied all
+  /// scripts.
   package var isForScripts: Bool {
     run != nil && (keys != nil || isReadOnly) && !flags.contains(.noScript) && name != "restore"
   }

@@ -73,11 +73,9 @@ package struct FunctionLibrary: Sendable, Equatable {
     }
   }
 
-  /// The script that calls one of the functions. As with EVALSHA, a shard always receives the
-  /// source.
-  package func script(calling function: Function) -> [UInt8] {
-    Array("#!lua function=\(function.name)".utf8)
-      + code[code.firstIndex(of: UInt8(ascii: "\n"))!...]
+  /// The script that calls a function of a library, for a command without a ``ScriptContext``.
+  package static func script(_ code: [UInt8], calling function: [UInt8]) -> [UInt8] {
+    Array("#!lua function=".utf8) + function + code.drop { $0 != UInt8(ascii: "\n") }
   }
 }
 

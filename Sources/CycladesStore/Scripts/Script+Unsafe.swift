@@ -35,6 +35,16 @@ internal import CycladesReplication
       }
     }
 
+    /// The bytecode of a source, which is empty if it does not compile, and the steps of compiling.
+    static func compile(_ source: RawSpan, isLibrary: Bool) -> ([UInt8], UInt64) {
+      var (length, steps) = (0, UInt64(0))
+      let bytes = unsafe withBytes(source) {
+        unsafe cyc_script_to_bytecode($0, isLibrary, &length, &steps)
+      }
+      defer { unsafe free(bytes) }
+      return (unsafe [UInt8](UnsafeBufferPointer(start: bytes, count: length)), steps)
+    }
+
     /// The functions that a library registers, sorted by name. `library` starts at the newline that
     /// ends its first line.
     ///
@@ -93,6 +103,24 @@ internal import CycladesReplication
     }
   }
 
+  extension ScriptCode {
+    /// Runs a script with this code. The caller frees the reply.
+    fileprivate func run(_ script: inout cyc_script, _ length: inout Int)
+      -> UnsafeMutablePointer<UInt8>?
+    {
+      unsafe (source ?? []).withUnsafeBytes { sourceBytes in
+        unsafe function.withUnsafeBytes { function in
+          unsafe bytecode.withUnsafeBytes { bytecode in
+            if source != nil { unsafe script.source = cyc_script_bytes(sourceBytes) }
+            unsafe script.function = cyc_script_bytes(function)
+            unsafe script.bytecode = cyc_script_bytes(bytecode)
+            return unsafe cyc_script_run(&script, &length)
+          }
+        }
+      }
+    }
+  }
+
   extension Shard {
     /// EVAL script numkeys [key ...] [arg ...]
     ///
@@ -113,7 +141,13 @@ internal import CycladesReplication
       var slots: Set<KeySlot> = []
       for index in 2..<2 + keyCount { slots.insert(KeySlot(call[index])) }
       let given = onlyWithKeysGiven ? Set((2..<2 + keyCount).map { call[$0].array }) : nil
-      let random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
+      var random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
+      if clusterVersion >= .v3 {
+        // Scripts of one entry may see the same state.
+        var generator = makeRandom(for: call)
+        random = generator.bits()
+      }
+      let code = code(for: call[0])
       let (version, limits) = (clusterVersion, nextScriptLimits)
       unsafe withUnsafeMutablePointer(to: &self) { shard in
         var calls = unsafe ScriptCalls(
@@ -137,6 +171,7 @@ internal import CycladesReplication
               unsafe script.arguments = words.baseAddress! + 2 + keyCount
               unsafe script.argument_count = UInt32(words.count - 2 - keyCount)
               unsafe script.seed = random
+              if version >= .v3 { unsafe script.format = cyc_double_format }
               unsafe script.version = version.rawValue
               unsafe script.steps_max = limits.steps
               unsafe script.memory_max = limits.memoryBytes
@@ -148,7 +183,7 @@ internal import CycladesReplication
                   UnsafeBufferPointer(start: words, count: Int(count)), flags, answer)
               }
               var length = 0
-              let result = unsafe cyc_script_run(&script, &length)
+              let result = unsafe code.run(&script, &length)
               unsafe shard.pointee.noteScript(steps: script.steps, isStopped: script.is_stopped)
               unsafe reply.append(RawSpan(_unsafeStart: result!, byteCount: length))
               unsafe free(result)
@@ -158,263 +193,12 @@ internal import CycladesReplication
       }
     }
   }
-
-  /// Executes `redis.call` for one script.
-  @unsafe private struct ScriptCalls {
-    private let shard: UnsafeMutablePointer<Shard>
-    private let time: Int64
-    private let slot: UInt64
-    private let isLogged: Bool
-    /// A read-only script can be in the log too, for example within a transaction.
-    private let mayWrite: Bool
-    private let isShortOfMemory: Bool
-    private let bytesMax: Int
-    private let memoryBytes: Int
-    /// The script may change it with SELECT.
-    private var database: Int
-    private var hasWritten = false
-    /// The slots of the declared keys.
-    private let slots: Set<KeySlot>
-    /// The keys that the script may use; `nil` allows any key in `slots`.
-    private let keys: Set<[UInt8]>?
-    private let mayPublish: Bool
-    private let list = ArgumentList()
-    private var reply = Reply()
-
-    /// The reply limit of one command before cluster version 3: more than a script's memory holds.
-    private static let replyBytesMax = 64 << 20
-
-    init(
-      _ shard: UnsafeMutablePointer<Shard>, _ call: borrowing Invocation, _ slots: Set<KeySlot>,
-      _ keys: Set<[UInt8]>?, mayPublish: Bool
-    ) {
-      unsafe self.shard = unsafe shard
-      unsafe time = call.time
-      unsafe slot = call.slot
-      unsafe isLogged = call.isLogged
-      unsafe mayWrite = call.isLogged && !call.command.isReadOnly
-      unsafe isShortOfMemory = call.isShortOfMemory
-      unsafe bytesMax = unsafe shard.pointee.bytesMax
-      unsafe memoryBytes = unsafe shard.pointee.nextScriptLimits.memoryBytes
-      unsafe database = call.database
-      unsafe self.slots = slots
-      unsafe self.keys = keys
-      unsafe self.mayPublish = mayPublish
-    }
-
-    mutating func execute(
-      _ words: UnsafeBufferPointer<cyc_script_bytes>, _ flags: UInt32, _ answer: OpaquePointer?
-    ) {
-      unsafe list.reserve(words.count + 1)
-      var bytes: [UInt8] = []
-      for index in words.indices {
-        let word = unsafe UnsafeBufferPointer(start: words[index].start, count: words[index].length)
-        unsafe list.storage[index] = cyc_resp_argument(
-          offset: UInt32(bytes.count), length: UInt32(word.count))
-        unsafe bytes.append(contentsOf: word)
-      }
-      unsafe list.count = words.count
-      let command = unsafe Command.named(Arguments(bytes.rawSpan, list)[0])?
-        .known(at: shard.pointee.clusterVersion)
-      if let command, command.run != nil, unsafe database > 0 || command.crossesDatabases {
-        let words = unsafe command.words(of: Arguments(bytes.rawSpan, list), in: database)
-        bytes = []
-        for (index, word) in words.enumerated() {
-          unsafe list.storage[index] = cyc_resp_argument(
-            offset: UInt32(bytes.count), length: UInt32(word.count))
-          bytes += word
-        }
-      }
-      if command?.scope == .scan {
-        // An empty end-of-shard cursor; see ``Shard/scan(_:_:)``.
-        unsafe list.storage[words.count] = cyc_resp_argument(offset: 0, length: 0)
-        unsafe list.count += 1
-      }
-      unsafe reply.removeAll()
-      unsafe executeWithinLimits(command, Arguments(bytes.rawSpan, list), flags, answer)
-      unsafe reply.bytes.withUnsafeBufferPointer {
-        unsafe cyc_script_answer_with(answer, $0.baseAddress, $0.count)
-      }
-    }
-
-    /// Executes a command, and stops the script if that reaches a limit.
-    private mutating func executeWithinLimits(
-      _ command: Command?, _ arguments: borrowing Arguments, _ flags: UInt32,
-      _ answer: OpaquePointer?
-    ) {
-      if let command, let error = unsafe shard.pointee.limitError(before: command, arguments) {
-        return unsafe cyc_script_stop(answer, error)
-      }
-      let hadWritten = unsafe hasWritten
-      unsafe execute(command, arguments, flags, answer)
-      if let command,
-        let error = unsafe shard.pointee.limitError(
-          after: command, arguments, reply, hadWritten: hadWritten, memoryBytes: memoryBytes)
-      {
-        unsafe cyc_script_stop(answer, error)
-      }
-    }
-
-    /// Executes a command and builds its reply. The script is charged the command's extra cost
-    /// first, and the command does not run if the script cannot pay.
-    private mutating func execute(
-      _ command: Command?, _ arguments: borrowing Arguments, _ flags: UInt32,
-      _ answer: OpaquePointer?
-    ) {
-      guard let command else {
-        return unsafe reply.appendError("ERR Unknown Redis command called from script")
-      }
-      guard command.accepts(argumentCount: arguments.count) else {
-        return unsafe reply.appendError(
-          "ERR Wrong number of args calling Redis command from script")
-      }
-      let mayWrite = unsafe mayWrite && flags & UInt32(CYC_SCRIPT_ONLY_READS) == 0
-      guard let run = command.run, command.isForScripts else {
-        return unsafe executeBuiltIn(command, arguments, mayWrite: mayWrite, answer)
-      }
-      guard command.isReadOnly || mayWrite else {
-        return unsafe reply.appendError(
-          "ERR Write commands are not allowed from read-only scripts.")
-      }
-      guard !command.isBlocking || command.blockPosition(arguments) == nil else {
-        return unsafe reply.appendError(
-          "ERR \(command.name) command is not allowed with BLOCK option from scripts")
-      }
-      // A script that has written may finish: half a change is worse than a little more memory.
-      let mayGrow = unsafe hasWritten || flags & UInt32(CYC_SCRIPT_ALLOWS_OOM) != 0
-      unsafe shard.pointee.bytesMax = bytesMax + (mayGrow ? Shard.spareBytes : 0)
-      if command.flags.contains(.denyOOM),
-        unsafe isShortOfMemory && !mayGrow
-          || !shard.pointee.hasRoom(for: arguments.bytes.byteCount)
-      {
-        return unsafe reply.appendOutOfMemory()
-      }
-      guard unsafe usesOnlyKeysGiven(command, arguments) else {
-        return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
-      }
-      guard unsafe command.keys != nil || shard.pointee.hasAllSlots else {
-        return unsafe reply.append(
-          .scriptNeedsAllShards(command: command.name), shard.pointee.clusterVersion)
-      }
-      guard
-        !command.flags.contains(.denyOOM)
-          || command.keyPositions(of: arguments).allSatisfy({
-            arguments[$0].byteCount <= StoreShard.keyBytesMax
-          })
-      else {
-        return unsafe reply.append(.keyTooLong, shard.pointee.clusterVersion)
-      }
-      guard unsafe admits(command, arguments) else {
-        return unsafe reply.appendError(
-          "ERR Script attempted to access a non local key in a cluster node")
-      }
-      let call = unsafe Invocation(
-        command: command, arguments: arguments.dropFirst(1), time: time, slot: slot,
-        version: flags & UInt32(CYC_SCRIPT_READS_RESP3) != 0 ? .v3 : .v2, isLogged: isLogged,
-        database: database)
-      guard unsafe cyc_script_pay(answer, shard.pointee.scriptSteps(for: call)) else { return }
-      unsafe hasWritten = hasWritten || !command.isReadOnly
-      // Without undo, a pop must leave its elements unless the script is sure to receive them.
-      let start =
-        if unsafe shard.pointee.checkpoint != nil {
-          unsafe reply.limitNext(cyc_script_memory_left(answer) / 2)
-        } else if command.isReadOnly {
-          unsafe reply.limitNext(Self.replyBytesMax)
-        } else {
-          unsafe reply.limitNext(
-            cyc_script_room(answer), elementBytes: Int(CYC_SCRIPT_ELEMENT_BYTES))
-        }
-      unsafe shard.pointee.notifyLookups(call)
-      unsafe run(&shard.pointee, call, &reply)
-      if unsafe reply.endLimit(start) {
-        unsafe reply.append(.scriptReplyTooLong, shard.pointee.clusterVersion)
-        // Charge for the reply that was built and discarded.
-        _ = unsafe cyc_script_pay(answer, UInt64(Self.replyBytesMax / Shard.scriptStepBytes))
-      }
-    }
-
-    /// Executes the commands that have no handler in the shard.
-    private mutating func executeBuiltIn(
-      _ command: Command, _ arguments: borrowing Arguments, mayWrite: Bool,
-      _ answer: OpaquePointer?
-    ) {
-      switch command.name {
-      case "time":
-        unsafe reply.appendArray(2)
-        unsafe reply.appendBulk(String(time / 1000))
-        unsafe reply.appendBulk(String(time % 1000 * 1000))
-      case "publish" where mayWrite, "spublish" where mayWrite:
-        unsafe publish(command, arguments, answer)
-      case "publish", "spublish":
-        unsafe reply.appendError("ERR Write commands are not allowed from read-only scripts.")
-      case "ping" where arguments.count == 1: unsafe reply.appendSimple("PONG")
-      case "ping", "echo": unsafe reply.appendBulk(arguments[1])
-      case "select": unsafe select(arguments)
-      default: unsafe reply.appendError("ERR This Redis command is not allowed from script")
-      }
-    }
-
-    /// Selects a database for the rest of the script.
-    private mutating func select(_ arguments: borrowing Arguments) {
-      guard let index = arguments.integer(1) else {
-        return unsafe reply.appendError("ERR value is not an integer or out of range")
-      }
-      guard (0..<Int64(KeyName.databaseCount)).contains(index) else {
-        return unsafe reply.appendError("ERR DB index is out of range")
-      }
-      unsafe database = Int(index)
-      unsafe reply.appendOK()
-    }
-
-    /// Replies 0, because the number of subscribers differs between replicas.
-    private mutating func publish(
-      _ command: Command, _ arguments: borrowing Arguments, _ answer: OpaquePointer?
-    ) {
-      guard unsafe mayPublish else {
-        return unsafe reply.append(.scriptMayNotPublish, shard.pointee.clusterVersion)
-      }
-      let message = Outbox.Message(
-        isSharded: command.name == "spublish", channel: arguments[1].array,
-        payload: arguments[2].array)
-      // Messages stay in memory until the script ends.
-      let steps = UInt64(message.channel.count + message.payload.count) / 4
-      guard unsafe cyc_script_pay(answer, steps) else { return }
-      unsafe shard.pointee.outbox?.append(message)
-      unsafe reply.appendInteger(0)
-    }
-
-    private func usesOnlyKeysGiven(
-      _ command: Command, _ arguments: borrowing Arguments
-    ) -> Bool {
-      guard let keys = unsafe keys else { return true }
-      if command.keys == nil { return false }
-      for position in command.keyPositions(of: arguments)
-      where !keys.contains(arguments[position].array) { return false }
-      return !command.looksAtOtherKeys(arguments)
-    }
-
-    /// Checks the keys of a command; returns false if the shard may not own one of them.
-    private mutating func admits(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
-      let hasAllSlots = unsafe shard.pointee.hasAllSlots
-      let keys = command.keyPositions(of: arguments)
-      for position in keys {
-        let slot = KeySlot(arguments[position])
-        guard unsafe hasAllSlots || slots.contains(slot) else { return false }
-        // The migration has only recorded the script's declared keys.
-        if !command.isReadOnly, let first = unsafe shard.pointee.changes?.firstSlot,
-          slot.rawValue >= first
-        {
-          unsafe shard.pointee.changes?.note(arguments[position])
-        }
-      }
-      return true
-    }
-  }
 #else
   package enum Script {
     package static let isSupported = false
     package static var runtimeFault: String? { nil }
     package static func name(of source: RawSpan) -> String { "" }
+    static func compile(_ source: RawSpan, isLibrary: Bool) -> ([UInt8], UInt64) { ([], 0) }
     package static func compileError(in source: RawSpan) -> String? { nil }
 
     static func functions(

@@ -213,6 +213,14 @@ extension Shard {
     case "randomkey": return own == 0 ? 0 : all / own * Self.keyBytes
     case "flushdb" where own == 0 || own == all: return 0
     case "keys": return all * Self.keyBytes * Self.matchFactor(call[0])
+    case "scan" where clusterVersion >= .v3:
+      var (count, matchFactor) = (10, 1)
+      for index in stride(from: 1, to: call.count - 1, by: 2) {
+        if call.arguments.equals(index, "MATCH") { matchFactor = Self.matchFactor(call[index + 1]) }
+        guard call.arguments.equals(index, "COUNT") else { continue }
+        count = Int(clamping: max(call[index + 1].integer ?? 0, 0))
+      }
+      return own == 0 ? 0 : min(count, own) * (all / own) * Self.keyBytes * matchFactor
     default: return all * Self.keyBytes
     }
   }

@@ -45,6 +45,7 @@ struct Shard: ~Copyable {
   /// The steps that scripts have taken so far, converted to bytes, for the work budget of
   /// transactions before cluster version 3.
   var scriptBytes = 0
+  var scripts = ScriptState()
   var scriptLimits = ScriptLimits()
   /// Set while a script or a transaction runs that may have to be undone.
   var checkpoint: Checkpoint?

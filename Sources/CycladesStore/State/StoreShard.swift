@@ -190,6 +190,10 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
         return reply.appendError("ERR malformed command")
       }
       perform(header, Arguments(given[1], wrapped), context, mayWrite: mayWrite, &reply)
+    case PackedCommand.scriptContextCode:
+      performInContext(given, context, mayWrite: mayWrite, &reply)
+    case PackedCommand.subscribersCode where mayWrite:
+      updateSubscribers(given, context, &reply)
     case PackedCommand.slotCode:
       appendKeys(given, &reply)
     case PackedCommand.lastIDsCode:

@@ -88,7 +88,7 @@ extension ServerTests {
           return redis.call('PUBLISH', 'news', KEYS[1])
           """
         for number in 0..<20 {
-          #expect(try client.ask("EVAL", script, "1", "key-\(number)") == .integer(0))
+          #expect(try client.ask("EVAL", script, "1", "key-\(number)").text == nil)
           for listener in listeners {
             #expect(
               try listener.read()

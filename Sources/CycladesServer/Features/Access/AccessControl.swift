@@ -17,6 +17,7 @@ final class AccessControl: Feature {
   private let clients: Clients
   private let cluster: ClusterView
   private var sessions = ConnectionTable<User>()
+  private var hasSeenVersion3 = false
   /// The connections that wait for their own change of users.
   private var changing: Set<ConnectionID> = []
 
@@ -76,7 +77,8 @@ final class AccessControl: Feature {
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Command? {
     guard let user = sessions[client.connection],
-      let refusal = user.permissions?.refusal(of: command, arguments)
+      let refusal = user.permissions?.refusal(
+        of: command, arguments, scriptsAreChecked: shardsCheckScripts)
     else {
       return confined(command, for: client)
     }
@@ -91,12 +93,27 @@ final class AccessControl: Feature {
     return nil
   }
 
-  /// The variant of a script command that keeps to the client's ACL.
+  /// Whether scripts carry their user's ACL to the shards, which check each command. It never
+  /// reverts, because a queued script relies on it.
+  var shardsCheckScripts: Bool {
+    if !hasSeenVersion3 { hasSeenVersion3 = cluster.map?.version ?? .v1 >= .v3 }
+    return hasSeenVersion3
+  }
+
+  /// The ACL for a client's scripts; `nil` if its user may do everything.
+  func scriptPermissions(of client: ClientConnection) -> ScriptPermissions? {
+    guard let user = sessions[client.connection], let permissions = user.permissions else {
+      return nil
+    }
+    return ScriptPermissions(user: user.name, selectors: permissions.forScripts)
+  }
+
+  /// The variant of a script command that keeps to the client's ACL before cluster version 3.
   ///
   /// With key patterns, a script may use only its declared keys and may not publish. With other
   /// limits on publishing, it only may not publish.
   func confined(_ command: Command, for client: ClientConnection) -> Command {
-    guard command.flags.contains(.script),
+    guard command.flags.contains(.script), !shardsCheckScripts,
       let permissions = sessions[client.connection]?.permissions
     else {
       return command

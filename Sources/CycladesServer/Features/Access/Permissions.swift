@@ -84,12 +84,14 @@ final class Permissions: Sendable {
   private let keys: [KeyPattern]?
   private let channels: [GlobPattern]?
   private let channelNames: Set<[UInt8]>
-  /// Why the user may not run scripts; `nil` if it may.
+  /// Why the user may not run scripts before cluster version 3; `nil` if it may.
   private let scriptRefusal: Refusal?
   /// The same for read-only scripts.
   private let readingScriptRefusal: Refusal?
   /// The rules in parentheses, each of which may allow what these do not.
   private let selectors: [Permissions]
+  /// These rules and the selectors, for shards to check the commands of scripts.
+  let forScripts: [ScriptPermissions.Selector]
 
   /// All names that can be allowed.
   private static let allNames = Set(Command.all.flatMap(names))
@@ -181,6 +183,10 @@ final class Permissions: Sendable {
     self.selectors = selectors
     self.names = names
     self.keys = keys
+    let own = ScriptPermissions.Selector(
+      names: names, keys: keys?.map { ($0.pattern, $0.uses) },
+      channels: channels?.map { GlobPattern(String($0)) })
+    forScripts = [own] + selectors.flatMap(\.forScripts)
     self.channels = channels?.map { GlobPattern(String($0)) }
     channelNames = Set((channels ?? []).map { Array($0.utf8) })
     let count = Int(Command.all.map(\.code).max() ?? 0) + 1
@@ -222,20 +228,28 @@ final class Permissions: Sendable {
   }
 
   /// Why a request is refused; `nil` when it is not.
-  func refusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
-    guard var refusal = ownRefusal(of: command, arguments) else { return nil }
+  ///
+  /// - Parameter scriptsAreChecked: whether shards check the commands that scripts call.
+  func refusal(of command: Command, _ arguments: borrowing Arguments, scriptsAreChecked: Bool)
+    -> Refusal?
+  {
+    guard var refusal = ownRefusal(of: command, arguments, scriptsAreChecked) else { return nil }
     for selector in selectors {
-      guard let other = selector.ownRefusal(of: command, arguments) else { return nil }
+      guard let other = selector.ownRefusal(of: command, arguments, scriptsAreChecked) else {
+        return nil
+      }
       // A selector that allows the command has the more precise reason.
       if case .command = refusal { refusal = other }
     }
     return refusal
   }
 
-  private func ownRefusal(of command: Command, _ arguments: borrowing Arguments) -> Refusal? {
+  private func ownRefusal(
+    of command: Command, _ arguments: borrowing Arguments, _ scriptsAreChecked: Bool
+  ) -> Refusal? {
     let code = Int(command.code)
     if !codes[code], let refused = refusedName(of: command, arguments) { return .command(refused) }
-    if command.flags.contains(.script),
+    if command.flags.contains(.script), !scriptsAreChecked,
       let refusal = command.isReadOnly ? readingScriptRefusal : scriptRefusal
     {
       return refusal

@@ -8,6 +8,8 @@ import CycladesTransport
 /// Every message is broadcast to all nodes, and each delivers it to its own subscribers. So a
 /// client may subscribe and publish at any node.
 final class PubSub: Feature {
+  let journal = SubscriptionJournal()
+
   private let clients: Clients
   private let cluster: ClusterView
   private let siblings: Siblings<PubSub>?
@@ -31,6 +33,7 @@ final class PubSub: Feature {
     self.siblings = siblings
     cluster = clients.cluster
     remote = RemoteSubscriptions(cluster.id, reactor: cluster.share.index, now: cluster.reactor.now)
+    remote.journal = journal
   }
 
   // MARK: - Introspection
@@ -68,6 +71,8 @@ final class PubSub: Feature {
     _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
   ) -> Bool {
     if client.pausesForDeferredCommands() { return false }
+    // Once confirmed, a subscription counts on every node.
+    client.node.peerBarrier.holdReplies(of: client)
     for index in 1..<arguments.count {
       if kind == .pattern, GlobPattern.isTooLong(arguments[index]) {
         client.respond { $0.appendError("ERR the pattern is longer than 1 KiB") }
@@ -96,6 +101,7 @@ final class PubSub: Feature {
     _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
   ) -> Bool {
     if client.pausesForDeferredCommands() { return false }
+    client.node.peerBarrier.holdReplies(of: client)
     var names: [[UInt8]] = []
     for index in 1..<max(arguments.count, 1) { names.append([UInt8](copying: arguments[index])) }
     if arguments.count == 1 {
@@ -169,6 +175,7 @@ final class PubSub: Feature {
     } else {
       subscriptions.remove(kind, name, connection)
     }
+    journal.note(kind, name)
   }
 
   // MARK: - Publishing

@@ -49,6 +49,8 @@ struct RemoteSubscriptions {
     case change, heartbeat, snapshot, request
   }
 
+  /// Gets the names whose counts change.
+  var journal: SubscriptionJournal?
   private let own: Source
   /// The number of the last change. It starts at the current time, so that a restarted node reuses
   /// none.
@@ -101,6 +103,12 @@ struct RemoteSubscriptions {
   mutating func change(_ kind: Subscriptions.Kind, _ name: [UInt8], begins: Bool) -> [UInt8] {
     number += 1
     ownCount += begins ? 1 : -1
+    if begins, ownCount == 1 {
+      // The other nodes forget a reactor without subscribers, and would have to ask for a snapshot.
+      var notice = head(.snapshot)
+      Self.appendEntry(kind, name, 1, to: &notice)
+      return notice.bytes
+    }
     var notice = head(.change)
     notice.append(begins ? 1 : 0)
     notice.append(kind.rawValue)
@@ -132,13 +140,17 @@ struct RemoteSubscriptions {
   /// The snapshot of this reactor's subscriptions.
   private func snapshot(_ subscriptions: Subscriptions) -> [UInt8] {
     var notice = head(.snapshot)
-    subscriptions.forEachOwn { kind, name, count in
-      notice.append(kind.rawValue)
-      notice.append(littleEndian: UInt32(count))
-      notice.append(littleEndian: UInt32(name.count))
-      notice.append(contentsOf: name)
-    }
+    subscriptions.forEachOwn { Self.appendEntry($0, $1, $2, to: &notice) }
     return notice.bytes
+  }
+
+  private static func appendEntry(
+    _ kind: Subscriptions.Kind, _ name: [UInt8], _ count: Int, to notice: inout Reply
+  ) {
+    notice.append(kind.rawValue)
+    notice.append(littleEndian: UInt32(count))
+    notice.append(littleEndian: UInt32(name.count))
+    notice.append(contentsOf: name)
   }
 
   // MARK: - Receiving
@@ -226,6 +238,7 @@ struct RemoteSubscriptions {
   private mutating func add(_ count: Int, to name: Name) {
     let sum = counts[name, default: 0] + count
     counts[name] = sum > 0 ? sum : nil
+    journal?.note(name.kind, name.bytes)
     guard name.kind == .pattern else { return }
     if sum <= 0 {
       patterns[name.bytes] = nil

@@ -26,6 +26,8 @@ final class ClusterQueries: Feature {
     case command
     /// Invalidations for the target of CLIENT TRACKING REDIRECT.
     case invalidation
+    /// The answer is the epoch of a reactor's cluster map, in decimal.
+    case mapEpoch
   }
 
   /// The answer of one reactor.

@@ -6,23 +6,23 @@ import CycladesStore
 /// Shards do not use it: they get the source of every script. `ScriptDirectory` asks other nodes
 /// for scripts that are missing.
 struct ScriptCache {
-  private var texts: [String: [UInt8]] = [:]
+  private var sources: [String: ScriptSource] = [:]
   private var byteCount = 0
 
   /// The limit on all sources, in bytes. Beyond it the cache is emptied, as by SCRIPT FLUSH.
-  private static let bytesMax = 16 << 20
+  private static let bytesMax = 2 * ScriptBatch.sourceBytesMax
 
-  subscript(name: String) -> [UInt8]? { texts[name.lowercased()] }
+  subscript(name: String) -> ScriptSource? { sources[name.lowercased()] }
 
-  /// Caches a script, and returns its SHA-1 and whether it is new.
-  @discardableResult
-  mutating func note(_ text: RawSpan) -> (name: String, isNew: Bool) {
+  /// Caches a script, and returns it with its SHA-1 and whether it is new.
+  mutating func note(_ text: RawSpan) -> (source: ScriptSource, name: String, isNew: Bool) {
     let name = Script.name(of: text)
-    if texts[name] != nil { return (name, false) }
+    if let source = sources[name] { return (source, name, false) }
     if byteCount + text.byteCount > Self.bytesMax { self = ScriptCache() }
-    texts[name] = [UInt8](copying: text)
+    let source = ScriptSource([UInt8](copying: text))
+    sources[name] = source
     byteCount += text.byteCount
-    return (name, true)
+    return (source, name, true)
   }
 
   mutating func removeAll() { self = ScriptCache() }

@@ -41,13 +41,13 @@ final class ScriptDirectory: Feature {
   }
 
   /// The source of a cached script.
-  subscript(digest: String) -> [UInt8]? { cache[digest] }
+  subscript(digest: String) -> ScriptSource? { cache[digest] }
 
-  /// Caches a script on all reactors.
-  func add(_ source: RawSpan) {
-    guard cache.note(source).isNew, let siblings else { return }
-    let source = [UInt8](copying: source)
-    siblings.tellOthers { $0.addLocally(source.rawSpan) }
+  /// Caches a script on all reactors, and returns it with its SHA-1.
+  func add(_ text: RawSpan) -> (source: ScriptSource, name: String) {
+    let (source, name, isNew) = cache.note(text)
+    if isNew { siblings?.tellOthers { [bytes = source.bytes] in $0.addLocally(bytes.rawSpan) } }
+    return (source, name)
   }
 
   /// Caches a script on this reactor, and returns its SHA-1.
@@ -63,17 +63,14 @@ final class ScriptDirectory: Feature {
     cluster.host.notify(Self.notice(.flush).bytes.rawSpan)
   }
 
-  /// Pauses a client's command while other nodes are asked for the scripts whose digests are at
-  /// `positions`. Returns whether it paused.
-  func pausesForLookup(
-    _ client: ClientConnection, _ arguments: borrowing Arguments, positions: Range<Int>
-  ) -> Bool {
+  /// The digests at `positions` that are not cached.
+  func missing(_ arguments: borrowing Arguments, positions: Range<Int>) -> [String] {
     var missing: [String] = []
     for position in positions where arguments[position].byteCount == Self.digestLength {
       let digest = arguments.string(position)
       if cache[digest] == nil { missing.append(digest) }
     }
-    return client.pausesForLookup(unless: missing.isEmpty) { lookUp(missing, $0) }
+    return missing
   }
 
   private var reactorIndex: UInt8 { UInt8(truncatingIfNeeded: cluster.share.index) }
@@ -86,7 +83,7 @@ final class ScriptDirectory: Feature {
   }
 
   /// Calls `done` when all connected nodes have answered, or after a timeout.
-  private func lookUp(_ digests: [String], _ done: @escaping () -> Void) {
+  func lookUp(_ digests: [String], _ done: @escaping () -> Void) {
     lastNumber += 1
     let number = lastNumber
     let peers = Set(cluster.host.peers.filter(\.isConnected).map(\.node))
@@ -124,7 +121,7 @@ final class ScriptDirectory: Feature {
       let end = min(start + Self.digestLength, lookup.byteCount)
       guard let source = cache[String(decoding: lookup.extracting(start..<end))] else { continue }
       var notice = Self.notice(.source)
-      notice.append(contentsOf: source)
+      notice.append(contentsOf: source.bytes)
       cluster.host.notify(notice.bytes.rawSpan, to: peer)
     }
     var notice = Self.notice(.end)

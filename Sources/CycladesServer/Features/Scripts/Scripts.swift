@@ -1,96 +1,233 @@
 import CycladesReplication
 import CycladesStore
 
-/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL: a call by name is rewritten to one with
-/// the source.
+/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL, and get the source with every command.
 ///
-/// Function libraries are in the cluster map, so every node has them. A new library is usable
-/// everywhere at once; a replaced one may still run for a moment for clients of other nodes.
+/// From cluster version 3 a `ScriptContext` wraps the command, and holds each source that is called
+/// by name. Below it, a call by name is rewritten to one with the source.
+///
+/// Function libraries are in the cluster map, so every node has them.
 final class Scripts {
   let directory: ScriptDirectory
+  let window: SourceWindow
   private let cluster: ClusterView
   private let router: Router
   private let access: AccessControl
+  private let subscribers: SubscriberUpdates
   private let parser: RequestParser
+  private var librarySources: [String: ScriptSource] = [:]
+  /// Whether the cluster map was read since the start, or that was tried.
+  private var hasReadMap: Bool
 
-  init(_ cluster: ClusterView, directory: ScriptDirectory, router: Router, access: AccessControl) {
+  private static let eval = Command.all.first { $0.name == "eval" }!
+  private static let readOnlyEval = Command.all.first { $0.name == "eval_ro" }!
+  /// More than a cluster has at a time.
+  private static let librarySourcesMax = 128
+
+  init(
+    _ cluster: ClusterView, directory: ScriptDirectory, router: Router, access: AccessControl,
+    pubSub: PubSub
+  ) {
     self.cluster = cluster
     self.directory = directory
     self.router = router
     self.access = access
+    window = SourceWindow(cluster)
+    subscribers = SubscriberUpdates(cluster, pubSub: pubSub)
     parser = cluster.configuration.makeParser()
+    hasReadMap = cluster.rebalancer == nil
   }
 
   /// The cluster's function libraries; `nil` until this node has a cluster map.
   var libraries: FunctionLibraries? { cluster.map?.functions }
 
-  /// The error for a script that is refused whatever it does. A long one could take minutes to
-  /// compile, on every replica.
-  static func refusal(of source: RawSpan) -> String? {
+  /// Whether scripts are sent with a `ScriptContext`.
+  var sendsContext: Bool { access.shardsCheckScripts }
+
+  /// The error for a script that is refused whatever it does.
+  func refusal(of source: RawSpan) -> String? {
     if !Script.isSupported { return Refusals.withoutScripts }
-    return source.byteCount > 256 << 10
-      ? "ERR the script is longer than the limit of 256 KiB" : nil
+    let (limit, text) =
+      sendsContext ? (ScriptBatch.sourceBytesMax, "16 MiB") : (256 << 10, "256 KiB")
+    return source.byteCount > limit ? "ERR the script is longer than the limit of \(text)" : nil
   }
+
+  // MARK: - Starting
 
   /// EVAL and EVAL_RO. Returns false if the command must wait.
   func evaluate(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
     -> Bool
   {
-    if let refusal = Self.refusal(of: arguments[1]) {
+    if pausesForLookup(client, arguments) { return false }
+    if let refusal = refusal(of: arguments[1]) {
       client.respond { $0.appendError(refusal) }
       return true
     }
-    directory.add(arguments[1])
-    return router.route(command, arguments, for: client)
+    let call = ScriptCall(command: command, source: directory.add(arguments[1]).source)
+    return sendsContext
+      ? submit(call, arguments, for: client) : router.route(command, arguments, for: client)
   }
 
   /// EVALSHA, FCALL and their read-only forms. Returns false if the command must wait.
   func evaluateByName(_ arguments: borrowing Arguments, for client: ClientConnection) -> Bool {
-    if Self.isFunctionCall(arguments) {
-      // A node without a cluster map has no functions to look up.
-      let isKnown = libraries.map { $0.find(arguments.string(1)) != nil } ?? true
-      if client.pausesForLookup(unless: isKnown, cluster.refreshMap) { return false }
-    } else if pausesForLookup(client, arguments) {
-      return false
-    }
-    return withSource(arguments, for: client) { router.route($0, $1, for: client) } ?? true
-  }
-
-  /// Pauses an EVALSHA while other nodes are asked for its script. Returns whether it paused.
-  func pausesForLookup(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
-    guard arguments.equals(0, "EVALSHA") || arguments.equals(0, "EVALSHA_RO") else { return false }
-    return directory.pausesForLookup(client, arguments, positions: 1..<2)
-  }
-
-  /// Calls `body` with the EVAL that a call by name stands for. Returns `nil` after responding with
-  /// an error.
-  func withSource(
-    _ arguments: borrowing Arguments, for client: ClientConnection,
-    _ body: (Command, borrowing Arguments) -> Bool
-  ) -> Bool? {
-    let (source, isReadOnly): ([UInt8], Bool)
+    if pausesForLookup(client, arguments) { return false }
+    let call: ScriptCall
     do throws(CommandError) {
-      (source, isReadOnly) = try resolve(arguments)
+      call = try resolve(arguments)
     } catch {
-      client.abortTransaction()
       client.respond { $0.append(error, Command.named(arguments[0])!, arguments) }
-      return nil
+      return true
     }
+    if sendsContext { return submit(call, arguments, for: client) }
+    return withSource(call, arguments, for: client) { router.route($0, $1, for: client) }
+  }
+
+  private func submit(
+    _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Bool {
+    let (command, version) = (call.command, client.session.version)
+    let group: UInt32
+    if client.port == .cluster {
+      guard let own = router.clusterGroup(command, arguments, for: client) else { return true }
+      group = own
+    } else if case .shard(let shard) = cluster.table.route(command, arguments, version) {
+      group = UInt32(shard)
+    } else {
+      client.reject { Refusals.crossShard(&$0) }
+      return true
+    }
+    var calls = ScriptBatch()
+    calls.add(call, arguments)
+    // Only the log orders a read after the shard's other calls of TIME, and after the counts.
+    let isRead = command.isReadOnly && calls.needs.isDisjoint(with: [.clock, .subscribers])
+    return submit(calls, isRead ? .read : .write, to: group, for: client) {
+      var packed = Databases.marking(
+        PackedCommand.pack(command, arguments, version), client.database)
+      if client.node.admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
+      return packed
+    } != nil
+  }
+
+  /// Submits a packed command or transaction, with what its scripts need. Returns its sequence, or
+  /// `nil` if it must wait.
+  func submit(
+    _ calls: ScriptBatch, _ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection,
+    _ packed: () -> [UInt8]
+  ) -> UInt64? {
+    guard !calls.isEmpty, sendsContext else {
+      return router.submit(kind, to: group, for: client, packed)
+    }
+    if window.pauses(client, byteCount: calls.sourceBytes, to: group) { return nil }
+    let sequence = router.submit(kind, to: group, for: client) {
+      if kind == .write, !calls.needs.isDisjoint(with: [.publishing, .subscribers]) {
+        subscribers.send(before: group)
+      }
+      var context = ScriptContext()
+      context.sentAt = UInt64(clamping: microsecondsSinceEpoch())
+      context.subscribers = subscribers.sender
+      context.isClusterPort = client.port == .cluster
+      context.permissions = access.scriptPermissions(of: client)
+      context.sources = calls.sources.map(\.bytes)
+      context.references = calls.references
+      return context.wrap(packed())
+    }
+    if let sequence { window.began(sequence, of: client, byteCount: calls.sourceBytes, to: group) }
+    return sequence
+  }
+
+  /// Calls `body` with the EVAL that a call by name stands for, or responds with an error.
+  func withSource(
+    _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection,
+    _ body: (Command, borrowing Arguments) -> Bool
+  ) -> Bool {
     var request = Reply()
     request.appendArray(arguments.count)
-    request.appendBulk(isReadOnly ? "EVAL_RO" : "EVAL")
-    request.appendBulk(source)
+    request.appendBulk(call.command.name.uppercased())
+    let (code, function) = (call.source.bytes, call.function ?? [])
+    request.appendBulk(function.isEmpty ? code : FunctionLibrary.script(code, calling: function))
     for index in 2..<arguments.count { request.appendBulk(arguments[index]) }
     let bytes = request.bytes
     guard case .request = parser.parse(bytes.rawSpan) else {
-      client.respond {
+      client.reject {
         $0.appendError("ERR the script and its arguments exceed the size limit of a request")
       }
-      return nil
+      return true
     }
-    let whole = parser.arguments(of: bytes.rawSpan)
-    return body(access.confined(Command.named(whole[0])!, for: client), whole)
+    return body(access.confined(call.command, for: client), parser.arguments(of: bytes.rawSpan))
   }
+
+  // MARK: - Names
+
+  /// Pauses a script command while the cluster map is read, or other nodes are asked for its script.
+  /// Returns whether it paused.
+  func pausesForLookup(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+    var needsMap = !hasReadMap
+    var missing: [String] = []
+    if Self.isFunctionCall(arguments) {
+      if cluster.rebalancer != nil, libraries?.find(arguments.string(1)) == nil { needsMap = true }
+    } else if arguments.equals(0, "EVALSHA") || arguments.equals(0, "EVALSHA_RO") {
+      missing = directory.missing(arguments, positions: 1..<2)
+    }
+    return client.pausesForLookup(unless: !needsMap && missing.isEmpty) { done in
+      let next =
+        missing.isEmpty ? done : { [directory, missing] in directory.lookUp(missing, done) }
+      guard needsMap else { return next() }
+      cluster.refreshMap { [weak self] in
+        self?.hasReadMap = true
+        next()
+      }
+    }
+  }
+
+  static func isFunctionCall(_ arguments: borrowing Arguments) -> Bool {
+    arguments.equals(0, "FCALL") || arguments.equals(0, "FCALL_RO")
+  }
+
+  /// The error for a call of a name that is unknown.
+  static func notFound(_ arguments: borrowing Arguments) -> CommandError {
+    .other(
+      isFunctionCall(arguments)
+        ? "ERR Function not found" : "NOSCRIPT No matching script. Please use EVAL.")
+  }
+
+  /// What a call by name runs.
+  func resolve(_ arguments: borrowing Arguments) throws(CommandError) -> ScriptCall {
+    let isReadOnly = arguments.equals(0, "EVALSHA_RO") || arguments.equals(0, "FCALL_RO")
+    guard Self.isFunctionCall(arguments) else {
+      guard let source = directory[arguments.string(1)] else { throw Self.notFound(arguments) }
+      return ScriptCall(
+        command: isReadOnly ? Self.readOnlyEval : Self.eval, source: source, function: [])
+    }
+    guard let (library, function) = try loadedLibraries().find(arguments.string(1)) else {
+      throw Self.notFound(arguments)
+    }
+    guard arguments.integer(2) != nil else { throw .other("ERR Bad number of keys provided") }
+    guard function.onlyReads || !isReadOnly else {
+      throw .other("ERR Can not execute a script with write flag using *_ro command.")
+    }
+    return ScriptCall(
+      command: function.onlyReads ? Self.readOnlyEval : Self.eval, source: source(of: library),
+      function: Array(function.name.utf8))
+  }
+
+  /// The libraries, or LOADING until this node has a cluster map.
+  func loadedLibraries() throws(CommandError) -> FunctionLibraries {
+    if let libraries { return libraries }
+    guard cluster.rebalancer == nil else {
+      throw .other("LOADING this node has not read the cluster map yet")
+    }
+    return FunctionLibraries()
+  }
+
+  private func source(of library: FunctionLibrary) -> ScriptSource {
+    if let source = librarySources[library.name], source.bytes == library.code { return source }
+    if librarySources.count >= Self.librarySourcesMax { librarySources = [:] }
+    let source = ScriptSource(library.code)
+    librarySources[library.name] = source
+    return source
+  }
+
+  // MARK: - CLIENT PAUSE
 
   /// Whether CLIENT PAUSE WRITE holds a request back, given that a script may declare
   /// `flags=no-writes`.
@@ -101,35 +238,12 @@ final class Scripts {
   private func declaresNoWrites(_ arguments: borrowing Arguments) -> Bool {
     var source = [UInt8](copying: arguments[1])
     if !arguments.equals(0, "EVAL") {
-      guard let (resolved, isReadOnly) = try? resolve(arguments) else { return false }
-      if isReadOnly { return true }
-      source = resolved
+      guard let call = try? resolve(arguments) else { return false }
+      if call.command.isReadOnly { return true }
+      source = call.source.bytes
     }
     guard source.starts(with: "#!".utf8) else { return false }
     let words = source.prefix { $0 != UInt8(ascii: "\n") }.split { " ,=".utf8.contains($0) }
     return words.contains { $0.elementsEqual("no-writes".utf8) }
-  }
-
-  private static func isFunctionCall(_ arguments: borrowing Arguments) -> Bool {
-    arguments.equals(0, "FCALL") || arguments.equals(0, "FCALL_RO")
-  }
-
-  /// The source that a call by name runs, and whether it may only read.
-  private func resolve(_ arguments: borrowing Arguments) throws(CommandError) -> ([UInt8], Bool) {
-    let isReadOnly = arguments.equals(0, "EVALSHA_RO") || arguments.equals(0, "FCALL_RO")
-    guard Self.isFunctionCall(arguments) else {
-      guard let source = directory[arguments.string(1)] else {
-        throw .other("NOSCRIPT No matching script. Please use EVAL.")
-      }
-      return (source, isReadOnly)
-    }
-    guard let (library, function) = libraries?.find(arguments.string(1)) else {
-      throw .other("ERR Function not found")
-    }
-    guard arguments.integer(2) != nil else { throw .other("ERR Bad number of keys provided") }
-    guard function.onlyReads || !isReadOnly else {
-      throw .other("ERR Can not execute a script with write flag using *_ro command.")
-    }
-    return (library.script(calling: function), function.onlyReads)
   }
 }

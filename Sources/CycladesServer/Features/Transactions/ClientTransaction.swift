@@ -30,6 +30,10 @@ final class ClientTransaction {
   private(set) var crossesSlots = false
   private(set) var steps: [Step] = []
   private(set) var builder = TransactionBuilder()
+  /// Its script calls. Their sources are shared, and not part of `byteCount`.
+  var scripts = ScriptBatch()
+  /// After a queued SCRIPT FLUSH, the SHA-1s that later commands have cached again.
+  var scriptsSinceFlush: Set<String>?
   private(set) var watchedCount = 0
   /// Whether one of its commands makes EXEC wait while CLIENT PAUSE holds back writes.
   var mayWrite = false

@@ -64,7 +64,12 @@ final class Transactions: Feature {
   func discard(for client: ClientConnection) {
     client.flags.remove(.multi)
     client.queuedDatabase = nil
-    clients.retainedBytes -= transactions.remove(client.connection)?.byteCount ?? 0
+    guard let transaction = transactions.remove(client.connection) else { return }
+    clients.retainedBytes -= transaction.byteCount
+    for source in transaction.scripts.sources {
+      source.transactionCount -= 1
+      if source.transactionCount == 0 { clients.retainedBytes -= source.bytes.count }
+    }
   }
 
   /// Makes the client's EXEC fail with EXECABORT.
@@ -107,13 +112,17 @@ final class Transactions: Feature {
   ) -> Bool {
     if command.flags.contains(.script), scripts.pausesForLookup(client, arguments) { return false }
     guard fits(request.byteCount, for: client) else { return true }
-    if command.flags.contains(.script) {
-      // A script that is called by name is queued with its source.
-      if command.scope == .server {
-        return scripts.withSource(arguments, for: client) { queue($0, $1, request, for: client) }
-          ?? true
+    var command = command
+    if command.flags.contains(.script), command.scope != .server {
+      guard admitsScript(command, arguments, for: client) else { return true }
+    } else if command.flags.contains(.script), let call = resolve(arguments, for: client) {
+      guard scripts.sendsContext else {
+        return scripts.withSource(call, arguments, for: client) {
+          queue($0, $1, request, for: client)
+        }
       }
-      guard admitsScript(arguments[1], for: client) else { return true }
+      guard admits(call, arguments, for: client) else { return true }
+      command = call.command
     }
     if command.scope == .server {
       guard admitsServerCommand(command, arguments, for: client) else { return true }
@@ -142,19 +151,66 @@ final class Transactions: Feature {
     return client.mayRetain(byteCount, besides: retained)
   }
 
-  private func admitsScript(_ source: RawSpan, for client: ClientConnection) -> Bool {
-    if let refusal = Scripts.refusal(of: source) {
+  /// What a call by name runs. One that cannot be resolved is queued as a server command, which
+  /// replies with the error, as in Redis.
+  private func resolve(_ arguments: borrowing Arguments, for client: ClientConnection)
+    -> ScriptCall?
+  {
+    let cached = transaction(of: client).scriptsSinceFlush
+    let isFlushed =
+      !Scripts.isFunctionCall(arguments)
+      && cached?.contains(arguments.string(1).lowercased()) == false
+    return isFlushed ? nil : try? scripts.resolve(arguments)
+  }
+
+  /// Caches a script now, because a later command of the transaction may call it by its SHA-1.
+  @discardableResult
+  private func cache(_ text: RawSpan, for client: ClientConnection) -> ScriptSource {
+    let (source, name) = scripts.directory.add(text)
+    transaction(of: client).scriptsSinceFlush?.insert(name)
+    return source
+  }
+
+  private func admitsScript(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Bool {
+    if let refusal = scripts.refusal(of: arguments[1]) {
       abort(for: client)
       client.respond { $0.appendError(refusal) }
       return false
     }
+    let call = ScriptCall(command: command, source: cache(arguments[1], for: client))
+    return admits(call, arguments, for: client)
+  }
+
+  /// Adds a script call to the transaction, or rejects it. A source that is called by name counts
+  /// once for all transactions, and not as part of any.
+  private func admits(
+    _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> Bool {
     if admission.exhausted != nil { return admission.rejectForSpace(client) }
-    // A later command of the transaction may call it by its SHA-1.
-    scripts.directory.add(source)
+    let (transaction, source) = (transaction(of: client), call.source)
+    if transaction.isAborted { return true }
+    if transaction.scripts.lacksSource(of: call) {
+      guard transaction.scripts.sourceBytes + source.bytes.count <= ScriptBatch.sourceBytesMax
+      else {
+        return client.reject {
+          $0.appendError("ERR the transaction calls more than 16 MiB of different scripts")
+        }
+      }
+      if source.transactionCount == 0 {
+        guard client.mayRetain(source.bytes.count, besides: transaction.scripts.sourceBytes) else {
+          return false
+        }
+        clients.retainedBytes += source.bytes.count
+      }
+      source.transactionCount += 1
+    }
+    transaction.scripts.add(call, arguments)
     return true
   }
 
-  /// Also applies now what later commands of the transaction depend on: SCRIPT LOAD and SELECT.
+  /// Also applies now what later commands of the transaction depend on: SCRIPT and SELECT.
   private func admitsServerCommand(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
@@ -162,9 +218,12 @@ final class Transactions: Feature {
       return client.reject { $0.appendError("ERR Command not allowed inside a transaction") }
     }
     if arguments.equals(0, "SCRIPT"), arguments.count == 3, arguments.equals(1, "LOAD"),
-      Script.isSupported, Script.compileError(in: arguments[2]) == nil
+      scripts.refusal(of: arguments[2]) == nil,
+      Script.compileError(in: arguments[2]) == nil
     {
-      scripts.directory.add(arguments[2])
+      cache(arguments[2], for: client)
+    } else if arguments.equals(0, "SCRIPT"), arguments.equals(1, "FLUSH") {
+      transaction(of: client).scriptsSinceFlush = []
     }
     if command.name == "select" {
       client.queuedDatabase =
@@ -282,8 +341,9 @@ final class Transactions: Feature {
       return true
     }
     guard
-      let sequence = router.submit(
-        .write, to: group, for: client, { transaction.builder.finish(version) })
+      let sequence = scripts.submit(
+        transaction.scripts, .write, to: group, for: client, { transaction.builder.finish(version) }
+      )
     else { return false }
     if !pending.hasOnlyShardCommands {
       client.wait(

@@ -107,9 +107,9 @@ extension Shard {
   private static let passedMax = 10_000
 
   /// SCAN. ``PackedCommand`` has appended the cursor to return at the end of this shard. Within a
-  /// script or a transaction that argument is empty, and all remaining keys are returned at once,
-  /// because replicas might not agree on where a step ends.
-  mutating func scan(_ call: borrowing Invocation, _ reply: inout Reply) {
+  /// script or a transaction that argument is empty, and all replicas must end the step at the same
+  /// key. Before cluster version 3 they return all remaining keys for that.
+  func scan(_ call: borrowing Invocation, _ reply: inout Reply) {
     let last = call[call.count - 1]
     let isWhole = last.byteCount == 0
     guard var cursor = ScanCursor(call[0]), var end = isWhole ? 0 : last.unsigned else {
@@ -130,22 +130,31 @@ extension Shard {
     var elements = reply.fragment
     var count = 0
     var position = cursor.position
-    var (sought, passed) = (isWhole ? Int.max : options.count, 0)
+    let isExact = isWhole && clusterVersion >= .v3
+    var (sought, passed) = (isWhole && !isExact ? Int.max : options.count, 0)
     if table.count(of: call.database) == 0 { (position, sought) = (0, 0) }
-    while sought > 0 && passed < Self.passedMax {
-      position = table.scan(from: position, count: sought) { key, kind in
-        guard KeyName.database(of: key) == call.database else {
-          passed += 1
-          return
-        }
-        sought -= 1
-        guard ownership.owns(key),
-          options.type == nil || options.type == "\(ValueKind(stored: kind).name)",
-          options.admits(KeyName.own(key))
-        else { return }
+    let database = call.database
+    func visit(_ key: RawSpan, _ kind: UInt8) -> Bool {
+      guard KeyName.database(of: key) == database else {
+        passed += 1
+        return passed < Self.passedMax
+      }
+      sought -= 1
+      if ownership.owns(key),
+        options.type == nil || options.type == "\(ValueKind(stored: kind).name)",
+        options.admits(KeyName.own(key))
+      {
         elements.appendKey(key)
         count += 1
       }
+      return sought > 0
+    }
+    if isExact, sought > 0 {
+      position = table.scanExactly(from: position, visit)
+      cursor = ScanCursor(slots: 0..<KeySlot.count, position: 0)
+    }
+    while !isExact && sought > 0 && passed < Self.passedMax {
+      position = table.scan(from: position, count: sought) { _ = visit($0, $1) }
       if position == 0 { break }
     }
     guard options.isWithinBudget(clusterVersion, &reply) else { return }

@@ -21,8 +21,10 @@ extension StoreShard {
     _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) -> Bool {
     guard let header = PackedCommand.decode(bytes, into: arguments) else { return true }
-    if header.code == PackedCommand.moveCode || header.code == PackedCommand.upgradeCode {
+    switch header.code {
+    case PackedCommand.moveCode, PackedCommand.upgradeCode, PackedCommand.subscribersCode:
       return true
+    default: break
     }
     var location = KeyLocation()
     locate(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &location)
@@ -35,13 +37,7 @@ extension StoreShard {
       reply.appendError("TRYAGAIN the shard was just split; not executed")
       return false
     }
-    if location.removesAll, shard.ownership.migratingFrom != nil {
-      // A flush invalidates all that was sent, and recording every key would cost as much as
-      // resending them. Start a new attempt.
-      shard.ownership.attempt += 1
-      shard.ownership.migratingFrom = nil
-      shard.changes = nil
-    }
+    if location.removesAll { shard.restartMigration() }
     return true
   }
 
@@ -55,6 +51,12 @@ extension StoreShard {
         return
       }
       locate(at: inside, Arguments(given[3], wrapped), mayWrite: mayWrite, &location)
+    case PackedCommand.scriptContextCode:
+      let list = ArgumentList()
+      guard given.count >= 2, let inside = PackedCommand.decode(given[1], into: list) else {
+        return
+      }
+      locate(at: inside, Arguments(given[1], list), mayWrite: mayWrite, &location)
     case PackedCommand.transactionCode:
       let watched = given.count > 0 ? Int(clamping: given.integer(0) ?? 0) : 0
       guard given.count > 0, watched >= 0, watched <= (given.count - 1) / 2 else { return }
@@ -89,7 +91,7 @@ extension StoreShard {
       }
       if command.scope == .scan, given.count > 0, let cursor = ScanCursor(given[0]) {
         locate(KeySlot(clamping: cursor.slot), &location)
-        // Within a transaction, SCAN must return all remaining keys at once.
+        // Within a transaction, SCAN cannot go on in another shard.
         if given[given.count - 1].byteCount == 0 { location.isStale = shard.ownership.wasSplit }
       }
       for position in command.keyPositions(ofPacked: given) {
@@ -117,5 +119,16 @@ extension StoreShard {
     } else {
       location.elsewhere = slot
     }
+  }
+}
+
+extension Shard {
+  /// Starts a new attempt at a running migration. A flush invalidates all that was sent, and
+  /// recording every key would cost as much as resending them.
+  mutating func restartMigration() {
+    guard ownership.migratingFrom != nil else { return }
+    ownership.attempt += 1
+    ownership.migratingFrom = nil
+    changes = nil
   }
 }

@@ -19,6 +19,7 @@ public import CycladesReplication
 ///  rules  | 9 | u32 cluster version |
 ///  waiters|10 | see `WaitQueues.encode` |
 ///  ttls   |11 | u32 piece bytes | piece |                    of the hash begun before
+///  scripts|12 | see `ScriptState.encode` |
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -36,6 +37,8 @@ public import CycladesReplication
 /// - `rules` is present above cluster version 1, except in copies for backups and jobs: no log
 ///   continues from those, and the first release can then read them.
 /// - `waiters` is present once a client has blocked at cluster version 3, except in those copies.
+/// - `scripts` is present once scripts have used TIME or subscriber counts at cluster version 3,
+///   except in those copies.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -44,7 +47,8 @@ enum SnapshotFormat {
   static let noDeadline = UInt64.max
 
   enum Record: UInt8 {
-    case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs
+    case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs,
+      scripts
   }
 }
 
@@ -93,6 +97,7 @@ final class ShardSnapshot: SnapshotSource {
   private let watched: WatchedKeys
   /// Encoded at once, because waiters change in place.
   private var waiters = Reply()
+  private let scripts: ScriptState
   private let seed: UInt64?
   private let clusterVersion: ClusterVersion
   private var sessionsWritten = 0
@@ -112,6 +117,7 @@ final class ShardSnapshot: SnapshotSource {
     ownership = owner.shard.ownership
     watched = owner.shard.table.watched
     if owner.shard.waiters.hasCounted { owner.shard.waiters.encode(into: &waiters) }
+    scripts = owner.shard.scripts
     seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
@@ -144,6 +150,10 @@ final class ShardSnapshot: SnapshotSource {
       if clusterVersion > .v1, !isLent {
         part.append(SnapshotFormat.Record.rules.rawValue)
         part.append(littleEndian: clusterVersion.rawValue)
+      }
+      if scripts.isUsed, !isLent {
+        part.append(SnapshotFormat.Record.scripts.rawValue)
+        scripts.encode(into: &part)
       }
       if ownership != SlotOwnership() { ownership.encode(into: &part) }
       if watched.hasCounted {

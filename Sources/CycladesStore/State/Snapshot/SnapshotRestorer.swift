@@ -41,6 +41,8 @@ struct SnapshotRestorer {
         shard.ownership.departureRound = try reader.integer()
       case .rules:
         shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
+      case .scripts:
+        shard.scripts = try ScriptState(&reader)
       case .watched:
         watched = try WatchedKeys(&reader)
       case .waiters:

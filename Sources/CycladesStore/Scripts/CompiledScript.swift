@@ -1,0 +1,86 @@
+internal import CycladesPaxos
+internal import CycladesReplication
+internal import Synchronization
+
+/// The bytecode of a script or library. Loading it is several times faster than compiling.
+///
+/// A run loads bytecode whether or not it was cached, and the steps of compiling are kept with it.
+/// So the cache, which all shards of a process share, affects no result.
+final class CompiledScript: Sendable {
+  /// Empty if the source does not compile; a run then finds out why.
+  let bytecode: [UInt8]
+  /// What compiling costs.
+  let steps: UInt64
+  private let source: [UInt8]
+  private let isLibrary: Bool
+
+  /// Shorter sources are compiled by each run. Many are generated for one call.
+  fileprivate static let sourceBytesMin = 512
+  /// Beyond this size the cache is emptied.
+  private static let cacheBytesMax = 32 << 20
+  private static let cache = Mutex<(byHash: [UInt64: CompiledScript], byteCount: Int)>(([:], 0))
+
+  private init(_ source: RawSpan, isLibrary: Bool) {
+    self.source = source.array
+    self.isLibrary = isLibrary
+    (bytecode, steps) = Script.compile(source, isLibrary: isLibrary)
+  }
+
+  /// Compiles a source, unless it is cached.
+  static func of(_ source: RawSpan, isLibrary: Bool) -> CompiledScript {
+    let hash = WireHeader.checksum(ofBody: source, cluster: 0).low
+    if let cached = cache.withLock({ $0.byHash[hash] }), cached.isLibrary == isLibrary {
+      let known = cached.source
+      if source.isEqual(to: known.rawSpan) { return cached }
+    }
+    let compiled = CompiledScript(source, isLibrary: isLibrary)
+    let byteCount = compiled.source.count + compiled.bytecode.count
+    cache.withLock {
+      if $0.byteCount + byteCount > cacheBytesMax { $0 = ([:], 0) }
+      $0.byHash[hash] = compiled
+      $0.byteCount += byteCount
+    }
+    return compiled
+  }
+}
+
+/// The code that one EVAL runs.
+struct ScriptCode {
+  /// `nil` if it is the command's first argument.
+  var source: [UInt8]?
+  /// The function to call if the source is a library; otherwise empty.
+  var function: [UInt8] = []
+  var bytecode: [UInt8] = []
+}
+
+extension Shard {
+  /// Finds the code for the first argument of EVAL, and charges for compiling it: a source of the
+  /// context only once.
+  mutating func code(for argument: RawSpan) -> ScriptCode {
+    var code = ScriptCode()
+    let hasReferences = scripts.context?.references.isEmpty == false
+    let reference = hasReferences ? scripts.context?.references[argument.array] : nil
+    if let reference {
+      code.source = scripts.context?.sources[reference.source]
+      code.function = reference.function
+      if let compiled = scripts.compiled[reference.source] {
+        code.bytecode = compiled.bytecode
+        return code
+      }
+    }
+    let byteCount = code.source?.count ?? argument.byteCount
+    guard let steps = checkpoint?.budget.steps, byteCount >= CompiledScript.sourceBytesMin else {
+      return code
+    }
+    let compiled: CompiledScript
+    if let reference, let source = code.source {
+      compiled = CompiledScript.of(source.rawSpan, isLibrary: !code.function.isEmpty)
+      scripts.compiled[reference.source] = compiled
+    } else {
+      compiled = CompiledScript.of(argument, isLibrary: false)
+    }
+    checkpoint?.budget.steps -= min(compiled.steps, steps)
+    code.bytecode = compiled.bytecode
+    return code
+  }
+}
