@@ -59,7 +59,8 @@ struct CommandTests {
         87 xlen, 88 xpending, 89 xrange, 90 xread, 91 xreadgroup, 92 xrevrange, 93 xsetid, 94 \
         xtrim, 110 pfadd, 111 pfcount, 112 pfmerge, 95 geoadd, 96 geodist, 97 \
         geohash, 98 geopos, 99 georadius, 100 georadius_ro, 101 georadiusbymember, 102 \
-        georadiusbymember_ro, 103 geosearch, 104 geosearchstore, 70 eval, 71 eval_ro, 72 \
+        georadiusbymember_ro, 103 geosearch, 104 geosearchstore, 390 swapdb, \
+        70 eval, 71 eval_ro, 72 \
         evalkeys, 73 evalkeys_ro, 74 evalquiet
         """)
   }

@@ -46,8 +46,7 @@ struct DumpTests {
       #expect(try value(key) { harness.run($0) } == theirs, "\(text(key))")
       restored += 1
       // And back, under another name.
-      guard let own = Node(parsing: harness.run([Array("DUMP".utf8), key]))?.leaves.first,
-        text(harness.run([Array("TYPE".utf8), key])) != "+stream\\r\\n"
+      guard let own = Node(parsing: harness.run([Array("DUMP".utf8), key]))?.leaves.first
       else { continue }
       let copy = Array("copy:".utf8) + key
       let reply = try call([restore[0], copy, restore[2], own, Array("REPLACE".utf8)])

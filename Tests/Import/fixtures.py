@@ -71,10 +71,10 @@ class Servers(contextlib.ExitStack):
         wait_for(client.ping, "the source to start")
         return client
 
-    def target(self, *settings: object) -> Client:
-        """Starts a cluster of one node, and returns a client of its plain port."""
+    def target(self, *settings: object, nodes: int = 1) -> Client:
+        """Starts a cluster, and returns a client of its first node's plain port."""
         port = free_ports(420)
-        self.start(self.cyclades, "cluster", "--nodes", 1, "--port", port,
+        self.start(self.cyclades, "cluster", "--nodes", nodes, "--port", port,
                    "--data", tempfile.mkdtemp(dir=self.folder), *settings)
         client = self.enter_context(Client(port + 101))
         wait_for(lambda: client.dbsize() == 0, "the target to start")

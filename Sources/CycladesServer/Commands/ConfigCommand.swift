@@ -101,6 +101,7 @@ private struct Configuration {
     fixed["cluster-enabled"] = port == .cluster ? "yes" : "no"
     fixed["databases"] = String(port == .plain ? KeyName.databaseCount : 1)
     fixed["dir"] = configuration.directory
+    fixed["dbfilename"] = DumpFile.name
     fixed["io-threads"] = String(configuration.reactors)
     fixed["proto-max-bulk-len"] = String(configuration.maximumValueBytes)
     // Only the hash is known of a password that was set at run time.

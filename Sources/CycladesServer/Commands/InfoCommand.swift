@@ -155,10 +155,13 @@ struct Info {
   private static let systemBytes = memoryBytes() ?? 0
 
   private func persistenceSection(_ parts: [ReactorReport]) -> Section {
-    Section(
+    let saves = node.saves.status
+    return Section(
       name: "Persistence",
       fields: [
-        ("loading", "0"), ("rdb_bgsave_in_progress", "0"), ("aof_enabled", "1"),
+        ("loading", "0"), ("rdb_bgsave_in_progress", saves.isRunning ? "1" : "0"),
+        ("rdb_last_save_time", String(saves.savedAt)), ("rdb_saves", String(saves.count)),
+        ("rdb_last_bgsave_status", saves.hasFailed ? "err" : "ok"), ("aof_enabled", "1"),
         ("aof_last_write_status", node.memory.isDiskFull ? "err" : "ok"),
         ("aof_rewrite_in_progress", "0"), ("aof_rewrite_scheduled", "0"),
         ("aof_current_size", String(parts.total(\.log.byteCount))),

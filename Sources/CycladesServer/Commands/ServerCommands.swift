@@ -64,6 +64,8 @@ struct ServerCommands {
     ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
     ("waitaof", waitForSync), ("lolwut", lolwut), ("replicaof", replicaOf), ("slaveof", replicaOf),
     ("failover", failOver), ("module", module), ("migrate", migrate), ("memory", memory),
+    ("lastsave", lastSave), ("bgrewriteaof", rewriteLog), ("replconf", replicationConfig),
+    ("psync", partialSync),
   ]
 
   private static let asynchronous: [(String, AsyncHandler)] = [
@@ -71,7 +73,7 @@ struct ServerCommands {
     ("psubscribe", subscribeToPatterns), ("punsubscribe", unsubscribeFromPatterns),
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
     ("monitor", monitor),
-    ("shutdown", shutDown),
+    ("shutdown", shutDown), ("save", save), ("sync", sync),
   ]
 
   private static let partlyAsynchronous: [(String, PartialHandler, Handler)] = [
@@ -83,6 +85,7 @@ struct ServerCommands {
     ("evalsha", evaluateByName, refuseCall), ("evalsha_ro", evaluateByName, refuseCall),
     ("fcall", evaluateByName, refuseCall), ("fcall_ro", evaluateByName, refuseCall),
     ("config", changeConfig, config),
+    ("bgsave", afterPendingReplies, saveInBackground),
     ("publish", publishInOrder, publish), ("spublish", publishToShardInOrder, publishToShard),
   ]
 

@@ -62,9 +62,12 @@ extension StoreNode {
     return command.clusterVersion == .v1 || isEnabled(command, for: client)
   }
 
-  /// Rejects a command that needs a higher cluster version. Before the node has read the map, the
-  /// shard decides.
+  /// Rejects a newer command that the port or the cluster version does not have. Before the node
+  /// has read the map, the shard decides.
   private func isEnabled(_ command: Command, for client: ClientConnection) -> Bool {
+    if client.port == .cluster, command.name == "swapdb" {
+      return client.reject { $0.appendError("ERR SWAPDB is not allowed in cluster mode") }
+    }
     guard let version = cluster.map?.version, version < command.clusterVersion else { return true }
     return client.reject { Refusals.needsUpgrade(command, &$0) }
   }

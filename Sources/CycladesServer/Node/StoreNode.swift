@@ -36,6 +36,8 @@ final class StoreNode {
   let transactions: Transactions
   let blocking: Blocking
   let exports: ShardExports
+  let saves: Saves
+  let dumpTransfers: DumpTransfers
   let sentinel: Sentinel
 
   private let features: [any Feature]
@@ -111,6 +113,8 @@ final class StoreNode {
     blocking = Blocking(clients, router: router, siblings: Siblings(siblings) { $0.blocking })
     exports = ShardExports(
       clients, admission: admission, router: router, siblings: Siblings(siblings) { $0.exports })
+    saves = Saves(cluster, memory: memory, siblings: Siblings(siblings) { $0.saves })
+    dumpTransfers = DumpTransfers(cluster, memory: memory)
     sentinel = Sentinel(clients, pubSub: pubSub, siblings: Siblings(siblings) { $0.sentinel })
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
@@ -119,7 +123,8 @@ final class StoreNode {
       sentinel,
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
-      tracking, directory, scripts.window, transactions, router, blocking, exports,
+      tracking, directory, scripts.window, transactions, router, blocking, exports, saves,
+      dumpTransfers,
     ]
     noticeReceivers = Dictionary(
       uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }

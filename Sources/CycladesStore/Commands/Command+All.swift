@@ -6,7 +6,7 @@ extension Command {
   public static let all: [Command] =
     strings + bitmaps + keyspace + iteration + hashes + lists + sets + sortedSets + streams
     + hyperLogLogs + geo
-    + connection + administration + transactions + pubsub + scripts
+    + databases + connection + administration + transactions + pubsub + scripts
 
   private static let strings: [Command] = [
     Command(

@@ -76,7 +76,7 @@ private enum CommandCost {
     set(.geoSearch, "geosearch", "geosearchstore")
     set(.autoClaim, "xautoclaim")
     set(.consumers, "xinfo", "xpending")
-    set(.keys, "flushdb", "keys", "randomkey", "scan")
+    set(.keys, "flushdb", "keys", "randomkey", "scan", "swapdb")
     set(.script, "eval", "eval_ro", "evalkeys", "evalkeys_ro", "evalquiet")
     return all
   }()

@@ -36,6 +36,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   package var slowLog: SlowLog?
   /// The latest snapshot. The table supports one at a time.
   weak var current: ShardSnapshot?
+  /// The copy that another node is reading, if any.
+  var download: ShardDownload?
 
   /// Makes an empty shard.
   ///
@@ -125,6 +127,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// Frees a few hundred keys, without keyspace events; returns true while more remain.
   public func dismantle() -> Bool {
+    dropDownload()
     if shard.table.count > 0 { shard.table.removeAll() }
     return shard.table.sweep()
   }
@@ -196,6 +199,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       updateSubscribers(given, context, &reply)
     case PackedCommand.slotCode:
       appendKeys(given, &reply)
+    case PackedCommand.downloadCode where !mayWrite:
+      appendDownloadPart(given, &reply)
     case PackedCommand.lastIDsCode:
       shard.appendLastIDs(given, &reply)
     case PackedCommand.evictCode:

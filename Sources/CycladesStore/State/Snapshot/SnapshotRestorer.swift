@@ -5,6 +5,8 @@ struct SnapshotRestorer {
   private var head: (time: UInt64, count: UInt64, digest: UInt64)?
   /// The partly restored value: its key, and how much of its total has arrived.
   private var open: (key: [UInt8], kind: ValueKind, taken: Int, total: Int)?
+  /// The key whose value is still incomplete.
+  var openKey: [UInt8]? { open?.key }
   private(set) var hasEnded = false
   /// Installed in the table only at the end, so that restoring a key does not count as a change.
   private var watched = WatchedKeys()

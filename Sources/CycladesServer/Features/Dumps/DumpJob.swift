@@ -1,0 +1,154 @@
+import CycladesReplication
+import CycladesStore
+import CycladesTransport
+import DequeModule
+
+/// Downloads shards from their leaders into an RDB file. It stops when it is released.
+///
+/// All shards take their snapshots at the start, each after a linearizable read, so the file has
+/// every write that was acknowledged before. A failover, a split or log compaction interrupts a
+/// download; the job then begins again.
+final class DumpJob {
+  /// What the file holds besides the function libraries.
+  enum Scope { case allShards, ledShards, functionsOnly }
+
+  private struct Download {
+    let shard: Int
+    let slots: Range<Int>
+    var nextPart = 0
+  }
+
+  let file: DumpFile
+  private let cluster: ClusterView
+  private let memory: MemoryManager
+  private let scope: Scope
+  /// Gets the size of the finished file.
+  private let done: (Result<Int, any Error>) -> Void
+  /// Names the current attempt to the shards, and tells its late replies from those of others.
+  private var attemptID: Int64 = 0
+  private var attemptsLeft = 20
+  /// The unfinished shards. They take turns, so that none of them seems abandoned.
+  private var downloads: Deque<Download> = []
+
+  init(
+    _ scope: Scope, _ cluster: ClusterView, memory: MemoryManager,
+    done: @escaping (Result<Int, any Error>) -> Void
+  ) {
+    self.scope = scope
+    self.cluster = cluster
+    self.memory = memory
+    self.done = done
+    file = DumpFile(in: cluster.configuration.directory, reactor: cluster.reactor)
+    begin()
+  }
+
+  /// Frees the snapshots at the shards.
+  func cancel() {
+    for download in downloads {
+      let query = PackedCommand.download(attemptID, part: nil)
+      cluster.host.read(UInt32(download.shard), .ignored, query.rawSpan)
+    }
+    (downloads, attemptID) = ([], .random(in: 0 ... .max))
+  }
+
+  private func begin() {
+    attemptID = .random(in: 0 ... .max)
+    cluster.refreshMap { [weak self, attemptID] in
+      guard let self, attemptID == self.attemptID else { return }
+      guard let functions = cluster.map?.functions.all.map(\.code) else {
+        return retry("the cluster map is not available")
+      }
+      write({ try $0.begin(functions: functions) }, then: { job, _ in job.takeSnapshots() })
+    }
+  }
+
+  private func takeSnapshots() {
+    cluster.refreshSplits()
+    let shards = cluster.table.shards.filter {
+      scope == .allShards
+        || scope == .ledShards && cluster.host.leader(of: UInt32($0)) == cluster.id
+    }
+    downloads = Deque(shards.map { Download(shard: $0, slots: cluster.table.slots(of: $0)) })
+    if shards.isEmpty { return downloadNext() }
+    var heads: [(download: Download, part: [UInt8])] = []
+    for download in downloads {
+      fetch(download) { job, part in
+        heads.append((download, part ?? []))
+        guard heads.count == shards.count else { return }
+        for index in job.downloads.indices { job.downloads[index].nextPart = 1 }
+        job.append(heads)
+      }
+    }
+  }
+
+  private func downloadNext() {
+    guard let download = downloads.first else {
+      return write({ try $0.finish() }, then: { job, byteCount in job.done(.success(byteCount)) })
+    }
+    fetch(download) { job, part in
+      var next = job.downloads.removeFirst()
+      guard let part else { return job.downloadNext() }
+      next.nextPart += 1
+      job.downloads.append(next)
+      job.append([(download, part)])
+    }
+  }
+
+  private func append(_ parts: [(download: Download, part: [UInt8])]) {
+    write(
+      { file in
+        for (download, part) in parts {
+          try file.add(part, of: download.shard, slots: download.slots)
+        }
+      }, then: { job, _ in job.downloadNext() })
+  }
+
+  /// Calls `receive` with a shard's next part, or with `nil` after its last.
+  private func fetch(_ download: Download, _ receive: @escaping (DumpJob, [UInt8]?) -> Void) {
+    let query = PackedCommand.download(attemptID, part: download.nextPart)
+    cluster.read(query, from: UInt32(download.shard)) { [weak self, attemptID] outcome, reply in
+      guard let self, attemptID == self.attemptID else { return }
+      guard outcome == .done else { return retry("shard \(download.shard) has no leader") }
+      guard !RESPReader.isError(reply.rawSpan) else {
+        let text = String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self)
+        return retry("shard \(download.shard) replied \(text)")
+      }
+      receive(self, RESPReader.strings(reply.rawSpan).first)
+    }
+  }
+
+  /// Calls `next` with the size of the file after `work`.
+  private func write(
+    _ work: @escaping @Sendable (DumpFile.Contents) throws -> Void,
+    then next: @escaping (DumpJob, Int) -> Void
+  ) {
+    // The log must never run out of space for this file.
+    if memory.isDiskFull { return fail("the disk of this node is almost full") }
+    file.perform { contents in
+      try work(contents)
+      return contents.byteCount
+    } then: { [weak self, attemptID] result in
+      guard let self, attemptID == self.attemptID else { return }
+      switch result {
+      case .success(let byteCount): next(self, byteCount)
+      case .failure(let error) where error is StoreError: retry("\(error)")
+      case .failure(let error): fail("\(error)")
+      }
+    }
+  }
+
+  private func retry(_ cause: String) {
+    attemptsLeft -= 1
+    guard attemptsLeft > 0 else { return fail(cause) }
+    cancel()
+    // At random, so that two jobs that want the same shards do not keep meeting.
+    cluster.reactor.schedule(after: .milliseconds(.random(in: 200...1000))) { [weak self] in
+      self?.begin()
+    }
+  }
+
+  private func fail(_ cause: String) {
+    cancel()
+    done(.failure(ReplicationError(.ioFailed, cause)))
+  }
+}

@@ -1,0 +1,89 @@
+import CycladesReplication
+import Testing
+
+@testable import CycladesStore
+
+@Suite("RDB files and SWAPDB")
+struct DumpFileTests {
+  private func filled(seed: UInt64, databases: [Int]) -> Harness {
+    let call = Harness()
+    var commands = StateCommands(seed: seed)
+    for index in 0..<600 {
+      call.database = databases[index % databases.count]
+      _ = call.run(commands.next())
+    }
+    return call
+  }
+
+  /// The commands that recreate each key, by its stored name.
+  private func keys(of call: Harness) -> [[UInt8]: [[[UInt8]]]] {
+    var keys: [[UInt8]: [[[UInt8]]]] = [:]
+    call.shard.forEachKey { keys[$0[0][1]] = $0 }
+    return keys
+  }
+
+  private func download(_ id: Int64, part: Int?, from call: Harness) -> [UInt8] {
+    var reply = Reply()
+    let query = PackedCommand.download(id, part: part)
+    call.shard.read(query.rawSpan, ApplyContext(group: 0, slot: 0, time: call.time), reply: &reply)
+    return reply.bytes
+  }
+
+  @Test("a file has the keys of the moment at which its download began", arguments: 0..<2)
+  func pointInTime(seed: UInt64) throws {
+    let call = filled(seed: seed, databases: [0, 3])
+    _ = call("SETRANGE", "long", "600000", "end")
+    let expected = keys(of: call)
+    var (writer, file) = (DumpFileWriter(functions: []), [UInt8]())
+    for number in 0... {
+      let reply = download(1, part: number, from: call)
+      if reply.starts(with: "$-1".utf8) { break }
+      let part = try #require(Node(parsing: reply)?.leaves.first)
+      file += try writer.add(part, of: 0, slots: 0..<KeySlot.count)
+      _ = call("FLUSHALL")
+    }
+    let (header, end) = writer.finish()
+    var dump = try RedisDump(DumpReader(header + file.dropFirst(header.count) + end))
+    let copy = Harness()
+    copy.time = call.time
+    while let key = try dump.next() {
+      _ = copy.shard.shard.make(by: key.commands, time: Int64(call.time), slot: 0, isLogged: true)
+    }
+    #expect(keys(of: copy) == expected)
+  }
+
+  @Test("a download that was interrupted or abandoned fails, and frees the shard for another")
+  func interrupted() {
+    let call = filled(seed: 0, databases: [0])
+    func isRefused(_ id: Int64, _ part: Int) -> Bool {
+      download(id, part: part, from: call).starts(with: "-TRYAGAIN".utf8)
+    }
+    #expect(!isRefused(1, 0) && isRefused(2, 0) && isRefused(2, 1) && isRefused(1, 2))
+    #expect(!isRefused(2, 0))
+    for _ in 0..<2 { call.shard.dropIdleDownload() }
+    #expect(isRefused(2, 1) && !isRefused(3, 0))
+    _ = call.shard.snapshot()
+    #expect(isRefused(3, 1))
+  }
+
+  @Test("SWAPDB exchanges all keys of two databases, and leaves the others")
+  func swap() {
+    let call = filled(seed: 1, databases: [0, 1, 2])
+    func databases() -> [[[UInt8]: [UInt8]]] {
+      (0..<3).map { database in
+        call.database = database
+        let names = Node(parsing: call.run(bytes("KEYS *")))?.leaves ?? []
+        return names.reduce(into: [:]) { values, name in
+          values[name] = bytes("DUMP PEXPIRETIME").flatMap { call.run([$0, name]) }
+        }
+      }
+    }
+    let before = databases()
+    #expect(before[0].keys.contains { before[2][$0] != nil }, "some names are in both")
+    #expect(call("SWAPDB", "0", "2") == "+OK\r\n")
+    #expect(databases() == before.reversed())
+    #expect(call("SWAPDB", "0", "16") == "-ERR DB index is out of range\r\n")
+    #expect(call("SWAPDB", "0", "x") == "-ERR invalid second DB index\r\n")
+    #expect(Harness(clusterVersion: .v2)("SWAPDB", "0", "1").hasPrefix("-ERR"))
+  }
+}
