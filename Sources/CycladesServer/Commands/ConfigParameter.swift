@@ -65,7 +65,7 @@ struct ConfigParameter: Sendable {
     },
     Self(name: "loglevel", value: { describe($0.cluster.logger.logLevel) }) { text in
       let level = try choice(text, logLevels)
-      return { ($0.cluster.logger.handler as? AdjustableLogHandler)?.logLevel = level }
+      return { ($0.cluster.logger.handler as? AdjustableLogHandler)?.setSharedLevel(level) }
     },
   ]
 

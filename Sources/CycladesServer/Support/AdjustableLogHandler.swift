@@ -12,19 +12,23 @@ struct AdjustableLogHandler: LogHandler {
 
   private var base: any LogHandler
   private let shared = SharedLevel()
+  /// Loggers are values: a level that is set on one copy does not affect the others.
+  private var ownLevel: Logger.Level?
 
   init(_ handler: any LogHandler) {
     base = handler
     // The logger filters by the shared level, and the wrapped handler must not filter again.
     base.logLevel = .trace
-    logLevel = handler.logLevel
+    setSharedLevel(handler.logLevel)
   }
 
   var logLevel: Logger.Level {
-    get { Self.levels[shared.index.load(ordering: .relaxed)] }
-    nonmutating set {
-      shared.index.store(Self.levels.firstIndex(of: newValue)!, ordering: .relaxed)
-    }
+    get { ownLevel ?? Self.levels[shared.index.load(ordering: .relaxed)] }
+    set { ownLevel = newValue }
+  }
+
+  func setSharedLevel(_ level: Logger.Level) {
+    shared.index.store(Self.levels.firstIndex(of: level)!, ordering: .relaxed)
   }
 
   var metadata: Logger.Metadata {
