@@ -135,6 +135,15 @@ extension ServerTests {
         try client.ask("SENTINEL", "SENTINELS", "mymaster").elements.map { $0.elements[5].text }
           == ["\(ports[1]!)", "\(ports[3]!)"]
       }
+      // Before the master is known, because a stall may change it at any moment.
+      var subscribers: [NodeID: (plain: TestClient, sentinel: TestClient)] = [:]
+      for node: NodeID in [1, 2] {
+        let (plain, events) = (try cluster.client(of: node), try TestClient(port: ports[node]!))
+        _ = try port(ofMasterAt: plain, "shop")
+        _ = try plain.ask("SUBSCRIBE", "+switch-master")
+        _ = try events.ask("PSUBSCRIBE", "*")
+        subscribers[node] = (plain, events)
+      }
       var named: Set<String?> = []
       let isAgreed = try eventually {
         named = Set(try sentinels.values.map { try port(ofMasterAt: $0) })
@@ -144,11 +153,8 @@ extension ServerTests {
 
       let master = try #require(
         TestCluster.nodes.first { named.contains("\(cluster.plainPort(of: $0))") })
-      let witness: NodeID = master == 2 ? 3 : 2
-      let (plain, events) = (try cluster.client(of: witness), try TestClient(port: ports[witness]!))
-      _ = try port(ofMasterAt: plain, "shop")
-      _ = try plain.ask("SUBSCRIBE", "+switch-master")
-      _ = try events.ask("PSUBSCRIBE", "*")
+      let witness: NodeID = master == 2 ? 1 : 2
+      let (plain, events) = subscribers[witness]!
       // Nobody listens: the sentinel port has channels of its own.
       #expect(try cluster.client(of: witness).ask("PUBLISH", "news", "x") == .integer(0))
       let lost = "127.0.0.1 \(cluster.plainPort(of: master)) "
