@@ -38,13 +38,16 @@ struct ClientFilter {
   private mutating func addIDs(
     _ arguments: borrowing Arguments, from start: Int
   ) throws(CommandError) -> Int {
+    let invalid = CommandError.other(
+      arguments.equals(1, "KILL")
+        ? "ERR client-id should be greater than 0" : "ERR Invalid client ID")
     var (index, named) = (start, Set<UInt64>())
     while index < arguments.count, let id = arguments.integer(index) {
-      guard id > 0 else { throw .other("ERR client-id should be greater than 0") }
+      guard id > 0 else { throw invalid }
       named.insert(UInt64(id))
       index += 1
     }
-    guard index > start else { throw .syntax }
+    guard index > start else { throw invalid }
     ids = named.union(ids ?? [])
     return index
   }

@@ -249,8 +249,12 @@ struct Info {
   private func keyspaceSection(_ databases: [KeyspaceSurvey.Database]) -> Section {
     Section(
       name: "Keyspace",
-      fields: databases.enumerated().filter { $1.keys > 0 }.map {
-        ("db\($0)", "keys=\($1.keys),expires=\($1.expiring),avg_ttl=\($1.meanTimeToLive)")
+      fields: databases.enumerated().filter { $1.keys > 0 }.map { number, counts in
+        let usual =
+          "keys=\(counts.keys),expires=\(counts.expiring),avg_ttl=\(counts.meanTimeToLive)"
+        // Older releases of redis_exporter drop a line with a fourth figure.
+        let hashes = counts.withExpiringFields
+        return ("db\(number)", hashes > 0 ? usual + ",subexpiry=\(hashes)" : usual)
       })
   }
 

@@ -6,13 +6,15 @@ import CycladesStore
 /// so on the plain port they are collected from all nodes.
 ///
 /// A reactor's answer consists of records of 64-bit integers: first its `KeyspaceCounters`, then
-/// `| shard | is leader | database | keys | expiring | mean TTL |` for each replica and database.
+/// `| shard | is leader | database | keys | expiring | mean TTL | with expiring fields |` for each
+/// replica and database.
 struct KeyspaceSurvey: FanOutCommand {
   /// The keys of one database.
   struct Database {
     var keys = 0
     var expiring = 0
-    /// The sum of their times to live, in milliseconds.
+    var withExpiringFields = 0
+    /// The sum of the keys' times to live, in milliseconds.
     fileprivate var timeToLive = 0.0
 
     var meanTimeToLive: Int { Int(min(timeToLive / Double(max(expiring, 1)), 0x1p62)) }
@@ -43,7 +45,10 @@ struct KeyspaceSurvey: FanOutCommand {
       for (database, counts) in shard.keyCounts.enumerated() where database == 0 || counts.keys > 0
       {
         let time = Int(min(times[database], 0x1p62))
-        records.append([id, isLeader ? 1 : 0, database, counts.keys, counts.expiring, time])
+        records.append([
+          id, isLeader ? 1 : 0, database, counts.keys, counts.expiring, time,
+          counts.withExpiringFields,
+        ])
       }
     }
     return records.map { numbers in
@@ -64,7 +69,7 @@ struct KeyspaceSurvey: FanOutCommand {
       guard let counters = records.first else { continue }
       node.statistics.lastCounters[answer.node, default: [:]][answer.reactor] =
         KeyspaceCounters(counters)
-      let rows = records.dropFirst().filter { $0.count >= 6 }
+      let rows = records.dropFirst().filter { $0.count >= 7 }
       for (shard, rows) in Dictionary(grouping: rows, by: { $0[0] })
       where shards[shard] == nil || rows[0][1] == 1 {
         shards[shard] = rows
@@ -82,6 +87,7 @@ struct KeyspaceSurvey: FanOutCommand {
     for row in rows where databases.indices.contains(row[2]) {
       databases[row[2]].keys += row[3]
       databases[row[2]].expiring += row[4]
+      databases[row[2]].withExpiringFields += row[6]
       databases[row[2]].timeToLive += Double(row[4]) * Double(row[5])
     }
     return (counters.reduce(KeyspaceCounters([]), +), databases)
@@ -99,7 +105,10 @@ extension KeyspaceCounters {
   fileprivate init(of node: StoreNode) {
     let stats = node.cluster.localShards.reduce(into: KeyspaceStats()) { $0 += $1.keyspaceStats }
     self.init(
-      [stats.hits, stats.misses, stats.expired, node.statistics.counters.evictedKeys]
-        .map { Int(clamping: $0) })
+      [
+        stats.hits, stats.misses, stats.expired, node.statistics.counters.evictedKeys,
+        stats.expiredFields,
+      ]
+      .map { Int(clamping: $0) })
   }
 }

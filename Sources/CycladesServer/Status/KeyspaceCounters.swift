@@ -1,7 +1,9 @@
 /// The counters of INFO that the leaders of shards keep.
 struct KeyspaceCounters {
   /// Their names. The order is part of the wire format.
-  static let names = ["keyspace_hits", "keyspace_misses", "expired_keys", "evicted_keys"]
+  static let names = [
+    "keyspace_hits", "keyspace_misses", "expired_keys", "evicted_keys", "expired_subkeys",
+  ]
 
   let numbers: [Int]
 

@@ -107,6 +107,10 @@ extension ServerTests {
         }
         return slots.count { $0.elements[1].elements[1] == .integer(1) } == 20
       }
+      try expectEventually {
+        _ = try client.run("HSETEX hash EX 1000 FIELDS 1 field value")
+        return try other.figure("subexpiry") == 1
+      }
     }
 
     private func checkRedirection(_ cluster: TestCluster) throws {
@@ -168,7 +172,8 @@ extension ServerTests {
         "MEMORY STATS": #"["peak.allocated", :"#, "MEMORY PURGE": "+OK",
         "MEMORY DOCTOR x": "-ERR wrong number", "MEMORY USAGE none": "null",
         "LATENCY GRAPH x": "-ERR No samples", "CLIENT KILL MAXAGE 100000": ":0",
-        "CLIENT KILL MAXAGE 0": "-ERR maxage", "CLUSTER MYSHARDID": "\"0000",
+        "CLIENT KILL ID x": "-ERR client-id should", "CLIENT KILL MAXAGE 0": "-ERR maxage",
+        "CLUSTER MYSHARDID": "\"0000",
         "CLUSTER REPLICAS x": "-ERR Unknown node", "CLUSTER MEET host 1": "-ERR CLUSTER MEET",
         "CLUSTER SLOT-STATS SLOTSRANGE 7 7": #"[[:7, ["key-count", :0]]]"#,
         "CLUSTER SLOT-STATS SLOTSRANGE 2 1": "-ERR Start slot", "CONFIG REWRITE": "-ERR The server",
