@@ -9,6 +9,7 @@ struct Checkpoint {
   fileprivate let draws: DrawCount
   fileprivate let eventCount: Int
   fileprivate let messageCount: Int
+  fileprivate let wakeUpCounts: (local: Int, queued: Int)
   /// What the scripts may still use. Those of a transaction share it.
   var budget: ScriptBudget
   /// Whether a limit was reached, so that everything is to be undone.
@@ -23,7 +24,9 @@ extension Shard {
     guard clusterVersion >= .v3, checkpoint == nil else { return false }
     checkpoint = Checkpoint(
       draws: draws, eventCount: table.events?.count ?? 0,
-      messageCount: outbox?.count ?? 0, budget: ScriptBudget(steps: scriptLimits.steps))
+      messageCount: outbox?.count ?? 0,
+      wakeUpCounts: (awaited.changeCount, waiters.watch.changeCount),
+      budget: ScriptBudget(steps: scriptLimits.steps))
     table.beginUndo()
     return true
   }
@@ -36,6 +39,8 @@ extension Shard {
     draws = checkpoint.draws
     table.events?.keepFirst(checkpoint.eventCount)
     outbox?.keepFirst(checkpoint.messageCount)
+    awaited.keepFirst(checkpoint.wakeUpCounts.local)
+    waiters.watch.keepFirst(checkpoint.wakeUpCounts.queued)
   }
 }
 

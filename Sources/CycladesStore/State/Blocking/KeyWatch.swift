@@ -10,7 +10,7 @@ final class KeyWatch {
   private var keys: Set<[UInt8]> = []
   /// The changed keys, numbered in the order of their first change.
   private var changed: [[UInt8]: Int] = [:]
-  private var changeCount = 0
+  private(set) var changeCount = 0
   /// A counting Bloom filter of `keys`, so that a write to another key allocates nothing.
   private var filter: [UInt32] = []
 
@@ -52,6 +52,11 @@ final class KeyWatch {
     if changed.isEmpty { return [] }
     defer { changed = [:] }
     return changed.sorted { $0.value < $1.value }.map(\.key)
+  }
+
+  /// Forgets the changes after the first `count`, whose commands were undone.
+  func keepFirst(_ count: Int) {
+    if count < changeCount { changed = changed.filter { $0.value <= count } }
   }
 
   private func note(_ key: [UInt8]) {
