@@ -158,6 +158,8 @@ extension ServerTests {
       // Nobody listens: the sentinel port has channels of its own.
       #expect(try cluster.client(of: witness).ask("PUBLISH", "news", "x") == .integer(0))
       let lost = "127.0.0.1 \(cluster.plainPort(of: master)) "
+      // A node that stops waits for its subscribers to read its last event.
+      subscribers[master] = nil
       await cluster.stop(master)
       // A stall may have caused other switches.
       #expect(try eventually { try plain.read().elements[2].text!.hasPrefix("shop \(lost)") })
