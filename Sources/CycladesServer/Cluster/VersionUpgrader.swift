@@ -30,15 +30,19 @@ final class VersionUpgrader {
   private var mapVersion: ClusterVersion?
   /// What was submitted to a group is not repeated before this time.
   private var retryAt: [UInt32: Instant] = [:]
-  /// Whether writes are held back because the cluster is being founded.
-  private var isHoldingWrites = false
+  /// When this node founded the cluster, while it waits for the other founders.
+  private var foundedAt: Instant?
   private var isStopped = false
 
   private static let idleInterval = Duration.milliseconds(200)
   private static let busyInterval = Duration.milliseconds(10)
   private static let retryInterval = Duration.seconds(1)
-  /// How long a new cluster waits for its version before it takes writes at version 1.
-  private static let foundingTimeout = Duration.seconds(1)
+  /// How long a new cluster waits for a missing founder before it takes writes at version 1.
+  private static let founderTimeout = Duration.seconds(1)
+  /// How long it waits for its version once all founders have met.
+  private static let versionTimeout = Duration.seconds(5)
+  /// A founder that comes later than this is treated as in any upgrade.
+  private static let foundingPeriod = Duration.seconds(30)
   /// The key of this hold among those of clients, whose ids are lower.
   static let holdID = UInt64.max
 
@@ -57,8 +61,8 @@ final class VersionUpgrader {
     if !configuration.isJoining, configuration.founders.contains(cluster.id),
       configuration.supportedVersion > .v1, host.groups.allSatisfy({ $0.last == 0 })
     {
-      isHoldingWrites = true
-      gate.hold(for: Self.holdID, atMost: Self.foundingTimeout)
+      foundedAt = cluster.reactor.now
+      gate.hold(for: Self.holdID, atMost: Self.founderTimeout + Self.versionTimeout)
     }
     tick()
   }
@@ -67,8 +71,9 @@ final class VersionUpgrader {
 
   private func tick() {
     if isStopped { return }
-    isHoldingWrites = isHoldingWrites && gate.isHolding(for: Self.holdID)
-    var isBusy = isHoldingWrites
+    if let foundedAt { awaitFounders(since: foundedAt) }
+    let isHoldingWrites = gate.isHolding(for: Self.holdID)
+    var isBusy = foundedAt != nil || isHoldingWrites
     if let map = cluster.map {
       let leadsMap = cluster.share.has(mapGroup) && host.leader(of: mapGroup) == cluster.id
       if leadsMap, raiseVersion(of: map) { isBusy = true }
@@ -84,10 +89,26 @@ final class VersionUpgrader {
       // A node's writes to a shard are applied in order, so those that waited come after the
       // upgrade.
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
+      if map.version > .v1 { foundedAt = nil }
     }
     cluster.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in
       self?.tick()
     }
+  }
+
+  /// Holds writes back for as long as the version is about to rise, but not for a missing founder.
+  private func awaitFounders(since start: Instant) {
+    let connected = Set(host.peers.filter(\.isConnected).map(\.node) + [cluster.id])
+    let isRising = cluster.configuration.founders.allSatisfy {
+      connected.contains($0) && host.compatibility(of: $0)?.supportedVersion ?? 1 > 1
+    }
+    let waited = cluster.reactor.now - start
+    if isRising {
+      gate.hold(for: Self.holdID, atMost: Self.versionTimeout)
+    } else if waited >= Self.founderTimeout {
+      gate.endHold(for: Self.holdID)
+    }
+    if isRising || waited >= Self.foundingPeriod { foundedAt = nil }
   }
 
   /// Takes steps 1 and 2; true while they are under way.
