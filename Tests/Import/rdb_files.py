@@ -126,10 +126,18 @@ class RDBTest(unittest.TestCase):
         # Leaders may move between the nodes' files.
         wait_for(has_each_key_once, "a backup with each key once")
 
+    def test_import_reads_the_file(self):
+        target = self.servers.target()
+        code, output = self.servers.run_import(self.cluster.url, target)
+        self.assertEqual(code, 0, output)
+        self.assertTrue(list(contents(target)) == list(contents(self.cluster)), "the keys differ")
+
     def test_replicas_are_refused(self):
-        for command in ("SYNC", "PSYNC ? -1", "REPLCONF listening-port 1"):
-            with Client(self.cluster.port) as client, self.assertRaisesRegex(redis.ResponseError, "replica"):
-                client.execute_command(*command.split())
+        with Client(self.cluster.port, single_connection_client=True) as client:
+            client.execute_command("REPLCONF", "listening-port", 1)
+            for command in ("PSYNC ? -1", "SYNC"):
+                with self.assertRaisesRegex(redis.ResponseError, "replica"):
+                    client.execute_command(*command.split())
 
 
 unittest.main()

@@ -114,7 +114,7 @@ final class StoreNode {
     exports = ShardExports(
       clients, admission: admission, router: router, siblings: Siblings(siblings) { $0.exports })
     saves = Saves(cluster, memory: memory, siblings: Siblings(siblings) { $0.saves })
-    dumpTransfers = DumpTransfers(cluster, memory: memory)
+    dumpTransfers = DumpTransfers(cluster, router: router, memory: memory)
     sentinel = Sentinel(clients, pubSub: pubSub, siblings: Siblings(siblings) { $0.sentinel })
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.

@@ -25,6 +25,11 @@ struct LeadershipHistory {
   /// Records that this node was advertised for a leaderless shard.
   mutating func advertised(_ group: UInt32, _ now: Instant) { ends[group] = now }
 
+  /// Whether this node has led a shard at any time since `start`.
+  func hasLed(_ group: UInt32, since start: Instant) -> Bool {
+    led.contains(group) || ends[group].map { $0 >= start } ?? false
+  }
+
   /// Whether a client that connected at this time may still expect this node to serve the shard.
   func mayBeExpected(_ group: UInt32, connectedAt: Instant) -> Bool {
     ends[group].map { connectedAt - $0 < Self.topologyAgeMax } ?? false

@@ -15,7 +15,7 @@ final class Router {
   private let clients: Clients
   private let admission: Admission
   private var handovers = Handovers()
-  private var leadership = LeadershipHistory()
+  private(set) var leadership = LeadershipHistory()
   private var probes = LeaderProbes()
 
   init(_ clients: Clients, admission: Admission) {

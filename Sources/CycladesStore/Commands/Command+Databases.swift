@@ -27,7 +27,7 @@ extension Command {
       .server, since: "3.0.0", "Selects what SYNC sends", categories: ["admin", "dangerous"]),
     Command(
       396, "sync", [.noScript], scope: .server, .server,
-      since: "1.0.0", "Sends an RDB file, after REPLCONF rdb-only 1", needs: .v3,
+      since: "1.0.0", "Sends an RDB file, and closes the connection", needs: .v3,
       complexity: "O(N) where N is the number of keys", categories: ["admin", "dangerous"]),
     Command(
       397, "psync replicationid offset [option...]", [.noScript], scope: .server, .server,

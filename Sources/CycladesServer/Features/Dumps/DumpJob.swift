@@ -9,9 +9,6 @@ import DequeModule
 /// every write that was acknowledged before. A failover, a split or log compaction interrupts a
 /// download; the job then begins again.
 final class DumpJob {
-  /// What the file holds besides the function libraries.
-  enum Scope { case allShards, ledShards, functionsOnly }
-
   private struct Download {
     let shard: Int
     let slots: Range<Int>
@@ -21,7 +18,8 @@ final class DumpJob {
   let file: DumpFile
   private let cluster: ClusterView
   private let memory: MemoryManager
-  private let scope: Scope
+  /// Which shards the file has, besides the function libraries.
+  private let includes: (Int) -> Bool
   /// Gets the size of the finished file.
   private let done: (Result<Int, any Error>) -> Void
   /// Names the current attempt to the shards, and tells its late replies from those of others.
@@ -31,10 +29,10 @@ final class DumpJob {
   private var downloads: Deque<Download> = []
 
   init(
-    _ scope: Scope, _ cluster: ClusterView, memory: MemoryManager,
+    _ cluster: ClusterView, memory: MemoryManager, including includes: @escaping (Int) -> Bool,
     done: @escaping (Result<Int, any Error>) -> Void
   ) {
-    self.scope = scope
+    self.includes = includes
     self.cluster = cluster
     self.memory = memory
     self.done = done
@@ -64,10 +62,7 @@ final class DumpJob {
 
   private func takeSnapshots() {
     cluster.refreshSplits()
-    let shards = cluster.table.shards.filter {
-      scope == .allShards
-        || scope == .ledShards && cluster.host.leader(of: UInt32($0)) == cluster.id
-    }
+    let shards = cluster.table.shards.filter(includes)
     downloads = Deque(shards.map { Download(shard: $0, slots: cluster.table.slots(of: $0)) })
     if shards.isEmpty { return downloadNext() }
     var heads: [(download: Download, part: [UInt8])] = []

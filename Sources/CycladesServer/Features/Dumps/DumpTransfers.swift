@@ -5,10 +5,12 @@ import CycladesTransport
 /// REPLCONF and SYNC, as `redis-cli --rdb` uses them: sends an RDB file and closes the connection.
 ///
 /// The file is written first, so a slow client holds no snapshot. On the cluster port it has the
-/// shards that this node leads, since `redis-cli --cluster backup` asks every master.
+/// shards that this node has led since the client connected: `redis-cli --cluster backup` asks every
+/// master, and must miss no shard whose leader changes meanwhile.
 final class DumpTransfers: Feature {
   private struct Options {
-    var isFileOnly = false
+    /// Whether the client has introduced itself as a replica, which would wait for changes.
+    var isReplica = false
     var hasOnlyFunctions = false
   }
 
@@ -26,6 +28,7 @@ final class DumpTransfers: Feature {
     "ERR Cyclades cannot stream its changes to a Redis replica; use redis-cli --rdb for a copy"
 
   private let cluster: ClusterView
+  private let router: Router
   private let memory: MemoryManager
   private var options = ConnectionTable<Options>()
   private var transfers = ConnectionTable<Transfer>()
@@ -35,8 +38,9 @@ final class DumpTransfers: Feature {
   /// How long a client may read nothing.
   private static let timeout = Duration.seconds(60)
 
-  init(_ cluster: ClusterView, memory: MemoryManager) {
+  init(_ cluster: ClusterView, router: Router, memory: MemoryManager) {
     self.cluster = cluster
+    self.router = router
     self.memory = memory
   }
 
@@ -56,16 +60,13 @@ final class DumpTransfers: Feature {
     for index in stride(from: 1, to: arguments.count, by: 2) {
       let value = arguments.string(index + 1).lowercased()
       switch arguments.string(index).lowercased() {
-      case "capa": break
-      case "rdb-only":
-        guard value == "0" || value == "1" else { throw .notAnInteger }
-        changed.isFileOnly = value == "1"
+      case "capa", "rdb-only": break
       case "rdb-filter-only":
         guard value == "functions" else {
           throw .other("ERR Unsupported rdb-filter-only option: \(value)")
         }
         changed.hasOnlyFunctions = true
-      case "listening-port", "ip-address", "ack", "getack": throw .other(Self.noReplicas)
+      case "listening-port", "ip-address": changed.isReplica = true
       default: throw .other("ERR Unrecognized REPLCONF option: \(arguments.string(index))")
       }
     }
@@ -74,14 +75,15 @@ final class DumpTransfers: Feature {
 
   /// SYNC. The client must have no pending replies.
   func send(to client: ClientConnection) {
-    guard let options = options[client.connection], options.isFileOnly else {
-      return client.respond { $0.appendError(Self.noReplicas) }
-    }
+    let options = options[client.connection] ?? Options()
+    if options.isReplica { return client.respond { $0.appendError(Self.noReplicas) } }
     let transfer = Transfer(client)
     transfers.insert(transfer, for: client.connection)
-    let scope: DumpJob.Scope =
-      options.hasOnlyFunctions ? .functionsOnly : client.port == .cluster ? .ledShards : .allShards
-    transfer.job = DumpJob(scope, cluster, memory: memory) { [weak self, weak transfer] result in
+    let start = client.port == .cluster ? client.connectedAt : nil
+    transfer.job = DumpJob(cluster, memory: memory) { [router] shard in
+      if options.hasOnlyFunctions { return false }
+      return start.map { router.leadership.hasLed(UInt32(shard), since: $0) } ?? true
+    } done: { [weak self, weak transfer] result in
       guard let self, let transfer else { return }
       switch result {
       case .success(let byteCount):

@@ -77,7 +77,9 @@ final class Saves: Feature {
       self?.finished(failure)
       done(failure)
     }
-    job = DumpJob(.allShards, cluster, memory: memory) { [weak self] result in
+    job = DumpJob(cluster, memory: memory) { _ in
+      true
+    } done: { [weak self] result in
       guard case .success = result else { return finish(result.map { _ in }) }
       self?.job?.file.perform({ try $0.commit() }, then: finish)
     }
