@@ -327,7 +327,8 @@ final class Pair {
   /// Runs commands as one transaction in both.
   func transaction(_ commands: [[[UInt8]]]) throws -> Difference? {
     let commands = commands.filter { words in
-      guard let command = found(words[0]), command.isTransactional,
+      guard let command = found(words[0])?.known(at: harness.shard.clusterVersion),
+        command.isTransactional,
         command.accepts(argumentCount: words.count)
       else { return false }
       let name = name(words)
@@ -393,14 +394,21 @@ final class Pair {
     return Self.drawn.contains(name) && a.shape == b.shape
   }
 
-  /// Whether Redis says what a command does: order by name is unspecified among members of different
-  /// scores, which a key may have that was copied or renamed.
+  /// Whether Redis says what a command does. Others are not sent, because the states would diverge.
   private func isSpecified(_ words: [[UInt8]]) -> Bool {
     let texts = words.map { String(decoding: $0, as: UTF8.self).lowercased() }
     // Redis 8 and Valkey 9 take the first element for this one, by an overflow.
     if ["lset", "lindex"].contains(texts[0]), texts.dropFirst(2).first == "\(Int64.max)" {
       return !Reference.chosen.isValkey
     }
+    // Valkey doubles the number of fields, which overflows.
+    if texts[0] == "hsetex", let word = texts.firstIndex(of: "fields"),
+      texts.dropFirst(word + 1).first == "\(-Int64.max)"
+    {
+      return false
+    }
+    // Order by name is unspecified among members of different scores, which a key may have that was
+    // copied or renamed.
     guard texts[0].hasSuffix("bylex") || texts[0] == "zlexcount" || texts.contains("bylex"),
       words.count > 2
     else { return true }

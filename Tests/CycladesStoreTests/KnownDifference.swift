@@ -11,6 +11,8 @@ enum KnownDifference {
   case formerEncoding
   /// Valkey rejects an unknown TYPE, for which Redis 8 finds no keys.
   case unknownType
+  /// Valkey's SORT reads a weight up to its first zero byte. Redis 8 takes that for no number.
+  case weightWithZeroByte
 
   init?(_ command: [[UInt8]], _ ours: [UInt8], _ theirs: [UInt8]) {
     let words = command.map { text($0).lowercased() }
@@ -30,6 +32,10 @@ enum KnownDifference {
     case "object" where first == "listpack" && ["quicklist", "hashtable"].contains(other):
       self = .formerEncoding
     case "scan" where other.hasPrefix("ERR unknown type name"): self = .unknownType
+    case "sort"
+    where words.contains("key:*") && words.contains("by") && b.isList
+      && first.hasPrefix("ERR One or more scores"):
+      self = .weightWithZeroByte
     default: return nil
     }
   }

@@ -135,7 +135,7 @@ struct RandomCommands {
       ? commands.first { $0.name == "set" }! : commands.randomElement(using: &random)!
     // Redis looks for timeouts ten times a second, so each one that waits costs a tenth.
     if command.isBlocking && !chance(5) { return next(time: time) }
-    if (command.name == "flushall" || command.name == "flushdb") && !chance(10) {
+    if ["flushall", "flushdb", "swapdb"].contains(command.name) && !chance(10) {
       return next(time: time)
     }
     var words = [anyCase(command.name.uppercased())] + arguments(command.name, time)
@@ -143,7 +143,9 @@ struct RandomCommands {
     if command.name.hasPrefix("geosearch") { words[0] = Array(command.name.uppercased().utf8) }
     // Behind these it would be a count, and Redis would go and draw as many.
     let mayDraw = ["srandmember", "hrandfield", "zrandmember"].contains(command.name)
-    if chance(2), !mayDraw { words.append(value()) }
+    // Or it would be the timeout, and Redis would wait so long.
+    let endsInTimeout = command.isBlocking && command.group != .stream
+    if chance(2), !mayDraw, !endsInTimeout { words.append(value()) }
     if chance(2), words.count > 1 { words.removeLast() }
     if chance(1) { words[0] = random.bytes(3).map { $0 % 26 + 97 } + [48] }
     return words
@@ -333,7 +335,7 @@ extension RandomCommands {
 
   /// The commands that Redis 7.0 lacks, and those that have gained options since.
   private static let currentTemplates: [String: String] = [
-    "delifeq": "key value", "zrank": "zset member [WITHSCORE]",
+    "swapdb": "index index", "delifeq": "key value", "zrank": "zset member [WITHSCORE]",
     "zrevrank": "zset member [WITHSCORE]",
     "bitcount": "key [index [index [BYTE|BIT|FOO]]]",
     "xread": "[COUNT count] STREAMS stream id|$|+",

@@ -25,6 +25,6 @@ struct Reference {
   /// Whether the server has a data command.
   func has(_ command: Command) -> Bool {
     !["evalkeys", "evalkeys_ro", "evalquiet"].contains(command.name)
-      && (isValkey || command.since < "7.1")
+      && command.clusterVersion <= clusterVersion && (isValkey || command.since < "7.1")
   }
 }

@@ -25,6 +25,8 @@ import servers
 FILES = [f"tests/test_{name}.py" for name in ("commands", "pipeline", "scripting", "pubsub")]
 # These need a Redis Cluster, modules or a second server.
 MARKS = "not onlycluster and not redismod and not replica"
+# These use only mocks, and one depends on timing.
+MOCKED = "tests/test_pubsub.py::TestClusterPubSubSlotMigration"
 
 
 def fetch(folder):
@@ -66,7 +68,8 @@ def run(kind, source, version=None):
                 "TESTED_PORT": str(server.port), "TESTED_VERSION": version}
             tests = subprocess.run(
                 [sys.executable, "-m", "pytest", "-p", "confine", "-q", "--tb=line", "-m", MARKS, "--redis-url", url,
-                 "--redis-mod-url", url, f"--junitxml={folder}/report.xml", *FILES, *sys.argv[4:]],
+                 "--redis-mod-url", url, "--deselect", MOCKED, f"--junitxml={folder}/report.xml", *FILES,
+                 *sys.argv[4:]],
                 cwd=source, env=environment, capture_output=True, text=True, check=False)
         finally:
             server.stop()
