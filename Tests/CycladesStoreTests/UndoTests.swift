@@ -87,8 +87,9 @@ struct UndoTests {
         isTransaction
           ? stopped.call.transaction(earlier.map(bytes) + [script, bytes("SET key:2 x")])
           : stopped.call.run(script))
-      try #require(
-        reply.hasPrefix(isTransaction ? "-EXECABORT" : "-ERR") && reply.contains(error), "\(reply)")
+      // A random command may use up the steps before the ending is reached.
+      let isStopped = reply.contains(error) || reply.contains("step limit")
+      try #require(isStopped && reply.hasPrefix(isTransaction ? "-EXECABORT" : "-ERR"), "\(reply)")
       spared.call.slot = stopped.call.slot
       try #require(stopped.take() == spared.take(), "round \(round)")
       try copyParts(100_000)
