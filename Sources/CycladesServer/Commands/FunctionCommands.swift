@@ -26,12 +26,13 @@ extension ServerCommands {
       return true
     }
     let sequence = client.waitForTask()
+    let before = client.node.scripts.libraries
     cluster.changeMap(change.command) { [weak client] outcome, answer in
       var reply = Reply()
-      let isChanged = outcome == .done && answer.first == UInt8(ascii: "+")
+      let isDone = outcome == .done && answer.first == UInt8(ascii: "+")
       if outcome != .done {
         Refusals.append(outcome, to: &reply)
-      } else if isChanged, let name = change.loadedName {
+      } else if isDone, let name = change.loadedName {
         reply.appendBulk(name)
       } else {
         reply.append(contentsOf: answer)
@@ -39,7 +40,11 @@ extension ServerCommands {
       let complete: () -> Void = { [weak client, reply] in
         client?.completeBarrier(sequence) { $1.append(contentsOf: reply.bytes) }
       }
-      if isChanged { client?.node.peerBarrier.awaitMaps(complete) } else { complete() }
+      // Applications load the same library again at each start.
+      guard isDone, let node = client?.node, node.scripts.libraries != before else {
+        return complete()
+      }
+      node.peerBarrier.awaitMaps(complete)
     }
     return true
   }

@@ -1,4 +1,5 @@
 internal import CCycladesRESP
+import Glibc
 
 /// The offsets and lengths of a command's arguments, in a reusable buffer, and scratch space for
 /// arguments that had to be unquoted.
@@ -141,7 +142,9 @@ extension RawSpan {
   func isEqual(to other: RawSpan) -> Bool {
     guard byteCount == other.byteCount else { return false }
     return unsafe withUnsafeBytes { a in
-      unsafe other.withUnsafeBytes { b in unsafe a.elementsEqual(b) }
+      unsafe other.withUnsafeBytes { b in
+        unsafe a.isEmpty || memcmp(a.baseAddress!, b.baseAddress!, a.count) == 0
+      }
     }
   }
 }

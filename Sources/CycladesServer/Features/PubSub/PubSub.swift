@@ -40,9 +40,11 @@ final class PubSub: Feature {
 
   /// The names of a kind that have subscribers on any node, sorted.
   func activeNames(_ kind: Subscriptions.Kind) -> [[UInt8]] {
-    let elsewhere = remote.names(kind)
-    if elsewhere.isEmpty { return subscriptions.names(kind) }
-    return Set(subscriptions.names(kind) + elsewhere).sorted { $0.lexicographicallyPrecedes($1) }
+    unorderedNames(kind).sorted { $0.lexicographicallyPrecedes($1) }
+  }
+
+  func unorderedNames(_ kind: Subscriptions.Kind) -> [[UInt8]] {
+    subscriptions.names(kind) + remote.names(kind).filter { subscriptions.count(kind, $0) == 0 }
   }
 
   /// The number of names of a kind that have subscribers on this node.

@@ -23,10 +23,8 @@ struct Subscriptions {
   /// The number of subscribers of a name.
   func count(_ kind: Kind, _ name: [UInt8]) -> Int { byName[Int(kind.rawValue)][name]?.count ?? 0 }
 
-  /// The names of a kind that have subscribers, sorted.
-  func names(_ kind: Kind) -> [[UInt8]] {
-    byName[Int(kind.rawValue)].keys.sorted { $0.lexicographicallyPrecedes($1) }
-  }
+  /// The names of a kind that have subscribers, unordered.
+  func names(_ kind: Kind) -> [[UInt8]] { Array(byName[Int(kind.rawValue)].keys) }
 
   mutating func add(_ kind: Kind, _ name: [UInt8], _ client: ConnectionID) {
     byName[Int(kind.rawValue)][name, default: []].insert(client)

@@ -47,7 +47,9 @@ final class SubscriberUpdates {
     }
     let names =
       changes
-      ?? Subscriptions.Kind.allCases.flatMap { kind in pubSub.activeNames(kind).map { (kind, $0) } }
+      ?? Subscriptions.Kind.allCases.flatMap { kind in
+        pubSub.unorderedNames(kind).map { (kind, $0) }
+      }
     let entries = names.compactMap { change -> SubscriberCounts.Entry? in
       // Monitors are no subscribers.
       guard let kind = SubscriberCounts.Kind(rawValue: change.kind.rawValue) else { return nil }
