@@ -100,6 +100,11 @@ final class ClusterView {
     host.read(group, context, query.rawSpan)
   }
 
+  /// The context for an internal request that the caller submits itself.
+  func register(_ completion: @escaping InternalRequests.Completion) -> RequestContext {
+    requests.register(completion)
+  }
+
   /// Completes an internal request.
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     requests.remove(context)?(outcome, [UInt8](copying: reply))

@@ -58,6 +58,9 @@ final class CommandRunner: ServerCommandRunner {
       client.pauseReading(.admission(admission))
       return false
     }
+    if command.name == "client", client.node.tracking.pausesForNoLoop(client, arguments) {
+      return false
+    }
     if participants(in: command, arguments, of: client).isEmpty {
       return table.run(command, arguments, for: client)
     }

@@ -245,6 +245,7 @@ final class Blocking: Feature, BlockingHandler {
   /// Wakes the longest waiter of each key that was written.
   func iterationEnding() {
     turns.announce()
+    turns.expireStreams()
     for (group, key) in queues.takeUnwatched() { unwatch(key, of: group) }
     guard !queues.isEmpty else { return }
     for group in queues.groups.keys.sorted() {

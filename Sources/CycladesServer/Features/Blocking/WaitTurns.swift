@@ -54,8 +54,12 @@ final class WaitTurns {
   /// while this reactor is stalled.
   private var pending: [UInt32: [WaitTurn: Int]] = [:]
   private var isTickScheduled = false
+  /// The shards that this reactor leads.
+  private var led: Set<UInt32> = []
+  private var sweptAt: Instant?
 
   private static let tickInterval = Duration.milliseconds(50)
+  private static let sweepInterval = Duration.milliseconds(100)
   /// For how many ticks a connected node may ignore a turn.
   private static let timeoutTicks = 10
 
@@ -66,8 +70,22 @@ final class WaitTurns {
 
   func leadershipChanged(_ group: UInt32) {
     pending[group] = nil
-    let leads = cluster.host.leader(of: group) == cluster.id
-    cluster.host.shard(group)?.signalTurns(leads ? signal : nil, of: group)
+    let shard = cluster.host.shard(group)
+    let leads = shard != nil && cluster.host.leader(of: group) == cluster.id
+    if leads { led.insert(group) } else { led.remove(group) }
+    shard?.signalTurns(leads ? signal : nil, of: group)
+  }
+
+  /// Has idle shards expire their keys in time while a consumer group waits for a stream.
+  func expireStreams() {
+    let (host, now) = (cluster.host, cluster.reactor.now)
+    guard sweptAt.map({ now - $0 >= Self.sweepInterval }) ?? true else { return }
+    sweptAt = now
+    let due = led.filter { group in
+      guard let shard = host.shard(group), shard.hasQueuedStreamReaders else { return false }
+      return shard.nextDeadline ?? .max <= host.time
+    }
+    for group in due.sorted() { host.read(group, .ignored, RawSpan()) }
   }
 
   /// Announces the new turns, with one notice per shard and reactor.

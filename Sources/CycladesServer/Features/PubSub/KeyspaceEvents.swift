@@ -84,9 +84,11 @@ final class KeyspaceEvents: Feature {
     var changed: [KeyChange]? = []
     for group in isSweep ? Array(0..<UInt32(cluster.configuration.shardGroups)) : signalled {
       guard let shard = host.shard(group) else { continue }
-      let isLeader = host.leader(of: group) == cluster.id
-      if isSweep, isLeader, let deadline = shard.nextDeadline, deadline <= host.time {
-        // In an idle shard a key would otherwise expire only when it is read, or much later.
+      if isSweep, let leader = host.leader(of: group), leader == cluster.id || isObserved,
+        let deadline = shard.nextDeadline, deadline <= host.time
+      {
+        // In an idle shard a key would otherwise expire only when it is read, or much later. The
+        // leader does not know of another node's tracking clients.
         host.read(group, .ignored, RawSpan())
       }
       let events = shard.takeEvents()

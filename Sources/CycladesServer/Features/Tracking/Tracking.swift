@@ -25,6 +25,7 @@ final class Tracking: Feature, KeyChangeObserver {
     var isLeaderless = false
   }
 
+  let catchUp: ReplicaCatchUp
   private let clients: Clients
   private let cluster: ClusterView
   private let events: KeyspaceEvents
@@ -56,6 +57,7 @@ final class Tracking: Feature, KeyChangeObserver {
     self.events = events
     self.siblings = siblings
     cluster = clients.cluster
+    catchUp = ReplicaCatchUp(cluster, siblings: siblings)
     remote = RemoteInvalidations(clients, queries: queries)
     events.observer = self
     remote.onArrival { [self] in push($0, toClient: $1) }
@@ -70,6 +72,18 @@ final class Tracking: Feature, KeyChangeObserver {
 
   /// The options of a client; `nil` if it does not track.
   func options(of client: ClientConnection) -> TrackingOptions? { trackers[client.connection] }
+
+  /// Pauses a CLIENT TRACKING ON with NOLOOP until the client's earlier writes are reported. Returns
+  /// whether it paused.
+  func pausesForNoLoop(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+    guard arguments.count > 3, arguments.equals(1, "TRACKING") else { return false }
+    for index in 3..<arguments.count where arguments.equals(index, "NOLOOP") {
+      if client.pendingCount == 0 { return client.pausesForLookup(unless: false, catchUp.wait) }
+      client.pauseReading(.pendingReplies)
+      return true
+    }
+    return false
+  }
 
   /// CLIENT TRACKING ON
   func enable(_ options: TrackingOptions, for client: ClientConnection) {

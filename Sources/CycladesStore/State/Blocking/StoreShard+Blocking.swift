@@ -44,6 +44,9 @@ extension StoreShard {
     }
   }
 
+  /// Whether an expiry may end a wait, as that of a stream does.
+  package var hasQueuedStreamReaders: Bool { shard.waiters.readerCount > 0 }
+
   /// Whether the waiter of a turn has neither made an attempt nor left.
   package func isPending(_ turn: WaitTurn) -> Bool {
     shard.waiters.waiter(turn.waiter, of: turn.origin)?.attemptCount == turn.attemptCount
@@ -138,7 +141,7 @@ extension Shard {
       }
     }
     // Redis would have served it right after the first write. XREADGROUP reads all its streams.
-    if isQueued, waiter.resource == .list || waiter.resource == .sortedSet {
+    if isQueued, !waiter.readsStreams {
       let first = waiters.firstFilled(of: permitted)
       withheld.formUnion(permitted.filter { $0 != first })
     }

@@ -25,6 +25,9 @@ struct WaitQueues {
   /// The keys whose elements the current attempt must leave alone.
   var withheld: Set<[UInt8]> = []
 
+  /// The number of waiters that read streams.
+  private(set) var readerCount = 0
+
   private var lines: [[UInt8]: Line] = [:]
   private var origins: [WaitOrigin: Registration] = [:]
   private var byteCount = 0
@@ -66,6 +69,7 @@ struct WaitQueues {
   private mutating func insert(_ waiter: Waiter) {
     origins[waiter.origin]!.waiters[waiter.id] = waiter
     byteCount += waiter.byteCount
+    if waiter.readsStreams { readerCount += 1 }
     for key in waiter.keys {
       let index = position(of: waiter, at: key)
       lines[key, default: Line()].queues[waiter.resource, default: []].insert(waiter, at: index)
@@ -78,6 +82,7 @@ struct WaitQueues {
     origins[waiter.origin]!.waiters[waiter.id] = nil
     if origins[waiter.origin]!.waiters.isEmpty { origins[waiter.origin] = nil }
     byteCount -= waiter.byteCount
+    if waiter.readsStreams { readerCount -= 1 }
     for key in waiter.keys {
       let index = position(of: waiter, at: key)
       lines[key]!.queues[waiter.resource]!.remove(at: index)

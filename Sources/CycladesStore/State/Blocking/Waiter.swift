@@ -63,6 +63,8 @@ final class Waiter {
     if request.number > 0 { ticket = request.number }
   }
 
+  var readsStreams: Bool { resource != .list && resource != .sortedSet }
+
   var byteCount: Int {
     let group = if case .stream(let group) = resource { group.count } else { 0 }
     return keys.reduce(Self.overhead + group) { $0 + $1.count + Self.overhead }

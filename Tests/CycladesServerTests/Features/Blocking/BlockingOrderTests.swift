@@ -126,7 +126,7 @@ extension ServerTests {
         writer.send("FLUSHALL", "XGROUP CREATE s g $ MKSTREAM", "SADD t 1")
         reader.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
         writer.send(line)
-        cluster.run(for: .milliseconds(line == "PEXPIRE s 1" ? 1100 : version < .v3 ? 60 : 1))
+        cluster.run(for: .milliseconds(line == "PEXPIRE s 1" ? 200 : version < .v3 ? 60 : 1))
         let code =
           line.hasPrefix("XGROUP")
           ? "-NOGROUP"

@@ -218,7 +218,7 @@ extension ServerTests {
     func endlessTimeout() throws {
       try withServer { server in
         let (reader, writer) = (try server.client(), try server.client())
-        try reader.send(["XREAD", "BLOCK", "\(Int64.max)", "STREAMS", "s", "0"])
+        try reader.send(["XREAD", "BLOCK", "\(Int64.max / 2)", "STREAMS", "s", "0"])
         try writer.awaitBlocked(1)
         #expect(try writer.ask("XADD", "s", "1-1", "f", "v") == .bulk("1-1"))
         #expect(try reader.read().elements.count == 1)

@@ -63,14 +63,14 @@ extension ServerTests {
       }
       for (node, mode) in [(0, ""), (1, ""), (0, "BCAST"), (1, "BCAST")] {
         let client = cluster.client(of: (cluster.leader + node) % 3)
-        client.send("HELLO 3", "CLIENT TRACKING ON NOLOOP \(mode)", "TYPE k")
+        client.send("HELLO 3", "SET k 0", "CLIENT TRACKING ON NOLOOP \(mode)", "TYPE k")
         client.send("SET k 1", "DEL k", "EVAL \"redis.call('RPUSH', 'k', 1, 2)\" 1 k", "BLPOP k 0")
         client.send("MULTI", "DEL k", "SET k 2", "EXEC", "GET k")
         #expect(invalidations(client) == 0)
         writer.send("SET k 3")
         #expect(invalidations(client) == 1)
         client.send("SET k 4 PX 20", "GET k")
-        cluster.run(for: .milliseconds(100))
+        cluster.run(for: .milliseconds(150))
         #expect(invalidations(client) == 1, "an expiry is nobody's write")
         client.close()
       }
