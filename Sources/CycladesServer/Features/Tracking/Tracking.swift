@@ -235,19 +235,22 @@ final class Tracking: Feature, KeyChangeObserver {
       for connection in connections { invalidate(nil, for: connection) }
       return
     }
-    var keysByClient: [ConnectionID: [[UInt8]]] = [:]
+    // As in Redis, a reader gets one message per key, and a BCAST client one per prefix.
+    var batches: [ConnectionID: [Int: [[UInt8]]]] = [:]
     for change in Self.merged(changed) {
       let (key, author) = (change.key, change.author.flatMap { authors[$0] })
       // A client that read the key before it switched to BCAST is told only once.
       for connection in keys.take(key, except: author) where broadcastClients[connection] == nil {
-        keysByClient[connection, default: []].append(key)
+        invalidate([key], for: connection)
       }
-      for (connection, options) in broadcastClients
-      where connection != author && options.covers(KeyName.own(key)) {
-        keysByClient[connection, default: []].append(key)
+      for (connection, options) in broadcastClients where connection != author {
+        guard let prefix = options.prefixIndex(of: KeyName.own(key)) else { continue }
+        batches[connection, default: [:]][prefix, default: []].append(key)
       }
     }
-    for (connection, keys) in keysByClient { invalidate(keys, for: connection) }
+    for (connection, keysByPrefix) in batches {
+      for prefix in keysByPrefix.keys.sorted() { invalidate(keysByPrefix[prefix], for: connection) }
+    }
   }
 
   /// One change per key, which has an author only if all its changes have the same.

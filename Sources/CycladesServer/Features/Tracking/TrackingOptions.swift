@@ -111,9 +111,9 @@ struct TrackingOptions {
     }
   }
 
-  /// Whether a key matches a BCAST prefix.
-  func covers(_ key: [UInt8]) -> Bool {
-    prefixes?.contains { key.starts(with: $0) } ?? false
+  /// Which BCAST prefix a key matches, if any.
+  func prefixIndex(of key: [UInt8]) -> Int? {
+    prefixes?.firstIndex { key.starts(with: $0) }
   }
 
   /// The flags for CLIENT TRACKINGINFO.
