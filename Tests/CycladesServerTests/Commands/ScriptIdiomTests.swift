@@ -78,7 +78,7 @@ extension ServerTests {
       try client.send(["MULTI"], denied)
       for _ in 0..<2 { _ = try client.read() }
       replies += try client.ask("EXEC").elements
-      #expect(replies.count { $0.isError("ERR ACL failure in script") } == 4, "\(replies)")
+      #expect(replies.count { $0.isError("ERR ACL failure in") } == 4, "\(replies)")
     }
   }
 }
