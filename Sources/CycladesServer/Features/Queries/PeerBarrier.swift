@@ -68,17 +68,19 @@ final class PeerBarrier {
     let peers = queries.peers.filter { !silent.contains($0) }
     queries.ask(topic, [], peers: peers, timeout: Self.timeout) { [weak self] answers in
       self?.silent.formUnion(Set(peers).subtracting(answers.map(\.node)))
+      self?.probeSilent()
       done(answers)
     }
-    probeSilent()
   }
 
   private func probeSilent() {
+    if !silent.isEmpty { silent.formIntersection(queries.peers) }
     guard !silent.isEmpty, !isProbingSilent else { return }
     isProbingSilent = true
     queries.ask(Array(silent), .barrier, []) { [weak self] answers in
       self?.isProbingSilent = false
       self?.silent.subtract(answers.map(\.node))
+      self?.probeSilent()
     }
   }
 }
