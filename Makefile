@@ -213,8 +213,8 @@ clients: tools build ## Test common Redis clients against a cluster and print a 
 	REQUESTS=$(REQUESTS) Tests/Clients/run.sh .build/release/cyclades
 
 .PHONY: languages
-languages: build ## Test Redis clients for Node.js, PHP, Ruby and Go against a cluster.
-	@.ci/setup redis languages
+languages: tools build ## Test Redis clients for Node.js, PHP, Ruby and Go, and the failover of Jedis and redis-py.
+	@.ci/setup redis languages jedis "$(TOOLS)/jedis"
 	Tests/Clients/run.sh .build/release/cyclades languages
 
 .PHONY: applications
@@ -241,6 +241,11 @@ soak: build ## Kill a node KILLS times under load and look for lost writes.
 .PHONY: backup
 backup: tools build ## Back up a cluster under writes, restore it into another, and compare them.
 	Tests/Backup/run.sh .build/release/cyclades
+
+.PHONY: rdb-files
+rdb-files: tools build ## Load the RDB files of BGSAVE and redis-cli into a real Redis, and compare the keys.
+	@.ci/setup redis_server
+	timeout 600 "$(CYCLADES_PYTHON)" Tests/Import/rdb_files.py .build/release/cyclades
 
 .PHONY: nodes
 nodes: tools build ## Test adding and replacing a node with `cyclades nodes`.
