@@ -68,7 +68,11 @@ extension ClientAction: FanOutCommand {
     }
   }
 
-  func perform(on node: StoreNode) -> [[UInt8]] { perform(on: node, for: nil) }
+  func perform(on node: StoreNode) -> [[UInt8]] { perform(on: node, for: nil, isSentinel: false) }
+
+  func performForSentinel(on node: StoreNode) -> [[UInt8]] {
+    perform(on: node, for: nil, isSentinel: true)
+  }
 
   /// Performs the action on the caller's reactor, and adds the records of the others, which have
   /// done so already.
@@ -80,20 +84,28 @@ extension ClientAction: FanOutCommand {
       }
     case .unblock, .pause, .unpause: break
     }
-    return perform(on: caller.node, for: caller) + caller.node.commands.answers.flatMap(\.records)
+    return perform(on: caller.node, for: caller, isSentinel: caller.port == .sentinel)
+      + caller.node.commands.answers.flatMap(\.records)
   }
 
   /// Performs the action on the clients of one reactor, and returns a record for each client that
   /// it affects: the line for CLIENT LIST, and otherwise an empty one.
   ///
-  /// - Parameter caller: the client that sent the command; `nil` if it is on another reactor.
-  private func perform(on node: StoreNode, for caller: ClientConnection?) -> [[UInt8]] {
+  /// - Parameters:
+  ///   - caller: the client that sent the command; `nil` if it is on another reactor.
+  ///   - isSentinel: whether it came on the sentinel port. To clients that is another server, whose
+  ///     connections are apart from those of the other ports.
+  private func perform(
+    on node: StoreNode, for caller: ClientConnection?, isSentinel: Bool
+  ) -> [[UInt8]] {
+    func select(_ clients: [ClientConnection], _ filter: ClientFilter) -> [ClientConnection] {
+      clients.filter { ($0.port == .sentinel) == isSentinel && filter.matches($0, caller: caller) }
+    }
     switch self {
     case .list(let filter):
-      return node.clients.all.filter { filter.matches($0, caller: caller) }
-        .map { Array(ClientListing($0).line.utf8) }
+      return select(node.clients.all, filter).map { Array(ClientListing($0).line.utf8) }
     case .kill(let filter):
-      return node.clients.byAge.filter { filter.matches($0, caller: caller) }.map { client in
+      return select(node.clients.byAge, filter).map { client in
         // The caller still gets its reply.
         if client === caller { client.end(isResponding: true) } else { client.kill() }
         return []

@@ -15,7 +15,7 @@ final class CommandRunner: ServerCommandRunner {
     /// Whether this node's other reactors report.
     var areReporting = false
     /// The other nodes that take part in a ``FanOutCommand``, besides this node's other reactors.
-    var fanOut: (peers: [NodeID], timeout: Duration)?
+    var fanOut: (peers: [NodeID], timeout: ClusterQueries.Timeout)?
 
     var isEmpty: Bool { !areReporting && fanOut == nil }
   }
@@ -61,6 +61,9 @@ final class CommandRunner: ServerCommandRunner {
     if command.name == "client", client.node.tracking.pausesForNoLoop(client, arguments) {
       return false
     }
+    if client.port == .sentinel, let isStarted = SentinelPort.run(command, arguments, for: client) {
+      return isStarted
+    }
     if participants(in: command, arguments, of: client).isEmpty {
       return table.run(command, arguments, for: client)
     }
@@ -105,7 +108,8 @@ final class CommandRunner: ServerCommandRunner {
       }
       if let (peers, timeout) = participants.fanOut {
         outstanding += 1
-        queries.ask(.command, request, peers: peers, timeout: timeout) {
+        let question: [UInt8] = [client.port == .sentinel ? 1 : 0] + request
+        queries.ask(.command, question, peers: peers, timeout: timeout) {
           results[index] = $0
           arrived()
         }
@@ -127,11 +131,16 @@ final class CommandRunner: ServerCommandRunner {
   }
 
   /// Does this reactor's part of a ``FanOutCommand`` that a client sent to another reactor or node.
-  func answer(_ request: [UInt8], on node: StoreNode) -> [[UInt8]] {
+  ///
+  /// - Parameter question: `| is from the sentinel port u8 | request |`
+  func answer(_ question: [UInt8], on node: StoreNode) -> [[UInt8]] {
+    let request = Array(question.dropFirst())
     guard case .request = parser.parse(request.rawSpan) else { return [] }
     let arguments = parser.arguments(of: request.rawSpan)
-    guard arguments.count > 0 else { return [] }
-    return Command.named(arguments[0])?.fanOut(arguments)?.perform(on: node) ?? []
+    guard arguments.count > 0, let fanOut = Command.named(arguments[0])?.fanOut(arguments) else {
+      return []
+    }
+    return question[0] == 1 ? fanOut.performForSentinel(on: node) : fanOut.perform(on: node)
   }
 
   /// Does this reactor's part of a command that a client of another reactor sent.

@@ -20,8 +20,8 @@ struct KeyspaceSurvey: FanOutCommand {
     var meanTimeToLive: Int { Int(min(timeToLive / Double(max(expiring, 1)), 0x1p62)) }
   }
 
-  /// Clients check their connections with INFO, so a silent node may not hold it up for long.
-  var timeout: Duration { .milliseconds(250) }
+  /// Clients check their connections with INFO, so no other node may hold it up for long.
+  var timeout: ClusterQueries.Timeout { .init(duration: .milliseconds(250), outlastsStalls: false) }
 
   /// How many keys a reactor samples for `avg_ttl`.
   private static let sampleCount = 512

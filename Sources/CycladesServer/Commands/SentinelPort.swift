@@ -23,6 +23,16 @@ enum SentinelPort {
     case "unsubscribe": return sentinel.events.unsubscribe(client, .channel, arguments)
     case "punsubscribe": return sentinel.events.unsubscribe(client, .pattern, arguments)
     case "sentinel": return sentinel.pausesUntilSettled(client) ? false : nil
+    case "client" where arguments.count > 2 && arguments.equals(1, "TRACKING"):
+      // Some clients turn it on for every connection. A sentinel has no keys to track.
+      client.respond { $0.appendOK() }
+    case "client":
+      // These would act on the clients of the other ports.
+      let subcommand = client.lastSubcommand
+      guard ["pause", "unpause", "unblock"].contains(subcommand) else { return nil }
+      client.respond {
+        $0.appendError("ERR CLIENT \(subcommand.uppercased()) is not allowed on the sentinel port")
+      }
     case "publish":
       client.respond {
         $0.appendError("ERR Only HELLO messages are accepted by Sentinel instances.")

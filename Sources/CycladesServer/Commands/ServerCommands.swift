@@ -115,9 +115,6 @@ struct ServerCommands {
   func run(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
     -> Bool
   {
-    if client.port == .sentinel, let isStarted = SentinelPort.run(command, arguments, for: client) {
-      return isStarted
-    }
     switch actions[Int(command.code)] {
     case .async(let start): return start(client, arguments)
     case .partial(let start, _):

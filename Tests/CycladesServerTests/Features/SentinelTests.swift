@@ -124,6 +124,7 @@ extension ServerTests {
         "INFO": "redis_mode:sentinel\r\n", "INFO sentinel": "master0:name=mymaster,",
         "GET a": "ERR unknown command 'GET'", "CLUSTER NODES": "ERR unknown command",
         "PUBLISH a b": "ERR Only HELLO messages", "SENTINEL MASTER x": "ERR No such master",
+        "CLIENT PAUSE 1": "not allowed on the sentinel port", "CLIENT LIST": "cmd=client|list",
       ]
       for (request, part) in replies {
         let reply = try client.ask(all: request.split(separator: " ").map(String.init))
@@ -144,6 +145,11 @@ extension ServerTests {
         _ = try events.ask("PSUBSCRIBE", "*")
         subscribers[node] = (plain, events)
       }
+      // The sentinel port and the others do not see each other's connections.
+      let address = "laddr=127.0.0.1:\(ports[2]!) "
+      let own = try client.ask("CLIENT", "LIST").text?.split(separator: "\n") ?? []
+      #expect(own.count == 2 && own.allSatisfy { $0.contains(address) })
+      #expect(try cluster.client(of: 1).ask("CLIENT", "LIST").text?.contains(address) == false)
       var named: Set<String?> = []
       let isAgreed = try eventually {
         named = Set(try sentinels.values.map { try port(ofMasterAt: $0) })

@@ -58,9 +58,10 @@ final class StoredUsersWatcher: Feature {
 
   private func poll(_ revision: UInt64, until deadline: Instant, _ done: @escaping () -> Void) {
     let nodes = cluster.host.peers.filter(\.isConnected).map(\.node) + [cluster.id]
-    if cluster.reactor.now >= deadline || nodes.allSatisfy({ revisions[$0] ?? 0 >= revision }) {
-      return done()
-    }
+    let behind = nodes.filter { revisions[$0] ?? 0 < revision }
+    // A node in a long command is connected, and serves its clients as soon as that ends.
+    let isLate = cluster.reactor.now >= deadline && !behind.contains(where: cluster.host.isStalled)
+    if behind.isEmpty || isLate { return done() }
     cluster.reactor.schedule(after: Self.pollInterval) { [weak self] in
       self?.poll(revision, until: deadline, done)
     }

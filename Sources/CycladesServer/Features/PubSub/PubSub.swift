@@ -74,7 +74,7 @@ final class PubSub: Feature {
   ) -> Bool {
     if client.pausesForDeferredCommands() { return false }
     // Once confirmed, a subscription counts on every node.
-    client.node.peerBarrier.holdReplies(of: client)
+    if !isLocal { client.node.peerBarrier.holdReplies(of: client) }
     for index in 1..<arguments.count {
       if kind == .pattern, GlobPattern.isTooLong(arguments[index]) {
         client.respond { $0.appendError("ERR the pattern is longer than 1 KiB") }
@@ -103,7 +103,7 @@ final class PubSub: Feature {
     _ client: ClientConnection, _ kind: Subscriptions.Kind, _ arguments: borrowing Arguments
   ) -> Bool {
     if client.pausesForDeferredCommands() { return false }
-    client.node.peerBarrier.holdReplies(of: client)
+    if !isLocal { client.node.peerBarrier.holdReplies(of: client) }
     var names: [[UInt8]] = []
     for index in 1..<max(arguments.count, 1) { names.append([UInt8](copying: arguments[index])) }
     if arguments.count == 1 {

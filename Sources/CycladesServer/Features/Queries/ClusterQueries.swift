@@ -7,7 +7,7 @@ import CycladesTransport
 ///
 /// A query is best effort. Nodes that are disconnected or too old are not asked, and one that does
 /// not answer in time is left out. A query arrives after the notices that its reactor sent before
-/// it.
+/// it. Its timeout normally outlasts a long command, at either end.
 ///
 /// ```
 /// | NoticeKind u8 | 0 | reactor u8 | number u64 | topic u8 | question |                   a query
@@ -37,6 +37,13 @@ final class ClusterQueries: Feature {
     var records: [[UInt8]]
   }
 
+  /// How long a query waits for its answers.
+  struct Timeout {
+    var duration = Duration.seconds(1)
+    /// Whether it goes on waiting while a node that it depends on is in a long command.
+    var outlastsStalls = true
+  }
+
   private enum Form: UInt8 {
     case query, answer
   }
@@ -45,12 +52,13 @@ final class ClusterQueries: Feature {
     /// For each node that has not answered completely, how many of its reactors have.
     var waitingFor: [NodeID: Int]
     var answers: [Answer] = []
-    let timer: Timer
+    var timer: Timer
     let done: ([Answer]) -> Void
   }
 
-  /// How long a query waits, unless it says otherwise.
-  static let timeout = Duration.seconds(1)
+  private static let stallPollInterval = Duration.milliseconds(100)
+  /// Lets a query end even if long commands never cease.
+  private static let stallWaitMax = Duration.seconds(120)
 
   private let cluster: ClusterView
   private let host: ReplicaHost?
@@ -87,7 +95,7 @@ final class ClusterQueries: Feature {
   /// Asks the other reactors of this node and all reactors of `peers`. Calls `done` in a later
   /// iteration. This node's reactors are never left out.
   func ask(
-    _ topic: Topic, _ question: [UInt8], peers: [NodeID], timeout: Duration = timeout,
+    _ topic: Topic, _ question: [UInt8], peers: [NodeID], timeout: Timeout = Timeout(),
     _ done: @escaping ([Answer]) -> Void
   ) {
     guard let siblings else { return ask(peers, topic, question, timeout: timeout, done) }
@@ -101,20 +109,36 @@ final class ClusterQueries: Feature {
 
   /// Asks all reactors of some other nodes. Calls `done` in a later iteration.
   func ask(
-    _ peers: [NodeID], _ topic: Topic, _ question: [UInt8], timeout: Duration = timeout,
+    _ peers: [NodeID], _ topic: Topic, _ question: [UInt8], timeout: Timeout = Timeout(),
     _ done: @escaping ([Answer]) -> Void
   ) {
     lastNumber &+= 1
     let number = lastNumber
-    let timer = cluster.reactor.schedule(after: peers.isEmpty ? .zero : timeout) { [weak self] in
-      if let query = self?.queries.removeValue(forKey: number) { query.done(query.answers) }
-    }
+    let timer = scheduleEnd(
+      of: number, after: peers.isEmpty ? .zero : timeout.duration,
+      atLatest: cluster.reactor.now + (timeout.outlastsStalls ? Self.stallWaitMax : .zero))
     queries[number] = Query(
       waitingFor: peers.reduce(into: [:]) { $0[$1] = 0 }, timer: timer, done: done)
     var notice = Self.notice(.query, reactor: UInt8(cluster.share.index), number: number)
     notice.append(topic.rawValue)
     notice.append(contentsOf: question)
     for peer in peers { cluster.host.notify(notice.bytes.rawSpan, to: peer) }
+  }
+
+  private func scheduleEnd(of number: UInt64, after delay: Duration, atLatest end: Instant) -> Timer
+  {
+    cluster.reactor.schedule(after: delay) { [weak self] in
+      guard let self, let query = queries[number] else { return }
+      // After this node's own stall, the answers may be unread.
+      let nodes = query.waitingFor.isEmpty ? [] : [cluster.id] + query.waitingFor.keys
+      if cluster.reactor.now < end, nodes.contains(where: cluster.host.isStalled) {
+        let timer = scheduleEnd(of: number, after: Self.stallPollInterval, atLatest: end)
+        queries[number]?.timer = timer
+        return
+      }
+      queries[number] = nil
+      query.done(query.answers)
+    }
   }
 
   /// Replies OK to a client's command once the reactors that it concerns have received what this

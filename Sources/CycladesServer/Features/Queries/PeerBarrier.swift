@@ -15,7 +15,7 @@ final class PeerBarrier {
   private var silent: Set<NodeID> = []
   private var isProbingSilent = false
 
-  private static let timeout = Duration.milliseconds(500)
+  private static let timeout = ClusterQueries.Timeout(duration: .milliseconds(500))
   private static let mapPollInterval = Duration.milliseconds(5)
 
   init(_ cluster: ClusterView, queries: ClusterQueries) {
