@@ -183,6 +183,11 @@ private struct Configuration {
       throw .other(
         "ERR Unknown option or number of arguments for CONFIG SET - '\(name.prefix(128))'")
     }
+    // The current value of a password that was set at run time is not known.
+    if name == "requirepass", current != value || node.access.users.isOverridden(Users.defaultName)
+    {
+      throw Self.failure(name, "it must be set alone, and outside a transaction")
+    }
     guard current == value || Self.constants[name] == value.lowercased() else {
       let advice = Self.constants[name] == nil ? "; restart 'cyclades serve' with other flags" : ""
       throw Self.failure(name, "can't set immutable config" + advice)

@@ -4,8 +4,8 @@ import CycladesStore
 import CycladesTransport
 
 extension ServerCommands {
-  /// The subcommands that shards answer: SESSION, ONCE, EXPORT and ALL; and CLUSTER. Returns `nil` for any
-  /// other.
+  /// The subcommands that reply by themselves: SESSION, ONCE, EXPORT, ALL and CLUSTER. Returns
+  /// `nil` for any other.
   static func shardSubcommand(_ client: ClientConnection, _ arguments: borrowing Arguments)
     -> Bool?
   {

@@ -128,8 +128,14 @@ enum UserChange {
     var (changes, reply) = ([StoredUsers.Change](), Reply())
     switch self {
     case .set(let name, let rules):
-      let old = access.users.rules(of: name, given: map.users) ?? UserRules()
-      changes = [change(name, to: try Self.applying(rules, to: old).stored)]
+      let old = access.users.rules(of: name, given: map.users)
+      let new = try Self.applying(rules, to: old ?? UserRules())
+      let isStored = map.users.definitions[Array(name.utf8)] != nil
+      // Tools set `requirepass` to the value that it has. Stored, that would override every later
+      // change of the password file.
+      if name != Users.defaultName || isStored || new != old {
+        changes = [change(name, to: new.stored)]
+      }
       reply.appendOK()
     case .delete(let names):
       // An empty definition hides a user of the file.
@@ -169,12 +175,21 @@ enum UserChange {
 }
 
 extension Command {
-  /// Whether a request that changes users may have a password among its arguments.
+  /// Whether an administrative request may have a password among its arguments, including those
+  /// that only Redis accepts.
   func mayCarryPassword(_ arguments: borrowing Arguments) -> Bool {
     guard arguments.count > 2 else { return false }
-    if name == "acl" { return arguments.equals(1, "SETUSER") }
-    guard name == "config" else { return false }
-    for index in 2..<arguments.count where arguments.equals(index, "REQUIREPASS") { return true }
-    return false
+    switch name {
+    case "acl": return arguments.equals(1, "SETUSER") || arguments.equals(1, "DRYRUN")
+    case "sentinel": return arguments.equals(1, "SET") || arguments.equals(1, "CONFIG")
+    case "config" where arguments.equals(1, "SET"):
+      // As in requirepass, masterauth and tls-key-file-pass.
+      for index in 2..<arguments.count {
+        let word = arguments.string(index).lowercased()
+        if word.hasSuffix("pass") || word.hasSuffix("auth") { return true }
+      }
+      return false
+    default: return false
+    }
   }
 }

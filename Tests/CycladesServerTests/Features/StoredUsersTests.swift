@@ -106,7 +106,9 @@ extension ServerTests {
       let monitor = try cluster.client(of: 1)
       #expect(try ask(monitor, "MONITOR") == .ok)
       try change(admin, "ACL SETUSER app reset on >secret ~a* +ping +@dangerous -acl (+publish &b)")
-      _ = try ask(admin, "ECHO end")
+      for line in ["ACL DRYRUN app AUTH secret", "CONFIG SET masterauth secret", "ECHO end"] {
+        _ = try ask(admin, line)
+      }
       var shown = ""
       while !shown.contains("\"end\"") { shown += try monitor.read().text ?? "" }
       #expect(!shown.contains("secret"))

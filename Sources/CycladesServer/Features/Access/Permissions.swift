@@ -116,10 +116,8 @@ final class Permissions: Sendable {
   /// The subcommands in `@write` whose parent command mostly reads.
   private static let writing = Command.functionWrites.map { "function|\($0)" }
 
-  /// Commands of Redis that this server may lack. Rules that were written for Redis name them.
-  private static let foreign: Set<String> = [
-    "bgrewriteaof", "pfdebug", "pfselftest", "psync", "replconf", "restore-asking",
-  ]
+  /// Commands of Redis that this server lacks. Rules that were written for Redis name them.
+  private static let foreign: Set<String> = ["pfdebug", "pfselftest", "restore-asking"]
 
   // MARK: - Parsing
 
