@@ -229,7 +229,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       return
     }
     if words.first == "version", words.count == 2, let number = UInt32(words[1]) {
-      version = max(version, ClusterVersion(rawValue: number))
+      let raised = ClusterVersion(rawValue: number)
+      // What a library registers may depend on the Redis version that it sees. A replica that
+      // restores a snapshot loads it by the new rules too.
+      if raised > version, raised >= .v3 {
+        try? functions.reload(functions.all.map(\.code), at: raised)
+      }
+      version = max(version, raised)
       return
     }
     guard words.count >= 2, let id = UInt32(words[1]), id > 0 else {
@@ -429,15 +435,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     }
     var functions = FunctionLibraries()
     let clusterVersion = version.map(ClusterVersion.init) ?? .v1
-    if let dump {
-      // A library that was loaded before an upgrade may exceed the step limit of the later version.
-      let libraries = try? FunctionLibraries.libraries(in: dump, version: clusterVersion)
-      if let libraries {
-        try functions.restore(libraries, .flush)
-      } else {
-        try functions.restore(try FunctionLibraries.libraries(in: dump, version: .v1), .flush)
-      }
-    }
+    if let dump { try functions.reload(try FunctionLibraries.codes(in: dump), at: clusterVersion) }
     self.epoch = epoch
     origin = head.count == 3 ? UInt64(head[2]) : nil
     self.functions = functions

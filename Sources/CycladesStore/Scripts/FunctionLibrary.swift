@@ -132,6 +132,26 @@ package struct FunctionLibraries: Sendable, Equatable {
     try set(together)
   }
 
+  /// Replaces the libraries by ones that the cluster has accepted at some time. Each is loaded by the
+  /// latest rules up to `version` that accept it: those of an upgrade may be stricter.
+  mutating func reload(_ codes: [[UInt8]], at version: ClusterVersion) throws(StoreError) {
+    try Self.check(codes)
+    var libraries: [FunctionLibrary] = []
+    for code in codes {
+      var (rules, library) = (min(version, .latest), FunctionLibrary?.none)
+      while library == nil, rules > .v1 {
+        library = try? FunctionLibrary(code, version: rules)
+        rules = ClusterVersion(rawValue: rules.rawValue - 1)
+      }
+      if let library {
+        libraries.append(library)
+      } else {
+        libraries.append(try FunctionLibrary(code, version: .v1))
+      }
+    }
+    try restore(libraries, .flush)
+  }
+
   /// Throws if the libraries exceed the cluster's limits. Called before they are loaded.
   static func check(_ codes: [[UInt8]]) throws(StoreError) {
     guard codes.count <= countMax, codes.reduce(0, { $0 + $1.count }) <= bytesMax else {
