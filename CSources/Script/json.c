@@ -130,9 +130,10 @@ static uint64_t count_separators(const char *text, size_t length) {
 }
 
 static int decode(lua_State *L) {
-  size_t length;
-  const char *text = lua_tolstring(L, 1, &length);
-  if (text) {
+  if (lua_isstring(L, 1)) {
+    // First, because lua_tolstring would run the collector for a number, unlike in old logs.
+    const size_t length = lua_objlen(L, 1);
+    const char *text = lua_tostring(L, 1);
     if (length >= BUFFER_BYTES_MAX) cyc_script_run_out_of_memory(L);
     uint64_t price = prices_of(L)->json_separator;
     cyc_script_spend(L, length / READ_BYTES + (price ? price * count_separators(text, length) : 0));

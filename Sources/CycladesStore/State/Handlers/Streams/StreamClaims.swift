@@ -109,8 +109,7 @@ extension Shard {
     _ id: StreamID, _ group: [UInt8], _ delivery: StreamDelivery, _ old: StreamDelivery?,
     _ call: borrowing Invocation
   ) {
-    touchConsumer(delivery.consumer, group, call[0], at: call.time, isActive: true)
-    _ = table.edit(call[0], .stream, creates: false) {
+    touchConsumer(delivery.consumer, group, call[0], at: call.time, isActive: true) {
       $0.deliver(id, group, delivery, insteadOf: old)
     }
   }

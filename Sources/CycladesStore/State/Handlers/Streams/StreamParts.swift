@@ -226,8 +226,12 @@ extension Collection {
 extension Shard {
   /// Updates a consumer's seen time, and its active time if it got entries. Creates the consumer if
   /// needed.
+  ///
+  /// - Parameter change: the rest of the same edit. WATCH counts edits, so their number is
+  ///   replicated state.
   mutating func touchConsumer(
-    _ name: [UInt8], _ group: [UInt8], _ key: RawSpan, at time: Int64, isActive: Bool = false
+    _ name: [UInt8], _ group: [UInt8], _ key: RawSpan, at time: Int64, isActive: Bool = false,
+    change: (borrowing CollectionEdit) -> Void = { _ in }
   ) {
     let old = withStream(at: key) { $0.consumer(group, name) }
     if old == nil { notify(.stream, "xgroup-createconsumer", key) }
@@ -235,6 +239,7 @@ extension Shard {
     let new = StreamConsumer(seen: time, active: clusterVersion >= .v3 ? active : nil)
     _ = table.edit(key, .stream, creates: false) {
       $0.put(StreamKey.consumer(group, name), new.bytes)
+      change($0)
     }
   }
 

@@ -226,8 +226,7 @@ extension Shard {
       }
     }
     if reply.isOverfull { return }
-    touchConsumer(reading.consumer, group, key, at: call.time)
-    _ = table.edit(key, .stream, creates: false) { edit in
+    touchConsumer(reading.consumer, group, key, at: call.time) { edit in
       for (id, delivery) in repeated { edit.put(StreamKey.pending(group, id), delivery.bytes) }
     }
   }
@@ -260,8 +259,7 @@ extension Shard {
     }
     guard let state else { return false }
     let time = call.time
-    touchConsumer(reading.consumer, group, key, at: time, isActive: !reading.acknowledges)
-    _ = table.edit(key, .stream, creates: false) { edit in
+    touchConsumer(reading.consumer, group, key, at: time, isActive: !reading.acknowledges) { edit in
       edit.put(StreamKey.group(group), state.bytes)
       for (id, old) in deliveries {
         edit.deliver(id, group, StreamDelivery(to: reading.consumer, time: time), insteadOf: old)
