@@ -394,19 +394,9 @@ final class Pair {
     return Self.drawn.contains(name) && a.shape == b.shape
   }
 
-  /// Whether Redis says what a command does. Others are not sent, because the states would diverge.
+  /// Whether Redis says what a command does.
   private func isSpecified(_ words: [[UInt8]]) -> Bool {
     let texts = words.map { String(decoding: $0, as: UTF8.self).lowercased() }
-    // Redis 8 and Valkey 9 take the first element for this one, by an overflow.
-    if ["lset", "lindex"].contains(texts[0]), texts.dropFirst(2).first == "\(Int64.max)" {
-      return !Reference.chosen.isValkey
-    }
-    // Valkey doubles the number of fields, which overflows.
-    if texts[0] == "hsetex", let word = texts.firstIndex(of: "fields"),
-      texts.dropFirst(word + 1).first == "\(-Int64.max)"
-    {
-      return false
-    }
     // Order by name is unspecified among members of different scores, which a key may have that was
     // copied or renamed.
     guard texts[0].hasSuffix("bylex") || texts[0] == "zlexcount" || texts.contains("bylex"),

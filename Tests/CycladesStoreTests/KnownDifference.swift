@@ -9,10 +9,29 @@ enum KnownDifference {
   case lastEntry
   /// Valkey keeps the encoding of a list or set that has shrunk, or expected to be larger.
   case formerEncoding
+  /// Valkey embeds strings of more than 44 bytes, too.
+  case embeddedString
   /// Valkey rejects an unknown TYPE, for which Redis 8 finds no keys.
   case unknownType
   /// Valkey's SORT reads a weight up to its first zero byte. Redis 8 takes that for no number.
   case weightWithZeroByte
+
+  /// Whether a command meets a fault of Valkey's. It is not drawn, because the states would diverge.
+  static func misleadsValkey(_ command: [[UInt8]]) -> Bool {
+    let words = command.map { text($0.count < 24 ? $0 : []).lowercased() }
+    func number(after word: String) -> Int {
+      Array(zip(words, words.dropFirst())).last { $0.0 == word }.flatMap { Int($0.1) } ?? 0
+    }
+    switch words[0] {
+    // It truncates the index to 32 bits.
+    case "lset": return words.count > 2 && Int32(exactly: Int(words[2]) ?? 0) == nil
+    // It doubles the number of fields, which overflows.
+    case "hsetex": return number(after: "fields") == -Int.max
+    // In a large sorted set, it counts a negative offset from the end. Redis 8 finds nothing.
+    default:
+      return words[0].hasPrefix("z") && words[0].contains("range") && number(after: "limit") < 0
+    }
+  }
 
   init?(_ command: [[UInt8]], _ ours: [UInt8], _ theirs: [UInt8]) {
     let words = command.map { text($0).lowercased() }
@@ -31,6 +50,7 @@ enum KnownDifference {
       self = .lastEntry
     case "object" where first == "listpack" && ["quicklist", "hashtable"].contains(other):
       self = .formerEncoding
+    case "object" where first == "raw" && other == "embstr": self = .embeddedString
     case "scan" where other.hasPrefix("ERR unknown type name"): self = .unknownType
     case "sort"
     where words.contains("key:*") && words.contains("by") && b.isList

@@ -148,7 +148,7 @@ struct RandomCommands {
     if chance(2), !mayDraw, !endsInTimeout { words.append(value()) }
     if chance(2), words.count > 1 { words.removeLast() }
     if chance(1) { words[0] = random.bytes(3).map { $0 % 26 + 97 } + [48] }
-    return words
+    return isForValkey && KnownDifference.misleadsValkey(words) ? next(time: time) : words
   }
 
   private mutating func arguments(_ name: String, _ time: Int64) -> [[UInt8]] {

@@ -103,10 +103,22 @@ final class RedisConnection {
     return -1
   }
 
-  /// Sends requests in one go and returns the replies, one for each.
+  /// Sends requests and returns the replies, one for each. Pipelines stay below 8 KiB, because
+  /// Valkey 9.1 at times stops answering in the middle of one that exceeds its read buffer.
   func call(_ requests: [[[UInt8]]]) throws -> [[UInt8]] {
-    try write(requests.flatMap { request($0) })
-    return try requests.map { _ in try readReply() }
+    var (replies, unsent): ([[UInt8]], [UInt8]) = ([], [])
+    func send(upTo end: Int) throws {
+      try write(unsent)
+      unsent = []
+      while replies.count < end { replies.append(try readReply()) }
+    }
+    for (index, words) in requests.enumerated() {
+      let bytes = request(words)
+      if unsent.count + bytes.count > 8192 { try send(upTo: index) }
+      unsent += bytes
+    }
+    try send(upTo: requests.count)
+    return replies
   }
 
   /// Sends bytes that need not be a request and returns the first reply.
