@@ -7,7 +7,8 @@ import DequeModule
 ///
 /// All shards take their snapshots at the start, each after a linearizable read, so the file has
 /// every write that was acknowledged before. A failover, a split or log compaction interrupts a
-/// download; the job then begins again.
+/// download; the job then begins again. A shard has one snapshot at a time, so the job waits for
+/// other jobs, backups and compactions.
 final class DumpJob {
   private struct Download {
     let shard: Int
@@ -25,8 +26,12 @@ final class DumpJob {
   /// Names the current attempt to the shards, and tells its late replies from those of others.
   private var attemptID: Int64 = 0
   private var attemptsLeft = 20
+  /// Until then, an attempt that finds a shard's snapshot taken does not count.
+  private let waitsUntil: Instant
   /// The unfinished shards. They take turns, so that none of them seems abandoned.
   private var downloads: Deque<Download> = []
+
+  private static let snapshotWaitMax = Duration.seconds(600)
 
   init(
     _ cluster: ClusterView, memory: MemoryManager, including includes: @escaping (Int) -> Bool,
@@ -36,6 +41,7 @@ final class DumpJob {
     self.cluster = cluster
     self.memory = memory
     self.done = done
+    waitsUntil = cluster.reactor.now + Self.snapshotWaitMax
     file = DumpFile(in: cluster.configuration.directory, reactor: cluster.reactor)
     begin()
   }
@@ -106,7 +112,9 @@ final class DumpJob {
       guard outcome == .done else { return retry("shard \(download.shard) has no leader") }
       guard !RESPReader.isError(reply.rawSpan) else {
         let text = String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self)
-        return retry("shard \(download.shard) replied \(text)")
+        let isTaken = download.nextPart == 0 && text.hasPrefix("TRYAGAIN")
+        let mayWait = isTaken && cluster.reactor.now < waitsUntil
+        return retry("shard \(download.shard) replied \(text)", counts: !mayWait)
       }
       receive(self, RESPReader.strings(reply.rawSpan).first)
     }
@@ -132,8 +140,8 @@ final class DumpJob {
     }
   }
 
-  private func retry(_ cause: String) {
-    attemptsLeft -= 1
+  private func retry(_ cause: String, counts: Bool = true) {
+    if counts { attemptsLeft -= 1 }
     guard attemptsLeft > 0 else { return fail(cause) }
     cancel()
     // At random, so that two jobs that want the same shards do not keep meeting.
