@@ -148,7 +148,7 @@ def connect(port):
 
 def main():
     cyclades, folder = os.path.abspath(sys.argv[1]), tempfile.mkdtemp(prefix="import-")
-    ports = free_ports(400)
+    ports = free_ports(440)
 
     def new_cluster(index):
         first = ports + 10 + 3 * index

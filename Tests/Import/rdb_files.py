@@ -120,7 +120,7 @@ class RDBTest(unittest.TestCase):
             folder = pathlib.Path(tempfile.mkdtemp(dir=self.servers.folder))
             self.redis_cli("--cluster", "backup", f"127.0.0.1:{self.cluster.port - 100}", folder)
             self.assertTrue(json.loads((folder / "nodes.json").read_text()))
-            keys = [key for path in folder.glob("*.rdb") for key in self.load(path).keys()]
+            keys = [key for path in folder.glob("*.rdb") for key in self.load(path).keys("*")]
             return sorted(keys) == sorted(self.cluster.keys())
 
         # Leaders may move between the nodes' files.
