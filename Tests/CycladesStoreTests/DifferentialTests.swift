@@ -26,11 +26,12 @@ struct DifferentialTests {
   }
 
   /// Commands whose COMMAND INFO is not that of the reference. Against Valkey: DELIFEQ and HGETEX
-  /// need more permissions here, and a client may not split MSETEX, as it may not MSETNX. Against
-  /// Redis 7.0: what has changed since. Against both: what has lost `noscript`.
+  /// need more permissions here, and a client may not split MSETEX, as it may not MSETNX; SWAPDB
+  /// has the tips of FLUSHDB. Against Redis 7.0: what has changed since. Against both: what has lost
+  /// `noscript`.
   private static let otherInfo =
     (Reference.chosen.isValkey
-      ? ["delifeq", "hgetex", "msetex"] : ["scan", "sinterstore", "zrank", "zrevrank"])
+      ? ["delifeq", "hgetex", "msetex", "swapdb"] : ["scan", "sinterstore", "zrank", "zrevrank"])
     + ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"]
 
   /// The same for COMMAND DOCS: options that only Valkey has or that are grouped otherwise, and what

@@ -23,6 +23,13 @@ struct DumpTests {
     ]
     let (name, rest, width) = try #require(words[type.replacing("\\r\\n", with: "")])
     let reply = try #require(Node(parsing: try answer([bytes([name])[0], key] + bytes(rest))))
+    if type.hasPrefix("+zset") {
+      // Redis 7.0 writes scores with more digits.
+      let parts = reply.leaves.enumerated().map { index, word in
+        index % 2 == 0 ? word : Array("\((Double(text(word)) ?? .nan) + 0)".utf8)
+      }
+      return .list(mark: 0, parts.map { .leaf(mark: 0, $0) })
+    }
     return type.hasPrefix("+list") || type.hasPrefix("+stream") ? reply : reply.sorted(by: width)
   }
 

@@ -2,7 +2,8 @@ extension Command {
   /// Commands on whole databases, and on RDB files of them.
   static let databases: [Command] = [
     Command(
-      390, "swapdb index1 index2", [.write, .fast], scope: .everyShard(.allOK), .server,
+      390, "swapdb index1:integer index2:integer", [.write, .fast], scope: .everyShard(.allOK),
+      .server,
       since: "4.0.0", "Swaps two databases", needs: .v3,
       complexity: "O(N) where N is the number of keys", categories: ["keyspace", "dangerous"]
     ) { $0.swapDatabases($1, &$2) },
