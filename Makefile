@@ -199,7 +199,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes dependent fencing redis-tests redis-py-tests fuzz fuzz-commands sanitize
+  upgrade-test import-sizes dependent fencing redis-tests redis-py-tests test-tooling fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.

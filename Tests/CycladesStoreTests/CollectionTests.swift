@@ -204,6 +204,7 @@ struct OverfullReplyTests {
     if line.hasPrefix("X") {
       for number in 1...1200 { _ = call("XADD", "x", "\(number)", "f", text) }
       _ = call("XGROUP", "CREATE", "x", "g", "0")
+      _ = call("XGROUP", "CREATECONSUMER", "x", "g", "c")
     } else {
       _ = call.run(bytes(["RPUSH", "l"] + members))
       _ = call.run(bytes(["SADD", "s"] + members))

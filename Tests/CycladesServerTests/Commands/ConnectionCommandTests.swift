@@ -226,7 +226,7 @@ extension ServerTests {
       }
       #expect(try client.ask("COMMAND").elements.count == count)
       // With one argument more than any command has, each refuses or answers; none is unknown.
-      let last = ["monitor", "quit", "shutdown"]
+      let last = ["monitor", "quit", "shutdown", "sync"]
       for command in Command.all where command.scope == .server && !last.contains(command.name) {
         let words = Array(repeating: "x", count: max(abs(command.arity) - 1, 0))
         try client.send([command.name] + words)

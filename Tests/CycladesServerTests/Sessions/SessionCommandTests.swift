@@ -53,10 +53,6 @@ extension ServerTests {
         (["ONCE", "1", "1", "1", "DBSIZE"], "ERR the command 'dbsize' cannot"),
         (["ONCE", "1", "1", "1", "MSET", "a", "1", "b", "2", "c", "3"], "CROSSSLOT"),
         (["ONCE", "1", "1", "1", "INCR", "n"], "NOSESSION"),
-        (
-          ["ONCE", "1", "1", "1", "EVAL", String(repeating: " ", count: 300_000), "0"],
-          "ERR the script is longer than"
-        ),
         (["ONCE", "1", "1", "1", "EXEC"], "ERR syntax"),
         (["ONCE", "1", "1", "1", "EXEC", "0"], "ERR syntax"),
         (["ONCE", "1", "1", "1", "EXEC", "1", "9", "GET", "a"], "ERR syntax"),

@@ -57,6 +57,10 @@ final class DumpJob {
 
   private func begin() {
     attemptID = .random(in: 0 ... .max)
+    // A host that a test supplies has no cluster map.
+    guard cluster.rebalancer != nil else {
+      return write({ try $0.begin(functions: []) }, then: { job, _ in job.takeSnapshots() })
+    }
     cluster.refreshMap { [weak self, attemptID] in
       guard let self, attemptID == self.attemptID else { return }
       guard let functions = cluster.map?.functions.all.map(\.code) else {
