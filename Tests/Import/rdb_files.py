@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that a real Redis loads the RDB files of BGSAVE, SAVE and redis-cli, and has the same keys then.
+"""Checks that a real Redis loads the RDB files of BGSAVE, SAVE and redis-cli, and the keys of MIGRATE.
 
 usage: [REDIS_SERVER=PATH] rdb_files.py CYCLADES [unittest's arguments, such as -k bgsave]
 """
@@ -7,10 +7,12 @@ usage: [REDIS_SERVER=PATH] rdb_files.py CYCLADES [unittest's arguments, such as 
 import json
 import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import redis
 from fixtures import Client, Servers, contents, wait_for
@@ -131,6 +133,40 @@ class RDBTest(unittest.TestCase):
         code, output = self.servers.run_import(self.cluster.url, target)
         self.assertEqual(code, 0, output)
         self.assertTrue(list(contents(target)) == list(contents(self.cluster)), "the keys differ")
+
+    def test_migrate(self):
+        target = self.servers.source("--requirepass", "secret", password="secret")
+        keys = ["{m}string", "{m}stream", "{m}missing"]
+        self.cluster.set(keys[0], "value", ex=1000)
+        entry = self.cluster.xadd(keys[1], {"a": 1})
+
+        def migrate(port=target.port, **options):
+            return self.cluster.migrate("127.0.0.1", port, keys, 0, 60_000, **options)
+
+        with self.assertRaisesRegex(redis.ResponseError, "Target instance replied with error: WRONGPASS"):
+            migrate(auth="wrong")
+        with self.assertRaisesRegex(redis.ResponseError, "IOERR"):
+            migrate(port=0)
+        self.assertEqual((migrate(auth="secret", copy=True), self.cluster.exists(*keys)), (b"OK", 2))
+        self.assertEqual((target.xrange(keys[1])[0][0], 0 < target.ttl(keys[0]) <= 1000), (entry, True))
+        # Only the keys that the target has taken are deleted.
+        target.delete(keys[0])
+        with self.assertRaisesRegex(redis.ResponseError, "BUSYKEY"):
+            migrate(auth="secret")
+        self.assertEqual([self.cluster.exists(key) for key in keys], [0, 1, 0])
+        self.assertEqual([migrate(auth="secret", replace=True) for _ in range(2)], [b"OK", b"NOKEY"])
+
+    def test_migrate_keeps_a_key_that_changes(self):
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        self.cluster.set("moving", 1)
+        self.addCleanup(self.cluster.delete, "moving")
+        with ThreadPoolExecutor() as threads:
+            reply = threads.submit(self.cluster.migrate, *listener.getsockname(), "moving", 0, 60_000)
+            with listener.accept()[0] as target:
+                self.cluster.incr("moving")
+                target.sendall(b"+OK\r\n+OK\r\n")
+                self.assertRaisesRegex(redis.ResponseError, "changed during MIGRATE", reply.result)
+        self.assertEqual(self.cluster.get("moving"), b"2")
 
     def test_replicas_are_refused(self):
         with Client(self.cluster.port, single_connection_client=True) as client:

@@ -130,12 +130,4 @@ extension ServerCommands {
     default: throw .badSubcommand
     }
   }
-
-  /// MIGRATE blocks a Redis until the target has the key. A shard's log cannot wait for another
-  /// server, so the move could not be atomic.
-  static func migrate(
-    _ client: ClientConnection, _ arguments: borrowing Arguments, _ reply: inout Reply
-  ) throws(CommandError) {
-    throw .other("ERR MIGRATE is not available; move the keys with DUMP, RESTORE and DEL")
-  }
 }

@@ -63,7 +63,7 @@ struct ServerCommands {
     ("pubsub", pubsub),
     ("slowlog", slowLog), ("latency", latency), ("sentinel", sentinel), ("debug", debug),
     ("waitaof", waitForSync), ("lolwut", lolwut), ("replicaof", replicaOf), ("slaveof", replicaOf),
-    ("failover", failOver), ("module", module), ("migrate", migrate), ("memory", memory),
+    ("failover", failOver), ("module", module), ("memory", memory),
     ("lastsave", lastSave), ("bgrewriteaof", rewriteLog), ("replconf", replicationConfig),
     ("psync", partialSync),
   ]
@@ -73,7 +73,7 @@ struct ServerCommands {
     ("psubscribe", subscribeToPatterns), ("punsubscribe", unsubscribeFromPatterns),
     ("ssubscribe", subscribeToShard), ("sunsubscribe", unsubscribeFromShard),
     ("monitor", monitor),
-    ("shutdown", shutDown), ("save", save), ("sync", sync),
+    ("shutdown", shutDown), ("migrate", migrate), ("save", save), ("sync", sync),
   ]
 
   private static let partlyAsynchronous: [(String, PartialHandler, Handler)] = [

@@ -32,8 +32,9 @@ extension Command {
       since: "4.0.0", "Lists no modules, and loads none", categories: ["admin", "dangerous"]),
     Command(
       327, "migrate host port:integer name destination-db timeout:integer [option...]",
-      [.noScript], scope: .server, .generic,
-      since: "2.6.0", "Fails: keys are moved to another server with DUMP and RESTORE",
+      [.write, .noScript], scope: .server, .generic,
+      since: "2.6.0", "Moves keys to another server",
+      complexity: "O(N) where N is the size of the values",
       categories: ["keyspace", "dangerous"]),
   ]
 
