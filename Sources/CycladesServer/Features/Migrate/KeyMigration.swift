@@ -80,8 +80,9 @@ final class KeyMigration {
     commands.append(["SELECT", String(request.database)].map { Array($0.utf8) })
     var sent: [Int] = []
     for (index, key) in request.keys.enumerated() {
-      guard let payload = RESPReader.strings(values[2 * index].rawSpan).first else { continue }
-      let ttl = RESPReader.integer(values[2 * index + 1].rawSpan).map { $0 < 0 ? 0 : max($0, 1) }
+      let (dump, remaining) = (values[2 * index], values[2 * index + 1])
+      guard let payload = RESPReader.strings(dump.rawSpan).first else { continue }
+      let ttl = RESPReader.integer(remaining.rawSpan).map { $0 < 0 ? 0 : max($0, 1) }
       commands.append(
         [Array("RESTORE".utf8), key, Array(String(ttl ?? 0).utf8), payload]
           + (request.replaces ? [Array("REPLACE".utf8)] : []))
@@ -127,7 +128,8 @@ final class KeyMigration {
   private func submit(
     _ command: [UInt8], isLast: Bool = false, _ next: @escaping ([UInt8]) -> Void
   ) {
-    let shard = UInt32(cluster.table.shard(of: KeySlot(names[0].rawSpan)))
+    let name = names[0]
+    let shard = UInt32(cluster.table.shard(of: KeySlot(name.rawSpan)))
     cluster.write(command, to: shard) { [self] outcome, reply in
       if outcome == .done, !RESPReader.isError(reply.rawSpan) { return next(reply) }
       finish {
