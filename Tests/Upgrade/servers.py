@@ -129,6 +129,8 @@ def contents(node):
                 value = sorted(list(pair) for pair in zip(fields[::2], fields[1::2], strict=True))
             elif kind == "zset":
                 value = ask("ZRANGE", key, 0, -1, "WITHSCORES")
+                # From cluster version 3, the same number may be written with fewer digits.
+                value[1::2] = [f"{float(score):.17g}" for score in value[1::2]]
             else:
                 value = [ask("XRANGE", key, "-", "+"), ask("XPENDING", key, "readers")]
             found[f"{database}/{plain(key)}"] = [kind, ask("PEXPIRETIME", key), plain(value)]
