@@ -80,8 +80,12 @@ struct SteadyChecks {
     // holds.
     if cluster.seed % 4 == 1 { cluster.steady?.interval = 100_000 }
     expectCatchUp()
-    let candidates = members.filter {
-      cluster.soundVoters(without: $0).count >= cluster.schedule.newest.quorum
+    let membership = cluster.schedule.newest
+    let candidates = members.filter { index in
+      let others = cluster.soundVoters(without: index).map { cluster.nodes[$0].id }
+      // Witnesses can outvote the only voter, but none of them can lead in its place.
+      return others.count >= membership.quorum
+        && membership.members.contains { $0.kind == .voter && others.contains($0.id) }
     }
     guard cluster.failure == nil, let victim = candidates.randomElement(using: &cluster.random)
     else { return }
