@@ -66,6 +66,18 @@ struct DumpFileTests {
     #expect(isRefused(3, 1))
   }
 
+  @Test("a stream element that Redis 7.0 would misread gets an RDB version that it refuses")
+  func ambiguousBackLength() throws {
+    let call = Harness()
+    for (size, backLength, format) in [(16_378, [0x7f, 0xff], 11), (16_379, [1, 0x80, 0x80], 10)] {
+      _ = call("XADD", "\(size)", "1-0", "a", String(repeating: "x", count: size))
+      let payload = try #require(Node(parsing: call.run(bytes("DUMP \(size)")))?.leaves.first)
+      let end = try #require(payload.dropLast(10).lastIndex(of: UInt8(ascii: "x")))
+      #expect(payload[(end + 1)...].map(Int.init).starts(with: backLength))
+      #expect(Int(payload[payload.count - 10]) == format)
+    }
+  }
+
   @Test("SWAPDB exchanges all keys of two databases, and leaves the others")
   func swap() {
     let call = filled(seed: 1, databases: [0, 1, 2])

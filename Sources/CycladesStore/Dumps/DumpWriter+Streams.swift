@@ -10,6 +10,7 @@ extension DumpWriter {
       var words: [[UInt8]] = []
       StreamFields.forEach(encoded) { words.append($0.array) }
       let id = name.streamID(at: 1)
+      if words.contains(where: Listpack.isAmbiguous) { require(format: 11) }
       if last?.append(id, encoded) != true {
         last = StreamNode(id, encoded)
         nodes.append(PackedNode(id, words))
@@ -140,10 +141,16 @@ private struct Listpack {
     endElement(from: start)
   }
 
-  /// Appends the back length, with the boundaries of Redis 7.0.
+  /// Whether Redis 7.0 expects one more byte of back length after a string than current servers
+  /// do. It would misread the listpack, so the RDB version must be one that it refuses.
+  static func isAmbiguous(_ string: [UInt8]) -> Bool {
+    [1 << 14, 1 << 21, 1 << 28].contains(string.count + 6)
+  }
+
+  /// Appends the back length.
   private mutating func endElement(from start: Int) {
     let size = bytes.count - start
-    let following = [1 << 7, 1 << 14 - 1, 1 << 21 - 1, 1 << 28 - 1].count { size >= $0 }
+    let following = [1 << 7, 1 << 14, 1 << 21, 1 << 28].count { size >= $0 }
     for index in (0...following).reversed() {
       writer.bytes.append(UInt8(size >> (7 * index) & 0x7f) | (index == following ? 0 : 0x80))
     }

@@ -64,8 +64,10 @@ struct DumpWriter {
     return bytes
   }
 
+  mutating func require(format: UInt16) { self.format = max(self.format, format) }
+
   private mutating func begin(type: UInt8, _ name: [UInt8]?, format: UInt16 = 9) {
-    self.format = max(self.format, format)
+    require(format: format)
     bytes.append(type)
     if let name { append(string: name.rawSpan) }
   }
