@@ -16,7 +16,7 @@ extension StoreServerConfiguration {
   /// Some for each reactor, plus one per segment of a log twice the size of memory, since it may
   /// grow that long; but for that at most a quarter of all descriptors.
   private var reservedFiles: Int {
-    let segments = 2 * (memoryBytes() ?? 0) / hostLimits.segmentBytes
+    let segments = 2 * (SystemLimits().memoryBytes ?? 0) / hostLimits.segmentBytes
     return max(200 * reactors, min(100 * reactors + segments, openFileLimit() / 4))
   }
 

@@ -7,7 +7,7 @@ package func systemErrorText(_ errno: Int32) -> String {
 }
 
 /// The value of an environment variable; nil if it is unset or empty.
-func environmentVariable(_ name: String) -> String? {
+package func environmentVariable(_ name: String) -> String? {
   guard let value = unsafe getenv(name) else { return nil }
   let text = unsafe String(cString: value)
   return text.isEmpty ? nil : text

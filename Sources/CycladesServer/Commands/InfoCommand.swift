@@ -152,7 +152,7 @@ struct Info {
       fields: sizes.flatMap { [($0, String($1)), ($0 + "_human", Self.humanBytes($1))] } + others)
   }
 
-  private static let systemBytes = memoryBytes() ?? 0
+  private static let systemBytes = SystemLimits().memoryBytes ?? 0
 
   private func persistenceSection(_ parts: [ReactorReport]) -> Section {
     let saves = node.saves.status

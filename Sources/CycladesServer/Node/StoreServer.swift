@@ -127,7 +127,7 @@ public final class StoreServer: Sendable {
           + "without the Scripts trait")
     }
     var configuration = configuration
-    configuration.memoryCeiling = memoryBytes().map { $0 / 4 * 3 }
+    configuration.memoryCeiling = SystemLimits().memoryBytes.map { $0 / 4 * 3 }
     try SharedFolder.prepare(
       configuration.folderConfiguration(try configuration.makeShardMap()))
     var threads: [ReactorThread] = []
