@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "CCycladesRows.h"
 #include "CCycladesShuffle.h"
 
 static void fields(const uint8_t *text, uint32_t length) {
@@ -87,9 +88,38 @@ done:
   cyc_shuffle_merge_destroy(merge);
 }
 
+// Rows tile the text, cells lie inside their row, and no cell grows when it is unescaped.
+static void rows(const uint8_t *data, uint32_t length, uint8_t choice) {
+  uint8_t *text = calloc(length + CYC_ROWS_SLACK, 1), *out = malloc(length + 1);
+  assert(text != NULL && out != NULL);
+  memcpy(text, data, length);
+  cyc_csv_dialect dialect = {(uint8_t)", \t\n"[choice & 3], choice & 4, choice & 8, choice & 16};
+  uint32_t ends[4 + CYC_ROWS_SLACK];
+  cyc_cell cells[8];
+  for (uint32_t at = 0; at < length;) {
+    cyc_row row = cyc_csv_row(text + at, length - at, dialect, ends, 4);
+    assert(row.next > 0 && row.end <= row.next && row.next <= length - at);
+    for (uint32_t field = 0; field < row.fields && field < 4; field++) {
+      cyc_csv_cells(text + at, ends, dialect, &field, 1, cells);
+      assert(cells->bytes >= text + at && cells->bytes + cells->length <= text + at + row.end);
+      assert(cyc_csv_unescape(*cells, dialect, out) <= cells->length);
+      assert(cyc_cell_decimal(*cells, '.').scale < 40);
+    }
+    at += row.next;
+  }
+  int32_t count = cyc_json_members(text, length, cells, 4);
+  for (int32_t i = 0; i < 2 * count && i < 8; i++) {
+    if (!(cells[i].flags & CYC_CELL_ESCAPED)) continue;
+    assert(cyc_json_unescape(cells[i], out) < cells[i].length);
+  }
+  free(text);
+  free(out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   if (size == 0 || size > 1 << 16) return 0;
   size_t length = size - 1;
+  rows(data + 1, (uint32_t)length, data[0]);
   int padded = data[0] % 6 >= 4;
   uint8_t *bytes = malloc(length + (padded ? CYC_SHUFFLE_SLACK : 0) + 1);
   assert(bytes != NULL);

@@ -1,0 +1,82 @@
+// CCycladesRows: cuts CSV, TSV and JSON Lines into rows and cells. It copies and allocates nothing.
+//
+// Every text is shorter than 2 GiB and is followed by CYC_ROWS_SLACK readable bytes.
+#pragma once
+
+#include <iconv.h> // for Swift, whose Glibc module may lack it
+#include <stdbool.h>
+#include <stdint.h>
+
+#define CYC_ROWS_SLACK 64
+
+typedef struct {
+  uint8_t separator; // a space stands for any run of spaces
+  bool quotes;       // a field that begins with " is quoted
+  bool backslashes;  // in a quoted field, \" and \\ are escapes
+  bool trims;        // blanks around an unquoted field are not part of it
+} cyc_csv_dialect;
+
+typedef struct {
+  uint32_t end;    // where the row's text ends
+  uint32_t next;   // where the next row begins
+  uint32_t fields; // may be more than were stored
+  uint32_t lines;
+  bool is_terminated;   // it ends in LF, CRLF, or a CR that is not the text's last byte
+  bool is_open;         // the text ends inside a quoted field
+  bool is_malformed;    // text follows a closing quote
+  bool has_stray_quote; // a quote inside an unquoted field, which is content
+} cyc_row;
+
+#define CYC_CELL_ESCAPED 1u   // has doubled quotes or backslash escapes
+#define CYC_CELL_NON_ASCII 2u
+#define CYC_CELL_INVALID 4u   // is not UTF-8
+#define CYC_CELL_COMBINING 8u // has combining characters, so it may not be in NFC
+#define CYC_CELL_JSON 16u     // is a JSON value other than a string; empty for null
+
+typedef struct {
+  const uint8_t *bytes;
+  uint32_t length;
+  uint32_t flags;
+} cyc_cell;
+
+// Scans the row at the start of `text`. Field i ends at ends[i], and the next begins one byte
+// later. `ends` has room for `limit` + CYC_ROWS_SLACK entries, of which `limit` are valid.
+cyc_row cyc_csv_row(
+  const uint8_t *text, uint32_t length, cyc_csv_dialect dialect, uint32_t *ends, uint32_t limit);
+// Sets cells[i] to the content of field fields[i] of a row. Returns the union of their flags.
+uint32_t cyc_csv_cells(
+  const uint8_t *text, const uint32_t *ends, cyc_csv_dialect dialect, const uint32_t *fields,
+  uint32_t count, cyc_cell *cells);
+// Writes a cell without its escapes, and returns the length, which does not grow.
+uint32_t cyc_csv_unescape(cyc_cell cell, cyc_csv_dialect dialect, uint8_t *out);
+
+// Validates a JSON object, and stores name and value of up to `limit` members in turn. Returns the
+// number of members, or -1 - the offset of the error. NaN is null, as Python writes it.
+int32_t cyc_json_members(const uint8_t *text, uint32_t length, cyc_cell *members, uint32_t limit);
+// Like cyc_csv_unescape, for a string that cyc_json_members accepted.
+uint32_t cyc_json_unescape(cyc_cell cell, uint8_t *out);
+
+// NON_ASCII, INVALID and COMBINING of any bytes. It reads nothing past them.
+uint32_t cyc_cell_flags(const uint8_t *bytes, uint32_t length);
+
+// mantissa / 10^scale.
+typedef struct {
+  int64_t mantissa;
+  int32_t scale;
+} cyc_decimal;
+
+// Reads -123.45 with at most 18 significant digits. The scale is -1 for every other form.
+static inline cyc_decimal cyc_cell_decimal(cyc_cell cell, uint8_t mark) {
+  const cyc_decimal other = {0, -1};
+  if (cell.length == 0 || cell.length > 40) return other;
+  uint32_t sign = cell.bytes[0] == '-', point = 0;
+  int64_t value = 0;
+  for (uint32_t at = sign; at < cell.length; at++) {
+    uint8_t digit = (uint8_t)(cell.bytes[at] - '0');
+    if (digit <= 9 && value < 100000000000000000) value = value * 10 + digit;
+    else if (cell.bytes[at] == mark && point == 0) point = at + 1;
+    else return other;
+  }
+  if (cell.length == sign + (point != 0)) return other;
+  return (cyc_decimal){sign ? -value : value, point == 0 ? 0 : (int32_t)(cell.length - point)};
+}
