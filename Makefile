@@ -9,8 +9,8 @@ export CYCLADES_STRICT := 1
 
 SWIFT_SOURCES := Package.swift Sources Tests Examples Benchmarks
 TOOLS := .build/tools
-# What users of the library choose for themselves: MapReduce with gzip and zstd, scripts, and TLS.
-TRAITS := --traits Compression,Scripts,TLS
+# What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, and TLS.
+TRAITS := --traits Archives,Compression,PCRE,S3,Scripts,TLS
 # SwiftPM passes traits on in the order of a hash table. In another order than the last time, it would build
 # everything anew.
 SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
@@ -136,6 +136,7 @@ examples: built-examples ## Run the examples of TCP, replicated state and MapRed
 	python3 Tests/Examples/replicated_examples.py .build/examples/debug
 	python3 Tests/Examples/network_examples.py .build/examples/debug
 	python3 Tests/Examples/job_program.py .build/examples/debug/WordCount
+	Tests/Examples/typed_job.sh .build/examples/debug/Revenue
 
 .PHONY: dependent
 dependent: setup ## Build and run the examples from a package that depends on this one by a git URL.
@@ -199,7 +200,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes dependent fencing redis-tests redis-py-tests test-tooling fuzz fuzz-commands sanitize
+  upgrade-test import-sizes dependent fencing engines redis-tests redis-py-tests test-tooling fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
@@ -246,6 +247,15 @@ backup: tools build ## Back up a cluster under writes, restore it into another, 
 rdb-files: tools build ## Load the RDB files of BGSAVE and redis-cli into a real Redis, and compare the keys.
 	@.ci/setup redis_server
 	timeout 600 "$(CYCLADES_PYTHON)" Tests/Import/rdb_files.py .build/release/cyclades
+
+.PHONY: jobs
+jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming commands.
+	CYCLADES=.build/release/cyclades python3 -m unittest discover --start-directory Tests/Jobs $(ARGS)
+
+.PHONY: engines
+engines: build ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
+	@.ci/setup engines "$(TOOLS)/engines"
+	CYCLADES=.build/release/cyclades timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" $(ARGS)
 
 .PHONY: nodes
 nodes: tools build ## Test adding and replacing a node with `cyclades nodes`.

@@ -56,6 +56,9 @@ let inMemoryTracing = Target.Dependency.product(
   condition: .when(traits: ["Tracing"]))
 let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
 let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
+let archive = Target.Dependency.target(name: "CArchive", condition: .when(traits: ["Archives"]))
+let curl = Target.Dependency.target(name: "CCurl", condition: .when(traits: ["S3"]))
+let pcre = Target.Dependency.target(name: "CPCRE2", condition: .when(traits: ["PCRE"]))
 
 let package = Package(
   name: "cyclades",
@@ -82,6 +85,13 @@ let package = Package(
     .trait(
       name: "Compression",
       description: "MapReduce reads and writes gzip and zstd; needs zlib1g-dev and libzstd-dev."),
+    .trait(
+      name: "Archives",
+      description: "MapReduce reads zip, tar, bzip2, xz and lz4; needs libarchive-dev."),
+    .trait(
+      name: "S3", description: "MapReduce reads and writes s3://; needs libcurl4-openssl-dev."),
+    .trait(
+      name: "PCRE", description: "The grep job takes regular expressions; needs libpcre2-dev."),
     .trait(
       name: "ServiceLifecycle",
       description: "Reactors and servers as services of swift-service-lifecycle."),
@@ -122,6 +132,11 @@ let package = Package(
     .systemLibrary(
       name: "CZstd", path: "CSources/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
+    .systemLibrary(
+      name: "CArchive", path: "CSources/CArchive", providers: [.apt(["libarchive-dev"])]),
+    .systemLibrary(
+      name: "CCurl", path: "CSources/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
+    .systemLibrary(name: "CPCRE2", path: "CSources/CPCRE2", providers: [.apt(["libpcre2-dev"])]),
 
     // The C core, which handles bytes and leaves decisions to Swift.
     core("Buffer"),
@@ -137,6 +152,7 @@ let package = Package(
     core("RESP"),
     core("Table", ["CXXHash"]),
     core("Shuffle", ["CXXHash"]),
+    core("Rows"),
     core(
       "Script",
       [
@@ -189,8 +205,8 @@ let package = Package(
     library(
       "CycladesMapReduce",
       [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CCycladesShuffle", zlib, zstd,
-        logging, deque,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
+        "CCycladesShuffle", "CCycladesRows", zlib, zstd, archive, curl, pcre, logging, deque,
       ]),
     // Connects MapReduce to the store, so that neither has to import the other.
     library(
@@ -272,7 +288,7 @@ if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " 
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
     "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService", "ReplicatedCounter",
-    "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Visits", "WordCount",
+    "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Visits", "WordCount",
   ]
   package.targets += names.map {
     .executableTarget(

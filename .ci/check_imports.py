@@ -36,7 +36,8 @@ def includes(target: Target) -> set[str]:
 def headers(target: Target) -> set[str]:
     """What other C targets include to use this one."""
     if target.kind == "system":
-        return includes(target)
+        # A shim may also include headers of the C library, which need no declaration.
+        return includes(target) - {"locale.h"}
     return {header.name for header in target.folder.glob("include/*.h")}
 
 

@@ -46,6 +46,7 @@ let package = Package(
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
     example("ShardedStock", "CycladesReplicated"),
     example("WordCount", "CycladesMapReduce", "CycladesJobs"),
+    example("Revenue", "CycladesMapReduce", "CycladesJobs"),
     example("Echo", "CycladesTransport", "Logging"),
     example("EchoHandler", "CycladesTransport", "Logging"),
     example("Chat", "CycladesTransport", "Logging", "ServiceLifecycle"),

@@ -7,7 +7,7 @@ RUN make -C /cyclades build
 
 FROM debian:bookworm-slim
 RUN apt-get update \
-  && apt-get install -y --no-install-recommends liburing2 libssl3 libxxhash0 libzstd1 zlib1g \
+  && apt-get install -y --no-install-recommends ca-certificates libarchive13 libcurl4 libpcre2-8-0 liburing2 libssl3 libxxhash0 libzstd1 zlib1g \
   && rm -rf /var/lib/apt/lists/*
 COPY --from=build /cyclades/.build/release/cyclades /usr/local/bin/
 ENTRYPOINT ["cyclades"]

@@ -17,7 +17,8 @@
 #include "CCycladesShuffle.h"
 
 static void become_worker(
-  pid_t parent, int errors, const char *program, char *const *arguments, char *const *environment) {
+  pid_t parent, int errors, const char *program, char *const *arguments, char *const *environment,
+  const int *streams) {
   // Asked first, and checked: the parent may have died before.
   if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent) goto failed;
   if (setpgid(0, 0) != 0) goto failed;
@@ -25,6 +26,9 @@ static void become_worker(
   if (nothing < 0 || dup2(nothing, STDIN_FILENO) < 0) goto failed;
   if (dup2(STDERR_FILENO, STDOUT_FILENO) < 0) goto failed;
   if (nothing > STDERR_FILENO) close(nothing);
+  for (int stream = 0; streams != NULL && stream < 3; stream++) {
+    if (dup2(streams[stream], stream) < 0) goto failed;
+  }
   // What the parent ignores or handles, its workers do not.
   for (int number = 1; number < NSIG; number++) signal(number, SIG_DFL);
   sigset_t none;
@@ -39,11 +43,12 @@ failed:;
 }
 
 int cyc_process_start(
-  const char *program, char *const *arguments, char *const *environment, int32_t *process) {
+  const char *program, char *const *arguments, char *const *environment, const int *streams,
+  int32_t *process) {
   int errors[2], number = 0;
   if (pipe2(errors, O_CLOEXEC) != 0) return -errno;
   pid_t parent = getpid(), child = fork();
-  if (child == 0) become_worker(parent, errors[1], program, arguments, environment);
+  if (child == 0) become_worker(parent, errors[1], program, arguments, environment, streams);
   int failure = child < 0 ? errno : 0;
   close(errors[1]);
   if (child > 0) {
@@ -58,4 +63,10 @@ int cyc_process_start(
   close(errors[0]);
   *process = child;
   return -failure;
+}
+
+int cyc_process_pipe(int ends[2]) {
+  if (pipe2(ends, O_CLOEXEC) != 0) return -errno;
+  (void)fcntl(ends[0], F_SETPIPE_SZ, 1 << 20); // fewer context switches, where it is allowed
+  return 0;
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesMapReduce
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -54,6 +55,8 @@ enum EntryPoint {
       } else {
         try command.run()
       }
+    } catch let error as MapReduceError where error.code == .usage {
+      finish(ValidationError(error.description))
     } catch {
       finish(error)
     }

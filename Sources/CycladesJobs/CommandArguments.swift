@@ -2,8 +2,8 @@ internal import CycladesMapReduce
 
 /// A command line, parsed into options and positional arguments.
 ///
-/// Options are written `--name VALUE`. One with several values takes all arguments up to the next
-/// option.
+/// Options are written `--name VALUE` or `--name=VALUE`. One with several values takes all
+/// arguments up to the next option.
 struct CommandArguments {
   /// The number of values that an option takes.
   enum Arity { case flag, one, several }
@@ -18,13 +18,14 @@ struct CommandArguments {
     for argument in arguments {
       if argument.hasPrefix("--") {
         try CommandArguments.demandValue(open, in: options)
-        let name = String(argument.dropFirst(2))
-        guard let arity = known[name] else {
+        let name = String(argument.dropFirst(2).prefix { $0 != "=" })
+        let value = argument.contains("=") ? [String(argument.dropFirst(name.count + 3))] : []
+        guard let arity = known[name], arity != .flag || value.isEmpty else {
           let names = known.keys.sorted().map { "--\($0)" }.joined(separator: ", ")
           throw MapReduceError(.usage, "unknown option '\(argument)'; valid options: \(names)")
         }
-        options[name] = options[name] ?? []
-        open = arity == .flag ? nil : (name, arity)
+        options[name, default: []] += value
+        open = arity == .flag || !value.isEmpty ? nil : (name, arity)
       } else if let taking = open {
         options[taking.name, default: []].append(argument)
         if taking.arity == .one { open = nil }

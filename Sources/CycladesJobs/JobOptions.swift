@@ -5,32 +5,41 @@ internal import CycladesTransport
 
 /// The command-line options of `MapReduceMain`.
 enum JobOptions {
-  /// The options for running a job.
-  static let run: [String: CommandArguments.Arity] = [
-    "input": .several, "output": .one, "workers": .one, "threads": .one, "partitions": .one,
-    "split": .one, "bad-records": .one, "memory": .one, "format": .one, "compress": .one,
-    "rounds": .one, "overwrite": .flag, "no-sync": .flag, "trace": .one, "cluster": .one,
-    "driver": .one, "home": .one, "compress-shuffle": .flag,
+  /// The options of `pipe`.
+  static let pipe: [String: CommandArguments.Arity] = [
+    "bad-records": .one, "memory": .one, "format": .one, "escape-formulas": .flag, "encoding": .one,
+    "separator": .one, "decimal": .one, "header": .flag, "no-header": .flag, "missing": .one,
+    "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag,
   ]
+  /// The options for running a job.
+  static let run = pipe.merging([
+    "input": .several, "output": .one, "workers": .one, "threads": .one, "partitions": .one,
+    "split": .one, "compress": .one, "rounds": .one, "overwrite": .flag, "no-sync": .flag,
+    "trace": .one, "cluster": .one, "driver": .one, "home": .one, "compress-shuffle": .flag,
+    "launch": .one, "launch-option": .one, "image": .one, "volume": .one,
+  ]) { $1 }
   /// The options of `node`.
   static let node: [String: CommandArguments.Arity] = [
     "ledger": .one, "node": .one, "peers": .one, "listen": .one,
   ]
   /// The options of `worker`.
   static let worker: [String: CommandArguments.Arity] = [
-    "cluster": .one, "listen": .one, "memory": .one, "spill": .one,
+    "cluster": .one, "listen": .one, "memory": .one, "spill": .one, "shared": .one,
+    "allow-commands": .flag, "max-jobs": .one,
   ]
   /// The options of `list` and `cancel`.
   static let query: [String: CommandArguments.Arity] = ["cluster": .one]
 
   /// Builds a job's configuration. The positional arguments are the job's name and arguments.
-  static func configuration(_ arguments: CommandArguments) throws -> JobConfiguration {
+  static func configuration(_ arguments: CommandArguments, output: String? = nil) throws
+    -> JobConfiguration
+  {
     guard let job = arguments.rest.first else {
       throw MapReduceError(.usage, "no job name given; use --help to list the jobs")
     }
     var configuration = JobConfiguration(
       job: job, arguments: Array(arguments.rest.dropFirst()), inputs: arguments.all("input"),
-      output: try arguments.required("output"))
+      output: try output ?? arguments.required("output"))
     configuration.workers = try arguments.number("workers", or: 0)
     configuration.threads = try arguments.number("threads", or: 0)
     if arguments.has("partitions") {
@@ -39,15 +48,44 @@ enum JobOptions {
     configuration.splitBytes = try mebibytes(arguments, "split", or: configuration.splitBytes)
     configuration.memoryBytes = try mebibytes(arguments, "memory", or: configuration.memoryBytes)
     configuration.badRecordLimit = try arguments.number("bad-records", or: 0)
-    if let name = arguments.value("format") { configuration.format = try named(name, "format") }
+    try configuration.setFormat(
+      arguments.value("format"), namesColumns: false,
+      escapesFormulas: arguments.has("escape-formulas"))
+    configuration.encoding = arguments.value("encoding")
+    configuration.table = try table(arguments)
+    configuration.note = { printToStandardError($0) }
     if let name = arguments.value("compress") {
-      configuration.compression = try named(name, "compress")
+      configuration.compression = try choice(name, of: "compress")
     }
     configuration.compressesShuffle = arguments.has("compress-shuffle")
     configuration.overwrites = arguments.has("overwrite")
     configuration.syncs = !arguments.has("no-sync")
     configuration.trace = arguments.value("trace")
     return configuration
+  }
+
+  private static func table(_ arguments: CommandArguments) throws -> TableOptions {
+    var table = try TableOptions(
+      separator: arguments.value("separator"), decimal: arguments.value("decimal"),
+      quoting: arguments.value("quoting"), totals: arguments.value("totals"),
+      missing: arguments.all("missing"))
+    if arguments.has("header") || arguments.has("no-header") {
+      table.hasHeader = arguments.has("header")
+    }
+    if arguments.has("title-lines") {
+      table.titleLines = try arguments.number("title-lines", or: 0)
+    }
+    table.isVerbatim = arguments.has("verbatim")
+    return table
+  }
+
+  static func launch(_ arguments: CommandArguments) throws -> LaunchPlan? {
+    var plan = try LaunchPlan(
+      engine: arguments.value("launch"), workers: arguments.number("workers", or: 2),
+      options: arguments.all("launch-option"), image: arguments.value("image"),
+      volumes: arguments.all("volume"))
+    if arguments.has("driver") { plan?.driver = try driverAddress(arguments) }
+    return plan
   }
 
   /// A number of mebibytes, as bytes.
@@ -61,16 +99,6 @@ enum JobOptions {
       throw MapReduceError(.usage, "--\(name): the size in MiB is too large")
     }
     return bytes
-  }
-
-  private static func named<Choice: RawRepresentable & CaseIterable>(
-    _ name: String, _ option: String
-  ) throws -> Choice where Choice.RawValue == String {
-    guard let choice = Choice(rawValue: name) else {
-      let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-      throw MapReduceError(.usage, "--\(option): unknown value '\(name)'; valid values: \(names)")
-    }
-    return choice
   }
 
   /// The address at which the driver serves workers. `--home` is another name for `--driver`.

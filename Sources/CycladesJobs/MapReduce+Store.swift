@@ -72,8 +72,11 @@ extension MapReduce {
         .replacing("/", with: "_")
       let folder = staging.url.appending(path: "\(index)-\(name)")
       try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: false)
-      inputs += try await StoreSnapshot(of: place, for: format, in: folder, logger: logger)
-        .take(cancellation)
+      inputs += try await StoreSnapshot(
+        of: place, for: format, isTable: jobs.readsTables(configuration.job), in: folder,
+        logger: logger
+      )
+      .take(cancellation)
     }
     configuration.inputs = inputs
     guard let target else { return try await run(configuration) }

@@ -4,6 +4,7 @@ internal import CycladesReplication
 internal import CycladesTransport
 internal import Glibc
 public import Logging
+internal import Synchronization
 
 /// The entry point of a job program, which can act as driver, worker or cluster node.
 ///
@@ -59,6 +60,9 @@ public enum MapReduceMain {
     case "worker": try runWorker(CommandArguments(rest, JobOptions.worker), jobs, logger)
     case "list": try list(CommandArguments(rest, JobOptions.query), logger)
     case "cancel": try cancel(CommandArguments(rest, JobOptions.query), logger)
+    case "pipe" where !jobs.names.contains(first): try await pipe(rest, jobs, logger)
+    case "launched" where !jobs.names.contains(first):
+      exit(try LaunchedTask.run(Array(rest), prefix: [], Interruption.watch()))
     default: try await runJob(CommandArguments(arguments, JobOptions.run), jobs, logger)
     }
   }
@@ -72,7 +76,10 @@ public enum MapReduceMain {
         node --ledger DIR [--node ID --peers ID=HOST:PORT,...] [--listen HOST:PORT]
             Run a cluster node that keeps its job log in DIR.
         worker --cluster HOST:PORT [--listen HOST:PORT] [--memory MIB] [--spill DIR]
+               [--shared DIR]... [--max-jobs N] [--allow-commands]
             Run a cluster worker.
+        pipe map|reduce JOB [ARGUMENT...]
+            Run one phase as a filter, for Spark's pipe or Hadoop Streaming.
         list --cluster HOST:PORT
             List the jobs of a cluster.
         cancel ID --cluster HOST:PORT
@@ -81,14 +88,20 @@ public enum MapReduceMain {
       Jobs: \(jobs.names.joined(separator: ", "))
 
       Input and output:
-        --input PATH...      Files, folders, patterns, '-' or redis://HOST:PORT/PREFIX.
-        --output DIR         The output folder, or redis://HOST:PORT/PREFIX.
+        --input PATH...      Files, folders, patterns, '-', s3://... or redis://HOST:PORT/PREFIX.
+        --output DIR         A folder, '-', s3://... or redis://HOST:PORT/PREFIX.
         --overwrite          Replace the output of an earlier job.
-        --format NAME        text (default), jsonl, pairs or textPairs.
+        --format NAME        text (default), csv, tsv, jsonl, pairs or textPairs.
+        --escape-formulas    Keep cells of CSV from becoming formulas in a spreadsheet.
+        --encoding NAME      The encoding of the input (default: detected).
         --compress NAME      none (default), gzip or zstd.
         --partitions N       Output parts (default: one per 64 MiB of input, 4 to 1024).
         --bad-records N      Skip up to N bad records (default: 0).
         --no-sync            Do not fsync output parts.
+
+      Tables, for typed jobs (default: detected):
+        --separator CHAR  --decimal point|comma  --header  --no-header  --title-lines N
+        --missing TEXT,...  --quoting doubled|backslash|off  --totals keep|skip  --verbatim
 
       Execution:
         --threads N          Threads when there are no workers (default: one per CPU).
@@ -96,6 +109,8 @@ public enum MapReduceMain {
         --cluster HOST:PORT  Run on a cluster. Separate several nodes with commas.
         --driver HOST:PORT   Where the cluster's workers reach this process
                              (default: 127.0.0.1, any port). Alias: --home.
+        --launch ENGINE      Start --workers N on slurm, or on kubernetes with --image NAME
+                             and --volume CLAIM:PATH. --launch-option=ARG goes to srun or kubectl.
         --memory MIB         Memory for data, per process (default: 2048).
         --split MIB          Input per map task (default: 32).
         --compress-shuffle   Compress the traffic between workers.
@@ -111,12 +126,16 @@ public enum MapReduceMain {
   ) async throws {
     let configuration = try JobOptions.configuration(arguments)
     let nodes = try JobOptions.addresses(arguments)
-    let driver = try JobOptions.driverAddress(arguments)
     let cancellation = Interruption.watch()
-    var lastReport = ContinuousClock.now
-    func report(_ progress: JobProgress) {
-      guard .now - lastReport > .seconds(1) else { return }
-      lastReport = .now
+    var invocation = JobInvocation(jobs: jobs, logger: logger, cancellation: cancellation)
+    if !nodes.isEmpty { invocation.cluster = JobCluster(nodes: nodes) }
+    let driver = try JobOptions.driverAddress(arguments)
+    invocation.cluster?.listen = driver
+    invocation.launch = try JobOptions.launch(arguments)
+    let lastReport = Mutex(ContinuousClock.now)
+    invocation.progress = { progress in
+      guard .now - lastReport.withLock({ $0 }) > .seconds(1) else { return }
+      lastReport.withLock { $0 = .now }
       guard progress.jobsAhead == 0 else {
         return printToStandardError("queued; jobs ahead of this one: \(progress.jobsAhead)")
       }
@@ -126,30 +145,33 @@ public enum MapReduceMain {
         "map \(progress.mapsDone)/\(progress.maps), reduce \(progress.reducesDone)/"
           + "\(progress.reduces), \(progress.workers) workers\(advice)")
     }
-    func run(_ job: JobConfiguration) throws -> JobSummary {
-      guard !nodes.isEmpty else {
-        return try MapReduce.run(
-          job, jobs: jobs, logger: logger, cancellation: cancellation, progress: report)
-      }
-      var cluster = JobCluster(nodes: nodes)
-      cluster.listen = driver
-      return try MapReduce.run(
-        job, jobs: jobs, cluster: cluster, logger: logger, cancellation: cancellation,
-        progress: report)
-    }
     let rounds = try arguments.number("rounds", or: 1)
-    let summary = try await MapReduce.withStore(
-      configuration, jobs: jobs, logger: logger, cancellation: cancellation
-    ) { job in
+    let summary = try await invocation.run(configuration) { job, run in
       try MapReduce.run(rounds: rounds, of: job, jobs: jobs, cancellation: cancellation, run)
     }
-    print(
+    guard let summary else { return }
+    func say(_ line: String) {
+      configuration.output == "-" ? printToStandardError(line) : print(line)
+    }
+    say(
       "\(configuration.job): read \(summary.inputBytes) bytes from \(summary.inputFiles) files, "
         + "wrote \(summary.outputRecords) records to \(configuration.output) in "
         + "\(summary.duration)")
     for (name, count) in summary.counters.sorted(by: { $0.key < $1.key }) {
-      print("  \(name): \(count)")
+      say("  \(name): \(count)")
     }
+  }
+
+  private static func pipe(_ arguments: ArraySlice<String>, _ jobs: JobRegistry, _ logger: Logger)
+    async throws
+  {
+    guard let phase = PipePhase(rawValue: arguments.first ?? "") else {
+      throw MapReduceError(.usage, "pipe needs a phase: 'pipe map JOB' or 'pipe reduce JOB'")
+    }
+    let job = try JobOptions.configuration(
+      CommandArguments(arguments.dropFirst(), JobOptions.pipe), output: "-")
+    try await JobInvocation(jobs: jobs, logger: logger, cancellation: Interruption.watch()).pipe(
+      phase, job)
   }
 
   private static func runNode(
@@ -176,6 +198,9 @@ public enum MapReduceMain {
     configuration.memoryBytes = try JobOptions.mebibytes(
       arguments, "memory", or: configuration.memoryBytes)
     if let spill = arguments.value("spill") { configuration.spillFolder = spill }
+    configuration.sharedFolders = arguments.all("shared")
+    configuration.allowsCommands = arguments.has("allow-commands")
+    configuration.jobsMax = try arguments.number("max-jobs", or: configuration.jobsMax)
     print("worker for the cluster at \(arguments.value("cluster") ?? ""); press Ctrl-C to stop")
     fflush(nil)
     try MapReduceWorker.serve(

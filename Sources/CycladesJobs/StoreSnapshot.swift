@@ -14,12 +14,14 @@ internal import Logging
 /// the prefix removed, in byte order:
 ///
 ///   text formats         key TAB value newline
+///   tables               CSV with the columns "key" and "value"
 ///   length-prefixed      the layout that `RawSpan.withPair` reads; any bytes are allowed
 ///
 /// One shard at a time is in memory.
 struct StoreSnapshot {
   private let place: StorePlace
   private let format: RecordFormat
+  private let isTable: Bool
   private let folder: URL
   private let logger: Logger
 
@@ -27,7 +29,10 @@ struct StoreSnapshot {
   static let suffix = ".cyclades-store"
 
   /// The files are written to `folder`, which must exist.
-  init(of place: StorePlace, for format: RecordFormat, in folder: URL, logger: Logger) throws {
+  init(
+    of place: StorePlace, for format: RecordFormat, isTable: Bool = false, in folder: URL,
+    logger: Logger
+  ) throws {
     if case .fixed = format {
       throw MapReduceError(
         .usage, "cannot read \(place): a job with fixed-size records cannot take input from a store"
@@ -35,6 +40,7 @@ struct StoreSnapshot {
     }
     self.place = place
     self.format = format
+    self.isTable = isTable
     self.folder = folder
     self.logger = logger
   }
@@ -138,7 +144,7 @@ struct StoreSnapshot {
     }
     let handle = try FileHandle(forWritingTo: file)
     defer { try? handle.close() }
-    var bytes: [UInt8] = []
+    var bytes = isTable ? Array("key,value\n".utf8) : []
     for record in records {
       try append(record.key, record.value, to: &bytes)
       guard bytes.count >= 1 << 20 else { continue }
@@ -149,6 +155,15 @@ struct StoreSnapshot {
   }
 
   private func append(_ key: [UInt8], _ value: [UInt8], to bytes: inout [UInt8]) throws {
+    guard !isTable else {
+      let quote = UInt8(ascii: "\"")
+      for (cell, end) in [(key, ","), (value, "\n")] {
+        bytes.append(quote)
+        for byte in cell { bytes += repeatElement(byte, count: byte == quote ? 2 : 1) }
+        bytes += [quote] + end.utf8
+      }
+      return
+    }
     guard format != .lengthPrefixed else {
       // As `OutputFormat.pairs` lays them out.
       bytes += (4 + key.count + value.count).fourBytes + key.count.fourBytes + key + value

@@ -1,3 +1,4 @@
+internal import CycladesTransport
 import Glibc
 
 /// Identifies one version of one file on one machine.
@@ -41,6 +42,8 @@ enum Files {
     var byteCount: Int
     var identity: FileIdentity
   }
+
+  static var temporaryFolder: String { environmentVariable("TMPDIR") ?? "/tmp" }
 
   /// The system's description of an `errno` value.
   static func reason(_ number: Int32 = errno) -> String {
@@ -139,7 +142,7 @@ enum Files {
   }
 
   /// Reads a file piece by piece.
-  static func forEachPiece(of path: String, _ body: (ArraySlice<UInt8>) -> Void) throws {
+  static func forEachPiece(of path: String, _ body: (ArraySlice<UInt8>) throws -> Void) throws {
     let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { throw failed(.input, "read", path) }
     defer { close(file) }
@@ -149,12 +152,40 @@ enum Files {
       if count < 0 && errno == EINTR { continue }
       guard count >= 0 else { throw failed(.input, "read", path) }
       if count == 0 { return }
-      body(buffer[..<count])
+      try body(buffer[..<count])
+    }
+  }
+
+  /// Makes a temporary folder that only this user can read.
+  static func makePrivateFolder(_ name: String) throws -> String {
+    let path = "\(temporaryFolder)/\(name)-\(String(UInt32.random(in: 0...UInt32.max), radix: 36))"
+    guard unsafe mkdir(path, 0o700) == 0 else { throw failed(.output, "create", path) }
+    return path
+  }
+
+  /// Reads a small file of a job's output.
+  static func readOutput(_ name: String, in folder: String) throws -> [UInt8] {
+    try S3Path(folder).map { try S3Client().contents($0.appending(name)) }
+      ?? contents("\(folder)/\(name)")
+  }
+
+  /// Adds a small file to a job's output.
+  static func writeOutput(_ bytes: [UInt8], as name: String, in folder: String) throws {
+    if let path = S3Path(folder) {
+      try S3Client(for: .output).request("PUT", path.appending(name), body: bytes)
+    } else {
+      let writer = try PartWriter(path: "\(folder)/\(name)")
+      try unsafe bytes.withUnsafeBytes { try unsafe writer.append($0) }
+      _ = try writer.finish()
     }
   }
 
   /// Removes the output folder of a job.
   static func removeOutput(_ folder: String) {
+    if let path = S3Path(folder) {
+      try? S3Output(claiming: path, job: "removal", overwrites: true).discard()
+      return
+    }
     guard let output = try? OutputFolder(claiming: folder, job: "removal", overwrites: true) else {
       return
     }

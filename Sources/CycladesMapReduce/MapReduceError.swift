@@ -60,6 +60,7 @@ public struct MapReduceError: Error, CustomStringConvertible {
   init(wrapping error: any Error) {
     switch error {
     case let error as MapReduceError: self = error
+    case let error as AttemptFailed: self = error.reason
     case is TransportError:
       self.init(.memory, "the job's intermediate data does not fit in memory", cause: error)
     default: self.init(.job, "the job failed", cause: error)

@@ -64,7 +64,7 @@ struct HelpTests {
     let command = try MapReduceCommand.Run.parse([
       "wordcount", "--output", "out", flag, "127.0.0.1:9", "--input", "in",
     ])
-    #expect(command.driver == "127.0.0.1:9")
+    #expect(command.flags.driver == "127.0.0.1:9")
     #expect(sections(of: MapReduceCommand.Run.self)["OPTIONS"]?.contains("driver") == true)
   }
 }

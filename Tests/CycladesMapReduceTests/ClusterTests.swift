@@ -205,9 +205,9 @@ struct ClusterTests {
     #expect(Files.names(in: folder.file("out")) == nil)
   }
 
-  @Test("several jobs at once run in their order, and those that wait are listed")
+  @Test("jobs beyond what the workers take wait in their order, and are listed")
   func severalJobs() throws {
-    let cluster = try TestCluster()
+    let cluster = try TestCluster(workerArguments: "--no-local-files --max-jobs 1")
     let folders = [try TemporaryFolder(), try TemporaryFolder(), try TemporaryFolder()]
     let expected = try text(folders[0], copies: 150)
     _ = try text(folders[1])

@@ -185,7 +185,8 @@ struct DriverServerTests {
         if reader == nil {
           reader = SplitReader(
             InputSplit(segments: [segment]), format: .line,
-            region: try Region(reserving: TaskMemory.recordLimit + (8 << 20)), files: files)
+            region: try Region(reserving: TaskMemory.recordLimit + (8 << 20)),
+            access: InputAccess(files: files))
         }
         while try unsafe reader!.withNextWindow({ windows.append($0.count) }) {}
       }
@@ -287,7 +288,7 @@ struct DriverServerTests {
     link.serve(.loopback(port: 1), job: table.order.id, token: 9)
     let stream = RemoteStream(link, table.segment)
     var buffer = [UInt8](repeating: 0, count: 10)
-    #expect(throws: DriverLost.self) {
+    #expect(throws: AttemptFailed.self) {
       try table.reactor.runUntilDone(link) {
         _ = try unsafe buffer.withUnsafeMutableBytes {
           try unsafe stream.read(into: $0.baseAddress.unsafelyUnwrapped, count: $0.count, at: 0)

@@ -304,31 +304,25 @@ struct FormatTests {
     #expect(throws: MapReduceError.self) { try run(Lines.self, [path], folder) }
   }
 
-  @Test("a standard input that is compressed is called so, with what to do about it")
+  @Test("a compressed standard input is read", .enabled(if: InputCoding.isCompressionBuilt))
   func compressedPipe() throws {
-    let folder = try TemporaryFolder()
     let output = try shell(
-      "echo a | gzip | '\(program)' mapreduce wordcount --input - --workers 0 "
-        + "--output '\(folder.file("out"))' 2>&1")
-    let text = String(decoding: output, as: UTF8.self)
-    #expect(text.contains("standard input is compressed with gzip; pipe it through `gzip -dc`"))
+      "echo a | gzip | '\(program)' mapreduce wordcount --input - --output - 2>/dev/null")
+    #expect(output == Array("a\t1\n".utf8))
   }
 
-  @Test(
-    "text that is compressed and not named so is refused, with what to do about it",
-    arguments: [
-      ("gzip", "rename it to end in '.gz'"), ("zstd", "rename it to end in '.zst'"),
-      ("bzip2", "decompress it"), ("xz", "decompress it"),
-    ])
-  func misnamed(tool: String, words: String) throws {
+  @Test("a damaged container is never read as text, whatever its name")
+  func misnamed() throws {
     let folder = try TemporaryFolder()
-    let starts: [String: [UInt8]] = [
-      "gzip": [0x1F, 0x8B, 8, 0], "zstd": [0x28, 0xB5, 0x2F, 0xFD, 4],
-      "bzip2": Array("BZh91AY&SY".utf8), "xz": [0xFD] + Array("7zXZ".utf8) + [0, 0],
+    let starts: [[UInt8]] = [
+      [0x1F, 0x8B, 8, 0], [0x28, 0xB5, 0x2F, 0xFD, 4], Array("BZh91AY&SY".utf8),
+      [0xFD, 0x37, 0x7A, 0x58, 0x5A, 0, 0],
     ]
-    let path = try folder.write("text", starts[tool, default: []] + Array(repeating: 10, count: 9))
-    #expect {
-      try run(Lines.self, [path], folder)
-    } throws: { "\($0)".contains("text' is compressed with \(tool)") && "\($0)".contains(words) }
+    for start in starts {
+      let path = try folder.write("text", start + Array(repeating: 10, count: 9))
+      #expect { try run(Lines.self, [path], folder) } throws: {
+        ($0 as? MapReduceError)?.code == .input && "\($0)".contains(path)
+      }
+    }
   }
 }

@@ -60,7 +60,7 @@ struct WordCountTests {
     let folder = try TemporaryFolder()
     _ = try count(["/usr/share/common-licenses"], folder)
     for part in 0..<3 {
-      let path = "\(folder.file("out"))/\(OutputFolder.partName(part))"
+      let path = "\(folder.file("out"))/\(OutputLayout.partName(part))"
       #expect(
         try shell("cut -f1 '\(path)' | sort -c && echo sorted") == Array("sorted\n".utf8))
     }

@@ -16,7 +16,7 @@ fail() { echo "error: $*" >&2; exit 1; }
 
 # The last three are in every Debian.
 packages=" $(sed -n 's/.*--no-install-recommends \(.*\) \\/\1/p' "$packaging/Dockerfile") libc6 libgcc-s1 libstdc++6 "
-for library in $(ldd "$cyclades" | awk '$2 == "=>" { print $1 }'); do
+for library in $(objdump -p "$cyclades" | awk '$1 == "NEEDED" { print $2 }'); do
   package=$(dpkg -S "*/$library" 2>/dev/null | head -1 | cut -d: -f1)
   [[ $packages == *" $package "* ]] || fail "the binary needs $library, of the package '$package'"
 done

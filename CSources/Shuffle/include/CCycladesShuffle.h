@@ -22,7 +22,7 @@
 
 #define CYC_SHUFFLE_BATCH 64         // pairs hashed, prefetched and probed together
 #define CYC_SHUFFLE_SLACK 16         // readable bytes required past the start of any key
-#define CYC_SHUFFLE_VALUE_WORDS 8    // most 8-byte words of a combined value
+#define CYC_SHUFFLE_VALUE_WORDS 1025 // most 8-byte words of a combined value
 #define CYC_SHUFFLE_PARTITIONS 65536 // most partitions of a job
 
 // ---------------------------------------------------------------------------------------------
@@ -278,10 +278,14 @@ uint64_t cyc_shuffle_digest_value(const cyc_shuffle_digest *digest);
 // Worker processes.
 
 // Starts a program that the kernel kills when the calling thread ends, even if it is stopped or
-// busy. It leads a process group, reads nothing, writes to standard error, and has all signals at
-// their defaults. Arguments and environment end in NULL. Returns when the program runs, or -errno.
+// busy. It leads a process group and has all signals at their defaults. `streams` are its three
+// standard streams; with NULL it reads nothing and writes to standard error. Arguments and
+// environment end in NULL. Returns when the program runs, or -errno.
 int cyc_process_start(
-  const char *program, char *const *arguments, char *const *environment, int32_t *process);
+  const char *program, char *const *arguments, char *const *environment, const int *streams,
+  int32_t *process);
+// Makes a large pipe whose ends close on exec. Returns 0 or -errno.
+int cyc_process_pipe(int ends[2]);
 
 // Open files, passed to another process of this machine, which may read them then, whoever its
 // user is.

@@ -86,6 +86,21 @@ extension MapReduceCommand {
     @Flag(help: "Fetch all input over the network, even if the job was submitted on this machine.")
     var noLocalFiles = false
 
+    @Option(
+      help: ArgumentHelp(
+        "A folder of a shared file system, which jobs read and write as this worker's user. "
+          + "Repeatable.",
+        valueName: "dir"))
+    var shared: [String] = []
+
+    @Flag(help: "Run 'stream' jobs. Anyone who can submit a job can then run any command here.")
+    var allowCommands = false
+
+    @Option(
+      help: ArgumentHelp(
+        "The number of jobs to work on at once, each with at least 300 MiB.", valueName: "count"))
+    var maxJobs = ClusterWorkerConfiguration().jobsMax
+
     func run() throws {
       let logger = Logger(label: "cyclades.mapreduce.worker")
       guard let nodes = try cluster.nodes() else {
@@ -99,17 +114,16 @@ extension MapReduceCommand {
       configuration.memoryBytes = mebibytes(memory)
       configuration.spillFolder = spill
       configuration.usesLocalFiles = !noLocalFiles
+      configuration.sharedFolders = shared
+      configuration.allowsCommands = allowCommands
+      configuration.jobsMax = maxJobs
       let cancellation = JobCancellation()
       onInterruption { _ in cancellation.cancel() }
       print("working for the cluster of \(cluster.cluster ?? ""), until interrupted")
       fflush(nil)
-      do {
-        try MapReduceWorker.serve(
-          nodes: nodes, configuration: configuration, jobs: .offered, logger: logger,
-          cancellation: cancellation)
-      } catch let error as MapReduceError where error.code == .usage {
-        throw ValidationError(error.description)
-      }
+      try MapReduceWorker.serve(
+        nodes: nodes, configuration: configuration, jobs: .offered, logger: logger,
+        cancellation: cancellation)
     }
   }
 

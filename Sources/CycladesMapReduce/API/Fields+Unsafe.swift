@@ -100,15 +100,31 @@ extension RawSpan {
   /// quoted field that continues on the next line fails the whole job: jobs read lines so that
   /// workers can share a file, and would take the rest of the field for another record.
   func checkQuotes(_ separator: UInt8) throws {
+    guard let quote = firstOffset(of: UInt8.quote) else { return }
+    if quote == 1, byte(0) == UInt8(ascii: "{") {
+      throw MapReduceError(.job, "the line is JSON; to read JSON Lines, use flags such as --by")
+    }
+    try withFields(separatedBy: separator, quote: .quote) { fields in
+      for index in 0..<fields.count
+      where fields[index].byteCount > 1 && fields[index].byte(0) == .space {
+        let text = fields[index].copied().drop(while: \.isBlank)
+        guard text.first == .quote, text.count(where: { $0 == .quote }) == 1 else { continue }
+        throw MapReduceError(
+          .job, "a quoted field has a blank before its quote; use flags such as --by")
+      }
+    }
     let isOpen = try hasOpenQuote(separator) { end in
       guard end < byteCount, byte(end) != separator else { return }
-      throw MapReduceError(.job, "a quoted field has text after its closing quote")
+      throw MapReduceError(
+        .job,
+        "a quoted field has text after its closing quote; for backslash escapes, "
+          + "use flags such as --by")
     }
     guard !isOpen else {
       throw MapReduceError(
         .input,
         "a quoted field continues on the next line, but this job needs one record per line; "
-          + "remove the newlines from quoted fields")
+          + "remove the newlines from quoted fields, or use flags such as --by")
     }
   }
 

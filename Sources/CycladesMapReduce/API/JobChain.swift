@@ -74,12 +74,14 @@ extension MapReduce {
         round.format = code.format == .lengthPrefixed ? .pairs : .text
         round.compression = .none
         round.store = []
+        round.tableOutput = nil
       }
       if let before, let next = code.next {
         arguments = try next(arguments, lines(of: before))
         round.arguments = arguments
       } else if let before {
         round.inputs = [before]
+        round.encoding = nil
       }
       return round
     } run: {
@@ -96,10 +98,7 @@ extension MapReduce {
   ) throws -> [JobSummary] {
     if count > 1 {
       // Check the final output now, not after all the other stages have run.
-      try OutputFolder.check(
-        last.output, overwrites: last.overwrites,
-        for: InputFiles.find(inputs.filter { $0 != "-" }))
-      if last.store.isEmpty { try OutputFolder.check(last.output, isOutside: inputs) }
+      try last.checkOutput(inputs: inputs, files: InputFiles.find(inputs.filter { $0 != "-" }))
     }
     var summaries: [JobSummary] = []
     var before: String?
@@ -120,7 +119,8 @@ extension MapReduce {
 
   /// The output folder of an intermediate stage: a hidden sibling of the final output, with a name
   /// that users are unlikely to choose.
-  private static func between(_ output: String, _ index: Int) -> String {
+  static func between(_ output: String, _ index: Int) -> String {
+    if let path = S3Path(output), path.key.isEmpty { return "\(path).stage-\(index).tmp" }
     // `.` and `..` have no name of their own.
     let isNameless = output.split(separator: "/").last.map { $0 == "." || $0 == ".." } ?? true
     let path = isNameless ? Files.realPath(output) ?? output : output
@@ -135,18 +135,25 @@ extension MapReduce {
   ///
   /// Use it for small results, such as the centres that seed the next round of k-means.
   public static func lines(of folder: String) throws -> [String] {
-    guard let names = Files.names(in: folder) else {
-      throw Files.failed(.input, "read output folder", folder)
-    }
     var lines: [String] = []
-    for name in names where name.hasPrefix("part-") {
-      let bytes = try Files.contents("\(folder)/\(name)")
-      // Split bytes, not characters: CR LF is a single `Character`.
-      let found = bytes.split(separator: 0x0A, omittingEmptySubsequences: false)
-      lines += found.dropLast(found.last?.isEmpty == true ? 1 : 0).map {
-        String(decoding: $0, as: UTF8.self)
+    for part in try parts(of: folder) {
+      let members = SplitMembers(InputSplit(segments: [part.segment]), InputAccess(), isText: false)
+      while let stream = try members.next()?.stream {
+        try stream.peek(.max)
+        // Split bytes, not characters: CR LF is a single `Character`.
+        let found = stream.head.split(separator: .lineFeed, omittingEmptySubsequences: false)
+        lines += found.dropLast(found.last?.isEmpty == true ? 1 : 0).map(\.text)
       }
     }
     return lines
+  }
+
+  /// The parts of a job's output, in order.
+  static func parts(of folder: String) throws -> [InputFile] {
+    if S3Path(folder) != nil { return try InputFiles.find([folder]) }
+    guard let names = Files.names(in: folder) else {
+      throw Files.failed(.input, "read output folder", folder)
+    }
+    return try InputFiles.find(names.filter { $0.hasPrefix("part-") }.map { "\(folder)/\($0)" })
   }
 }

@@ -4,13 +4,18 @@ public struct JobConfiguration: Sendable {
   public var job: String
   /// The job's arguments.
   public var arguments: [String] = []
-  /// The input: files, folders, glob patterns, or `-` for standard input.
+  /// The input: files, folders, glob patterns, `s3://` paths, or `-` for standard input.
   ///
-  /// In folders, job manifests and names that begin with `.` or `_` are skipped. Files that end in
-  /// `.gz` or `.zst` are decompressed if the Compression trait is enabled.
+  /// In folders, job manifests and names that begin with `.` or `_` are skipped. Compressed
+  /// files and archives are recognised by their content; they need the traits Compression and
+  /// Archives.
   public var inputs: [String]
-  /// The output folder. It must be new, empty, or left by an unfinished job, and must not be inside
-  /// an input.
+  /// The encoding of the input, by its name in iconv. The default, nil, detects it.
+  public var encoding: String?
+  /// How a job that reads tables reads them. Whatever is not set is detected.
+  public var table = TableOptions()
+  /// The output folder or `s3://` prefix. It must be new, empty, or left by an unfinished job, and
+  /// must not be inside an input.
   public var output: String
   /// Whether to replace the output of an earlier job. That output is removed before this job
   /// starts, so it cannot be an input.
@@ -26,8 +31,8 @@ public struct JobConfiguration: Sendable {
   /// Workers are copies of this program, which must call `MapReduceWorker.runIfAsked` before
   /// anything else; see ``WorkerLaunch``.
   public var workers = 0
-  /// The number of threads when there are no worker processes. 0 uses one per CPU, and 1 runs the
-  /// whole job on the calling thread.
+  /// The number of threads when there are no worker processes. 0 uses one per CPU that the process
+  /// may use, and 1 runs the whole job on the calling thread.
   public var threads = 0
   /// The size of a map task's input, 64 KiB to 1 GiB. It is independent of the number of workers,
   /// so that values are always combined in the same order.
@@ -40,12 +45,14 @@ public struct JobConfiguration: Sendable {
   /// The memory budget for data in each process of the job, 64 MiB to 16 TiB.
   ///
   /// Data that does not fit is sorted, spilled to disk and merged. Each process needs up to 64 MiB
-  /// more for itself.
+  /// more for itself. The budget is lowered to fit the machine's or the cgroup's memory.
   public var memoryBytes = 2 << 30
-  /// The folder for spill files. The default is the output folder.
+  /// The folder for spill files. The default is the output folder, or `TMPDIR` with S3.
   public var spillFolder: String?
   /// The format of output records.
   public var format = OutputFormat.text
+  /// If set, the output is a table with named columns, and `format` is ignored.
+  public var tableOutput: TableOutput?
   /// The compression of part files. Needs the Compression trait.
   public var compression = OutputCompression.none
   /// Whether workers compress shuffle traffic. Needs the Compression trait.
@@ -72,6 +79,13 @@ public struct JobConfiguration: Sendable {
   /// `PartStore`.
   package var store: [UInt8] = []
 
+  /// Whether the output is laid out for other tools, even if it is no table; see `OutputLayout`.
+  package var writesDataset = false
+  /// Receives what the job finds out about its input, for the user.
+  package var note: @Sendable (String) -> Void = { _ in }
+  /// Whether a large table is read by several tasks.
+  var splitsTables = true
+
   /// The faults to inject, for tests and demonstrations.
   public var faultInjections: [FaultInjection] {
     get { disturbances }
@@ -95,6 +109,17 @@ public struct JobConfiguration: Sendable {
     try check(
       !inputs.isEmpty, "no input given; specify files, folders, patterns or '-' for standard input")
     try check(!output.isEmpty, "no output folder given")
+    for path in inputs + [output] where S3Path(path) == nil && Files.status(path) == nil {
+      let scheme = path.prefix { $0.isLetter || $0.isNumber }
+      let advice =
+        scheme == "file"
+        ? "give the path without it"
+        : "use local paths or s3://, or run the job inside Spark or Hadoop with 'pipe'"
+      try check(!path.hasPrefix("\(scheme)://"), "\(scheme):// is not supported; \(advice)")
+    }
+    try check(
+      tableOutput == nil || store.isEmpty, "a table cannot be written to a store; use a folder")
+    try table.validate()
     try check((1...65_536).contains(partitions ?? 1), "partitions must be 1 to 65536")
     try check((0...256).contains(workers), "workers must be 0 to 256")
     try check((0...256).contains(threads), "threads must be 0 to 256")
@@ -110,7 +135,7 @@ public struct JobConfiguration: Sendable {
   }
 
   /// The folder for spill files, with the default applied.
-  var spillPath: String { spillFolder ?? output }
+  var spillPath: String { spillFolder ?? (S3Path(output) == nil ? output : Files.temporaryFolder) }
 }
 
 /// The compression of a part file.

@@ -14,8 +14,8 @@ public struct JobRegistry: Sendable {
   /// Makes an empty registry.
   public init() {}
 
-  /// The built-in jobs: `wordcount`, `grep`, `index`, `sort`, `topk`, `groupby`, `join`, `kmeans`
-  /// and `pagerank`.
+  /// The built-in jobs: `wordcount`, `grep`, `index`, `sort`, `topk`, `groupby`, `join`, `kmeans`,
+  /// `pagerank` and `stream`.
   public static var builtin: JobRegistry {
     var jobs = JobRegistry()
     jobs.register(WordCount.self)
@@ -27,11 +27,22 @@ public struct JobRegistry: Sendable {
     jobs.register(StoreJoin.self)
     jobs.register(KMeans.self)
     jobs.register(PageRank.self)
+    jobs.add(StreamJob.code)
+    let steps = [
+      JobCode(TableGroupBy.self), JobCode(TableSort.self), JobCode(TableJoin.self),
+      JobCode(PointSample.self), JobCode(KMeansRound.self), JobCode(LinkLists.self),
+      JobCode(reducing: RankRound.self), JobCode(sorting: RankTable.self),
+      JobCode(sorting: LineSort.self), JobCode(combining: RegexGrep.self),
+    ]
+    for var step in steps {
+      step.isHidden = true
+      jobs.add(step)
+    }
     return jobs
   }
 
   /// The names of the registered jobs, sorted.
-  public var names: [String] { jobs.keys.sorted() }
+  public var names: [String] { jobs.values.filter { !$0.isHidden }.map(\.name).sorted() }
 
   /// Registers a combining job, replacing any job of the same name.
   @inlinable public mutating func register<Job: CombiningJob>(_ job: Job.Type) {
@@ -50,6 +61,8 @@ public struct JobRegistry: Sendable {
 
   /// Returns a job's record format. Throws if the job is unknown.
   package func records(of job: String) throws -> RecordFormat { try code(job).format }
+
+  package func readsTables(_ job: String) throws -> Bool { try code(job).tables != nil }
 
   @usableFromInline mutating func add(_ code: JobCode) { jobs[code.name] = code }
 

@@ -48,36 +48,20 @@ public enum MapReduce {
         "cannot start workers from this program; call MapReduceWorker.runIfAsked at the start of "
           + "the program, or set workers to 0 to use threads")
     }
-    let clock = ContinuousClock()
-    let start = clock.now
-    let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
-    let jobLogID =
-      ledger != nil && configuration.workers > 0
-      ? job.jobLogID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
-    let folder = try OutputFolder(
-      claiming: configuration.output, job: configuration.job,
-      overwrites: configuration.overwrites, suffix: configuration.compression.suffix,
-      jobLogID: jobLogID, logger: logger)
-    do {
-      var summary: JobSummary
-      if configuration.workers == 0 {
-        summary = try LocalRunner(job, into: folder, cancellation: cancellation)
-          .run(report: progress)
-      } else {
-        summary = try runWorkers(
-          job, folder, launch, ledger, logger, cancellation, progress)
+    return try PlannedJob.run(configuration, jobs: jobs, cancellation: cancellation) { job in
+      let jobLogID =
+        ledger != nil && configuration.workers > 0
+        ? job.jobLogID(build: try WorkerProcess.buildDigest(of: launch.program)) : nil
+      return try job.withOutput(jobLogID: jobLogID, logger: logger) { folder in
+        configuration.workers == 0
+          ? try LocalRunner(job, into: folder, cancellation: cancellation).run(report: progress)
+          : try runWorkers(job, folder, launch, ledger, logger, cancellation, progress)
       }
-      summary.duration = clock.now - start
-      return summary
-    } catch {
-      let error = MapReduceError(wrapping: error)
-      if error.code != .ledger { folder.discard() }
-      throw error
     }
   }
 
   private static func runWorkers(
-    _ job: PlannedJob, _ folder: OutputFolder, _ launch: WorkerLaunch,
+    _ job: PlannedJob, _ folder: any JobOutput, _ launch: WorkerLaunch,
     _ ledger: (any DecisionLog)?, _ logger: Logger, _ cancellation: JobCancellation,
     _ progress: (JobProgress) -> Void
   ) throws -> JobSummary {

@@ -26,6 +26,12 @@ public protocol MapReduceJob: SendableMetatype {
   /// How the input is split into records.
   static var records: RecordFormat { get }
 
+  /// Whether a `line` record keeps the CR of a CRLF. The default is false.
+  static var keepsCarriageReturns: Bool { get }
+
+  /// The names of the columns, if the output is written as a table.
+  static var columns: (key: String, value: String) { get }
+
   /// How the output is ordered.
   static var order: OutputOrder { get }
 
@@ -58,6 +64,10 @@ extension MapReduceJob {
   public static var version: Int { 1 }
   /// One line is one record.
   public static var records: RecordFormat { .line }
+  /// False: CRLF is a line end.
+  @inlinable public static var keepsCarriageReturns: Bool { false }
+  /// `key` and `value`.
+  public static var columns: (key: String, value: String) { ("key", "value") }
   /// Sorted by key within each part.
   public static var order: OutputOrder { .sorted }
   /// No counters.
@@ -126,7 +136,7 @@ public struct JobCounter: Sendable, Hashable {
 
 /// How input bytes are split into records. No record spans two files or is read twice.
 public enum RecordFormat: Sendable, Hashable {
-  /// One line without its newline. The last line of a file need not end in one.
+  /// One line without its LF, CRLF or CR. The last line of a file need not end in one.
   case line
   /// A chunk of whole lines with their newlines, for mappers that scan the input themselves.
   case lines
@@ -147,6 +157,13 @@ public enum RecordFormat: Sendable, Hashable {
 
   /// Whether any white space, and not newlines alone, ends a record.
   package var endsAtAnySpace: Bool { self == .text }
+
+  var isText: Bool {
+    switch self {
+    case .line, .lines, .text, .separated: true
+    case .fixed, .lengthPrefixed: false
+    }
+  }
 
   /// The alignment of split boundaries in bytes, or nil if files cannot be split.
   var cutUnit: Int? {

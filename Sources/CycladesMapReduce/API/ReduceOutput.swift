@@ -21,6 +21,10 @@ public struct ReduceOutput: ~Copyable {
   @usableFromInline var value: ByteWriter
   @usableFromInline let format: OutputFormat
   let memory: PairMemory
+  /// Set if the output is a table.
+  let rows: RowWriter?
+  /// Set by a reducer that has waited, to return to the event loop.
+  var endsStep = false
   private let part: PartWriter
   private var recordCount = 0
   /// Bytes already written to the part.
@@ -31,11 +35,12 @@ public struct ReduceOutput: ~Copyable {
   /// memory.
   private static let pieceBytes = 1 << 20
 
-  init(_ memory: TaskMemory, format: OutputFormat, to part: PartWriter) {
+  init(_ memory: TaskMemory, format: OutputFormat, rows: RowWriter? = nil, to part: PartWriter) {
     text = ByteWriter(memory.text)
     key = ByteWriter(memory.keyText)
     value = ByteWriter(memory.pairs.keyRegion)
-    self.format = format
+    self.format = rows == nil ? format : .textPairs
+    self.rows = rows
     self.memory = memory.pairs
     self.part = part
   }
@@ -70,6 +75,7 @@ public struct ReduceOutput: ~Copyable {
 
   /// Writes one record: the key of the group and the value.
   public mutating func emit(_ value: some JobValue) {
+    if let rows { return emitRow(value, rows) }
     switch format {
     case .text:
       text.append(contentsOf: key)
@@ -92,8 +98,28 @@ public struct ReduceOutput: ~Copyable {
       text.append(contentsOf: key)
       text.append(contentsOf: self.value)
     }
+    endRecord()
+  }
+
+  private mutating func emitRow(_ value: some JobValue, _ rows: RowWriter) {
+    rows.write(0, contentsOf: key, into: &text)
+    if rows.columns.count > 1 {
+      self.value.removeAll()
+      if rows.isJSON {
+        value.writeJSON(into: &self.value)
+      } else {
+        value.writeText(into: &self.value)
+      }
+      rows.write(1, contentsOf: self.value, isLiteral: rows.isJSON, into: &text)
+    }
+    rows.end(&text)
+    endRecord()
+  }
+
+  /// Counts the record that was appended to `text`.
+  mutating func endRecord() {
     // The record is incomplete if its key or value overflowed.
-    if key.overflowed || self.value.overflowed { text.overflowed = true }
+    if key.overflowed || value.overflowed { text.overflowed = true }
     recordCount += 1
     if text.byteCount >= Self.pieceBytes { writePiece() }
   }

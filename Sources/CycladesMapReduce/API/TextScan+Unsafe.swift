@@ -1,4 +1,5 @@
 internal import CCycladesShuffle
+import Glibc
 
 extension RawSpan {
   /// Calls `body` with each word: a longest run of bytes without ASCII white space.
@@ -17,6 +18,12 @@ extension RawSpan {
   /// - Complexity: O(*n*) for *n* bytes, which must be fewer than 4 GiB.
   @inlinable public func forEachLine(_ body: (RawSpan) throws -> Void) rethrows {
     try unsafe scan({ unsafe nextLines($0, $1, &$2, $3) }, body)
+  }
+
+  /// Like `forEachLine`, and can drop the CR of each CRLF. That is done for a batch of lines,
+  /// because a test in the loop around `body` costs a job on short lines a fifth of its speed.
+  @inlinable func forEachLine(trimsReturns: Bool, _ body: (RawSpan) throws -> Void) rethrows {
+    try unsafe scan({ unsafe nextLines($0, $1, &$2, $3, trimsReturns: trimsReturns) }, body)
   }
 
   @inlinable func scan(
@@ -100,4 +107,21 @@ extension RawSpan {
         text.assumingMemoryBound(to: UInt8.self), UInt32(count), &cursor, spans.baseAddress,
         UInt32(spans.count)))
   }
+}
+
+@usableFromInline @inline(never) func nextLines(
+  _ text: UnsafeRawPointer, _ count: Int, _ cursor: inout UInt32,
+  _ parts: UnsafeMutableBufferPointer<TextPart>, trimsReturns: Bool
+) -> Int {
+  let start = Int(cursor)
+  let found = unsafe nextLines(text, count, &cursor, parts)
+  guard trimsReturns, found > 0,
+    unsafe memchr(text + start, 0x0D, min(count, Int(cursor)) - start) != nil
+  else { return found }
+  for index in 0..<found {
+    let line = unsafe RawSpan(
+      _unsafeStart: text + Int(parts[index].start), byteCount: Int(parts[index].length))
+    unsafe parts[index].length = UInt32(line.withoutCarriageReturn.byteCount)
+  }
+  return found
 }

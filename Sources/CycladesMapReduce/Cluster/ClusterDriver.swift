@@ -7,7 +7,7 @@ final class ClusterDriver {
   private let reactor: Reactor
   private let spec: JobSpec
   private let job: PlannedJob
-  private let folder: OutputFolder
+  private let folder: any JobOutput
   private let build: UInt64
   private let link: NodeLink
   private let server: DriverServer
@@ -36,7 +36,7 @@ final class ClusterDriver {
   private static let heartbeatTicks = 10
 
   init(
-    _ job: PlannedJob, build: UInt64, folder: OutputFolder, nodes: [SocketAddress],
+    _ job: PlannedJob, id: UInt64, build: UInt64, folder: any JobOutput, nodes: [SocketAddress],
     cancellation: JobCancellation, on reactor: Reactor, report: @escaping (JobProgress) -> Void
   ) throws {
     self.job = job
@@ -45,7 +45,7 @@ final class ClusterDriver {
     self.cancellation = cancellation
     self.report = report
     var spec = job.spec
-    spec.id = job.jobLogID(build: build, exactly: true)
+    spec.id = id
     self.spec = spec
     self.build = build
     link = NodeLink(nodes, on: reactor)

@@ -16,6 +16,14 @@ public struct ClusterWorkerConfiguration: Sendable {
   /// Whether to read input through file descriptors from a driver on the same machine, instead of
   /// over the network.
   public var usesLocalFiles = true
+  /// Folders of a shared file system, in which this worker reads input and writes output itself,
+  /// with its own permissions. Drivers must see them under the same paths.
+  public var sharedFolders: [String] = []
+  /// Whether to run streaming jobs. If true, anyone who can submit a job can run any command here.
+  public var allowsCommands = false
+  /// The number of jobs to work on at once, as far as each gets 300 MiB. A cluster runs as many as
+  /// all its workers take.
+  public var jobsMax = 4
 
   /// Makes a configuration with defaults.
   public init() {}
@@ -29,7 +37,7 @@ final class ClusterWorkerHost {
   private let build: UInt64
   private let cancellation: JobCancellation
   private let link: NodeLink
-  private let tasks: WorkerTasks
+  private let tasks: WorkerJobs
   private let id = WorkerID(rawValue: Int.random(in: 1...Int.max))
   /// The error that stopped the worker, if any.
   private(set) var failure: MapReduceError?
@@ -43,23 +51,27 @@ final class ClusterWorkerHost {
     jobs: JobRegistry, build: UInt64, cancellation: JobCancellation
   ) {
     self.reactor = reactor
+    var configuration = configuration
+    configuration.memoryBytes = min(
+      configuration.memoryBytes, max(MemoryShare.ample, MemoryShare.affordable(processes: 1)))
     self.configuration = configuration
     self.jobs = jobs
     self.build = build
     self.cancellation = cancellation
     let link = NodeLink(nodes, on: reactor)
     self.link = link
-    tasks = WorkerTasks(
-      on: reactor, memoryBytes: configuration.memoryBytes,
-      spillFolder: configuration.spillFolder, usesLocalFiles: configuration.usesLocalFiles,
+    tasks = WorkerJobs(
+      on: reactor, configuration,
       coordinator: { link.node }
     ) { link.send($0) }
   }
 
   func start() throws {
-    let address = try tasks.listen(on: configuration.listen)
+    let address = try tasks.listen()
+    let jobsMax = max(1, min(configuration.jobsMax, configuration.memoryBytes / MemoryShare.ample))
     var hello = Frame(.registerWorker, job: 0)
-    hello.payload = WorkerRegistration(build: build, worker: id, address: address).payload
+    hello.payload =
+      WorkerRegistration(build: build, worker: id, address: address, jobsMax: jobsMax).payload
     let greeting = hello
     link.greet = { [unowned self] in link.send(greeting) }
     link.take = { [unowned self] in try take($0) }
@@ -83,16 +95,18 @@ final class ClusterWorkerHost {
 
   private func stop(_ error: MapReduceError?) {
     failure = failure ?? error
-    tasks.leave()
+    for job in tasks.ids { tasks.leave(job) }
     link.close()
     reactor.stop()
   }
 
   /// Leaves the cluster, because every further task would fail on this disk too.
   private func resign(_ error: MapReduceError) {
-    var frame = Frame(.resigned, job: tasks.job ?? 0)
-    frame.payload = error.payload
-    link.send(frame)
+    for job in tasks.ids {
+      var frame = Frame(.resigned, job: job)
+      frame.payload = error.payload
+      link.send(frame)
+    }
     stop(error)
   }
 
@@ -101,14 +115,14 @@ final class ClusterWorkerHost {
     case .refused: stop(try MapReduceError(frame.payload))
     case .welcome:
       let welcome = try Welcome(frame.payload)
-      do { try tasks.begin(welcome, job: frame.job, jobs: jobs) } catch {
+      do { try tasks.begin(welcome, job: frame.job, registry: jobs) } catch {
         return stop(MapReduceError(wrapping: error))
       }
       var answer = Frame(.holdings, job: frame.job)
-      answer.payload = tasks.holdings.payload
+      answer.payload = tasks[frame.job]?.holdings.payload ?? []
       link.send(answer)
-    case .dismissed: if tasks.job == frame.job { tasks.leave() }
-    default: if tasks.job == frame.job { try tasks.handle(frame) }
+    case .dismissed: tasks.leave(frame.job)
+    default: try tasks[frame.job]?.handle(frame)
     }
   }
 }

@@ -1,10 +1,5 @@
 internal import CycladesTransport
 
-/// The driver is unreachable or gone, so the attempt must be retried.
-struct DriverLost: Error {
-  let reason: MapReduceError
-}
-
 /// A worker's connection to the job's driver, opened on demand.
 ///
 ///   readFile (stream, offset, count, path) -> fileData (stream, offset, bytes) | driverFailed
@@ -38,7 +33,7 @@ final class DriverLink: Endpoint {
     guard let connection else { return }
     reactor.close(connection, flush: false)
     // Disconnect now, so that the next job's requests do not fail with this connection.
-    disconnect(DriverLost(reason: MapReduceError(.worker, "the job's driver has changed")))
+    disconnect(AttemptFailed(reason: MapReduceError(.worker, "the job's driver has changed")))
   }
 
   // MARK: Requests
@@ -154,7 +149,7 @@ final class DriverLink: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     guard connection == self.connection else { return }
     disconnect(
-      DriverLost(
+      AttemptFailed(
         reason: MapReduceError(
           .worker,
           "cannot reach the job's driver at \(address?.description ?? "an unknown address"): "
@@ -162,7 +157,7 @@ final class DriverLink: Endpoint {
     wake()
   }
 
-  private func disconnect(_ error: DriverLost) {
+  private func disconnect(_ error: AttemptFailed) {
     connection = nil
     early = nil
     let (streams, parts) = (streams, parts)
@@ -176,19 +171,25 @@ final class DriverLink: Endpoint {
 /// Gets a job's input from its driver: as file descriptors on the same machine, otherwise over the
 /// network.
 ///
-/// A worker never opens a job's paths itself, because it may have permissions that the submitting
-/// user lacks.
+/// A worker opens a job's paths itself only on S3 and in its `SharedFolders`, because it may have
+/// permissions that the submitting user lacks.
 final class DriverFiles: FileSource {
   private let link: DriverLink
   private let openFiles: OpenFiles?
+  private let shared: SharedFolders?
+  private let direct = LocalFiles()
 
-  init(_ link: DriverLink, openFiles: OpenFiles?) {
+  init(_ link: DriverLink, openFiles: OpenFiles?, shared: SharedFolders? = nil) {
+    self.shared = shared
     self.link = link
     self.openFiles = openFiles
   }
 
   func open(_ segment: InputSegment) throws -> any InputStream {
-    if let file = openFiles?.open(segment.path) { return PlainStream(segment, file: file) }
+    if S3Path(segment.path) != nil { return try direct.open(segment) }
+    if let file = shared?.open(segment) ?? openFiles?.open(segment.path) {
+      return PlainStream(segment, file: file)
+    }
     return RemoteStream(link, segment)
   }
 }

@@ -12,7 +12,7 @@ final class DriverServer: Endpoint {
   private let job: UInt64
   private let partitions: Int
   private let syncs: Bool
-  private let folder: OutputFolder
+  private let folder: any JobOutput
   private let token: UInt64
   /// Keyed by path bytes, because `String` equality ignores Unicode normalisation.
   let inputs: [[UInt8]: FileIdentity]
@@ -27,7 +27,7 @@ final class DriverServer: Endpoint {
   /// The maximum number of cached file descriptors.
   private static let fileLimit = 64
 
-  init(_ spec: JobSpec, folder: OutputFolder, token: UInt64, on reactor: Reactor) {
+  init(_ spec: JobSpec, folder: any JobOutput, token: UInt64, on reactor: Reactor) {
     self.reactor = reactor
     self.folder = folder
     self.token = token

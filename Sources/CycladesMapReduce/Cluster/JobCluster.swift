@@ -9,6 +9,14 @@ public struct JobCluster: Sendable {
   /// host, they use the address from which this process connects to the leader.
   public var listen = SocketAddress.loopback()
 
+  /// The secret of a cluster that was launched for one user, or 0. Every role mixes it into its
+  /// build digest, so nodes reject the jobs and workers of anyone else.
+  package var secret = JobCluster.inheritedSecret
+  package static let secretVariable = "CYCLADES_JOB_SECRET"
+  static var inheritedSecret: UInt64 {
+    environmentVariable(secretVariable).flatMap { UInt64($0) } ?? 0
+  }
+
   /// Creates a handle from the addresses of some nodes.
   public init(nodes: [SocketAddress]) { self.nodes = nodes }
 
@@ -83,8 +91,10 @@ private final class LeaderRequest {
 extension MapReduce {
   /// Runs a job on a cluster with this process as its driver, blocking the calling thread.
   ///
-  /// The driver serves the input to the workers and receives the output into
-  /// `configuration.output`. If a node fails, the job continues on another. If the driver dies, the
+  /// Workers read and write S3 and shared folders themselves. The driver serves any other input to
+  /// them, and receives the output.
+  ///
+  /// If a node fails, the job continues on another. If the driver dies, the
   /// job stops; running the same job again with the same build resumes it.
   ///
   /// `workers`, `threads`, `memoryBytes` and `faultInjections` are ignored, because cluster workers
@@ -98,35 +108,25 @@ extension MapReduce {
       throw MapReduceError(
         .usage, "no cluster address given; specify at least one node with --cluster")
     }
-    let clock = ContinuousClock()
-    let start = clock.now
-    let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
-    // Make sure the cluster is reachable before removing the old output.
-    if configuration.overwrites { _ = try cluster.jobs(logger: logger) }
-    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
-    let folder = try OutputFolder(
-      claiming: configuration.output, job: configuration.job,
-      overwrites: configuration.overwrites, suffix: configuration.compression.suffix,
-      jobLogID: job.jobLogID(build: build, exactly: true), logger: logger)
-    do {
-      let reactor = try Reactor(try .ofJobs(), logger: logger)
-      let finished = try withoutActuallyEscaping(progress) { progress in
-        let run = try ClusterDriver(
-          job, build: build, folder: folder, nodes: cluster.nodes, cancellation: cancellation,
-          on: reactor, report: progress)
-        return try run.run(listen: cluster.listen)
+    return try PlannedJob.run(configuration, jobs: jobs, cancellation: cancellation) { job in
+      // Make sure the cluster is reachable before removing the old output.
+      if configuration.overwrites { _ = try cluster.jobs(logger: logger) }
+      let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
+      let id = job.jobLogID(build: build, exactly: true)
+      return try job.withOutput(jobLogID: id, logger: logger) { folder in
+        let reactor = try Reactor(try .ofJobs(), logger: logger)
+        let finished = try withoutActuallyEscaping(progress) { progress in
+          let run = try ClusterDriver(
+            job, id: id, build: build ^ cluster.secret, folder: folder, nodes: cluster.nodes,
+            cancellation: cancellation, on: reactor, report: progress)
+          return try run.run(listen: cluster.listen)
+        }
+        try folder.complete(
+          job: job.setup.name, arguments: job.setup.arguments, parts: finished.parts,
+          badRecords: finished.badRecords)
+        JobTrace.keep(finished.trace, at: configuration.trace)
+        return finished.summary
       }
-      try folder.complete(
-        job: job.setup.name, arguments: job.setup.arguments, parts: finished.parts,
-        badRecords: finished.badRecords)
-      JobTrace.keep(finished.trace, at: configuration.trace)
-      var summary = finished.summary
-      summary.duration = clock.now - start
-      return summary
-    } catch {
-      let error = MapReduceError(wrapping: error)
-      if error.code != .ledger { folder.discard() }
-      throw error
     }
   }
 }

@@ -72,7 +72,7 @@ public final class JobNode: Sendable {
     _ configuration: ReplicaConfiguration, listen: SocketAddress, jobs: JobRegistry,
     logger: Logger, diesAtDecision: Int? = nil
   ) async throws -> JobNode {
-    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
+    let build = try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret
     var (configuration, reactors) = (configuration, try ReactorConfiguration.ofJobs())
     reactors.frameTLS = configuration.tls ?? reactors.frameTLS
     configuration.tls = reactors.frameTLS

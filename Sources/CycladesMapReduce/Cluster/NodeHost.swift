@@ -9,12 +9,12 @@ internal import Logging
 /// jobs, and workers report their holdings. A node that loses leadership therefore just closes its
 /// connections and drops its state.
 ///
-/// Jobs run one at a time in submission order, each on all workers. A queued job is listed, and its
-/// driver is told its position.
+/// Jobs start in submission order, as many at once as the workers take, and each on all workers. A
+/// queued job is listed, and its driver is told its position.
 ///
 ///   driver  submit ─> accepted (finished parts) ─> ready ─> … publish ─> published … finished
 ///   worker  registerWorker ─> welcome (a job) ─> holdings ─> assignments, reports … dismissed
-final class NodeHost: Endpoint, CoordinatorEnvironment {
+final class NodeHost: Endpoint {
   let reactor: Reactor
   private let jobs: JobRegistry
   private let build: UInt64
@@ -24,40 +24,20 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
   /// The addresses of all nodes, with the leader first if it is known.
   private var nodes: [SocketAddress] = []
   private var isLeaderKnown = false
-  private var workers: [ConnectionID: RegisteredWorker] = [:]
+  private var workers: [ConnectionID: WorkerRegistration] = [:]
   private var drivers: [ConnectionID: Submission] = [:]
-  /// The drivers of the running and queued jobs, in order.
+  /// The drivers of the jobs that have not started, in order.
   private var queue: [ConnectionID] = []
-  private var current: Running?
-  /// Disconnected workers of the running job that may still reconnect.
-  private var missing: [WorkerID: Timer] = [:]
+  private var running: [RunningJob] = []
+  /// When each job that workers still hold was first found not to be running.
+  private var suspendedSince: [UInt64: Instant] = [:]
   /// Whether `close()` was called.
   private(set) var isClosed = false
 
-  private struct RegisteredWorker {
-    let id: WorkerID
-    let address: SocketAddress
-    /// Whether it has reported its holdings for the running job.
-    var hasJoined = false
-  }
-
-  private struct Running {
-    let driver: ConnectionID
-    let submission: Submission
-    let runner: CoordinatorRunner
-    var record: JobRecord?
-    /// Whether the driver has reported its existing parts, so that workers may start.
-    var hasBegun = false
-    /// Ticks since the driver's last message. It sends a heartbeat every second.
-    var silentTicks = 0
-  }
-
-  /// How long a worker may be disconnected before it is lost, and how many milliseconds a new
-  /// leader waits for workers with finished tasks.
-  private static let reconnectTimeout = Duration.milliseconds(400)
-  private static let grace: UInt64 = 1500
+  /// How long workers keep the results of a suspended job while others run.
+  private static let suspensionTimeout = Duration.seconds(10)
   private static let heartbeatInterval = Duration.milliseconds(500)
-  /// The timeout for the running job's driver, in ticks of 100 ms. A driver that is suspended or
+  /// The timeout for a running job's driver, in ticks of 100 ms. A driver that is suspended or
   /// stuck on its disk must not keep the workers from queued jobs.
   var driverTimeoutTicks = 150
 
@@ -97,7 +77,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
   private func lead(_ leads: Bool) {
     isLeading = leads
     guard !leads else { return }
-    suspend()
+    for job in running { job.close() }
+    (running, suspendedSince) = ([], [:])
     for connection in Array(workers.keys) + Array(drivers.keys) {
       reactor.close(connection, flush: true)
     }
@@ -130,16 +111,19 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
 
   private func tick() {
     guard !isClosed else { return }
-    if let current, current.hasBegun { current.runner.tick() }
-    current?.silentTicks += 1
-    if let current, current.silentTicks > driverTimeoutTicks { drop(current) }
-    sendProgress()
+    for job in running { job.tick() }
+    for job in running where job.silentTicks > driverTimeoutTicks { drop(job) }
+    for (ahead, driver) in queue.enumerated() {
+      guard var progress = drivers[driver]?.spec.progress else { continue }
+      progress.jobsAhead = running.count + ahead
+      send(.progress, to: driver) { $0.payload = progress.payload }
+    }
     _ = reactor.schedule(after: .milliseconds(100)) { [weak self] in self?.tick() }
   }
 
   /// Suspends a job whose driver timed out. If the driver recovers, it resubmits and resumes the
   /// job.
-  private func drop(_ running: Running) {
+  private func drop(_ running: RunningJob) {
     reactor.logger.warning(
       "a job's driver timed out; the job is suspended until it reconnects",
       metadata: [
@@ -150,16 +134,6 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
     forget(running.driver)
   }
 
-  private func sendProgress() {
-    for (ahead, driver) in queue.enumerated() where driver != current?.driver {
-      guard var progress = drivers[driver]?.spec.progress else { continue }
-      progress.jobsAhead = ahead
-      send(.progress, to: driver) { $0.payload = progress.payload }
-    }
-    guard let current, current.hasBegun else { return }
-    send(.progress, to: current.driver) { $0.payload = current.runner.progress.payload }
-  }
-
   // MARK: Frames
 
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
@@ -167,8 +141,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
       let frame = try Frame(verifying: bytes)
       if let worker = workers[connection] {
         try take(frame, from: worker, connection)
-      } else if let submission = drivers[connection] {
-        try take(frame, of: submission, connection)
+      } else if drivers[connection] != nil {
+        try takeFromDriver(frame, connection)
       } else {
         try greet(frame, connection)
       }
@@ -183,25 +157,25 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
     guard isLeading else { return redirect(connection) }
     switch frame.kind {
     case .registerWorker: try registerWorker(WorkerRegistration(frame.payload), connection)
-    case .submit: try submit(Submission(frame.payload), connection)
+    case .submit: try submit(frame.payload, connection)
     case .listJobs:
-      let waiting = queue.filter { $0 != current?.driver }.compactMap { drivers[$0]?.spec }
+      let waiting = queue.compactMap { drivers[$0]?.spec }
       ask({ try await $0.read([]) }, .jobs, connection) {
         $0.payload = JobStatus.encode(jobLog: $1, waiting: waiting)
       }
     case .cancelJob:
       let job = frame.job
-      let waiting = queue.first { $0 != current?.driver && drivers[$0]?.spec.id == job }
+      let waiting = queue.first { drivers[$0]?.spec.id == job }
       if let waiting { finish(waiting, .failure(JobCancellation.error)) }
       let wasWaiting = waiting != nil
-      let isRunning = current?.submission.spec.id == job && current?.hasBegun == true
       ask(
         { try await MapReduce.cancel(job, in: $0) || wasWaiting ? [1] : [0] }, .cancelled,
-        connection, stopping: isRunning ? current?.runner : nil
+        connection, stopping: running.first { $0.id == job && $0.hasBegun }?.runner
       ) { $0.extra = UInt64($1[0]) }
     default:
-      guard let current, current.hasBegun else { return reactor.close(connection, flush: false) }
-      try current.runner.takeCrashReport(frame, token: current.submission.token)
+      if let job = running.first(where: { $0.id == frame.job && $0.hasBegun }) {
+        try job.runner.takeCrashReport(frame, token: job.submission.token)
+      }
       reactor.close(connection, flush: false)
     }
   }
@@ -261,14 +235,17 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
 
   // MARK: Drivers
 
-  private func submit(_ submission: Submission, _ connection: ConnectionID) throws {
+  private func submit(_ payload: [UInt8], _ connection: ConnectionID) throws {
+    var submission: Submission
     do {
-      try check(submission.build, "the submitting program")
+      // The build comes first, because another build may encode the rest differently.
+      var reader = ByteReader(payload.rawSpan)
+      try check(reader.readUInt64(), "the submitting program")
+      submission = try Submission(payload)
       _ = try jobs.code(of: submission.spec.setup)
     } catch let error as MapReduceError {
       return refuse(connection, error)
     }
-    var submission = submission
     submission.driver.address = resolvingWildcard(submission.driver.address, connection)
     for (other, known) in drivers where known.spec.id == submission.spec.id {
       if known.driver.session != submission.driver.session {
@@ -296,88 +273,55 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
     return reactor.peerAddress(connection)?.withPort(address.port) ?? address
   }
 
-  private func take(_ frame: Frame, of submission: Submission, _ connection: ConnectionID) throws {
-    if current?.driver == connection { current?.silentTicks = 0 }
-    switch frame.kind {
-    case .heartbeat: break
-    case .cancel:
-      if let current, current.driver == connection, current.hasBegun {
-        current.runner.step(.stopped(JobCancellation.error))
-      } else {
-        finish(connection, .failure(JobCancellation.error))
-      }
-    case .ready where current?.driver == connection && current?.hasBegun == false:
-      var reader = ByteReader(frame.payload.rawSpan)
-      begin(partsThere: Set(try reader.readList { try $0.readCount() }))
-    case .published where current?.driver == connection:
-      current?.runner.step(.published(partition: frame.partition))
-      sendProgress()
-    case .driverFailed where current?.driver == connection:
-      current?.runner.step(.stopped(try MapReduceError(frame.payload)))
-    default:
+  private func takeFromDriver(_ frame: Frame, _ connection: ConnectionID) throws {
+    if let job = running.first(where: { $0.driver == connection }) {
+      try job.takeFromDriver(frame)
+      guard frame.kind == .ready else { return }
+      for (connection, worker) in workers { job.welcome(worker.worker, connection) }
+    } else if frame.kind == .cancel {
+      finish(connection, .failure(JobCancellation.error))
+    } else if frame.kind != .heartbeat {
       throw MapReduceError(.protocolViolation, "unexpected '\(frame.kind)' message from a driver")
     }
   }
 
+  /// Starts queued jobs while every worker has room for another.
   private func startNext() {
-    guard current == nil, isLeading, let driver = queue.first, let submission = drivers[driver]
-    else {
-      return
-    }
-    let spec = submission.spec
-    let counters = (try? jobs.code(spec.setup.name).counters) ?? []
-    let runner = CoordinatorRunner(
-      spec, counters: counters, trace: JobTrace(spec.isTraced), pushes: true, in: self)
-    runner.noteDecision = { [diesAtDecision] in
-      if $0 == diesAtDecision { WorkerProcess.killSelf() }
-    }
-    current = Running(driver: driver, submission: submission, runner: runner)
-    runner.open(jobLog, as: spec.id, session: submission.driver.session, on: reactor) {
-      // Weak, because the runner stores this closure.
-      [weak self, weak runner] record in
-      guard let self, let runner, current?.runner === runner else { return }
-      current?.record = record
-      send(.accepted, to: driver) {
-        var writer = PayloadWriter()
-        writer.put(record.parts.sorted { $0.key < $1.key }) {
-          $0.put($1.key)
-          $0.put($1.value.attempt)
-          $0.put($1.value.info.payload)
-        }
-        $0.payload = writer.bytes
+    let jobsMax = workers.values.map(\.jobsMax).min() ?? 1
+    while isLeading, running.count < jobsMax, let driver = queue.first,
+      let submission = drivers[driver]
+    {
+      queue.removeFirst()
+      let counters = (try? jobs.code(submission.spec.setup.name).counters) ?? []
+      let job = RunningJob(submission, driver: driver, counters: counters, on: reactor) {
+        [weak self] in self?.ended(driver, $0)
       }
+      job.runner.noteDecision = { [diesAtDecision] in
+        if $0 == diesAtDecision { WorkerProcess.killSelf() }
+      }
+      running.append(job)
+      suspendedSince[job.id] = nil
+      job.open(jobLog)
     }
   }
 
-  private func begin(partsThere: Set<Int>) {
-    guard let current, var record = current.record else { return }
-    // Parts for a store are on the workers, not in the driver's folder.
-    if !current.submission.spec.setup.goesIntoStore {
-      record.parts = record.parts.filter { partsThere.contains($0.key) }
-    }
-    self.current?.hasBegun = true
-    current.runner.resume(record, grace: record.incarnation > 1 ? NodeHost.grace : 0)
-    for connection in workers.keys { welcome(connection) }
-  }
-
-  /// Suspends the running job until it is resubmitted. Its workers keep their results.
-  private func suspend() {
-    guard let running = current else { return }
-    current = nil
-    running.runner.close()
-    queue.removeAll { $0 == running.driver }
-    for timer in missing.values { reactor.cancel(timer) }
-    missing = [:]
-    for connection in workers.keys { workers[connection]?.hasJoined = false }
-  }
-
+  /// Forgets a driver. If its job is unfinished, it is suspended until it is resubmitted.
   private func forget(_ driver: ConnectionID) {
     drivers[driver] = nil
     queue.removeAll { $0 == driver }
-    if current?.driver == driver {
-      suspend()
-      startNext()
+    if let index = running.firstIndex(where: { $0.driver == driver }) {
+      running.remove(at: index).close()
     }
+    startNext()
+  }
+
+  private func ended(_ driver: ConnectionID, _ result: Result<FinishedJob, MapReduceError>) {
+    guard case .failure(let error) = result, error.code == .ledger else {
+      return finish(driver, result)
+    }
+    // Another coordinator may resume the job.
+    reactor.close(driver, flush: true)
+    forget(driver)
   }
 
   private func finish(_ driver: ConnectionID, _ result: Result<FinishedJob, MapReduceError>) {
@@ -390,44 +334,8 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
         $0.payload = error.payload
       }
     }
-    for connection in workers.keys { reactor.send(connection, Frame(.dismissed, job: job)) }
+    dismiss(job)
     forget(driver)
-  }
-
-  // MARK: CoordinatorEnvironment
-
-  func send(_ frame: Frame, to worker: WorkerID) {
-    guard let connection = workers.first(where: { $0.value.id == worker })?.key else { return }
-    reactor.send(connection, frame)
-  }
-
-  func path(partition: Int, attempt: Int) -> String { "" }
-
-  func publish(partition: Int, attempt: Int) {
-    guard let current else { return }
-    send(.publish, to: current.driver) {
-      $0.set(Attempt(task: .reduce(partition), number: attempt))
-    }
-  }
-
-  /// Does nothing: cluster workers are started externally.
-  func startWorker() {}
-
-  func ended(_ result: Result<JobSummary, MapReduceError>) {
-    guard let current else { return }
-    switch result {
-    case .success(var summary):
-      summary.complete(with: current.submission.spec.summary)
-      let finished = FinishedJob(
-        summary: summary, parts: current.runner.parts, badRecords: current.runner.badRecords,
-        trace: current.runner.traceText)
-      finish(current.driver, .success(finished))
-    case .failure(let error) where error.code == .ledger:
-      // Another coordinator may resume the job.
-      reactor.close(current.driver, flush: true)
-      forget(current.driver)
-    case .failure(let error): finish(current.driver, .failure(error))
-    }
   }
 
   // MARK: Workers
@@ -437,58 +345,40 @@ final class NodeHost: Endpoint, CoordinatorEnvironment {
     do { try check(registration.build, "the worker") } catch let error as MapReduceError {
       return refuse(connection, error)
     }
-    for (other, known) in workers where known.id == registration.worker {
+    for (other, known) in workers where known.worker == registration.worker {
       // The same worker has reconnected.
       workers[other] = nil
       reactor.close(other, flush: false)
     }
-    workers[connection] = RegisteredWorker(
-      id: registration.worker, address: resolvingWildcard(registration.address, connection))
+    var worker = registration
+    worker.address = resolvingWildcard(worker.address, connection)
+    workers[connection] = worker
     reactor.send(connection, frameOfNodes(.nodes))
-    welcome(connection)
+    for job in running { job.welcome(worker.worker, connection) }
+    startNext()
   }
 
-  /// Describes the running job to a worker, which replies with its holdings.
-  private func welcome(_ connection: ConnectionID) {
-    guard let current, current.hasBegun, let worker = workers[connection] else { return }
-    let submission = current.submission
-    var frame = Frame(.welcome, job: submission.spec.id)
-    frame.payload =
-      Welcome(
-        submission.spec, worker: worker.id, token: submission.token, driver: submission.driver
-      ).payload
-    reactor.send(connection, frame)
+  private func take(_ frame: Frame, from worker: WorkerRegistration, _ connection: ConnectionID)
+    throws
+  {
+    if let job = running.first(where: { $0.id == frame.job }) {
+      return try job.take(frame, from: worker, connection)
+    }
+    guard frame.kind == .heartbeat else { return }
+    let since = suspendedSince[frame.job] ?? reactor.now
+    suspendedSince[frame.job] = since
+    if !running.isEmpty, reactor.now - since > NodeHost.suspensionTimeout { dismiss(frame.job) }
   }
 
-  private func take(
-    _ frame: Frame, from worker: RegisteredWorker, _ connection: ConnectionID
-  ) throws {
-    // Ignore late messages about a finished job or another job.
-    guard let current, current.hasBegun, frame.job == current.submission.spec.id else { return }
-    if frame.kind == .holdings {
-      workers[connection]?.hasJoined = true
-      if let timer = missing.removeValue(forKey: worker.id) { reactor.cancel(timer) }
-      let holdings = try WorkerHoldings(frame.payload)
-      return current.runner.join(worker.id, at: worker.address, holdings)
-    }
-    guard worker.hasJoined else { return }
-    if frame.kind == .resigned {
-      let reason = try MapReduceError(frame.payload)
-      reactor.logger.warning(
-        "worker left the job after a disk error",
-        metadata: ["worker": "\(worker.address)", "reason": "\(reason)"])
-    }
-    try current.runner.take(frame, from: worker.id)
+  private func dismiss(_ job: UInt64) {
+    suspendedSince[job] = nil
+    for connection in workers.keys { reactor.send(connection, Frame(.dismissed, job: job)) }
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     if drivers[connection] != nil { forget(connection) }
-    guard let worker = workers.removeValue(forKey: connection), worker.hasJoined, current != nil
-    else { return }
-    missing[worker.id] = reactor.schedule(after: NodeHost.reconnectTimeout) { [weak self] in
-      guard let self, missing.removeValue(forKey: worker.id) != nil else { return }
-      reactor.logger.info("worker lost", metadata: ["worker": "\(worker.id.rawValue)"])
-      current?.runner.lose(worker.id)
-    }
+    guard let worker = workers.removeValue(forKey: connection) else { return }
+    for job in running { job.disconnected(worker.worker) }
+    startNext()
   }
 }

@@ -54,8 +54,7 @@ final class RemoteStream: InputStream {
 
   /// The limit of read-ahead: slightly past the segment, to include the end of its last record.
   private var horizon: Int {
-    if segment.coding != .plain { return segment.fileByteCount }
-    return min(segment.fileByteCount, segment.offset + segment.byteCount + SplitReader.tail)
+    min(segment.fileByteCount, segment.offset + segment.byteCount + SplitReader.tail)
   }
 
   private func begin(at offset: Int) {

@@ -58,8 +58,11 @@ struct WorkerRegistration: Sendable {
   /// The address at which it serves map outputs. The node replaces a wildcard host with the peer
   /// address.
   var address: SocketAddress
+  /// The number of jobs that it can work on at once.
+  var jobsMax: Int
 
-  init(build: UInt64, worker: WorkerID, address: SocketAddress) {
+  init(build: UInt64, worker: WorkerID, address: SocketAddress, jobsMax: Int = 1) {
+    self.jobsMax = jobsMax
     self.build = build
     self.worker = worker
     self.address = address
@@ -70,6 +73,8 @@ struct WorkerRegistration: Sendable {
     build = try reader.readUInt64()
     worker = WorkerID(rawValue: try reader.readCount())
     address = try reader.readAddress()
+    // Another build may end here, and is to be told that it is one.
+    jobsMax = reader.remainingCount > 0 ? max(1, try reader.readCount()) : 1
   }
 
   var payload: [UInt8] {
@@ -77,6 +82,7 @@ struct WorkerRegistration: Sendable {
     writer.put(build)
     writer.put(worker.rawValue)
     writer.put(address)
+    writer.put(jobsMax)
     return writer.bytes
   }
 }
@@ -152,8 +158,7 @@ struct FinishedJob {
     var reader = ByteReader(payload.rawSpan)
     summary = JobSummary()
     for figure in FinishedJob.figures { summary[keyPath: figure] = try reader.readCount() }
-    let counters = try reader.readList { (try $0.readString(), try $0.readInt()) }
-    summary.counters = Dictionary(counters) { $1 }
+    summary.counters = try reader.readCounters()
     parts = try reader.readList { try PartInfo($0.readBytes()) }
     badRecords = try reader.readList { try BadRecord(&$0) }
     trace = try reader.readString()
@@ -162,10 +167,7 @@ struct FinishedJob {
   var payload: [UInt8] {
     var writer = PayloadWriter()
     for figure in FinishedJob.figures { writer.put(summary[keyPath: figure]) }
-    writer.put(summary.counters.sorted { $0.key < $1.key }) {
-      $0.put($1.key)
-      $0.put($1.value)
-    }
+    writer.put(summary.counters)
     writer.put(parts) { $0.put($1.payload) }
     writer.put(badRecords) { $1.write(&$0) }
     writer.put(trace)

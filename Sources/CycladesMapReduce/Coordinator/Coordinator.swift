@@ -362,7 +362,11 @@ struct Coordinator {
       maps[map].report = report
       summary.add(report, names: counters)
       var known = report
-      known.badRecords = Array(report.badRecords.prefix(Coordinator.badRecordsLogged))
+      known.badRecords = report.badRecords.prefix(Coordinator.badRecordsLogged).map {
+        BadRecord(
+          path: $0.path, offset: $0.offset, byteCount: $0.byteCount,
+          reason: $0.reason.utf8.prefix(400).text)
+      }
       effects.append(.log(.mapped(map: map, known)))
       guard summary.badRecords <= badRecordLimit else {
         let error = tooManyBadRecords(summary.badRecords, limit: badRecordLimit, nil, nil)

@@ -7,29 +7,39 @@ import Glibc
 /// Files are unlinked on creation, so they disappear however the process ends.
 final class BlockStore {
   let pool: BufferPool
-  private let folder: String
+  let folder: String
   private let limit: Int
-  private var residentBytes = 0
+  private let usage: Usage
+  private var residentBytes = 0 {
+    didSet { usage.byteCount += residentBytes - oldValue }
+  }
   private var file: SpillFile?
   /// Bytes that were written to files.
   private(set) var spilledBytes = 0
+
+  /// The bytes in memory of all stores that share a limit.
+  final class Usage { var byteCount = 0 }
 
   /// - Parameters:
   ///   - pool: Provides the buffers for blocks that are read back.
   ///   - folder: The folder for spill files.
   ///   - limit: The maximum bytes of blocks in memory.
-  init(pool: BufferPool, folder: String, limit: Int) {
+  ///   - usage: Shared by the stores of a worker's jobs.
+  init(pool: BufferPool, folder: String, limit: Int, usage: Usage = Usage()) {
+    self.usage = usage
     self.pool = pool
     self.folder = folder
     self.limit = limit
   }
+
+  deinit { usage.byteCount -= residentBytes }
 
   /// Creates a spill file, which lives as long as any of its blocks.
   func newFile() throws -> SpillFile { try SpillFile(in: folder) }
 
   /// Stores a block in the given file. Without one, the block stays in memory if there is room.
   func keep(_ frame: Bytes, in named: SpillFile? = nil) throws -> StoredBlock {
-    if named == nil && residentBytes + frame.byteCount <= limit {
+    if named == nil && usage.byteCount + frame.byteCount <= limit {
       residentBytes += frame.byteCount
       return .resident(frame)
     }
@@ -42,7 +52,7 @@ final class BlockStore {
 
   /// Keeps a block that can be fetched again, but only while memory is at most half full.
   func keepIfRoom(_ frame: Bytes) -> StoredBlock? {
-    guard residentBytes + frame.byteCount <= limit / 2 else { return nil }
+    guard usage.byteCount + frame.byteCount <= limit / 2 else { return nil }
     residentBytes += frame.byteCount
     return .resident(frame)
   }

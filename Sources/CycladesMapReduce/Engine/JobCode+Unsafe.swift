@@ -5,20 +5,34 @@
 /// closure is called per window of input or per 64 pairs, never per record.
 @usableFromInline struct JobCode: Sendable {
   let name: String
-  let version: Int
-  let format: RecordFormat
-  let order: OutputOrder
-  let counters: [JobCounter]
+  var version = 1
+  var format = RecordFormat.lines
+  var order = OutputOrder.sorted
+  var counters: [JobCounter] = []
   /// Words of a combined value; 0 for a job that sees all values.
-  let valueWords: Int
+  var valueWords = 0
   /// Whether a thread may fold all its splits in one table.
-  let ignoresOrder: Bool
-  let makeTask: @Sendable ([String]) throws -> TaskCode
+  var ignoresOrder = false
+  var makeTask: @Sendable (JobSetup) throws -> TaskCode
   /// Writes the text of an encoded key.
-  let writeKey: @Sendable (RawSpan, inout ByteWriter) throws -> Void
+  var writeKey: @Sendable (RawSpan, inout ByteWriter) throws -> Void = { $1.append($0) }
   /// Computes the next round's arguments from this round's arguments and output. Nil unless the job
   /// is iterative.
-  let next: (@Sendable ([String], [String]) throws -> [String])?
+  var next: (@Sendable ([String], [String]) throws -> [String])?
+  /// Returns the columns that the job reads, given its arguments. Nil unless it reads tables.
+  var tables: (@Sendable ([String]) throws -> [TableRequest])?
+  /// The format of a job that writes rows, if none is configured. Nil if it writes pairs.
+  var rowFormat: TableOutput.Format?
+  /// Whether the job's arguments are shell commands.
+  var runsCommands = false
+  /// Whether the job is a step of a command, which users do not run by name.
+  var isHidden = false
+
+  /// A job whose tasks are not built from a `MapReduceJob`.
+  init(name: String, makeTask: @escaping @Sendable (JobSetup) throws -> TaskCode) {
+    self.name = name
+    self.makeTask = makeTask
+  }
 
   @usableFromInline init<Job: MapReduceJob>(
     _ job: Job.Type, valueWords: Int, ignoresOrder: Bool,
@@ -31,12 +45,15 @@
     counters = Job.counters
     self.valueWords = valueWords
     self.ignoresOrder = ignoresOrder
-    self.makeTask = makeTask
+    self.makeTask = {
+      var task = try makeTask($0.arguments)
+      task.columns =
+        Job.Value.self == NoValue.self ? [Job.columns.key] : [Job.columns.key, Job.columns.value]
+      return task
+    }
     writeKey = { try Job.Key.writeText(ofKey: $0, into: &$1) }
     if let iterative = job as? any IterativeJob.Type {
       next = { try iterative.arguments(after: $0, output: $1) }
-    } else {
-      next = nil
     }
   }
 
@@ -113,22 +130,33 @@
 
 /// The code of one task; holds the job's value, so it belongs to one thread.
 @usableFromInline @safe struct TaskCode {
-  /// Maps the records of a window of input, which is followed by 16 readable bytes.
-  let map: (UnsafeRawBufferPointer, MapWork) throws -> Void
-  let reduce: ReduceCode
+  var makeMapper: (MapContext) throws -> any SplitMapper
+  /// The header of the output, if it is written as a table.
+  var columns: [String] = []
+  var reduce = ReduceCode.merging
   /// Writes the output of at most the given number of merged groups. Returns false after the last.
   let merge: (GroupCursor, Int, inout ReduceOutput) throws -> Bool
   /// The job's own partitioning, if it has one.
-  let choose: ((RawSpan, Int) -> Int)?
+  var choose: ((RawSpan, Int) -> Int)?
   /// Returns the length of a key's group prefix. Nil if the whole key is the group.
-  let groupLength: ((RawSpan) -> Int)?
+  var groupLength: ((RawSpan) -> Int)?
 
+  init(
+    columns: [String], makeMapper: @escaping (MapContext) throws -> any SplitMapper,
+    merge: @escaping (GroupCursor, Int, inout ReduceOutput) throws -> Bool
+  ) {
+    self.columns = columns
+    self.makeMapper = makeMapper
+    self.merge = merge
+  }
+
+  /// `map` maps the records of a window of input, which is followed by 16 readable bytes.
   @usableFromInline init(
     map: @escaping (UnsafeRawBufferPointer, MapWork) throws -> Void, reduce: ReduceCode,
     merge: @escaping (GroupCursor, Int, inout ReduceOutput) throws -> Bool,
     choose: ((RawSpan, Int) -> Int)?, groupLength: ((RawSpan) -> Int)?
   ) {
-    unsafe self.map = unsafe map
+    makeMapper = { unsafe RecordMapper($0, map: map) }
     self.reduce = reduce
     self.merge = merge
     self.choose = choose
@@ -195,7 +223,8 @@
   }
   var isOpen = false
   switch Job.records {
-  case .line: try text.forEachLine(map)
+  case .line:
+    try text.forEachLine(trimsReturns: !Job.keepsCarriageReturns && !work.readsStore, map)
   case .lines, .text: try map(text)
   case .separated(let separator):
     try text.forEachRecord({

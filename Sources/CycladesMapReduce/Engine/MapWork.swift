@@ -28,7 +28,7 @@
   /// The size of table and log that triggers a flush to blocks. It is capped at `flushLimit`:
   /// beyond that, zeroing fresh pages costs more than further combining saves, and the index of a
   /// table of counts would double to a size that no cache holds.
-  private let flushBytes: Int
+  let flushBytes: Int
   static let flushLimit = 112 << 20
   private let partitioner: Partitioner
 
@@ -55,11 +55,16 @@
   /// The file that is being mapped, as its user named it.
   @usableFromInline var path: String { StandardInput.name(of: position.path) }
 
+  /// Whether the records come from a store, where a CR at the end belongs to the value.
+  @usableFromInline var readsStore: Bool { InputFile.isFromStore(position.path) }
+
   /// Called before each window.
   func beginWindow(at position: InputPosition, byteCount: Int) {
     self.position = position
     counters.inputBytes += byteCount
   }
+
+  func count(records: Int) { counters.records += records }
 
   /// Counts a bad record. Throws if there are too many, or if the error says that the whole input
   /// is unreadable.
@@ -67,14 +72,26 @@
     _ error: any Error, _ record: RawSpan, at offset: Int
   ) throws {
     let position = InputPosition(path: position.path, offset: position.offset + offset)
+    try recordFailed(error, at: position, byteCount: record.byteCount, reason: "\(error)")
+  }
+
+  /// Like `recordFailed`, for a row of a table. The list of bad records gets its text as well.
+  func rowFailed(_ error: any Error, _ row: RawSpan, at position: InputPosition) throws {
+    let line = position.line.map { "line \($0): " } ?? ""
+    let reason = "\(line)\(error)\t\(row.copied().excerpt(4096))"
+    try recordFailed(error, at: position, byteCount: row.byteCount, reason: reason)
+  }
+
+  private func recordFailed(
+    _ error: any Error, at position: InputPosition, byteCount: Int, reason: String
+  ) throws {
     if let error = error as? MapReduceError, error.code == .input {
       throw MapReduceError(.input, "\(position): \(error.message)", cause: error.cause)
     }
     counters.badRecords += 1
     badRecords.append(
       BadRecord(
-        path: position.path, offset: position.offset, byteCount: record.byteCount,
-        reason: "\(error)"))
+        path: position.path, offset: position.offset, byteCount: byteCount, reason: reason))
     guard counters.badRecords > badRecordLimit else { return }
     throw tooManyBadRecords(counters.badRecords, limit: badRecordLimit, position, error)
   }
@@ -139,6 +156,8 @@ struct MapCounters: Hashable, Sendable {
   var inputBytes = 0
   /// The job's own counters, by index.
   var job: [Int] = []
+  /// The counters that streaming commands reported.
+  var named: [String: Int] = [:]
 }
 
 /// A record on which `map` threw or crashed: its location and the reason.
@@ -154,15 +173,24 @@ struct BadRecord: Hashable, Sendable {
 @usableFromInline struct InputPosition: CustomStringConvertible, Sendable {
   var path: String
   var offset: Int
+  /// Known only in a table that is read from its start.
+  var line: Int?
 
   @usableFromInline var description: String {
-    "\(StandardInput.isPath(path) ? "standard input" : path) at byte \(offset)"
+    (StandardInput.isPath(path) ? "standard input" : path)
+      + (line.map { " line \($0)" } ?? " at byte \(offset)")
   }
 }
 
 func tooManyBadRecords(
   _ count: Int, limit: Int, _ position: InputPosition?, _ cause: (any Error)?
 ) -> MapReduceError {
+  if let position, position.line != nil, let cause {
+    let advice =
+      limit == 0
+      ? "Use --bad-records N to skip such rows" : "--bad-records allows only \(limit) such rows"
+    return MapReduceError(.job, "\(position): \(cause). \(advice)")
+  }
   let subject = count == 1 ? "1 bad record exceeds" : "\(count) bad records exceed"
   let place = position.map { ": \($0)" } ?? ""
   return MapReduceError(

@@ -1,3 +1,5 @@
+internal import CycladesTransport
+
 /// One thread's share of a process's memory budget, and what it is spent on.
 ///
 ///   pairs    table or log of the running task, with what sorting it takes     3/8
@@ -17,6 +19,11 @@ struct MemoryShare: Hashable, Sendable {
     guard (least...1 << 44).contains(budget) else {
       throw MapReduceError(.usage, "memory must be \(least >> 20) MiB to 16 TiB")
     }
+  }
+
+  /// The largest budget that each of so many processes can have, in the cgroup or on the machine.
+  static func affordable(processes: Int, _ limits: SystemLimits = SystemLimits()) -> Int {
+    max(64 << 20, (limits.memoryBytes ?? .max) / 4 * 3 / max(1, processes) - (64 << 20))
   }
 
   init(budget: Int, threads: Int) { byteCount = budget / max(1, threads) }

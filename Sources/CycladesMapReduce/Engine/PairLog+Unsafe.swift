@@ -52,6 +52,25 @@ internal import CCycladesShuffle
 }
 
 extension PairLog {
+  /// Calls `body` with some arranged pairs from number `first` on, and returns how many.
+  func withRecords(from first: Int, scratch: Region, _ body: (RawSpan, RawSpan) -> Void) throws
+    -> Int
+  {
+    let capacity = max(64 << 10, byteCount(ofRecord: first))
+    guard scratch.ensure(capacity + ByteWriter.slack) else { throw outOfMemory(capacity) }
+    let written = unsafe write(first..<count, to: scratch.start, capacity: capacity)
+    let start = unsafe scratch.start.assumingMemoryBound(to: UInt8.self)
+    var (record, offset) = unsafe (cyc_shuffle_record(), 0)
+    while unsafe cyc_shuffle_block_read(
+      start, written.byteCount, &offset, UInt32(valueBytes), &record, 1) > 0
+    {
+      unsafe body(
+        RawSpan(_unsafeStart: record.key.unsafelyUnwrapped, byteCount: Int(record.key_length)),
+        RawSpan(_unsafeStart: record.value.unsafelyUnwrapped, byteCount: Int(record.value_length)))
+    }
+    return written.count
+  }
+
   /// Returns `count` sorted keys that divide the logged pairs into equal shares.
   ///
   /// Long keys are truncated, which still gives valid boundaries. If the log is empty, so are the

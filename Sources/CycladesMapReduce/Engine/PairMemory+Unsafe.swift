@@ -20,6 +20,9 @@
   @usableFromInline let keyRegion: Region
   @usableFromInline let valueRegion: Region
 
+  /// The counters that the running task's commands have reported.
+  var namedCounters: [String: Int] = [:]
+
   init() throws {
     keyRegion = try Region(reserving: PairMemory.limit)
     valueRegion = try Region(reserving: PairMemory.limit)
@@ -55,6 +58,7 @@
   func takeCounters() -> [Int] {
     let taken = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))
     unsafe counters.update(repeating: 0, count: JobCounter.limit)
+    namedCounters = [:]
     return taken
   }
 

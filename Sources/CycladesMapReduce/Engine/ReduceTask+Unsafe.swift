@@ -15,6 +15,8 @@ final class ReduceTask {
   private let memory: TaskMemory
   private let code: TaskCode
   private let setup: JobSetup
+  private let rows: RowWriter?
+  private var hasBegun = false
   private let valueBytes: Int
   private let isOrdered: Bool
   private let alone: Partitioner
@@ -50,7 +52,9 @@ final class ReduceTask {
 
   init(code: JobCode, setup: JobSetup, memory: TaskMemory) throws {
     self.memory = memory
-    self.code = try code.makeTask(setup.arguments)
+    let task = try code.makeTask(setup)
+    self.code = task
+    rows = setup.tableOutput.map { RowWriter($0, columns: task.columns) }
     self.setup = setup
     valueBytes = code.valueWords * 8
     isOrdered = code.order != .grouped
@@ -199,7 +203,9 @@ final class ReduceTask {
 
   /// Writes about a megabyte of output; false when all is written.
   func step(into file: PartWriter) throws -> Bool {
-    var output = ReduceOutput(memory, format: setup.format, to: file)
+    var output = ReduceOutput(memory, format: setup.format, rows: rows, to: file)
+    if !hasBegun { rows?.writeHeader(into: &output.text) }
+    hasBegun = true
     var more = true
     switch state {
     case .writingEntries(let table, var next):
@@ -212,7 +218,7 @@ final class ReduceTask {
       }
       state = .writingEntries(table, next: next)
     case .writingGroups(let groups):
-      while more && output.byteCount < ReduceTask.stepBytes {
+      while more && !output.endsStep && output.byteCount < ReduceTask.stepBytes {
         more = try code.merge(groups, 64, &output)
       }
     default: return false
@@ -222,6 +228,9 @@ final class ReduceTask {
     return more
   }
 
-  /// Returns the job's own counters. Call it once, at the end.
-  func takeJobCounters() -> [Int] { memory.pairs.takeCounters() }
+  /// Finishes the part. Call it once, after the last step.
+  func finish(_ file: PartWriter) throws -> PartInfo {
+    let named = memory.pairs.namedCounters
+    return try file.finish(counters: memory.pairs.takeCounters(), named: named)
+  }
 }

@@ -13,7 +13,8 @@ final class TaskMemory {
 
   /// Where blocks are kept.
   let store: BlockStore
-  let share: MemoryShare
+  /// It shrinks while the worker has other jobs, but never so far that a map writes other blocks.
+  var share: MemoryShare
 
   /// The most bytes of one record, and of the lines that reduce writes in one step.
   static let recordLimit = 1 << 30

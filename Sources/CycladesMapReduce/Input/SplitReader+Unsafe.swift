@@ -25,9 +25,10 @@ import Glibc
   private let region: Region
   private let format: RecordFormat
   private let recordLimit: Int
-  private var segments: ArraySlice<InputSegment>
+  private let members: SplitMembers
   private var stream: (any InputStream)?
-  private var segment = InputSegment(path: "", offset: 0, byteCount: 0, fileByteCount: 0)
+  private var name = ""
+  private var isStored = true
   /// Bytes `from ..< to` of the region are read and not consumed; `base` is the offset in the file
   /// of the region's first byte.
   private var base = 0
@@ -44,23 +45,21 @@ import Glibc
   /// The number of bytes past the segment's end that are read with its last window.
   static let tail = 64 << 10
   private let windowBytes: Int
-  private let files: any FileSource
 
   init(
     _ split: InputSplit, format: RecordFormat, region: Region,
-    files: any FileSource = LocalFiles(), windowBytes: Int = 512 << 10,
+    access: InputAccess = InputAccess(), windowBytes: Int = 512 << 10,
     recordLimit: Int = TaskMemory.recordLimit
   ) {
-    segments = split.segments[...]
+    members = SplitMembers(split, access, isText: format.isText)
     self.format = format
     self.region = region
     self.recordLimit = recordLimit
     self.windowBytes = windowBytes
-    self.files = files
   }
 
   /// Where the next window begins, or the last one ended.
-  var position: InputPosition { InputPosition(path: segment.path, offset: base + from) }
+  var position: InputPosition { InputPosition(path: name, offset: base + from) }
 
   /// Calls `body` with the next window of whole records, including their terminators and followed
   /// by 16 readable bytes. Returns false at the end of the split. May throw `InputNotReady`.
@@ -76,22 +75,23 @@ import Glibc
           return true
         }
       }
-      try stream?.finish()
       stream = nil
     }
   }
 
   private func openNext() throws -> Bool {
-    guard let next = segments.popFirst() else { return false }
-    segment = next
-    stream = try next.coding.decode(files.open(next), path: next.path)
-    skipping = next.offset > 0 && format.cutUnit == 1
-    base = skipping ? next.offset - 1 : next.offset
+    guard let member = try members.next() else { return false }
+    let segment = members.segment
+    (name, isStored) = (member.name, member.isStored)
+    stream =
+      format.endsAtAnySpace ? member.stream : CarriageReturnStream(member.stream) ?? member.stream
+    skipping = segment.offset > member.start && format.cutUnit == 1
+    base = skipping ? segment.offset - 1 : max(segment.offset, member.start)
     from = 0
     to = 0
     wanted = base
-    segmentEnd = next.coding == .plain ? next.offset + next.byteCount : .max
-    fileEnd = next.coding == .plain ? next.fileByteCount : .max
+    segmentEnd = isStored ? segment.offset + segment.byteCount : .max
+    fileEnd = isStored ? segment.fileByteCount : .max
     return true
   }
 
@@ -103,7 +103,6 @@ import Glibc
     if base + to >= wanted { moveToFront() }
     while true {
       try fill()
-      if base + from == 0 { try checkStart() }
       if skipping, let start = recordEnd(after: from) {
         skipping = false
         from = start
@@ -129,25 +128,6 @@ import Glibc
       }
       try wantMore()
     }
-  }
-
-  /// Throws if a text file starts with the magic number of a compressed format.
-  private func checkStart() throws {
-    switch format {
-    case .fixed, .lengthPrefixed: return
-    case .line, .lines, .text, .separated: break
-    }
-    let start = unsafe [UInt8](UnsafeRawBufferPointer(start: region.start, count: min(to, 16)))
-    guard segment.coding == .plain, let (program, advice) = InputCoding.hidden(in: start) else {
-      return
-    }
-    guard !StandardInput.isPath(segment.path) else {
-      throw MapReduceError(
-        .input,
-        "standard input is compressed with \(program); pipe it through `\(program) -dc`")
-    }
-    throw MapReduceError(
-      .input, "input '\(segment.path)' is compressed with \(program); \(advice)")
   }
 
   private func moveToFront() {
@@ -176,18 +156,13 @@ import Glibc
       let count =
         try unsafe stream?.read(into: region.start + to, count: wanted - base - to, at: base + to)
         ?? 0
-      if count == 0 && segment.coding != .plain {
+      if count == 0 && !isStored {
         segmentEnd = base + to
         fileEnd = segmentEnd
         wanted = segmentEnd
         return
       }
-      guard count > 0 else {
-        throw MapReduceError(
-          .input,
-          "input '\(segment.path)' was truncated from \(segment.fileByteCount) to \(base + to) "
-            + "bytes while the job was running; run the job again")
-      }
+      guard count > 0 else { throw members.segment.truncated(to: base + to) }
       to += count
     }
   }
@@ -198,7 +173,7 @@ import Glibc
     let end = lastRecordEnd() ?? from
     guard end == to else {
       throw MapReduceError(
-        .input, "\(segment.path) at byte \(base + end): the last record is incomplete")
+        .input, "\(name) at byte \(base + end): the last record is incomplete")
     }
     return end
   }

@@ -30,7 +30,7 @@ final class StandardInput: Sendable {
       file = dup(STDIN_FILENO)
       return
     }
-    let folder = unsafe getenv("TMPDIR").map { unsafe String(cString: $0) } ?? "/tmp"
+    let folder = Files.temporaryFolder
     var template = Array("\(folder)/cyclades-stdin-XXXXXX".utf8CString)
     file = unsafe mkstemp(&template)
     guard file >= 0 else { throw Files.failed(.input, "create a temporary file in", folder) }

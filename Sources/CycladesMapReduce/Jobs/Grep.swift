@@ -12,6 +12,8 @@ public struct Grep: CombiningJob {
   public static let name = "grep"
   /// Searches many lines at once and looks for their ends only around a match.
   public static let records = RecordFormat.lines
+  /// `line` and `count`.
+  public static let columns = (key: "line", value: "count")
 
   @usableFromInline let pattern: [UInt8]
 
@@ -33,7 +35,8 @@ public struct Grep: CombiningJob {
     var from = 0
     while let match = lines.firstOffset(of: sought, from: from) {
       let line = lines.lineRange(around: match)
-      output.emit(lines.extracting(line), 1)
+      let text = lines.extracting(line)
+      output.emit(text.withoutCarriageReturn, 1)
       from = min(line.upperBound + 1, lines.byteCount)
     }
   }

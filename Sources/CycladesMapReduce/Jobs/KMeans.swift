@@ -18,6 +18,11 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
   public static let name = "kmeans"
   private let centres: [[Double]]
 
+  /// Takes one argument, the parameters in JSON. An unknown parameter is an error.
+  public init(arguments: [String]) throws {
+    try self.init(Self.strictParameters(arguments, "centres"))
+  }
+
   /// Takes the centres.
   public init(_ parameters: Parameters) throws {
     centres = parameters.centres
@@ -29,6 +34,7 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
 
   /// Emits the point under the number of its nearest centre.
   public func map(_ line: RawSpan, into output: inout Emitter<Int, PointSum>) throws {
+    if line.isBlank { return }
     try line.lineText.withFields(separatedBy: UInt8(ascii: " ")) { fields in
       guard let x = Double(fields.text(0)), let y = Double(fields.text(1)), x.isFinite, y.isFinite
       else {
@@ -36,6 +42,9 @@ public struct KMeans: CombiningJob, ParameterizedJob, IterativeJob {
           .job,
           "expected two numbers separated by a space, got \(fields.excerpt(0)) and "
             + "\(fields.excerpt(1))")
+      }
+      guard (2..<fields.count).allSatisfy({ fields[$0].isEmpty }) else {
+        throw MapReduceError(.job, "a point has more than two numbers; use --k in place of JSON")
       }
       let distances = centres.map { ($0[0] - x) * ($0[0] - x) + ($0[1] - y) * ($0[1] - y) }
       let nearest = distances.indices.min { distances[$0] < distances[$1] } ?? 0

@@ -16,12 +16,16 @@ public struct PageRank: ReducingJob {
 
   /// Emits the page's links under itself, and a share of its rank under every page it links to.
   public func map(_ line: RawSpan, into output: inout Emitter<ByteString, ByteString>) throws {
+    if line.isBlank { return }
     try line.lineText.withFields(separatedBy: UInt8(ascii: "\t")) { page in
       guard let rank = Double(page.text(1)), rank.isFinite else {
         throw MapReduceError(
           .job,
           "field 1 has \(page.excerpt(1)), which is not a rank; expected 'page TAB rank TAB "
             + "links'")
+      }
+      guard (0..<page.count).dropFirst(3).allSatisfy({ page[$0].isEmpty }) else {
+        throw MapReduceError(.job, "the links are separated by tabs; separate them by spaces")
       }
       // Page names are bytes in any encoding.
       let links = page[2].copied()
@@ -37,9 +41,17 @@ public struct PageRank: ReducingJob {
     _ page: ByteString, _ values: inout Values<ByteString>, into output: inout ReduceOutput
   ) throws {
     var (shares, links) = (0.0, ArraySlice<UInt8>())
+    var isListed = false
     while let value = try values.next()?.bytes {
       if value.first == UInt8(ascii: "=") {
-        links = value.dropFirst()
+        guard !isListed else {
+          throw MapReduceError(
+            .input,
+            "page \(page.bytes.excerpt()) is on more than one line; for an edge list, use --from "
+              + "and --to"
+          )
+        }
+        (links, isListed) = (value.dropFirst(), true)
       } else {
         shares += Double(String(decoding: value, as: UTF8.self)) ?? 0
       }

@@ -6,6 +6,10 @@ public struct Sort: SortingJob {
   public static let name = "sort"
   /// Across all parts.
   public static let order = OutputOrder.total
+  /// True: lines stay as they are.
+  public static let keepsCarriageReturns = true
+  /// `line`
+  public static let columns = (key: "line", value: "")
 
   /// Takes no arguments.
   public init(arguments: [String]) throws {

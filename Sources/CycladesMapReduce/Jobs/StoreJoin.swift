@@ -33,6 +33,11 @@ public struct StoreJoin: ReducingJob, ParameterizedJob {
   private let separator: UInt8
   private let limit: Int
 
+  /// Takes one argument, the parameters in JSON. An unknown parameter is an error.
+  public init(arguments: [String]) throws {
+    try self.init(Self.strictParameters(arguments, "field", "separator"))
+  }
+
   /// Takes its parameters.
   public init(_ parameters: Parameters) throws {
     field = parameters.field
@@ -44,12 +49,14 @@ public struct StoreJoin: ReducingJob, ParameterizedJob {
   public func map(
     _ line: RawSpan, into output: inout Emitter<OrderedKey<ByteString, Int>, ByteString>
   ) throws {
-    let isStored = output.path.hasSuffix(".cyclades-store")
+    let isStored = InputFile.isFromStore(output.path)
     let line = isStored ? line : line.lineText
+    if !isStored, line.isBlank { return }
     if !isStored { try line.checkQuotes(separator) }
     let (cut, index) = isStored ? (UInt8(ascii: "\t"), 0) : (separator, field)
     let quote = isStored ? nil : UInt8(ascii: "\"")
-    line.withFields(separatedBy: cut, quote: quote, limit: limit) { fields in
+    try line.withFields(separatedBy: cut, quote: quote, limit: limit) { fields in
+      try fields.require(index)
       let rest = line.extracting(droppingFirst: isStored ? fields[0].byteCount + 1 : 0)
       let key = OrderedKey(ByteString(fields.bytes(index)), isStored ? 0 : 1)
       output.emit(key, ByteString([isStored ? Mark.stored : Mark.line] + rest.copied()))

@@ -28,6 +28,11 @@ public struct TopK: ReducingJob, ParameterizedJob {
   private let quote: UInt8?
   private let limit: Int
 
+  /// Takes one argument, the parameters in JSON. An unknown parameter is an error.
+  public init(arguments: [String]) throws {
+    try self.init(Self.strictParameters(arguments, "count", "group", "number", "separator"))
+  }
+
   /// Takes its parameters.
   public init(_ parameters: Parameters) throws {
     guard parameters.count > 0 else {
@@ -44,14 +49,11 @@ public struct TopK: ReducingJob, ParameterizedJob {
     _ line: RawSpan, into output: inout Emitter<OrderedKey<ByteString, Descending<Int>>, ByteString>
   ) throws {
     let line = line.lineText
+    if line.isBlank { return }
     if quote != nil { try line.checkQuotes(separator) }
     try line.withFields(separatedBy: separator, quote: quote, limit: limit) { fields in
-      guard let number = fields[parameters.number].fixedPoint() else {
-        throw MapReduceError(
-          .job,
-          "field \(parameters.number) has \(fields.excerpt(parameters.number)), which is not an "
-            + "integer")
-      }
+      try fields.require(parameters.group)
+      let number = try fields.number(parameters.number, decimals: 0)
       let group = ByteString(fields.bytes(parameters.group))
       output.emit(OrderedKey(group, Descending(number)), ByteString(line.copied()))
     }

@@ -10,6 +10,8 @@ public struct WordCount: CombiningJob {
   public static let name = "wordcount"
   /// Input may be split between any two words.
   public static let records = RecordFormat.text
+  /// `word` and `count`.
+  public static let columns = (key: "word", value: "count")
 
   /// Takes no arguments.
   public init(arguments: [String]) throws {

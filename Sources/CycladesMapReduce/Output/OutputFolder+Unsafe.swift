@@ -8,36 +8,33 @@ internal import Logging
 ///   .part-00000.3.tmp the output of attempt 3; renamed when the attempt is committed
 ///   _JOB              identifies the running job that owns the folder and its parts
 ///   _BAD              the bad records, if any: file, offset, length, reason
-///   MANIFEST          names, sizes, records and digests, written after the last part
+///   MANIFEST          names, sizes, records and digests, written after the last part; or _MANIFEST
 ///   _SUCCESS          empty, written last
 ///
 /// A job can claim a folder that is new, empty, or left by an unfinished job. Claiming a finished
 /// job's folder requires `overwrites`, and a folder with any other content is never touched. The
 /// `_JOB` marker is locked before this check and for the whole job, so two jobs cannot share a
 /// folder. The kernel releases the lock if the process dies.
-final class OutputFolder {
+final class OutputFolder: JobOutput {
   let path: String
   private let madeHere: Bool
   private let lock: Int32
 
-  private static let signature = "cyclades-mapreduce 1"
-  private static let marker = "_JOB"
-  private static let manifest = "MANIFEST"
-  private static let success = "_SUCCESS"
-  private static let bad = "_BAD"
+  private static let signature = OutputLayout.signature
+  private static let marker = OutputLayout.marker
+  private static let success = OutputLayout.success
   private static let lostAndFound = CycladesReplication.Files.lostAndFound
-  /// The file extension of compressed parts.
-  private let suffix: String
+  private let layout: OutputLayout
 
   /// Claims the folder for a job. Throws without changing anything if it is not available.
   ///
   /// `jobLogID` is the job's ID in its job log, if it has one. Files left by an earlier run with
   /// the same ID are kept, and the caller must then call `clear(keeping:)`.
   init(
-    claiming path: String, job: String, overwrites: Bool, suffix: String = "",
+    claiming path: String, job: String, overwrites: Bool, layout: OutputLayout = OutputLayout(),
     jobLogID: UInt64? = nil, logger: Logger? = nil
   ) throws {
-    self.suffix = suffix
+    self.layout = layout
     self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     madeHere = unsafe mkdir(self.path, 0o777) == 0
     guard madeHere || errno == EEXIST else {
@@ -58,8 +55,7 @@ final class OutputFolder {
       if before.isEmpty { unsafe unlink(marker) }
       throw error
     }
-    let ledger = jobLogID.map { "ledger\t\(String($0, radix: 16))\n" } ?? ""
-    let text = Array("\(OutputFolder.signature)\njob\t\(job)\n\(ledger)".utf8)
+    let text = OutputLayout.claim(job: job, jobLogID: jobLogID)
     if jobLogID != nil && before == text { return }
     if !before.isEmpty {
       logger?.notice(
@@ -101,15 +97,15 @@ final class OutputFolder {
 
   /// Throws if the output would lie in an input folder or match an input pattern, where the next
   /// run would read it as input.
-  static func check(_ path: String, isOutside inputs: [String]) throws {
+  static func check(_ path: String, isOutside inputs: [String], part: String = "part-00000") throws
+  {
     guard let place = place(of: path) else { return }
     for input in inputs {
       let isFolder = Files.status(input)?.isDirectory == true
       guard isFolder || Files.status(input) == nil && PathPattern.hasWildcard(input),
-        let names = names(of: place, in: input, isFolder: isFolder)
+        try (isFolder ? [input] : PathPattern.alternatives(input))
+          .contains(where: { selects($0, isFolder: isFolder, place, part) })
       else { continue }
-      // The output may be under a name that input scanning skips.
-      if names.contains(where: { $0.hasPrefix(".") || $0.hasPrefix("_") }) { continue }
       throw MapReduceError(
         .output,
         "output folder '\(path)' would be in the input \(isFolder ? "folder " : "")'\(input)', "
@@ -117,24 +113,20 @@ final class OutputFolder {
     }
   }
 
-  /// Returns the path components that lead from an input folder or pattern to `place`, or nil if
-  /// `place` is outside it. For a pattern, they include the name that matches its last component.
-  private static func names(
-    of place: String, in input: String, isFolder: Bool
-  ) -> ArraySlice<Substring>? {
+  /// Whether an input folder or pattern would select a part in the folder `place`.
+  private static func selects(_ input: String, isFolder: Bool, _ place: String, _ part: String)
+    -> Bool
+  {
     let parts = input.split(separator: "/")
     let fixed = isFolder ? parts[...] : parts.prefix { !PathPattern.hasWildcard($0) }
     let base = (input.hasPrefix("/") ? "/" : "./") + fixed.joined(separator: "/")
-    guard var folder = Files.realPath(base) else { return nil }
+    guard var folder = Files.realPath(base) else { return false }
     if folder != "/" { folder += "/" }
-    guard place.utf8.starts(with: folder.utf8) else { return nil }
+    guard place.utf8.starts(with: folder.utf8) else { return false }
     let names = place.utf8.dropFirst(folder.utf8.count).split(separator: UInt8(ascii: "/"))
       .map { Substring($0) }
     let patterns = parts[fixed.endIndex...]
-    guard names.count >= max(1, patterns.count),
-      zip(names, patterns).allSatisfy({ Files.matches($0, $1) })
-    else { return nil }
-    return names.dropFirst(max(0, patterns.count - 1))
+    return PathPattern.selects(patterns, names[...] + (patterns.contains("**") ? [part[...]] : []))
   }
 
   /// Returns the real path of a folder that may not exist yet.
@@ -182,7 +174,7 @@ final class OutputFolder {
     let kept = Set(found.values.map { String($0.dropFirst(path.count + 1)) })
       .union([OutputFolder.marker])
     for name in [OutputFolder.success] + (Files.names(in: path) ?? [])
-    where OutputFolder.isOurs(name) && !kept.contains(name) {
+    where OutputLayout.isOurs(name) && !kept.contains(name) {
       unsafe unlink("\(path)/\(name)")
     }
     return Set(found.keys)
@@ -200,17 +192,12 @@ final class OutputFolder {
   }
 
   private func finalPath(partition: Int) -> String {
-    "\(path)/\(OutputFolder.partName(partition))\(suffix)"
-  }
-
-  static func partName(_ partition: Int) -> String {
-    let digits = String(partition)
-    return "part-" + String(repeating: "0", count: max(0, 5 - digits.count)) + digits
+    "\(path)/\(layout.name(of: partition))"
   }
 
   /// Where an attempt at a part is written.
   func temporaryPath(partition: Int, attempt: Int) -> String {
-    "\(path)/.\(OutputFolder.partName(partition)).\(attempt).tmp"
+    "\(path)/\(OutputLayout.temporaryName(partition, attempt: attempt))"
   }
 
   /// Renames a committed attempt to the part's final name, atomically and durably.
@@ -229,47 +216,29 @@ final class OutputFolder {
   func complete(
     job: String, arguments: [String], parts: [PartInfo], badRecords: [BadRecord]
   ) throws {
-    var text = "\(OutputFolder.signature)\njob\t\(job)\n"
-    for argument in arguments { text += "argument\t\(argument)\n" }
-    for (partition, part) in parts.enumerated() {
-      let digits = String(part.digest, radix: 16)
-      let digest = String(repeating: "0", count: 16 - digits.count) + digits
-      text += "\(OutputFolder.partName(partition))\(suffix)\t\(part.byteCount)\t\(part.recordCount)"
-      text += "\txxh3:\(digest)\n"
-    }
     removeTemporary()
-    if !badRecords.isEmpty {
-      let lines = badRecords.map {
-        "\(StandardInput.name(of: $0.path))\t\($0.offset)\t\($0.byteCount)\t\($0.reason)\n"
-      }
-      try replace(OutputFolder.bad, with: lines.joined())
+    for partition in Set(parts.indices).subtracting(layout.kept(parts)) {
+      unsafe unlink(finalPath(partition: partition))
     }
-    try replace(OutputFolder.manifest, with: text)
-    try replace(OutputFolder.success, with: "")
+    for (name, text) in layout.closingFiles(job, arguments, parts, badRecords) {
+      try replace(name, with: text)
+    }
     unsafe unlink("\(path)/\(OutputFolder.marker)")
     try Files.syncFolder(path)
   }
 
   /// Removes everything the job wrote, and the folder if it made it.
   func discard() {
-    for name in Files.names(in: path) ?? [] where OutputFolder.isOurs(name) {
+    for name in Files.names(in: path) ?? [] where OutputLayout.isOurs(name) {
       unsafe unlink("\(path)/\(name)")
     }
     if madeHere { unsafe rmdir(path) }
   }
 
   private func removeTemporary() {
-    for name in Files.names(in: path) ?? [] where name.hasPrefix(".") && OutputFolder.isOurs(name) {
+    for name in Files.names(in: path) ?? [] where name.hasPrefix(".") && OutputLayout.isOurs(name) {
       unsafe unlink("\(path)/\(name)")
     }
-  }
-
-  private static func isOurs(_ name: String) -> Bool {
-    if [marker, manifest, success, bad].contains(name) { return true }
-    if name.hasPrefix(".") { return name.hasSuffix(".tmp") || name.hasPrefix(".spill-") }
-    guard name.hasPrefix("part-") else { return false }
-    let rest = name.dropFirst(5).drop { ("0"..."9").contains($0) }
-    return ["", ".gz", ".zst"].contains(rest)
   }
 
   /// Lists the folder, or throws if it cannot be claimed. `isNew` says that the marker is empty: it
@@ -279,31 +248,18 @@ final class OutputFolder {
       throw Files.failed(.output, "use output folder", path)
     }
     let names = all.filter { ($0 != marker || !isNew) && $0 != lostAndFound }
-    if names.isEmpty { return names }
-    let isSigned = [marker, manifest].contains { hasSignature("\(path)/\($0)") }
-    guard isSigned, names.allSatisfy(isOurs) else {
-      throw MapReduceError(
-        .output,
-        "output folder '\(path)' is not empty and has files that no job wrote; empty it or "
-          + "choose another")
-    }
-    guard overwrites || !names.contains(success) else {
-      throw MapReduceError(
-        .output,
-        "output folder '\(path)' holds the output of an earlier job; choose another or use "
-          + "--overwrite")
+    try OutputLayout.checkClaim(path, names, overwrites: overwrites) {
+      hasSignature("\(path)/\($0)")
     }
     return names
   }
 
   /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
   static func isIgnoredInput(_ name: String, in folder: String) -> Bool {
-    if let first = name.utf8.first, [UInt8(ascii: "."), UInt8(ascii: "_")].contains(first) {
-      return true
-    }
+    if PathPattern.isHidden(name[...]) { return true }
     // Only root can read lost+found, which must not stop the root of a volume from being an input.
     if name == lostAndFound { return unsafe access("\(folder)/\(name)", R_OK) != 0 }
-    return name == manifest && hasSignature("\(folder)/\(name)")
+    return name == "MANIFEST" && hasSignature("\(folder)/\(name)")
   }
 
   /// Throws if a folder belongs to a running or unfinished job, whose parts may be incomplete.
@@ -312,10 +268,7 @@ final class OutputFolder {
     guard hasSignature("\(folder)/\(marker)"), Files.status("\(folder)/\(success)") == nil else {
       return
     }
-    throw MapReduceError(
-      .input,
-      "input folder '\(folder)' holds the output of a running or unfinished job; wait for that "
-        + "job or run it again")
+    throw OutputLayout.unfinished(folder)
   }
 
   private static func hasSignature(_ path: String) -> Bool {

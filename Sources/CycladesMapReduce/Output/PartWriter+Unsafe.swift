@@ -9,6 +9,10 @@ struct PartInfo: Hashable, Sendable {
   var digest: UInt64
   /// The job's own counters from the reduce task.
   var counters: [Int] = []
+  /// The counters that a streaming reducer reported.
+  var namedCounters: [String: Int] = [:]
+  /// For a part on S3, the ID of its multipart upload and the ETag of each piece.
+  var upload: [String] = []
 
   /// Whether the file at `path` is this part. An unsynced file is checked by digest, because a
   /// power cut can preserve its name and size but lose its content.
@@ -89,16 +93,17 @@ protocol PartFile: AnyObject {
   }
 
   /// Finishes the part and its file.
-  func finish(counters: [Int] = []) throws -> PartInfo {
+  func finish(counters: [Int] = [], named: [String: Int] = [:]) throws -> PartInfo {
     if let compressor {
       try unsafe compressor.compress(UnsafeRawBufferPointer(start: nil, count: 0), isLast: true) {
         try unsafe append($0)
       }
     }
-    let info = PartInfo(
+    var info = PartInfo(
       byteCount: byteCount, recordCount: recordCount,
-      digest: unsafe cyc_shuffle_digest_value(digest), counters: counters)
+      digest: unsafe cyc_shuffle_digest_value(digest), counters: counters, namedCounters: named)
     try file.finish(info, syncs: syncs)
+    info.upload = (file as? S3Upload)?.receipt ?? []
     return info
   }
 }

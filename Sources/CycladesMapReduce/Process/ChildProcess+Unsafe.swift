@@ -28,11 +28,12 @@ package struct ChildProcess: Sendable {
   ///   - program: The path of the executable.
   ///   - arguments: The argument vector, including `argv[0]`.
   ///   - variables: Added to the parent's environment, replacing variables of the same name.
+  ///   - streams: Other descriptors for its standard input, output and error.
   package static func spawnBoundToThread(
-    _ program: String, arguments: [String], variables: [String: String]
+    _ program: String, arguments: [String], variables: [String: String], streams: [Int32]? = nil
   ) throws(SpawnError) -> ChildProcess {
     try unsafe spawn(arguments, variables) { identifier, argv, envp in
-      unsafe -cyc_process_start(program, argv, envp, &identifier)
+      unsafe -cyc_process_start(program, argv, envp, streams, &identifier)
     }
   }
 

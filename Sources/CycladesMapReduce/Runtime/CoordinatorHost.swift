@@ -8,7 +8,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   private let reactor: Reactor
   private let job: PlannedJob
   private let spec: JobSpec
-  private let folder: OutputFolder
+  private let folder: any JobOutput
   private let launch: WorkerLaunch
   private let cancellation: JobCancellation
   private let report: (JobProgress) -> Void
@@ -44,7 +44,7 @@ final class CoordinatorHost: Endpoint, CoordinatorEnvironment {
   private static let joinTicks = 300
 
   init(
-    _ job: PlannedJob, folder: OutputFolder, launch: WorkerLaunch,
+    _ job: PlannedJob, folder: any JobOutput, launch: WorkerLaunch,
     jobLog: (any DecisionLog)? = nil, cancellation: JobCancellation, on reactor: Reactor,
     report: @escaping (JobProgress) -> Void
   ) throws {

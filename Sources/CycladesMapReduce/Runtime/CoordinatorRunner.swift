@@ -124,6 +124,8 @@ final class CoordinatorRunner {
   func tick() { step(.tick(CoordinatorRunner.clock)) }
 
   private func carryOut(_ effect: CoordinatorEffect) {
+    // The environment may be gone once it has the result.
+    guard !isOver else { return }
     switch effect {
     case .runMap(let id, let map, let attempt):
       assignedAt[id] = ("map \(map)", trace.now)

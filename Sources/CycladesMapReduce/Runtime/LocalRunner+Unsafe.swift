@@ -12,7 +12,7 @@ import Synchronization
 /// common to those splits are combined before anything is written.
 @safe final class LocalRunner {
   private let job: PlannedJob
-  private let folder: OutputFolder
+  private let folder: any JobOutput
   private let cancellation: JobCancellation
   private let threads: Int
   private let started = ContinuousClock.now
@@ -45,12 +45,12 @@ import Synchronization
     let output: MapOutput
   }
 
-  init(_ job: PlannedJob, into folder: OutputFolder, cancellation: JobCancellation) {
+  init(_ job: PlannedJob, into folder: any JobOutput, cancellation: JobCancellation) {
     self.job = job
     self.folder = folder
     self.cancellation = cancellation
     let wanted = job.configuration.threads
-    let available = wanted > 0 ? wanted : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+    let available = wanted > 0 ? wanted : SystemLimits().processorCount
     // With a smaller share of memory, a thread would spend it all on overhead.
     let affordable = max(1, job.configuration.memoryBytes / (48 << 20))
     threads = min(available, affordable, 256)
@@ -161,18 +161,17 @@ import Synchronization
       let index = nextMap.add(1, ordering: .relaxed).oldValue
       guard index < splits.count else { break }
       let start = trace.now
-      let task: MapTask
-      if let open {
-        task = open
-        task.go(on: splits[index])
-      } else {
-        let name = MapAttempt(job: job.id, map: index, attempt: 0)
-        task = try MapTask(
-          name, splits[index], code: job.code, setup: job.setup, memory: memory,
-          store: job.store)
-        first = index
+      if open == nil { first = index }
+      open?.go(on: splits[index])
+      let task = try retrying {
+        let task =
+          try open
+          ?? MapTask(
+            MapAttempt(job: job.id, map: index, attempt: 0), splits[index], code: job.code,
+            setup: job.setup, memory: memory, store: job.store)
+        while try task.step() { try check() }
+        return task
       }
-      while try task.step() { try check() }
       unsealed += 1
       open = job.code.ignoresOrder ? task : nil
       if open == nil { try seal(task, first, &unsealed) }
@@ -201,24 +200,38 @@ import Synchronization
     unsealed = 0
   }
 
+  /// Repeats a failed attempt as often as a coordinator would.
+  private func retrying<Value>(_ attempt: () throws -> Value) throws -> Value {
+    for _ in 1..<Coordinator.deathLimit {
+      do { return try attempt() } catch is AttemptFailed { try check() }
+    }
+    return try attempt()
+  }
+
+  private func reduce(_ partition: Int, _ outputs: [SharedOutput], _ memory: TaskMemory) throws -> (
+    PartInfo, KeptPart?
+  ) {
+    let task = try ReduceTask(code: job.code, setup: job.setup, memory: memory)
+    for shared in outputs {
+      try task.add(shared.output, partition: partition)
+      try check()
+    }
+    try task.finishInput()
+    let kept = try job.store.map { _ in try KeptPart(in: job.configuration.spillPath) }
+    let path = folder.temporaryPath(partition: partition, attempt: 0)
+    let writer = try PartWriter(
+      to: kept ?? openPart(path), compression: job.setup.compression, syncs: job.setup.syncs)
+    while try task.step(into: writer) { try check() }
+    return (try task.finish(writer), kept)
+  }
+
   private func reduceAll(_ thread: Int, _ memory: TaskMemory, _ report: () -> Void) throws {
     let outputs = state.withLock { $0.outputs.compactMap(\.self) }
     while true {
       let partition = nextPart.add(1, ordering: .relaxed).oldValue
       guard partition < job.setup.partitions else { return }
       let start = trace.now
-      let task = try ReduceTask(code: job.code, setup: job.setup, memory: memory)
-      for shared in outputs {
-        try task.add(shared.output, partition: partition)
-        try check()
-      }
-      try task.finishInput()
-      let kept = try job.store.map { _ in try KeptPart(in: job.configuration.spillPath) }
-      let path = folder.temporaryPath(partition: partition, attempt: 0)
-      let writer = try PartWriter(
-        to: kept ?? LocalPartFile(path), compression: job.setup.compression, syncs: job.setup.syncs)
-      while try task.step(into: writer) { try check() }
-      let part = try writer.finish(counters: task.takeJobCounters())
+      let (part, kept) = try retrying { try reduce(partition, outputs, memory) }
       if let kept {
         try job.store?.check(kept)
       } else {

@@ -34,7 +34,7 @@ public enum MapReduceWorker {
   static var hasAsked: Bool { asked.load(ordering: .relaxed) }
   private static let asked = Atomic(false)
 
-  /// Works for a cluster, one job at a time, blocking the calling thread.
+  /// Works for a cluster, blocking the calling thread.
   ///
   /// `nodes` needs only some of the cluster's nodes; the rest are discovered.
   ///
@@ -56,7 +56,8 @@ public enum MapReduceWorker {
     let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
     let host = ClusterWorkerHost(
       on: reactor, nodes: nodes, configuration, jobs: jobs,
-      build: try WorkerProcess.buildDigest(of: "/proc/self/exe"), cancellation: cancellation)
+      build: try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret,
+      cancellation: cancellation)
     try host.start()
     try reactor.run()
     if let failure = host.failure { throw failure }

@@ -96,6 +96,12 @@ extension JobSetup {
     boundaries = try reader.readList { try $0.readBytes() }
     store = try reader.readBytes()
     packsShuffle = try reader.readCount() != 0
+    encoding = try reader.readList { try $0.readString() }.first
+    tables = try reader.readList { try JSON.decode($0.readString()) }
+    tableOutput = try reader.readList { try JSON.decode($0.readString()) as TableOutput }.first
+    workingFolder = try reader.readString()
+    output = try reader.readString()
+    partSuffix = try reader.readString()
   }
 
   func write(_ writer: inout PayloadWriter) {
@@ -110,6 +116,10 @@ extension JobSetup {
     writer.put(boundaries) { $0.put($1) }
     writer.put(store)
     writer.put(packsShuffle ? 1 : 0)
+    writer.put(encoding.map { [$0] } ?? []) { $0.put($1) }
+    writer.put(tables) { $0.put((try? JSON.encode($1)) ?? "") }
+    writer.put(tableOutput.map { [$0] } ?? []) { $0.put((try? JSON.encode($1)) ?? "") }
+    for text in [workingFolder, output, partSuffix] { writer.put(text) }
   }
 }
 
@@ -121,7 +131,8 @@ extension InputSplit {
         path: try $0.readString(), offset: try $0.readCount(), byteCount: try $0.readCount(),
         fileByteCount: try $0.readCount(),
         identity: FileIdentity(
-          file: try $0.readUInt64(), byteCount: try $0.readUInt64(), changedAt: try $0.readUInt64())
+          file: try $0.readUInt64(), byteCount: try $0.readUInt64(), changedAt: try $0.readUInt64()),
+        source: try $0.readCount()
       )
     }
   }
@@ -136,6 +147,7 @@ extension InputSplit {
       $0.put($1.identity.file)
       $0.put($1.identity.byteCount)
       $0.put($1.identity.changedAt)
+      $0.put($1.source)
     }
     return writer.bytes
   }
@@ -240,7 +252,8 @@ extension MapReport {
     counters.badRecords = try reader.readCount()
     counters.pairs = try reader.readCount()
     counters.inputBytes = try reader.readCount()
-    counters.job = try reader.readList { try $0.readInt() }
+    let extras = try TaskExtras(&reader)
+    (counters.job, counters.named) = (extras.counters, extras.named)
     badRecords = try reader.readList { try BadRecord(&$0) }
     shuffledRecords = try reader.readCount()
     shuffledBytes = try reader.readCount()
@@ -253,7 +266,7 @@ extension MapReport {
     writer.put(counters.badRecords)
     writer.put(counters.pairs)
     writer.put(counters.inputBytes)
-    writer.put(counters.job) { $0.put($1) }
+    TaskExtras(counters: counters.job, named: counters.named).write(&writer)
     writer.put(badRecords) { $1.write(&$0) }
     writer.put(shuffledRecords)
     writer.put(shuffledBytes)
@@ -284,7 +297,8 @@ extension PartInfo {
     byteCount = try reader.readCount()
     recordCount = try reader.readCount()
     digest = try reader.readUInt64()
-    counters = try reader.readList { try $0.readInt() }
+    let extras = try TaskExtras(&reader)
+    (counters, namedCounters, upload) = (extras.counters, extras.named, extras.upload)
   }
 
   var payload: [UInt8] {
@@ -292,7 +306,7 @@ extension PartInfo {
     writer.put(byteCount)
     writer.put(recordCount)
     writer.put(digest)
-    writer.put(counters) { $0.put($1) }
+    TaskExtras(counters: counters, named: namedCounters, upload: upload).write(&writer)
     return writer.bytes
   }
 }

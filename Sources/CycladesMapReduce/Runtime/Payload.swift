@@ -24,6 +24,13 @@ struct PayloadWriter {
 
   mutating func put(_ address: SocketAddress) { put(address.description) }
 
+  mutating func put(_ counters: [String: Int]) {
+    put(counters.sorted { $0.key < $1.key }) {
+      $0.put($1.key)
+      $0.put($1.value)
+    }
+  }
+
   mutating func put<T>(_ values: [T], _ each: (inout PayloadWriter, T) -> Void) {
     put(values.count)
     for value in values { each(&self, value) }
@@ -80,6 +87,11 @@ extension ByteReader {
     let count = try readCount()
     guard let value = read(byteCount: count) else { throw malformedPayload }
     return value
+  }
+
+  @_lifetime(self: copy self)
+  mutating func readCounters() throws -> [String: Int] {
+    Dictionary(try readList { (try $0.readString(), try $0.readInt()) }) { $1 }
   }
 
   /// Reads a list whose items take at least 8 bytes each.

@@ -1,3 +1,5 @@
+internal import Logging
+
 /// A validated job, split into tasks.
 struct PlannedJob {
   let configuration: JobConfiguration
@@ -19,9 +21,19 @@ struct PlannedJob {
     _ configuration: JobConfiguration, jobs: JobRegistry, memoryBytes: Int? = nil,
     cancellation: JobCancellation = JobCancellation()
   ) throws {
-    try configuration.validate()
     var configuration = configuration
-    if let memoryBytes { configuration.memoryBytes = memoryBytes }
+    if let format = jobs.jobs[configuration.job]?.rowFormat, configuration.tableOutput == nil {
+      guard [.text, .jsonLines].contains(configuration.format) || !configuration.store.isEmpty
+      else {
+        throw MapReduceError(.usage, "this job writes a table; use --format csv, tsv or jsonl")
+      }
+      configuration.tableOutput = TableOutput(
+        configuration.format == .jsonLines ? .jsonLines : format)
+    }
+    try configuration.validate()
+    configuration.memoryBytes =
+      memoryBytes
+      ?? min(configuration.memoryBytes, MemoryShare.affordable(processes: configuration.workers))
     self.configuration = configuration
     code = try jobs.code(configuration.job)
     var setup = JobSetup(
@@ -32,24 +44,83 @@ struct PlannedJob {
     setup.store = configuration.store
     setup.packsShuffle = configuration.compressesShuffle
     store = try jobs.store(of: setup)
-    _ = try code.makeTask(setup.arguments)
+    setup.encoding = configuration.encoding
+    setup.tableOutput = configuration.tableOutput
+    setup.workingFolder = Files.realPath(".") ?? ""
+    setup.output = configuration.output
+    setup.partSuffix = configuration.layout.suffix
+    let tables = try code.tables?(setup.arguments) ?? []
+    guard !tables.isEmpty || configuration.table == TableOptions() else {
+      throw MapReduceError(
+        .usage,
+        "options such as --separator and --header apply to tables, which this form of the job "
+          + "does not read"
+      )
+    }
+    if tables.isEmpty { _ = try code.makeTask(setup) }
     standardInput = try configuration.takeStandardInput(cancellation)
     let files = try InputFiles.find(configuration.inputs)
-    try OutputFolder.check(
-      configuration.output, overwrites: configuration.overwrites, for: files)
-    if store == nil {
-      try OutputFolder.check(configuration.output, isOutside: configuration.inputs)
-    }
+    try configuration.checkOutput(inputs: configuration.inputs, files: files)
+    setup.tables = try tables.map { try $0.resolved(in: files, configuration) }
+    if !tables.isEmpty { _ = try code.makeTask(setup) }
     // Find out now, not after the work is done, whether the trace can be written.
     try JobTrace.write("", to: configuration.trace)
-    plan = InputPlan(files, format: code.format, splitBytes: configuration.splitBytes)
-    setup.partitions = configuration.partitions ?? plan.partitions
+    plan = InputPlan(
+      files, format: code.format, splitBytes: configuration.splitBytes,
+      wholeBytes: tables.isEmpty ? -1 : configuration.splitsTables ? configuration.splitBytes : .max
+    )
+    let isSmallTable = configuration.tableOutput != nil && plan.byteCount <= 32 << 20
+    setup.partitions = configuration.partitions ?? (isSmallTable ? 1 : plan.partitions)
     // Output to a store is partitioned by shard, so it needs no boundaries.
     if code.order == .total && store == nil {
       setup.boundaries = try KeySample.boundaries(plan, code: code, setup: setup)
     }
     self.setup = setup
     id = UInt64.random(in: 1...UInt64.max)
+  }
+
+  /// Plans a job and runs it with `body`.
+  ///
+  /// A task in the middle of a table knows no line numbers, and has guessed where its first row
+  /// begins (see `RowBoundary`). If such a job fails on its input, it runs again with whole files,
+  /// and then either succeeds or names the line.
+  static func run(
+    _ configuration: JobConfiguration, jobs: JobRegistry, cancellation: JobCancellation,
+    _ body: (PlannedJob) throws -> JobSummary
+  ) throws -> JobSummary {
+    let start = ContinuousClock.now
+    var summary: JobSummary
+    let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
+    defer { withExtendedLifetime(job.standardInput) {} }
+    do {
+      summary = try body(job)
+    } catch let error as MapReduceError
+      where job.splitsTable && [.input, .job].contains(error.code)
+    {
+      var whole = configuration
+      whole.note("reading the input again without splitting it, to confirm this: \(error)")
+      whole.inputs = whole.inputs.map { $0 == "-" ? job.standardInput?.path ?? $0 : $0 }
+      whole.splitsTables = false
+      summary = try body(PlannedJob(whole, jobs: jobs, cancellation: cancellation))
+    }
+    summary.duration = .now - start
+    return summary
+  }
+
+  private var splitsTable: Bool {
+    code.tables != nil && plan.splits.contains { !$0.segments.allSatisfy(\.isWhole) }
+  }
+
+  /// Claims the output for `body`, and discards it if that fails and cannot be resumed.
+  func withOutput(
+    jobLogID: UInt64?, logger: Logger, _ body: (any JobOutput) throws -> JobSummary
+  ) throws -> JobSummary {
+    let output = try configuration.claimOutput(jobLogID: jobLogID, logger: logger)
+    do { return try body(output) } catch {
+      let error = MapReduceError(wrapping: error)
+      if error.code != .ledger { output.discard() }
+      throw error
+    }
   }
 
   /// The description of the job for its coordinator.
@@ -74,6 +145,8 @@ struct PlannedJob {
   func jobLogID(build: UInt64, exactly: Bool = false) -> UInt64 {
     var writer = PayloadWriter()
     writer.put(build)
+    var setup = setup
+    (setup.workingFolder, setup.output) = ("", "")
     setup.write(&writer)
     // A relative path depends on the working directory.
     writer.put(Files.absolutePath(configuration.output))
@@ -102,6 +175,7 @@ extension JobSummary {
     shuffledRecords += report.shuffledRecords
     shuffledBytes += report.shuffledBytes
     add(report.counters.job, names)
+    counters.merge(report.counters.named, uniquingKeysWith: &+)
   }
 
   private mutating func add(_ figures: [Int], _ names: [JobCounter]) {
@@ -123,5 +197,6 @@ extension JobSummary {
     outputRecords += part.recordCount
     outputBytes += part.byteCount
     add(part.counters, names)
+    counters.merge(part.namedCounters, uniquingKeysWith: &+)
   }
 }

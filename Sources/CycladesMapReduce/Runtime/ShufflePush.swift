@@ -31,8 +31,8 @@ final class ShufflePush {
   init(from server: ShuffleServer, over client: ShuffleClient) {
     self.server = server
     self.client = client
-    client.answered = { [unowned self] in answered($0, $1) }
-    client.lost = { [unowned self] in flows[$0] = nil }
+    client.answered = { [weak self] in self?.answered($0, $1) }
+    client.lost = { [weak self] in self?.flows[$0] = nil }
   }
 
   /// Forgets the job.

@@ -7,8 +7,8 @@ final class WorkerHost: Endpoint {
   private let jobs: JobRegistry
   private let bootstrap: WorkerBootstrap
   private let build: UInt64
-  private lazy var tasks = WorkerTasks(
-    on: reactor, memoryBytes: bootstrap.memoryBytes, spillFolder: bootstrap.spillFolder,
+  private lazy var tasks = WorkerJobs(
+    on: reactor, settings,
     coordinator: { [port = bootstrap.port] in .loopback(port: port) }
   ) { [unowned self] in reactor.send(control, $0) }
   private var port: UInt16 = 0
@@ -23,9 +23,17 @@ final class WorkerHost: Endpoint {
     self.build = build
   }
 
+  private var settings: ClusterWorkerConfiguration {
+    var settings = ClusterWorkerConfiguration()
+    settings.memoryBytes = bootstrap.memoryBytes
+    settings.spillFolder = bootstrap.spillFolder
+    settings.allowsCommands = true
+    return settings
+  }
+
   /// Listens for other workers, then connects to the coordinator, which will name this one to them.
   func start() throws {
-    port = try tasks.listen(on: .loopback()).port
+    port = try tasks.listen().port
     control = reactor.connect(
       to: .loopback(port: bootstrap.port), mode: .frames(maximumSize: Frame.maximumSize),
       endpoint: self)
@@ -33,7 +41,7 @@ final class WorkerHost: Endpoint {
 
   private func stop(_ error: MapReduceError?) {
     failure = failure ?? error
-    tasks.leave()
+    tasks.leave(bootstrap.job)
     reactor.stop()
   }
 
@@ -47,13 +55,13 @@ final class WorkerHost: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     // This is how a job normally ends, and is indistinguishable from a coordinator crash.
     stop(
-      tasks.job == nil
+      tasks.ids.isEmpty
         ? MapReduceError(.worker, "lost the connection to the coordinator: \(reason)") : nil)
   }
 
   /// Starts the job, or reports why it cannot and exits. Any other worker would fail the same way.
   private func begin(_ welcome: Welcome) {
-    do { try tasks.begin(welcome, job: bootstrap.job, jobs: jobs) } catch {
+    do { try tasks.begin(welcome, job: bootstrap.job, registry: jobs) } catch {
       let error = MapReduceError(wrapping: error)
       var frame = Frame(.refused, job: bootstrap.job)
       frame.payload = error.payload
@@ -70,10 +78,10 @@ final class WorkerHost: Endpoint {
         throw MapReduceError(
           .protocolViolation, "the coordinator sent a frame that belongs to another job")
       }
-      switch (frame.kind, tasks.job) {
+      switch (frame.kind, tasks[frame.job]) {
       case (.welcome, nil): try begin(Welcome(frame.payload))
       case (.refused, nil): stop(try MapReduceError(frame.payload))
-      default: try tasks.handle(frame)
+      case (_, let job): try job?.handle(frame)
       }
     } catch {
       stop(MapReduceError(wrapping: error))

@@ -1,26 +1,23 @@
 internal import CycladesTransport
 
-/// The core of a worker: runs one assigned task at a time and serves its map outputs.
+/// A worker's part in one job: runs one assigned task at a time and serves its map outputs.
 ///
 /// Everything runs on one reactor thread. A task advances by one step per event loop iteration: a
 /// window of input, a block, or a megabyte of output. Pulls from other workers are therefore
 /// answered within a few milliseconds, unless the job's code takes longer on a single record.
 final class WorkerTasks {
   private let reactor: Reactor
-  private let memoryBytes: Int
-  private let spillFolder: String
-  private let usesLocalFiles: Bool
-  private let server: ShuffleServer
+  private let settings: ClusterWorkerConfiguration
+  private let usage: BlockStore.Usage
+  let server: ShuffleServer
   private let client: ShuffleClient
   private let push: ShufflePush
   private let driver: DriverLink
   private var session: Session?
   private var running: Running?
   private var isStepScheduled = false
-  /// Returns the coordinator's current address.
+  /// Returns the address for crash reports.
   private let coordinator: () -> SocketAddress
-  /// Forwards crash reports when the coordinator uses TLS.
-  private var relay: CrashReportRelay?
   /// Sends to the coordinator.
   private let send: (Frame) -> Void
   /// If set, called instead of failing the job when this machine's disk is full or failing. Set it
@@ -61,39 +58,27 @@ final class WorkerTasks {
   }
 
   init(
-    on reactor: Reactor, memoryBytes: Int, spillFolder: String, usesLocalFiles: Bool = true,
+    on reactor: Reactor, _ settings: ClusterWorkerConfiguration, usage: BlockStore.Usage,
     coordinator: @escaping () -> SocketAddress, send: @escaping (Frame) -> Void
   ) {
     self.reactor = reactor
-    self.memoryBytes = memoryBytes
-    self.spillFolder = spillFolder
-    self.usesLocalFiles = usesLocalFiles
+    self.settings = settings
+    self.usage = usage
     self.coordinator = coordinator
     self.send = send
     server = ShuffleServer(on: reactor)
     client = ShuffleClient(on: reactor)
     push = ShufflePush(from: server, over: client)
     driver = DriverLink(on: reactor)
-    server.lost = { [unowned self] name, error in
-      report(.gaveUp, Attempt(task: .map(name.map), number: name.attempt), error)
+    server.lost = { [weak self] name, error in
+      self?.report(.gaveUp, Attempt(task: .map(name.map), number: name.attempt), error)
     }
-    client.wake = { [unowned self] in scheduleStep() }
-    driver.wake = { [unowned self] in scheduleStep() }
-    client.outgoing = { [unowned server] in server.outgoing($0) }
-  }
-
-  /// Listens for other workers, and returns the bound address.
-  func listen(on address: SocketAddress) throws -> SocketAddress {
-    relay = try environmentFrameTLS().map { try CrashReportRelay($0, reactor.logger) }
-    return try reactor.listen(
-      on: address, mode: .frames(maximumSize: Frame.maximumSize), endpoint: server
-    ).address
+    client.wake = { [weak self] in self?.scheduleStep() }
+    driver.wake = { [weak self] in self?.scheduleStep() }
+    client.outgoing = { [server] in server.outgoing($0) }
   }
 
   // MARK: Jobs
-
-  /// The job that is being served.
-  var job: UInt64? { session?.job }
 
   /// Joins a job. Rejoining the current job under a new coordinator keeps its results. Throws if
   /// this process can never run the job.
@@ -107,17 +92,17 @@ final class WorkerTasks {
       }
       self.session?.driver = welcome.driver
       self.session?.token = welcome.token
-      if case .map(let task, _, _)? = running { prepareCrashReport(task.output.name) }
     } else {
       leave()
-      let share = MemoryShare(budget: memoryBytes, threads: 1)
+      let share = MemoryShare(budget: settings.memoryBytes, threads: 1)
       session = Session(
         job: job, worker: welcome.worker, token: welcome.token, setup: welcome.setup,
         mapCount: welcome.mapCount,
         timeout: .milliseconds(welcome.timeoutMilliseconds), code: code,
         memory: try TaskMemory(
           pool: reactor.pool,
-          store: BlockStore(pool: reactor.pool, folder: spillFolder, limit: share.blockBytes),
+          store: BlockStore(
+            pool: reactor.pool, folder: settings.spillFolder, limit: share.blockBytes, usage: usage),
           share: share),
         driver: welcome.driver, kept: try jobs.store(of: welcome.setup).map(keptParts))
       sendHeartbeat(job)
@@ -137,6 +122,9 @@ final class WorkerTasks {
       }
     }
   }
+
+  /// Sets the job's part of the worker's memory.
+  func setShare(_ share: MemoryShare) { session?.memory.share = share }
 
   /// Drops the job and all its data.
   func leave() {
@@ -174,7 +162,7 @@ final class WorkerTasks {
       }
       if !fetch.hasSource || silence > session.timeout / 2 { report(stalledOn: map, attempt) }
     }
-    _ = reactor.schedule(after: session.timeout / 5) { [unowned self] in sendHeartbeat(job) }
+    _ = reactor.schedule(after: session.timeout / 5) { [weak self] in self?.sendHeartbeat(job) }
   }
 
   /// Handles a message from the coordinator. Throws if the message is invalid.
@@ -190,7 +178,6 @@ final class WorkerTasks {
       let assignment = try MapAssignment(frame.payload)
       perform(map) {
         let name = MapAttempt(job: session.job, map: frame.map, attempt: frame.attempt)
-        prepareCrashReport(name)
         return .map(
           try MapTask(
             name, assignment.split, code: session.code, setup: session.setup,
@@ -227,17 +214,18 @@ final class WorkerTasks {
   /// Arms the crash handler for a map attempt.
   private func prepareCrashReport(_ name: MapAttempt) {
     guard let session else { return }
-    let coordinator = coordinator()
     CrashReport.begin(
       name, by: session.worker, token: session.token,
-      to: relay?.route(to: coordinator) ?? coordinator, session.memory.pairs)
+      to: coordinator(), session.memory.pairs)
   }
 
   private func files(_ session: Session) -> any FileSource {
     guard let address = session.driver else { return LocalFiles() }
     return DriverFiles(
       driver,
-      openFiles: usesLocalFiles ? OpenFiles(driver: address.session, token: session.token) : nil)
+      openFiles: settings.usesLocalFiles
+        ? OpenFiles(driver: address.session, token: session.token) : nil,
+      shared: SharedFolders(settings.sharedFolders, session.setup))
   }
 
   // MARK: Tasks
@@ -246,6 +234,11 @@ final class WorkerTasks {
   private func perform(_ attempt: Attempt, _ make: () throws -> Running) {
     end()
     do {
+      guard settings.allowsCommands || session?.code.runsCommands != true else {
+        throw MapReduceError(
+          .worker, "this job runs shell commands; start the cluster's workers with --allow-commands"
+        )
+      }
       running = try make()
       scheduleStep()
     } catch {
@@ -254,7 +247,6 @@ final class WorkerTasks {
   }
 
   private func end() {
-    CrashReport.end()
     running = nil
     client.fetch = nil
   }
@@ -276,9 +268,9 @@ final class WorkerTasks {
   private func scheduleStep() {
     guard running != nil, !isStepScheduled else { return }
     isStepScheduled = true
-    _ = reactor.schedule(after: .zero) { [unowned self] in
-      isStepScheduled = false
-      step()
+    _ = reactor.schedule(after: .zero) { [weak self] in
+      self?.isStepScheduled = false
+      self?.step()
     }
   }
 
@@ -287,6 +279,9 @@ final class WorkerTasks {
     do {
       switch running {
       case .map(let task, let reducers, let attempt):
+        // For each step, because the steps of other jobs come in between.
+        prepareCrashReport(task.output.name)
+        defer { CrashReport.end() }
         if try !task.step() { try finish(task, reducers, attempt) }
       case .fetch(let task, let fetch, let path, let attempt):
         guard try advance(task, fetch, path, attempt) else { return }
@@ -300,7 +295,7 @@ final class WorkerTasks {
       scheduleStep()
     } catch is InputNotReady {
       // The driver's reply wakes the task.
-    } catch let error as DriverLost {
+    } catch let error as AttemptFailed {
       end()
       report(.gaveUp, running.attempt, error.reason)
     } catch {
@@ -335,11 +330,18 @@ final class WorkerTasks {
     let setup = session.setup
     let file: any PartFile =
       if session.kept != nil {
-        try KeptPart(in: spillFolder)
-      } else if path.isEmpty {
-        driver.part(partition, attempt: attempt.number)
+        try KeptPart(in: settings.spillFolder)
+      } else if !path.isEmpty {
+        try openPart(path)
+      } else if let folder = S3Path(setup.output) {
+        try S3Upload(folder.appending(OutputLayout(suffix: setup.partSuffix).name(of: partition)))
+      } else if let path = SharedFolders(settings.sharedFolders, setup)
+        .temporaryPath(job: session.job, partition: partition, attempt: attempt.number),
+        let file = try? LocalPartFile(path)
+      {
+        file
       } else {
-        try LocalPartFile(path)
+        driver.part(partition, attempt: attempt.number)
       }
     return .write(
       task, try PartWriter(to: file, compression: setup.compression, syncs: setup.syncs), file,
@@ -389,7 +391,7 @@ final class WorkerTasks {
   private func finish(
     _ task: ReduceTask, _ writer: PartWriter, _ file: any PartFile, _ attempt: Attempt
   ) throws {
-    let info = try writer.finish(counters: task.takeJobCounters())
+    let info = try task.finish(writer)
     if let remote = file as? RemotePart {
       running = .handOver(remote, info, attempt)
       return

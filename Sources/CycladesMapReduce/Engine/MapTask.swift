@@ -3,13 +3,8 @@ internal import CycladesTransport
 /// One attempt at one map task, run window by window.
 final class MapTask {
   let output: MapOutput
-  private let code: TaskCode
   private let work: MapWork
-  private let format: RecordFormat
-  private let memory: TaskMemory
-  private let files: any FileSource
-  private var reader: SplitReader
-  private let reportsCrashes: Bool
+  private let mapper: any SplitMapper
 
   /// Prepares an attempt. `skips` are the records that crashed earlier attempts. `reportsCrashes`
   /// enables tracking the current record for a `CrashReport`.
@@ -18,12 +13,7 @@ final class MapTask {
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
     skips: [BadRecord] = [], reportsCrashes: Bool = false
   ) throws {
-    self.reportsCrashes = reportsCrashes
-    self.files = files
-    let task = try code.makeTask(setup.arguments)
-    self.code = task
-    self.memory = memory
-    format = code.format
+    let task = try code.makeTask(setup)
     output = MapOutput(name, partitions: setup.partitions, memory: memory)
     let partitioner = Partitioner(
       count: setup.partitions, boundaries: setup.boundaries,
@@ -31,7 +21,13 @@ final class MapTask {
     work = try MapWork(
       code, memory: memory, partitioner: partitioner, output: output,
       badRecordLimit: setup.badRecordLimit, skips: skips)
-    reader = SplitReader(split, format: code.format, region: memory.window, files: files)
+    let access = InputAccess(
+      files: files, encoding: setup.encoding, spillFolder: memory.store.folder)
+    mapper = try task.makeMapper(
+      MapContext(
+        format: code.format, memory: memory, work: work, access: access,
+        reportsCrashes: reportsCrashes))
+    mapper.begin(split)
   }
 
   /// Partitions keys by store shard. A key that has no text may go anywhere, because its reduce
@@ -54,23 +50,17 @@ final class MapTask {
   var badRecords: [BadRecord] { work.badRecords }
 
   /// Maps one window. Returns false at the end of the split. May throw `InputNotReady`.
-  func step() throws -> Bool {
-    try unsafe reader.withNextWindow { window in
-      work.beginWindow(at: reader.position, byteCount: window.count)
-      if reportsCrashes { unsafe CrashReport.setWindow(at: reader.position, window) }
-      try unsafe code.map(window, work)
-    }
-  }
+  func step() throws -> Bool { try mapper.step() }
 
   /// Continues the same task with another split.
-  func go(on split: InputSplit) {
-    reader = SplitReader(split, format: format, region: memory.window, files: files)
-  }
+  func go(on split: InputSplit) { mapper.begin(split) }
 
   /// Seals the output; called once, after the last step.
   func finish() throws -> MapReport {
+    try mapper.finish()
     try work.flush()
     var counters = work.counters
+    counters.named = work.memory.namedCounters
     counters.job = work.takeJobCounters()
     return MapReport(
       counters: counters, badRecords: work.badRecords, shuffledRecords: output.recordCount,
@@ -94,4 +84,14 @@ struct JobSetup: Hashable, Sendable {
   var store: [UInt8] = []
   /// Whether blocks are compressed on their way between workers.
   var packsShuffle = false
+  /// The encoding of the input, or nil to detect it.
+  var encoding: String?
+  /// The tables that the job reads, with their columns resolved.
+  var tables: [TableRequest] = []
+  var tableOutput: TableOutput?
+  /// For cluster workers that reach storage themselves: the folder that relative paths start from,
+  /// the output, and the file extension of its parts.
+  var workingFolder = ""
+  var output = ""
+  var partSuffix = ""
 }

@@ -20,23 +20,25 @@ struct KeySample {
       share: MemoryShare(budget: 256 << 20, threads: 1))
     let partitioner = Partitioner(count: 1, boundaries: [], choose: nil)
     let log = try memory.emptyLog(valueWords: code.valueWords, partitioner: partitioner)
-    let task = try code.makeTask(setup.arguments)
+    let task = try code.makeTask(setup)
     let output = MapOutput(MapAttempt(job: 0, map: 0, attempt: 0), partitions: 1, memory: memory)
     let work = try MapWork(
       code, memory: memory, partitioner: partitioner, output: output, badRecordLimit: .max,
       keepsEverything: true)
+    let mapper = try task.makeMapper(
+      MapContext(
+        format: code.format, memory: memory, work: work,
+        access: InputAccess(encoding: setup.encoding),
+        windowBytes: code.tables == nil ? bytesPerSplit : bytesPerSplit / 4))
     let count = min(splits, plan.splits.count)
     // A split is left out while those before it took more than their share, so that a sample of
     // large records is spread over the input as well.
     for index in 0..<count where log.byteCount <= limit / count * index {
-      let reader = SplitReader(
-        plan.splits[index * plan.splits.count / count], format: code.format,
-        region: memory.window, windowBytes: bytesPerSplit)
-      _ = try unsafe reader.withNextWindow { window in
-        work.beginWindow(at: reader.position, byteCount: window.count)
-        try unsafe task.map(window, work)
-      }
+      mapper.begin(plan.splits[index * plan.splits.count / count])
+      // A table's faults are left to its tasks, whose failure is checked; see `PlannedJob.run`.
+      _ = code.tables == nil ? try mapper.step() : try? mapper.step()
     }
+    try mapper.finish()
     return try log.sortedKeys(at: setup.partitions - 1, groupLength: task.groupLength)
   }
 }

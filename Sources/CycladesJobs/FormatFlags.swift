@@ -1,0 +1,65 @@
+package import CycladesMapReduce
+
+/// The flags for the formats of input and output, as every command line takes them.
+extension JobConfiguration {
+  /// Applies `--format` and `--escape-formulas`. Unless `namesColumns` is set, `jsonl` has the keys
+  /// "key" and "value".
+  package mutating func setFormat(_ name: String?, namesColumns: Bool, escapesFormulas: Bool) throws
+  {
+    if let table = TableOutput.Format(rawValue: name ?? (escapesFormulas ? "csv" : "")),
+      namesColumns || table != .jsonLines
+    {
+      tableOutput = TableOutput(table, escapesFormulas: escapesFormulas)
+    } else if let name {
+      guard let known = OutputFormat(rawValue: name) else {
+        throw MapReduceError(
+          .usage,
+          "--format: unknown value '\(name)'; valid values: text, jsonl, pairs, textPairs, csv, "
+            + "tsv")
+      }
+      format = known
+    }
+    guard !escapesFormulas || tableOutput.map({ $0.format != .jsonLines }) == true else {
+      throw MapReduceError(.usage, "--escape-formulas needs --format csv or tsv")
+    }
+  }
+}
+
+extension TableOptions {
+  /// Reads the flags whose values are words.
+  package init(
+    separator: String?, decimal: String?, quoting: String?, totals: String?, missing: [String]
+  ) throws {
+    self.init()
+    self.separator = try separator.map {
+      let names = [
+        "tab": "\t", "\\t": "\t", "space": " ", "comma": ",", "semicolon": ";", "pipe": "|",
+      ]
+      let bytes = Array((names[$0.lowercased()] ?? $0).utf8)
+      guard bytes.count == 1 else {
+        throw MapReduceError(
+          .usage, "--separator must be one ASCII character, 'tab' or 'space', not '\($0)'")
+      }
+      return bytes[0]
+    }
+    decimalMark = try decimal.map {
+      try choice([".": "point", ",": "comma"][$0] ?? $0, of: "decimal")
+    }
+    self.quoting = try quoting.map { try choice($0, of: "quoting") }
+    self.totals = try totals.map { try choice($0, of: "totals") }
+    if !missing.isEmpty {
+      self.missing = missing.flatMap { $0.split(separator: ",").map(String.init) }
+    }
+  }
+}
+
+/// Parses the value of an option; the error lists the valid ones.
+package func choice<Choice: RawRepresentable<String> & CaseIterable>(
+  _ name: String, of option: String
+) throws -> Choice {
+  guard let choice = Choice(rawValue: name) else {
+    let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
+    throw MapReduceError(.usage, "--\(option): unknown value '\(name)'; valid values: \(names)")
+  }
+  return choice
+}

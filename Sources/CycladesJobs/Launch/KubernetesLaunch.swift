@@ -1,0 +1,100 @@
+internal import CycladesMapReduce
+internal import Foundation
+
+/// Runs this command in an indexed Job, follows it with `kubectl`, and deletes it.
+///
+/// The driver runs in pod 0, because pods usually cannot reach the user's machine.
+final class KubernetesLaunch {
+  private let kubectl: [String]
+  private let objects: KubernetesObjects
+  private let note: (String) -> Void
+  /// The log lines of pod 0 that were passed on.
+  private var shown: [String] = []
+
+  init(_ plan: LaunchPlan, _ job: JobConfiguration, prefix: [String]) throws {
+    kubectl = [try plan.find("kubectl")] + plan.options
+    objects = try KubernetesObjects(plan, job, prefix: prefix)
+    note = job.note
+  }
+
+  func run(_ cancellation: JobCancellation) throws {
+    let uid = try call(
+      ["create", "--filename=-", "--output=jsonpath={.metadata.uid}"], objects.job)
+    defer {
+      do { try call(["delete", "job", objects.name, "--wait=false"]) } catch {
+        note("could not delete the Job \(objects.name): \(error)")
+      }
+    }
+    try call(["create", "--filename=-"], objects.dependents(of: uid))
+    note("started the Kubernetes Job \(objects.name)")
+    var lastAnswer = ContinuousClock.now
+    while true {
+      try cancellation.check()
+      do {
+        if try hasSucceeded() { return }
+        lastAnswer = .now
+      } catch let error as MapReduceError
+        where error.code == .worker && .now - lastAnswer < .seconds(300)
+      {
+        // The Job goes on while the API server is away.
+      }
+      sleep(1)
+    }
+  }
+
+  private func hasSucceeded() throws -> Bool {
+    let pods = "--selector=batch.kubernetes.io/job-name=\(objects.name)"
+    let state = try call([
+      "get", "job", objects.name, "--ignore-not-found",
+      #"--output=jsonpath={.kind} {.status.completedIndexes}, {.status.conditions[?(@.status=="True")].type}"#,
+    ])
+    if let log = try? call([
+      "logs", "\(pods),batch.kubernetes.io/job-completion-index=0", "--tail=-1",
+    ]) {
+      show(log)
+    }
+    if state.hasPrefix("Job 0") { return true }
+    guard !state.isEmpty else {
+      throw MapReduceError(.job, "the Kubernetes Job \(objects.name) was deleted")
+    }
+    let hasFailed = state.contains("Fail")
+    let field = hasFailed ? "terminated.message" : "waiting.reason"
+    let reasons = try call([
+      "get", "pods", pods,
+      "--output=jsonpath={.items[*].status.containerStatuses[*].state.\(field)}",
+    ])
+    guard
+      hasFailed
+        || ["ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"].contains(
+          where: reasons.contains)
+    else { return false }
+    throw MapReduceError(
+      .job,
+      "the Kubernetes Job \(objects.name) failed: \(shown.last ?? reasons.suffix(1000).trimmed)")
+  }
+
+  /// A pod's log mixes both streams. The summary of `--json` belongs on standard output.
+  private func show(_ log: String) {
+    let lines = log.split(separator: "\n").map(String.init)
+    for line in lines.dropFirst(lines.starts(with: shown) ? shown.count : 0) {
+      if line.hasPrefix("{\"job\":") { print(line) } else { note(line) }
+    }
+    if !lines.isEmpty { shown = lines }
+  }
+
+  @discardableResult private func call(
+    _ arguments: [String], _ input: KubernetesObjects.Object? = nil
+  ) throws -> String {
+    let process = try PipedProcess(kubectl + arguments)
+    if let input { process.input = Array(try JSONSerialization.data(withJSONObject: input)) }
+    process.endsInput = true
+    let deadline = ContinuousClock.now + .seconds(60)
+    while process.termination == nil, .now < deadline { process.pump(milliseconds: 50) }
+    guard process.termination == .exited(0) else {
+      throw MapReduceError(
+        .worker,
+        "kubectl \(arguments[0]) failed: \(process.errors.takeLines().last ?? "it timed out")")
+    }
+    return String(decoding: process.output, as: UTF8.self)
+  }
+}

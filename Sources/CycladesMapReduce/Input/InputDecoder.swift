@@ -1,0 +1,183 @@
+/// What a task needs to read input.
+struct InputAccess {
+  var files: any FileSource = LocalFiles()
+  /// The encoding of all text by its name in iconv, or nil to detect it.
+  var encoding: String?
+  /// Where an archive is copied to if it cannot be read in place.
+  var spillFolder = Files.temporaryFolder
+}
+
+/// The decoded content of a file, or of one file in an archive.
+struct InputMember {
+  let name: String
+  let stream: PeekedStream
+  /// Whether this is the file as it is stored. Any other member is read whole and in order.
+  let isStored: Bool
+  /// The encoding from which the text was converted to UTF-8, if it was.
+  let encoding: String?
+  /// The length of the byte order mark.
+  let start: Int
+}
+
+/// Unwraps a file's compression, archives and encoding, which it recognises by content.
+///
+/// The planner cuts files without reading them. If a file turns out to need decoding, its first
+/// segment yields all of it and the others nothing.
+final class InputDecoder {
+  static let headBytes = 64 << 10
+  private static let depthLimit = 8
+
+  private let segment: InputSegment
+  private let access: InputAccess
+  private let isText: Bool
+  private let file: PeekedStream
+  private let expansion: ExpansionLimit
+  /// The stream that is being identified. It is kept across `InputNotReady`.
+  private var layer: Layer?
+  private var spool: SpooledStream?
+  private var archives: [(reader: ArchiveReader, layer: Layer)] = []
+  /// Whether reads may throw `InputNotReady`, after which libarchive cannot resume.
+  private var suspends: Bool
+
+  private struct Layer {
+    var name: String
+    var stream: PeekedStream
+    var depth = 0
+    var encoding: String?
+  }
+
+  /// Binary records may begin with any bytes, so unless `isText` is set only the name counts.
+  init(_ segment: InputSegment, _ access: InputAccess, isText: Bool = true) throws {
+    self.segment = segment
+    self.access = access
+    self.isText = isText && !segment.isFromStore
+    let source = try access.files.open(segment.isWhole ? segment : segment.range(0..<1))
+    suspends = source is RemoteStream
+    file = PeekedStream(source, end: segment.fileByteCount)
+    expansion = ExpansionLimit(of: segment)
+    layer = Layer(name: segment.path, stream: file)
+  }
+
+  /// Returns the next member, or nil after the last. May throw `InputNotReady`.
+  func next() throws -> InputMember? {
+    while let current = try layer ?? nextEntry() {
+      layer = current
+      if isText { try current.stream.peek(Self.headBytes) }
+      let kind = kind(of: current)
+      if current.depth == 0, !segment.isWhole, file.rest == nil {
+        guard kind == .text || segment.offset == 0 else { return nil }
+        file.rest = try access.files.open(
+          kind == .text ? segment : segment.range(0..<segment.fileByteCount))
+      }
+      if let member = try unwrap(current, kind) { return member }
+    }
+    try file.finish()
+    return nil
+  }
+
+  private func kind(of layer: Layer) -> FileKind {
+    let named = layer.depth == 0 ? InputCoding(path: layer.name) : .plain
+    guard isText else { return named == .plain ? .text : .compressed(named) }
+    guard layer.encoding == nil else { return .text }
+    let head = layer.stream.head
+    let kind = FileKind(head)
+    guard kind == .text else { return kind }
+    // A damaged or empty download must not pass for text.
+    if named != .plain, head.count < 4 || head.contains(where: { $0 < 8 }) {
+      return .compressed(named)
+    }
+    guard let encoding = access.encoding, !TranscodedStream.isUTF8(encoding),
+      !head.starts(with: Self.byteOrderMark)
+    else { return .text }
+    return .wideText(encoding)
+  }
+
+  private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+
+  /// Returns the layer as a member if it is text. Otherwise descends into it.
+  private func unwrap(_ current: Layer, _ kind: FileKind) throws -> InputMember? {
+    let name = StandardInput.name(of: current.name)
+    switch kind {
+    case .text:
+      layer = nil
+      let head = current.stream.head
+      if OutputLayout.isManifest(current.name, head) { return nil }
+      return InputMember(
+        name: current.name, stream: current.stream, isStored: current.depth == 0,
+        encoding: current.encoding, start: head.starts(with: Self.byteOrderMark) ? 3 : 0)
+    case .unreadable(let format, let recipe):
+      throw MapReduceError(
+        .input, "input '\(name)' is \(format), which jobs cannot read; \(recipe)")
+    case .compressed(let coding):
+      layer = try inner(coding.decode(current.stream, path: name), of: current)
+    case .wideText(let encoding):
+      layer = try inner(TranscodedStream(current.stream, from: encoding, name: name), of: current)
+      layer?.encoding = encoding
+    case .archive(let format):
+      var (source, size): (any InputStream, Int) = (current.stream, segment.fileByteCount)
+      // A zip file's directory is at its end.
+      if suspends || (format == .zip && current.depth > 0) {
+        let copy = try spool ?? SpooledStream(in: access.spillFolder)
+        spool = copy
+        try copy.copy(current.stream)
+        (source, size, spool, suspends) = (copy, copy.byteCount, nil, false)
+      }
+      archives.append((try ArchiveReader(format, source, byteCount: size, name: name), current))
+      layer = nil
+    }
+    return nil
+  }
+
+  private func inner(_ stream: any InputStream, of outer: Layer) throws -> Layer {
+    guard outer.depth < Self.depthLimit else {
+      throw MapReduceError(
+        .input,
+        "input '\(segment.path)' is nested in more than \(Self.depthLimit) layers of archives and "
+          + "compression; unpack it first")
+    }
+    return Layer(
+      name: outer.name, stream: PeekedStream(stream, expansion: expansion), depth: outer.depth + 1)
+  }
+
+  private func nextEntry() throws -> Layer? {
+    while let (reader, outer) = archives.last {
+      guard let entry = try reader.nextEntry() else {
+        archives.removeLast()
+        continue
+      }
+      if [
+        "[Content_Types].xml", "_rels/.rels", "docProps/", "xl/w", "mimetype", "Configurations2/",
+      ]
+      .contains(where: entry.hasPrefix), !entry.hasPrefix("mimetypes") {
+        let format = "an Excel (xlsx) or other Office file"
+        _ = try unwrap(outer, .unreadable(format, recipe: FileKind.spreadsheetRecipe))
+      }
+      let names = entry.split(separator: "/").filter { $0 != "." && $0 != ".." }
+      if names.contains(where: PathPattern.isHidden) { continue }
+      var layer = try inner(reader, of: outer)
+      layer.name = ([StandardInput.name(of: outer.name)[...]] + names).joined(separator: "/")
+      return layer
+    }
+    return nil
+  }
+}
+
+/// Stops a decompression bomb. The ratio is twice the most that gzip can reach.
+final class ExpansionLimit {
+  private let path: String
+  private var left: Int
+
+  init(of segment: InputSegment) {
+    path = StandardInput.name(of: segment.path)
+    left = max(1 << 30, segment.fileByteCount * 2000)
+  }
+
+  func add(_ byteCount: Int) throws {
+    left -= byteCount
+    guard left < 0 else { return }
+    throw MapReduceError(
+      .input,
+      "input '\(path)' expands to more than 1 GiB and 2,000 times its size; if that is expected, "
+        + "unpack it first")
+  }
+}

@@ -1,0 +1,128 @@
+/// A regular file to be read.
+struct InputFile: Hashable, Sendable {
+  var path: String
+  var byteCount: Int
+  var identity = FileIdentity()
+  /// The index of the input path that led to the file.
+  var source = 0
+
+  /// The whole file.
+  var segment: InputSegment {
+    InputSegment(
+      path: path, offset: 0, byteCount: byteCount, fileByteCount: byteCount, identity: identity,
+      source: source)
+  }
+
+  static func isFromStore(_ path: String) -> Bool { path.hasSuffix(".cyclades-store") }
+}
+
+/// Expands input paths to files.
+///
+/// A path is a file, a folder (all regular files below it, in byte order of their paths) or a
+/// `PathPattern`, here or on S3. The order of the paths is preserved. Links are followed, a file
+/// that is reached twice is read twice, and a link cycle is an error.
+///
+/// In folders and glob matches, job manifests and names that begin with `.` or `_` are skipped, as
+/// in Hadoop and Spark. The output of a finished job can thus be the input of another. The output
+/// of a running or unfinished job is rejected.
+enum InputFiles {
+  static func find(_ paths: [String]) throws -> [InputFile] {
+    try paths.enumerated().flatMap { source, path in
+      try find(path).map {
+        InputFile(path: $0.path, byteCount: $0.byteCount, identity: $0.identity, source: source)
+      }
+    }
+  }
+
+  private static func find(_ path: String) throws -> [InputFile] {
+    if let object = S3Path(path) { return try S3Client().inputs(at: object) }
+    var files: [InputFile] = []
+    if let status = Files.status(path) {
+      try add(path, status, to: &files)
+      guard !files.isEmpty else {
+        throw MapReduceError(
+          .input,
+          "input folder '\(path)' has no files; check the path and that its volume is mounted")
+      }
+      return files
+    }
+    let isPattern = PathPattern.hasWildcard(path)
+    let reason = Files.reason() + (isPattern ? " (the pattern matches nothing)" : "")
+    let matches = isPattern ? try expand(path) : []
+    guard !matches.isEmpty else {
+      throw MapReduceError(.input, "cannot read input '\(path)': \(reason)")
+    }
+    for match in matches { try add(match, status(match), to: &files) }
+    // `**` and braces can reach a file both by its folder and by its name.
+    var seen: Set<[UInt8]> = []
+    return files.filter { seen.insert(Array($0.path.utf8)).inserted }
+  }
+
+  /// Expands a pattern, leaving out the names that are not input.
+  private static func expand(_ pattern: String) throws -> [String] {
+    var folders: Set<String> = []
+    return try PathPattern.expand(pattern).filter { match in
+      let cut = match.lastIndex(of: "/")
+      let folder = cut.map { String(match[..<$0]) } ?? "."
+      if folders.insert(folder).inserted { try OutputFolder.checkFinished(in: folder) }
+      let name = String(cut.map { match[match.index(after: $0)...] } ?? match[...])
+      return !OutputFolder.isIgnoredInput(name, in: folder)
+    }
+  }
+
+  /// Returns the status of a path that came from a folder listing.
+  private static func status(_ path: String) throws -> Files.Status {
+    if let status = Files.status(path) { return status }
+    let error = Files.failed(.input, "read input", path)
+    // Invalid UTF-8 in the name was decoded to U+FFFD, so the lookup failed.
+    guard path.contains("\u{FFFD}") else { throw error }
+    throw MapReduceError(.input, "cannot read input '\(path)': its name is not UTF-8; rename it")
+  }
+
+  private static func add(
+    _ path: String, _ status: Files.Status, to files: inout [InputFile]
+  ) throws {
+    if status.isDirectory {
+      try addFolder(path, [status.identity.file], to: &files)
+    } else if status.isRegular {
+      files.append(try file(path, status))
+    } else {
+      throw MapReduceError(.input, "cannot read input '\(path)': neither a file nor a folder")
+    }
+  }
+
+  private static func file(_ path: String, _ status: Files.Status) throws -> InputFile {
+    guard status.byteCount > 0 || !Files.isPseudoFile(path) else {
+      throw MapReduceError(
+        .input,
+        "input '\(path)' reports size 0 but is not empty; pipe it into the job and use --input -")
+    }
+    return InputFile(path: path, byteCount: status.byteCount, identity: status.identity)
+  }
+
+  /// Adds a folder recursively. `ancestors` holds the identities of the folder and its ancestors,
+  /// to detect cycles.
+  private static func addFolder(
+    _ folder: String, _ ancestors: [UInt64], to files: inout [InputFile]
+  ) throws {
+    // Check before listing: a job that finishes in between could leave the listing incomplete.
+    try OutputFolder.checkFinished(in: folder)
+    guard let names = Files.names(in: folder) else {
+      throw Files.failed(.input, "read input folder", folder)
+    }
+    for name in names where !OutputFolder.isIgnoredInput(name, in: folder) {
+      let path = folder.hasSuffix("/") ? folder + name : folder + "/" + name
+      let status = try status(path)
+      if status.isRegular {
+        files.append(try file(path, status))
+      } else if status.isDirectory {
+        guard !ancestors.contains(status.identity.file) else {
+          throw MapReduceError(
+            .input,
+            "input folder '\(path)' links back to a folder that contains it; remove the link")
+        }
+        try addFolder(path, ancestors + [status.identity.file], to: &files)
+      }
+    }
+  }
+}

@@ -1,0 +1,143 @@
+import Glibc
+
+/// Blocking S3 requests, with retries. It belongs to one thread.
+final class S3Client {
+  private let connection: S3Connection
+  private var settings: S3Settings
+  /// The code of its errors.
+  private let role: MapReduceError.Code
+
+  struct Object {
+    let key: String
+    let byteCount: Int
+    let tag: String
+  }
+
+  init(for role: MapReduceError.Code = .input) throws {
+    self.role = role
+    connection = try S3Connection()
+    settings = try S3Settings()
+  }
+
+  /// Sends a request until it succeeds, has one of the `accepted` statuses, or cannot succeed.
+  @discardableResult func request(
+    _ method: String, _ path: S3Path, query: [String: String] = [:], headers: [String] = [],
+    body: [UInt8] = [], accepting accepted: [Int] = []
+  ) throws -> S3Response {
+    var attempt = 0
+    while true {
+      attempt += 1
+      let response = connection.send(
+        method, try url(path, query), headers: headers, body: body, settings)
+      let status = response.status
+      // Completing an upload can fail after its status has been sent.
+      let failedLate = method == "POST" && status == 200 && response.xml["Code"] != nil
+      if (200..<300).contains(status) && !failedLate || accepted.contains(status) {
+        return response
+      }
+      var mayRetry =
+        failedLate || [0, 408, 429, 500, 502, 503, 504].contains(status)
+        || response.xml["Code"] == "RequestTimeout"
+      if let region = response.headers["x-amz-bucket-region"] ?? response.xml["Region"],
+        region != settings.region, Self.isName(region)
+      {
+        (settings.region, mayRetry) = (region, true)
+      }
+      guard mayRetry, attempt < settings.attempts else { throw failure(response, path) }
+      // Exponential backoff with jitter.
+      usleep(UInt32.random(in: 12_500...25_000) << min(attempt, 9))
+    }
+  }
+
+  private func failure(_ response: S3Response, _ path: S3Path) -> MapReduceError {
+    let detail = ["Code", "Message"].compactMap { response.xml[$0] }.joined(separator: ": ")
+    let reason =
+      switch response.status {
+      case 0: "\(response.failure); check the network and AWS_ENDPOINT_URL"
+      case 404 where detail.hasPrefix("NoSuchBucket"): "the bucket does not exist"
+      case 401, 403: "\(detail.isEmpty ? "access denied" : detail); check the S3 credentials"
+      default: "HTTP \(response.status) \(detail)"
+      }
+    return MapReduceError(role, "cannot \(role == .input ? "read" : "write") '\(path)': \(reason)")
+  }
+
+  /// Whether a text may be part of a host name.
+  private static func isName(_ text: String) -> Bool { !text.isEmpty && encode(text) == text }
+
+  private func url(_ path: S3Path, _ query: [String: String]) throws -> String {
+    guard Self.isName(path.bucket) else {
+      throw MapReduceError(.usage, "'\(path)' has no valid bucket name; use s3://BUCKET/KEY")
+    }
+    let host = "s3.\(settings.region).amazonaws.com"
+    // A bucket with a dot does not match the wildcard certificate.
+    var url =
+      path.bucket.contains(".")
+      ? "https://\(host)/\(path.bucket)" : "https://\(path.bucket).\(host)"
+    if let endpoint = settings.endpoint {
+      url = endpoint + (endpoint.hasSuffix("/") ? "" : "/") + path.bucket
+    }
+    url += "/" + Self.encode(path.key, keeping: "/")
+    let items = query.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.encode($0.value))" }
+    return items.isEmpty ? url : url + "?" + items.joined(separator: "&")
+  }
+
+  private static func encode(_ text: String, keeping kept: String = "") -> String {
+    text.utf8.map { byte -> String in
+      let isLetter = (0x61...0x7A).contains(byte | 0x20)
+      if isLetter || byte.isDigit || "-_.~\(kept)".utf8.contains(byte) { return [byte].text }
+      return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+    }.joined()
+  }
+
+  /// The object's size and ETag, or nil if it does not exist.
+  func status(_ path: S3Path) throws -> Object? {
+    let response = try request("HEAD", path, accepting: [404])
+    guard response.status == 200, let size = Int(response.headers["content-length"] ?? "") else {
+      return nil
+    }
+    return Object(key: path.key, byteCount: size, tag: response.headers["etag"] ?? "")
+  }
+
+  /// The content of a small object; empty if it does not exist.
+  func contents(_ path: S3Path) throws -> [UInt8] {
+    let response = try request("GET", path, accepting: [404])
+    return response.status == 404 ? [] : response.body
+  }
+
+  /// The objects whose keys have a prefix, in byte order, without the markers of folders.
+  func list(_ bucket: S3Path, prefix: String) throws -> [Object] {
+    let entries = try pages(
+      bucket, ["list-type": "2", "prefix": prefix], of: "Contents",
+      next: ["continuation-token": "NextContinuationToken"])
+    return entries.map {
+      Object(key: $0["Key"] ?? "", byteCount: Int($0["Size"] ?? "") ?? 0, tag: $0["ETag"] ?? "")
+    }.filter { !$0.key.hasSuffix("/") }.sorted {
+      $0.key.utf8.lexicographicallyPrecedes($1.key.utf8)
+    }
+  }
+
+  /// The unfinished multipart uploads whose keys have a prefix.
+  func uploads(_ bucket: S3Path, prefix: String) throws -> [(key: String, id: String)] {
+    try pages(
+      bucket, ["uploads": "", "prefix": prefix], of: "Upload",
+      next: ["key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker"]
+    ).map { ($0["Key"] ?? "", $0["UploadId"] ?? "") }
+  }
+
+  /// `next` maps the parameters that ask for the next page to the elements that have their values.
+  private func pages(
+    _ bucket: S3Path, _ first: [String: String], of name: String, next: [String: String]
+  ) throws -> [S3Document] {
+    var (query, entries) = (first, [S3Document]())
+    while true {
+      let page = try request("GET", bucket.with(key: ""), query: query).xml
+      entries += page.elements(name)
+      guard page["IsTruncated"] == "true" else { return entries }
+      let before = query
+      for (parameter, element) in next { query[parameter] = page[element] ?? query[parameter] }
+      guard query != before else {
+        throw MapReduceError(role, "cannot list '\(bucket)': the server gives no next page")
+      }
+    }
+  }
+}

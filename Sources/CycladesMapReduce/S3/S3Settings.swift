@@ -1,0 +1,94 @@
+internal import CycladesTransport
+
+/// The address of an object or a prefix: `s3://BUCKET/KEY`.
+struct S3Path: CustomStringConvertible {
+  let bucket: String
+  var key: String
+
+  init?(_ text: String) {
+    guard let scheme = ["s3://", "s3a://"].first(where: text.hasPrefix) else { return nil }
+    let rest = text.utf8.dropFirst(scheme.count)
+    bucket = rest.prefix { $0 != UInt8(ascii: "/") }.text
+    key = rest.dropFirst(bucket.utf8.count + 1).text
+  }
+
+  var description: String { "s3://\(bucket)/\(key)" }
+
+  /// The prefix of the keys in this folder.
+  var folder: String { key.isEmpty || key.hasSuffix("/") ? key : key + "/" }
+
+  func with(key: String) -> S3Path {
+    var other = self
+    other.key = key
+    return other
+  }
+
+  func appending(_ name: String) -> S3Path { with(key: folder + name) }
+}
+
+/// Credentials and endpoint, from the variables and files that the AWS CLI reads.
+package struct S3Settings {
+  let accessKey: String
+  let secretKey: String
+  let sessionToken: String?
+  var region: String
+  let endpoint: String?
+  let certificates: String?
+  let attempts: Int
+
+  package init() throws {
+    let home = environmentVariable("HOME") ?? ""
+    let name = environmentVariable("AWS_PROFILE") ?? "default"
+    let config = environmentVariable("AWS_CONFIG_FILE") ?? "\(home)/.aws/config"
+    let secrets = environmentVariable("AWS_SHARED_CREDENTIALS_FILE") ?? "\(home)/.aws/credentials"
+    let profile = Self.profile(name, in: config).merging(Self.profile(name, in: secrets)) { $1 }
+    // The three parts of a credential come from one source.
+    let isInEnvironment = environmentVariable("AWS_ACCESS_KEY_ID") != nil
+    func credential(_ name: String) -> String? {
+      isInEnvironment ? environmentVariable(name) : profile[name.lowercased()]
+    }
+    func setting(_ name: String) -> String? {
+      environmentVariable("AWS_\(name)") ?? profile[name.lowercased()]
+    }
+    guard let accessKey = credential("AWS_ACCESS_KEY_ID"),
+      let secretKey = credential("AWS_SECRET_ACCESS_KEY")
+    else {
+      throw MapReduceError(
+        .input,
+        "no S3 credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, for "
+          + "this command and for any workers")
+    }
+    self.accessKey = accessKey
+    self.secretKey = secretKey
+    sessionToken = credential("AWS_SESSION_TOKEN")
+    region =
+      ["AWS_REGION", "AWS_DEFAULT_REGION"].compactMap(environmentVariable).first ?? profile[
+        "region"] ?? "us-east-1"
+    endpoint = environmentVariable("AWS_ENDPOINT_URL_S3") ?? setting("ENDPOINT_URL")
+    certificates = setting("CA_BUNDLE")
+    attempts = max(1, setting("MAX_ATTEMPTS").flatMap { Int($0) } ?? 8)
+  }
+
+  /// The environment that gives a process on another machine the same access.
+  package var variables: [String: String] {
+    var variables = [
+      "AWS_ACCESS_KEY_ID": accessKey, "AWS_SECRET_ACCESS_KEY": secretKey, "AWS_REGION": region,
+    ]
+    variables["AWS_SESSION_TOKEN"] = sessionToken
+    variables["AWS_ENDPOINT_URL"] = endpoint
+    return variables
+  }
+
+  private static func profile(_ name: String, in path: String) -> [String: String] {
+    var (values, isInside) = ([String: String](), false)
+    let text = ((try? Files.contents(path)) ?? []).text.drop { $0 == "\u{FEFF}" }
+    for line in text.split(whereSeparator: \.isNewline).map(\.trimmed) {
+      if line.hasPrefix("[") {
+        isInside = ["[\(name)]", "[profile \(name)]"].contains(where: line.hasPrefix)
+      }
+      let sides = line.split(separator: "=", maxSplits: 1)
+      if isInside, sides.count == 2 { values[sides[0].trimmed.lowercased()] = sides[1].trimmed }
+    }
+    return values
+  }
+}

@@ -1,0 +1,99 @@
+internal import CCycladesRows
+
+/// How one file of a table is written.
+struct TableLayout {
+  /// Nil for JSON Lines.
+  var dialect: cyc_csv_dialect?
+  var names: ColumnNames
+  /// The text of the header row, if there is one.
+  var header: [UInt8]?
+  /// The most fields of a row. Those past the last column are empty, as after a trailing separator.
+  var fieldCount = 0
+  /// The offset and line of the first row of data.
+  var dataStart = 0
+  var dataLine = 1
+  var titleLines = 0
+  /// The first rows of data.
+  var rows: [[[UInt8]]] = []
+  var encoding = "UTF-8"
+  /// Whether the text is known to be UTF-8. Otherwise a cell that is not is Windows-1252.
+  var isUnicode = true
+
+  var hasNames: Bool { dialect == nil || header != nil }
+
+  func cells(of column: Int) -> [[UInt8]] {
+    rows.compactMap { column < $0.count ? $0[column] : nil }
+  }
+
+  static func isNumber(_ cell: [UInt8]) -> Bool {
+    (BigDecimal(cell) ?? BigDecimal(cell, mark: .comma)) != nil
+  }
+
+  static func describe(separator: UInt8) -> String {
+    separator == .tab ? "tabs" : separator == .space ? "spaces" : [separator].excerpt()
+  }
+
+  /// What was found, for the user.
+  func summary(_ mark: TableOptions.DecimalMark?) -> String {
+    var facts = [
+      encoding,
+      dialect.map { "separated by \(Self.describe(separator: $0.separator))" } ?? "JSON Lines",
+    ]
+    facts.append(names.all.count == 1 ? "1 column" : "\(names.all.count) columns")
+    if let dialect {
+      facts.append(
+        (header == nil ? "no header, data from" : "header on") + " line \(titleLines + 1)")
+      if dialect.backslashes { facts.append("backslash escapes") }
+      if !dialect.quotes { facts.append("no quoting") }
+    }
+    if let mark { facts.append("decimal \(mark)") }
+    return facts.joined(separator: ", ")
+  }
+
+  /// Two cells of a column that differ only in letter case, width, blanks or a final period.
+  func similarCells(in column: Int) -> ([UInt8], [UInt8])? {
+    var seen: [String: [UInt8]] = [:]
+    for cell in cells(of: column) {
+      let narrow = cell.text.unicodeScalars.map {
+        (0xFF01...0xFF5E).contains($0.value) ? Unicode.Scalar(UInt8($0.value - 0xFEE0)) : $0
+      }
+      let text = ColumnNames.fold(String(String.UnicodeScalarView(narrow)))
+      let key = String(text.dropLast(text.hasSuffix(".") ? 1 : 0))
+      if let other = seen.updateValue(cell, forKey: key), other.text != cell.text {
+        return (other, cell)
+      }
+    }
+    return nil
+  }
+
+  // MARK: Decimal marks
+
+  /// Whether 1.234 has a decimal point if nothing says otherwise. Spreadsheets with a decimal comma
+  /// separate fields by semicolons or tabs.
+  var assumesPoint: Bool { ![.semicolon, .tab].contains(dialect?.separator) }
+
+  /// The decimal mark that a column's first rows prove.
+  func decimalMark(of column: Int) -> TableOptions.DecimalMark? {
+    let cells = cells(of: column)
+    let marked = cells.filter { $0.contains(.point) || $0.contains(.comma) }
+    for cell in marked {
+      switch (BigDecimal(cell) != nil, BigDecimal(cell, mark: .comma) != nil) {
+      case (true, false): return .point
+      case (false, true): return .comma
+      case (false, false): return nil
+      case (true, true): continue
+      }
+    }
+    // Beside 950, "1,200" has no decimals: a format that pads one number pads all.
+    let hasSmall = cells.contains { (2...3).contains($0.count) && $0.allSatisfy(\.isDigit) }
+    let isPadded = marked.contains { $0.contains(.comma) && $0.last == .zeroDigit }
+    return assumesPoint && hasSmall && isPadded ? .point : nil
+  }
+
+  /// The decimal mark on which all columns agree that prove one.
+  var commonDecimalMark: TableOptions.DecimalMark? {
+    let marks = Set(names.all.indices.prefix(256).compactMap(decimalMark))
+    // Between commas, a quoted "1,2" may well be a list.
+    return marks.count == 1 && !(assumesPoint && marks == [.comma]) ? marks.first : nil
+  }
+}

@@ -1,0 +1,92 @@
+/// How to read CSV, TSV and JSON Lines. Whatever is nil is detected for each file.
+public struct TableOptions: Codable, Hashable, Sendable {
+  /// The character between a number's integer part and its fraction.
+  public enum DecimalMark: String, Codable, Sendable, CaseIterable {
+    /// As in 1,234.5.
+    case point
+    /// As in 1.234,5.
+    case comma
+
+    var byte: UInt8 { self == .point ? .point : .comma }
+  }
+
+  /// How a quote is written inside a quoted field.
+  public enum Quoting: String, Codable, Sendable, CaseIterable {
+    /// Twice, as in RFC 4180.
+    case doubled
+    /// After a backslash, as Spark writes it.
+    case backslash
+    /// No field is quoted, and quotes are content.
+    case off
+  }
+
+  /// What to do with a last row that is labelled as a total.
+  public enum Totals: String, Codable, Sendable, CaseIterable {
+    /// Read it as data.
+    case keep
+    /// Leave it out.
+    case skip
+  }
+
+  /// The ASCII character between fields. A space stands for any run of spaces.
+  public var separator: UInt8?
+  /// The decimal mark. The other one of point and comma may separate thousands.
+  public var decimalMark: DecimalMark?
+  /// Whether the first row names the columns.
+  public var hasHeader: Bool?
+  /// The number of lines above the header, or above the first row if there is no header.
+  public var titleLines: Int?
+  /// How quotes are escaped.
+  public var quoting: Quoting?
+  /// What to do with a row of totals. If nil, such a row fails the job.
+  public var totals: Totals?
+  /// The cells that stand for no value, in any letter case. An empty cell always does.
+  public var missing = ["NA", "N/A", "#N/A", "null", "NaN", "\\N"]
+  /// Whether cells keep the blanks around them, and are not normalised to Unicode NFC.
+  public var isVerbatim = false
+
+  /// Makes options that detect everything.
+  public init() {}
+
+  func validate() throws {
+    if let separator, separator > 127 || [.quote, .lineFeed, .carriageReturn].contains(separator) {
+      throw MapReduceError(.usage, "the separator must be ASCII, and no quote or line end")
+    }
+    guard titleLines ?? 0 >= 0 else {
+      throw MapReduceError(.usage, "the number of title lines must not be negative")
+    }
+  }
+}
+
+/// Output as a table. Each part has the format as its file extension, and the manifest is
+/// `_MANIFEST`.
+public struct TableOutput: Codable, Hashable, Sendable {
+  /// The format of the rows.
+  public enum Format: String, Codable, Sendable, CaseIterable {
+    /// RFC 4180 with LF line ends. Each part has a header.
+    case csv
+    /// The same with tabs.
+    case tsv
+    /// One JSON object on each line.
+    case jsonLines = "jsonl"
+  }
+
+  /// The format of the rows.
+  public var format: Format
+  /// Whether to put an apostrophe before text that a spreadsheet would take for a formula.
+  public var escapesFormulas: Bool
+
+  /// Makes the settings.
+  public init(_ format: Format, escapesFormulas: Bool = false) {
+    self.format = format
+    self.escapesFormulas = escapesFormulas
+  }
+}
+
+/// The limits on a table.
+enum TableLimit {
+  static let rowBytes = 64 << 20
+  static let fields = 65_536
+  /// The digits of a number when it is written without an exponent.
+  static let digits = 2000
+}

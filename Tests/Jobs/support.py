@@ -1,0 +1,114 @@
+"""What the tests of `cyclades mapreduce` share. CYCLADES names the program."""
+
+import csv
+import io
+import os
+import shlex
+import socket
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+CYCLADES = str(Path(os.environ["CYCLADES"]).resolve())
+csv.field_size_limit(1 << 30)
+
+
+def parse(text):
+    return list(csv.reader(io.StringIO(text, newline="")))
+
+
+def table(rows):
+    text = io.StringIO()
+    csv.writer(text).writerows(rows)
+    return text.getvalue()
+
+
+def free_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+def wait_for(condition, seconds=120):
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.05)
+    return result
+
+
+class JobTest(unittest.TestCase):
+    maxDiff = 2000
+
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "KUBE"))}
+        self.env = dict(inherited, HOME=str(self.folder), TMPDIR=str(self.folder), no_proxy="*", NO_PROXY="*")
+
+    def write(self, name, content):
+        path = self.folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        return path
+
+    def attempt(self, command, stdin=b""):
+        result = subprocess.run(
+            [CYCLADES, "mapreduce", *shlex.split(command)],
+            input=stdin,
+            capture_output=True,
+            cwd=self.folder,
+            env=self.env,
+            timeout=300,
+            check=False,
+        )
+        self.errors = result.stderr.decode(errors="replace")
+        return result
+
+    def job(self, command, stdin=b""):
+        """The standard output of a command that must succeed."""
+        result = self.attempt(command, stdin)
+        self.assertEqual(result.returncode, 0, self.errors)
+        return result.stdout.decode(errors="surrogateescape")
+
+    def on(self, content, command):
+        self.write("in", content)
+        return self.job(f"{command} --input in --output -")
+
+    def fails(self, command, *words):
+        result = self.attempt(command)
+        self.assertIn(result.returncode, (1, 64), self.errors)
+        for word in words:
+            self.assertIn(word, self.errors.splitlines()[-1])
+
+    def refuses(self, content, command, *words):
+        self.write("in", content)
+        self.fails(f"{command} --input in --output refused", *words)
+        self.assertFalse((self.folder / "refused").exists())
+
+    def parts(self, name):
+        return [path.read_bytes() for path in sorted((self.folder / name).glob("part-*"))]
+
+    def start(self, *command, **options):
+        """A process that ends with the test. Its `log` is the file with its output."""
+        with tempfile.NamedTemporaryFile(dir=self.folder, suffix=".log", delete=False) as log:
+            defaults = {"cwd": self.folder, "env": self.env, "stdout": log, "stderr": log, "stdin": subprocess.DEVNULL}
+            process = subprocess.Popen([str(word) for word in command], **(defaults | options))
+        process.log = Path(log.name)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def start_job(self, command, **options):
+        return self.start(CYCLADES, "mapreduce", *shlex.split(command), **options)
+
+    def cluster(self, worker_flags="", workers=2):
+        """Starts a node and workers that get no files from the driver but over the network. Returns the flag."""
+        node = self.start_job(f"node --ledger {tempfile.mkdtemp(dir=self.folder)} --listen 127.0.0.1:0")
+        wait_for(lambda: "takes jobs at " in node.log.read_text())
+        flag = "--cluster " + node.log.read_text().split("takes jobs at ")[1].split()[0]
+        self.workers = [
+            self.start_job(f"worker {flag} --no-local-files {worker_flags}", cwd="/") for _ in range(workers)
+        ]
+        return flag
