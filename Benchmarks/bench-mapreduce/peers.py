@@ -7,6 +7,7 @@ all. Text is read as one column of lines; words are what lies between blanks and
 """
 
 import os
+import shutil
 import sys
 
 os.environ["POLARS_MAX_THREADS"] = "2"
@@ -50,6 +51,14 @@ def duckdb():
 
     connection = duckdb.connect()
     connection.execute("set threads = 2")
+    if work.startswith("l_"):
+        # Everything is detected but the price, which as a double would not be exact.
+        connection.execute(
+            f"copy (select {work}, count(*) count, sum(l_quantity) sum_l_quantity, "
+            f"sum(l_extendedprice) sum_l_extendedprice from read_csv('{source}', "
+            f"types={{'l_extendedprice': 'decimal(15,2)'}}) group by all order by all) to '{target}' (header)"
+        )
+        return
     connection.execute(
         f"copy ({DUCKDB[work]}) to '{target}' (delimiter '\\t', header false, quote '', escape '')"
     )
@@ -73,6 +82,21 @@ def polars():
     )
 
 
+def python_words(context):
+    """Counts words with the two scripts of `stream`, or with PySpark's own operators."""
+    lines = context.textFile(source, 4)
+    if work == "scripts":
+        python = f"{sys.executable} {os.path.dirname(os.path.abspath(__file__))}"
+        pairs = lines.pipe(f"{python}/mapper.py", checkCode=True).map(lambda line: line.split("\t"))
+        ordered = pairs.repartitionAndSortWithinPartitions(4).map("\t".join)
+        counts = ordered.pipe(f"{python}/reducer.py", checkCode=True)
+    else:
+        pairs = lines.flatMap(lambda line: [(word, 1) for word in line.encode().split()])
+        counts = pairs.reduceByKey(lambda a, b: a + b).map(lambda pair: f"{pair[0].decode()}\t{pair[1]}")
+    shutil.rmtree(target, ignore_errors=True)
+    counts.saveAsTextFile(target)
+
+
 def spark():
     from pyspark.sql import SparkSession, functions as f
 
@@ -86,14 +110,17 @@ def spark():
         .config("spark.log.level", "ERROR")
         .getOrCreate()
     )
-    lines = session.read.option("lineSep", "\n").text(source)
-    words = (
-        lines.select(f.explode(f.split("value", " ")).alias("w"))
-        .filter("w <> ''")
-        .groupBy("w")
-        .count()
-    )
-    words.select(f.concat_ws("\t", "w", "count")).write.mode("overwrite").text(target)
+    if work == "words-blank":
+        lines = session.read.option("lineSep", "\n").text(source)
+        words = (
+            lines.select(f.explode(f.split("value", " ")).alias("w"))
+            .filter("w <> ''")
+            .groupBy("w")
+            .count()
+        )
+        words.select(f.concat_ws("\t", "w", "count")).write.mode("overwrite").text(target)
+    else:
+        python_words(session.sparkContext)
     gateway = session.sparkContext._gateway
     session.stop()
     gateway.shutdown()

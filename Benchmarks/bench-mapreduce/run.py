@@ -48,6 +48,11 @@ BARS = [
     ("sort", "seconds", [SORT, "DuckDB"], OURS, ">=", 1.1),
     ("lineitem-flags", "seconds", ["DuckDB"], OURS, ">=", 1.2),
     ("lineitem-parts", "seconds", ["DuckDB"], OURS, ">=", 1.2),
+    ("groupby, flags", "seconds", ["DuckDB"], OURS, ">=", 1.5),
+    ("groupby, parts", "seconds", ["DuckDB"], OURS, ">=", 1.5),
+    ("groupby, growth", "seconds", ["ten times the input"], BUDGET, "<=", 11),
+    ("groupby, growth", "peakMiB", ["ten times the input"], None, "<=", 256 + 64),
+    ("words, Python", "seconds", ["Spark, the same scripts"], OURS, ">=", 3),
     ("stations", "seconds", [OURS], "C by hand, 2 threads", "<=", 1.5),
     ("words, English", "seconds", [BUDGET], OURS, "<=", 2.5),
     ("words, English", "peakMiB", [BUDGET], None, "<=", 256 + 64),
@@ -116,6 +121,18 @@ class Data:
             " rmdir li",
         )
 
+    def lineitem_csv(self, scale=1):
+        name = f"lineitem-{scale}.csv"
+        cli = self.python.parent / "tpchgen-cli"
+        return self.make(
+            name,
+            f"'{cli}' csv -s {scale} --tables lineitem --output-dir li; mv li/lineitem.csv {name}.new; rmdir li",
+        )
+
+    def english_once(self):
+        size = self.english().stat().st_size // 6
+        return self.make("english-once", f"head -c {size} english > english-once.new")
+
     def lines(self):
         return self.make("lines", f"'{self.c}' records 5400000 lines.new")
 
@@ -131,6 +148,11 @@ class Bench:
 
     def ours(self, job, source, workers=0, memory=4096):
         return [self.jobs, job, workers, memory, self.out / "ours", source], "ours"
+
+    def groupby(self, columns, source, *more):
+        figures = ["--count", "--sum", "l_quantity", "--sum", "l_extendedprice"]
+        files = ["--input", source, "--output", "-", "--threads", 2]
+        return [self.cyclades, "mapreduce", "groupby", "--by", columns, *figures, *files, *more], "stdout"
 
     def peer(self, system, work, source):
         target = self.out / system
@@ -276,6 +298,9 @@ def main():
     if options.prepare or options.through:
         for make in (data.kernel, data.english, data.lines, data.stations, data.lineitem):
             make()
+        data.english_once()
+        for scale in (0.1, 1):
+            data.lineitem_csv(scale)
     if options.prepare:
         return
     bench = Bench(data, options.jobs, options.cyclades, options.rounds)
@@ -327,6 +352,32 @@ def main():
                 "DuckDB": bench.peer("duckdb", work, table),
             })
 
+    def groupby():
+        table = data.lineitem_csv()
+        for work, columns in (("flags", "l_returnflag,l_linestatus"), ("parts", "l_partkey")):
+            bench.compare(f"groupby, {work}", {
+                OURS: bench.groupby(columns, table),
+                "DuckDB": bench.peer("duckdb", columns, table),
+            })
+
+    def growth():
+        # The groups grow with the input, to 1.5 million, and no longer fit in memory.
+        bench.compare("groupby, growth", {
+            BUDGET: bench.groupby("l_orderkey", data.lineitem_csv(0.1), "--memory", 256),
+            "ten times the input": bench.groupby("l_orderkey", data.lineitem_csv(), "--memory", 256),
+        }, check=False)
+
+    def stream():
+        text = data.english_once()
+        command = [options.cyclades, "mapreduce", "stream", "--input", text, "--output", bench.out / "ours"]
+        for role in ("mapper", "reducer"):
+            command += [f"--{role}", shlex.join([str(data.python), str(HERE / f"{role}.py")])]
+        bench.compare("words, Python", {
+            OURS: (command + ["--threads", 2, "--no-sync"], "ours"),
+            "Spark, the same scripts": bench.peer("spark", "scripts", text),
+            "PySpark's reduceByKey": bench.peer("spark", "operators", text),
+        })
+
     def stations():
         rows = data.stations()
         bench.compare("stations", {
@@ -346,7 +397,7 @@ def main():
         bench.results += json.loads(output)
 
     works = {f.__name__: f for f in (
-        kernel, english, sort, lineitem, stations, shuffle, losses, spark
+        kernel, english, sort, lineitem, groupby, growth, stations, shuffle, losses, spark, stream
     )}
     for name, work in works.items():
         if not options.only or name in options.only:
