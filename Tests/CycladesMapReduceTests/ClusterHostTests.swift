@@ -12,6 +12,7 @@ private final class IdleDriver: Endpoint {
   private(set) var isClosed = false
   /// Its job is the one that runs.
   var accepted: () -> Void = {}
+  var finished: () -> Void = {}
 
   init(_ reactor: Reactor, _ node: SocketAddress, job: UInt64, isAlive: Bool) throws {
     self.reactor = reactor
@@ -44,6 +45,7 @@ private final class IdleDriver: Endpoint {
 
   func received(_ connection: ConnectionID, frame bytes: Bytes) {
     if Frame.kind(of: bytes) == .accepted { accepted() }
+    if Frame.kind(of: bytes) == .finished { finished() }
   }
 
   func closed(_ connection: ConnectionID, _ reason: CloseReason) { isClosed = true }
@@ -97,6 +99,35 @@ struct ClusterHostTests {
       next?.accepted = {}
       #expect(isPassedOver && isKept)
     }
+  }
+
+  @Test("a job that is cancelled during a failover does not start over")
+  func cancelledInFailover() async throws {
+    let ledger = Ledger()
+    func submitToNewLeader() async throws -> FrameKind? {
+      try await blocking {
+        let reactor = try Reactor(ReactorConfiguration(), logger: quiet)
+        let node = NodeHost(
+          on: reactor, jobs: .builtin, build: 1, jobLog: ledger, diesAtDecision: nil)
+        let address = try node.listen(on: .loopback())
+        node.learn(nodes: [address], isLeaderKnown: true, isLeading: true)
+        let driver = try IdleDriver(reactor, address, job: 1, isAlive: true)
+        var answer: FrameKind?
+        func end(_ kind: FrameKind) {
+          answer = kind
+          node.close()
+          reactor.stop()
+        }
+        driver.accepted = { end(.accepted) }
+        driver.finished = { end(.finished) }
+        try reactor.run()
+        (driver.accepted, driver.finished) = ({}, {})
+        return answer
+      }
+    }
+    #expect(try await submitToNewLeader() == .accepted)
+    #expect(try await MapReduce.cancel(1, in: ledger))
+    #expect(try await submitToNewLeader() == .finished)
   }
 
   @Test("who waits for a job tells the node again and again that it lives")

@@ -170,7 +170,7 @@ final class NodeHost: Endpoint {
       let wasWaiting = waiting != nil
       ask(
         { try await MapReduce.cancel(job, in: $0) || wasWaiting ? [1] : [0] }, .cancelled,
-        connection, stopping: running.first { $0.id == job && $0.hasBegun }?.runner
+        connection, stopping: job
       ) { $0.extra = UInt64($1[0]) }
     default:
       if let job = running.first(where: { $0.id == frame.job && $0.hasBegun }) {
@@ -200,10 +200,8 @@ final class NodeHost: Endpoint {
     }
   }
 
-  /// The runner of a job that is being cancelled. It is used only on the reactor's thread.
-  private struct Cancelled: @unchecked Sendable {
-    let runner: CoordinatorRunner?
-  }
+  /// Passes the host through a task. It is used only on the reactor's thread.
+  private struct Owner: @unchecked Sendable { weak var host: NodeHost? }
 
   /// Calls the job log on a task, and replies on the reactor.
   ///
@@ -211,10 +209,10 @@ final class NodeHost: Endpoint {
   /// earlier would log a failure, or undo a job that has just completed.
   private func ask(
     _ question: @escaping @Sendable (any DecisionLog) async throws -> [UInt8], _ kind: FrameKind,
-    _ connection: ConnectionID, stopping runner: CoordinatorRunner? = nil,
+    _ connection: ConnectionID, stopping job: UInt64? = nil,
     _ fill: @escaping @Sendable (inout Frame, [UInt8]) -> Void
   ) {
-    let (jobLog, mailbox, cancelled) = (jobLog, reactor.mailbox, Cancelled(runner: runner))
+    let (jobLog, mailbox, owner) = (jobLog, reactor.mailbox, Owner(host: self))
     Task {
       var frame: Frame
       do {
@@ -228,7 +226,8 @@ final class NodeHost: Endpoint {
       let complete = frame
       mailbox.post { reactor in
         reactor.send(connection, complete)
-        if complete.extra == 1 { cancelled.runner?.step(.stopped(JobCancellation.error)) }
+        guard complete.extra == 1 else { return }
+        owner.host?.running.first { $0.id == job }?.runner.step(.stopped(JobCancellation.error))
       }
     }
   }

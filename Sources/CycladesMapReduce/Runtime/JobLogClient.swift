@@ -88,6 +88,14 @@ final class JobLogClient {
       writer.put(incarnation)
     }
     do {
+      // Announcing a cancelled job starts it over, which is only right for a new driver.
+      if case .announce(_, _, _, let session) = request, session != 0,
+        try JobLedger.contents(await jobLog.read([])).jobs.contains(where: {
+          $0 == job && $1.session == session && $1.isCancelled
+        })
+      {
+        return .refused(JobCancellation.error)
+      }
       let reply = try await jobLog.propose(writer.bytes)
       var reader = ByteReader(reply.rawSpan)
       switch (JobLedger.Verb(rawValue: try reader.readCount()), request) {
