@@ -19,6 +19,7 @@ class TableTest(JobTest):
             CLEAN.replace("ü", "u\u0308", 1),
             CLEAN.encode("cp1252"),
             CLEAN.replace(",", "\t").encode("utf-16"),
+            "Report,2024\n" + CLEAN,
             "Sales, by city\nExported,today\n\n" + CLEAN,
             "# one\n# two, three\n" + CLEAN.replace("Oslo", "city,amount\nOslo"),
             "\ufeffsep=;\ncity;amount\nZürich;1.234,50\nOslo;\u22124\nZürich;N/A",

@@ -29,6 +29,11 @@ extension JobFlags {
       {
         job.note("the centres that have no points are not in the output")
       }
+      if name == Grep.name, summary.outputRecords == 0,
+        arguments[0].contains(where: { "*+?[|^$\\".contains($0) })
+      {
+        job.note("no line has this literal text; for a regular expression, use -E")
+      }
       return summary
     }
   }

@@ -301,6 +301,9 @@ struct PageRankCommand: AsyncParsableCommand {
       let stages = try JobStages(job, cancellation, run: run)
       defer { withExtendedLifetime(stages) {} }
       guard try hasFlags || !stages.hasRankedLines() else {
+        if !flags.json {
+          job.note("reading 'page TAB rank TAB links'; for an edge list, use --from and --to")
+        }
         return try MapReduce.run(
           rounds: flags.rounds ?? 1, of: stages.final, jobs: .offered, cancellation: cancellation,
           run)

@@ -44,12 +44,15 @@ import Glibc
 
   /// The number of bytes past the segment's end that are read with its last window.
   static let tail = 64 << 10
+  /// In a small cgroup, an endless record must be refused before the kernel kills the process.
+  static let affordableRecordLimit = min(
+    TaskMemory.recordLimit, MemoryShare.affordable(processes: 1))
   private let windowBytes: Int
 
   init(
     _ split: InputSplit, format: RecordFormat, region: Region,
     access: InputAccess = InputAccess(), windowBytes: Int = 512 << 10,
-    recordLimit: Int = TaskMemory.recordLimit
+    recordLimit: Int = SplitReader.affordableRecordLimit
   ) {
     members = SplitMembers(split, access, isText: format.isText)
     self.format = format

@@ -24,7 +24,10 @@ struct TableReading {
     width = common.first { $0 > 1 } ?? 1
     guard !wanted.isEmpty else { return }
     let wanted = wanted.map(ColumnNames.fold)
-    for index in rows.indices where !rows[index].isBlank && hasOnlyTitle(above: index) {
+    // One name may also be a value, but a row that has several is the header below any title.
+    let anyTitleRows = hasTitle && Set(wanted).count > 1 ? 30 : 0
+    for index in rows.indices
+    where !rows[index].isBlank && (index < anyTitleRows || hasOnlyTitle(above: index)) {
       let names = Set(rows[index].cells.map { ColumnNames.fold(CellText.name($0)) })
       // A list such as "a,b" is one name or several.
       guard

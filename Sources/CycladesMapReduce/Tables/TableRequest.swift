@@ -184,8 +184,8 @@ struct TableRequest: Codable, Hashable, Sendable {
 extension TableLayout {
   func noColumn(_ name: String, in file: String) -> MapReduceError {
     let advice =
-      dialect != nil && names.all.count == 1
-      ? "; if that is wrong, use --separator or --title-lines" : ""
+      dialect != nil
+      ? "; if they are misread, use --separator or --title-lines" : ""
     return MapReduceError(
       .input,
       "input '\(file)' has no column \(name.utf8.excerpt()); its columns are "

@@ -130,7 +130,7 @@ internal import CCycladesRows
     } else {
       detail = "column \(layout.names.all[count].utf8.excerpt()) is absent"
     }
-    detail += " in \(excerpt(from: 0))"
+    detail += " in \(excerpt(from: 0))\(columnCount == 1 ? " (see --separator)" : "")"
     let model = layout.header == nil ? "the others have" : "the header has"
     throw MapReduceError(
       .job,
