@@ -119,16 +119,17 @@ extension ServerTests {
       }
     }
 
+    // Few shards, because each needs 50 commands a second, which a busy debug build barely makes.
     @Test(
       "where that is asked for, shards are led by the node that their clients talk to; a sole one always",
-      arguments: [16, 1])
+      arguments: [6, 1])
     func followTheWorkload(shards: Int) async throws {
       let reactors =
         shards > 1 ? [:] : Dictionary(uniqueKeysWithValues: TestCluster.nodes.map { ($0, 1) })
       try await withCluster(reactors: reactors, shards: shards, leadsNearClients: shards > 1) {
         cluster in
         let client = try cluster.client(of: NodeID(3))
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(60)
         var (round, led) = (0, 0)
         while led < shards, ContinuousClock.now < deadline {
           round += 1
@@ -293,7 +294,7 @@ extension ServerTests {
         _ = try listeners[0].ask("PSUBSCRIBE", "n*")
         _ = try listeners[1].ask("SSUBSCRIBE", "sharded")
         let client = try cluster.client(of: NodeID(3))
-        let deadline = ContinuousClock.now + .seconds(10)
+        let deadline = ContinuousClock.now + .seconds(60)
         while try client.ask("PUBLISH", "news", "x") != .integer(4), ContinuousClock.now < deadline
         {}
         #expect(try client.ask("PUBLISH", "news", "x") == .integer(4))

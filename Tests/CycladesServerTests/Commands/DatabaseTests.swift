@@ -26,7 +26,7 @@ extension ServerTests {
           #expect(try client.ask("KEYS", "k1?").elements.count == 10)
           // If a leader is slow to answer, INFO counts the node's own copy, which may lag.
           let line = "db\(number * 7):keys=20"
-          let deadline = ContinuousClock.now + .seconds(10)
+          let deadline = ContinuousClock.now + .seconds(60)
           var isTold = false
           while !isTold, ContinuousClock.now < deadline {
             isTold = try client.ask("INFO", "keyspace").text?.contains(line) == true

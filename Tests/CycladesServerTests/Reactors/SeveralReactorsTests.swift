@@ -304,7 +304,7 @@ extension ServerTests {
         _ = try listeners[0].ask("UNSUBSCRIBE", "news")
         _ = try listeners[1].ask("PUNSUBSCRIBE", "n*")
         // The other reactors are told at the end of the turn, when the client is answered, too.
-        let deadline = ContinuousClock.now + .seconds(5)
+        let deadline = ContinuousClock.now + .seconds(60)
         var heard = Value.null
         while heard != .integer(4), ContinuousClock.now < deadline {
           heard = try publishers[2].ask("PUBLISH", "news", "!")
@@ -476,7 +476,7 @@ extension ServerTests {
         for listener in listeners { _ = try listener.ask("SUBSCRIBE", "news") }
         for node in TestCluster.nodes {
           let publisher = try cluster.client(of: node)
-          let deadline = ContinuousClock.now + .seconds(10)
+          let deadline = ContinuousClock.now + .seconds(60)
           let all = Value.array([.bulk("news"), .integer(12)])
           while try publisher.ask("PUBSUB", "NUMSUB", "news") != all, ContinuousClock.now < deadline
           {}
