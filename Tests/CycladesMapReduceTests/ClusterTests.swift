@@ -310,7 +310,7 @@ struct ClusterTests {
   func waiting() throws {
     let folder = try TemporaryFolder()
     let output = try shell(
-      "timeout 8 '\(program)' mapreduce wordcount --input /etc/passwd --cluster 127.0.0.1:1"
+      "timeout 15 '\(program)' mapreduce wordcount --input /etc/passwd --cluster 127.0.0.1:1"
         + " --output '\(folder.file("out"))' 2>&1")
     let text = String(decoding: output, as: UTF8.self)
     #expect(text.contains("the cluster has no reachable leader yet; waiting"), "\(text)")

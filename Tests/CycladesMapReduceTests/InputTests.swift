@@ -237,10 +237,11 @@ struct InputTests {
   @Test("a job that waits for a pipe ends when it is asked to")
   func cancelledPipe() throws {
     let folder = try TemporaryFolder()
-    // Open on both sides, it has no end.
+    // Open on both sides, it has no end. Writing more than it holds waits until the job reads.
     let output = try shell(
-      "mkfifo '\(folder.file("pipe"))' && exec 3<>'\(folder.file("pipe"))' && timeout -k 20 1 "
-        + "'\(program)' mapreduce wordcount --input - --output '\(folder.file("out"))' <&3 2>&1")
+      "cd '\(folder.path)'; mkfifo pipe; exec 3<>pipe; timeout -k 20 120 '\(program)' mapreduce "
+        + "wordcount --input - --output out <&3 2>&1 & "
+        + "timeout 120 head -c 2000000 /dev/zero >&3; kill $!; wait")
     #expect(String(decoding: output, as: UTF8.self).contains("the job was cancelled"))
   }
 
