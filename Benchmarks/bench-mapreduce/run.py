@@ -370,8 +370,9 @@ def main():
     def stream():
         text = data.english_once()
         command = [options.cyclades, "mapreduce", "stream", "--input", text, "--output", bench.out / "ours"]
+        # -E, because Spark gives the scripts no environment, where PYTHONUNBUFFERED may be set.
         for role in ("mapper", "reducer"):
-            command += [f"--{role}", shlex.join([str(data.python), str(HERE / f"{role}.py")])]
+            command += [f"--{role}", shlex.join([str(data.python), "-E", str(HERE / f"{role}.py")])]
         bench.compare("words, Python", {
             OURS: (command + ["--threads", 2, "--no-sync"], "ours"),
             "Spark, the same scripts": bench.peer("spark", "scripts", text),
