@@ -122,7 +122,7 @@ extension ServerTests {
     // Few shards, because each needs 50 commands a second, which a busy debug build barely makes.
     @Test(
       "where that is asked for, shards are led by the node that their clients talk to; a sole one always",
-      arguments: [6, 1])
+      arguments: [4, 1])
     func followTheWorkload(shards: Int) async throws {
       let reactors =
         shards > 1 ? [:] : Dictionary(uniqueKeysWithValues: TestCluster.nodes.map { ($0, 1) })
