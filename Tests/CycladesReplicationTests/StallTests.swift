@@ -82,6 +82,24 @@ private final class StallingTrio {
 
 @Suite("Long commands")
 struct StallTests {
+  @Test("a stopping watchdog does not wait for a peer that is stopping or frozen itself")
+  func stop() async throws {
+    let cluster = try StallingTrio()
+    let configuration = cluster.trio.hosts[0].watchdogConfiguration
+    cluster.stop()
+    // The kernel accepts connections for a reactor that never runs.
+    let frozen = try Reactor(logger: quietLogger())
+    let any = try SocketAddress(host: "127.0.0.1", port: 0)
+    let listener = try frozen.listen(
+      on: any, endpoint: WatchdogLink(to: any, configuration, on: frozen))
+    defer { frozen.end() }
+    let (tracker, address) = (StallTracker(Timing()), listener.address)
+    tracker.activity.peers.withLock { $0 = [2: address] }
+    try tracker.startWatchdog(configuration, logger: quietLogger())
+    try await Task.sleep(for: .milliseconds(300))
+    #expect(ContinuousClock().measure(tracker.stop) < ReactorConfiguration().flushTimeout * 0.9)
+  }
+
   @Test("a long write causes no election and no timeout", arguments: [0, 1, 2])
   func write(origin: Int) throws {
     let cluster = try StallingTrio()

@@ -110,7 +110,8 @@ final class LocalCluster {
     let running = nodes.compactMap { node in node.process.map { (node.id, $0) } }
     for index in nodes.indices { nodes[index].process = nil }
     for (_, process) in running { process.signal(SIGTERM) }
-    return running.filter { sandbox.reap($0.1, within: .seconds(5)) != .exited(0) }.map(\.0)
+    // A node may wait five seconds for its clients, and as long for its peers.
+    return running.filter { sandbox.reap($0.1, within: .seconds(15)) != .exited(0) }.map(\.0)
   }
 
   /// A node's status report; `nil` if it does not answer.

@@ -30,6 +30,8 @@ final class StallTracker {
     limits.connectionsMax = 1
     limits.receiveBlocks = 1
     limits.receiveBlockSize = 4096
+    // `stop` blocks the host, so it must not wait for a peer that is stopping or frozen too.
+    limits.flushTimeout = .milliseconds(1)
     var quiet = logger
     quiet.logLevel = max(logger.logLevel, .warning)
     let (activity, clock) = (activity, ThreadClock())
