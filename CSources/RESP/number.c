@@ -57,6 +57,14 @@ size_t cyc_integer_format(int64_t value, uint8_t *out) {
 }
 
 bool cyc_double_parse(const uint8_t *text, size_t length, bool is_lenient, double *value) {
+  /* Most scores are whole numbers, and those of up to 15 digits are exact. */
+  uint64_t whole = 0;
+  size_t digits = 0;
+  for (; digits < length && digits < 15 && (uint8_t)(text[digits] - '0') <= 9; digits++) {
+    whole = whole * 10 + (uint8_t)(text[digits] - '0');
+  }
+  *value = (double)whole;
+  if (digits == length && length != 0) return true;
   char buffer[CYC_DECIMAL_MAX_BYTES];
   if (length >= sizeof buffer) return false;
   if (!is_lenient && (length == 0 || isspace_l(text[0], cyc_c_locale))) return false;

@@ -82,15 +82,16 @@ bool cyc_packed_decode_short(const uint8_t *bytes, size_t length, cyc_packed_sho
   return true;
 }
 
-cyc_resp_argument cyc_packed_first(const uint8_t *bytes, size_t length) {
+cyc_resp_argument cyc_packed_argument(const uint8_t *bytes, size_t length, uint32_t index) {
   const cyc_resp_argument none = {0, 0};
-  if (length < CYC_PACKED_HEADER + sizeof(uint32_t) || length > UINT32_MAX) return none;
+  if (length < CYC_PACKED_HEADER || length > UINT32_MAX) return none;
   const uint64_t count = load32(bytes + 4);
-  const uint64_t offset = CYC_PACKED_HEADER + count * sizeof(uint32_t);
-  if (count == 0 || offset > length) return none;
-  const uint32_t size = load32(bytes + CYC_PACKED_HEADER);
-  if (size > length - offset) return none;
-  return (cyc_resp_argument){(uint32_t)offset, size};
+  uint64_t offset = CYC_PACKED_HEADER + count * sizeof(uint32_t);
+  if (index >= count || offset > length) return none;
+  const uint8_t *lengths = bytes + CYC_PACKED_HEADER;
+  for (uint32_t i = 0; i < index; i++) offset += load32(lengths + i * sizeof(uint32_t));
+  const uint32_t size = load32(lengths + index * sizeof(uint32_t));
+  return offset + size > length ? none : (cyc_resp_argument){(uint32_t)offset, size};
 }
 
 void cyc_packed_arguments(const uint8_t *bytes, cyc_packed header, cyc_resp_argument *arguments) {

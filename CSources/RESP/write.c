@@ -20,7 +20,17 @@ static size_t end_line(uint8_t *out, size_t at) {
 
 size_t cyc_resp_write_number(uint8_t *out, char mark, int64_t value) {
   out[0] = (uint8_t)mark;
-  return end_line(out, 1 + cyc_integer_format(value, out + 1));
+  if (value < 0 || value > 99) return end_line(out, 1 + cyc_integer_format(value, out + 1));
+  const size_t last = value > 9 ? 2 : 1;
+  out[1] = (uint8_t)('0' + value / 10);
+  out[last] = (uint8_t)('0' + value % 10);
+  return end_line(out, last + 1);
+}
+
+size_t cyc_resp_write_bulk(uint8_t *out, const void *bytes, size_t length) {
+  const size_t at = cyc_resp_write_number(out, '$', (int64_t)length);
+  if (length != 0) memcpy(out + at, bytes, length);
+  return end_line(out, at + length);
 }
 
 size_t cyc_resp_write_double(uint8_t *out, bool resp3, double value) {

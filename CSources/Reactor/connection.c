@@ -128,17 +128,20 @@ static bool serve_flushing(cyc_reactor *r, cyc_connection *c) {
 
 // The end of input is told after everything before it was shown, and not while paused.
 static bool serve_open(cyc_reactor *r, cyc_connection *c) {
+  bool has_backlog = false;
   if (c->offer_again && !c->paused) {
     c->offer_again = false;
     if (c->input && c->input_end > c->input_start) {
       cyc_emit_for(r, c->frame_max ? CYC_EVENT_FRAMES : CYC_EVENT_READABLE, c);
+      // A caller that takes a little at each resume would otherwise get the whole socket each time.
+      has_backlog = !c->frame_max && c->input_end - c->input_start > r->options.receive_block_size;
     }
   }
   if (c->input_over && !c->input_over_told && !c->paused) {
     c->input_over_told = true;
     cyc_emit_for(r, CYC_EVENT_INPUT_ENDED, c);
   }
-  if (!cyc_send_serve(r, c) || !serve_input(r, c)) return false;
+  if (!cyc_send_serve(r, c) || !(has_backlog || serve_input(r, c))) return false;
   if (!c->finishing || c->queue_count > 0 || c->sending || c->state != CYC_OPEN) return true;
   if (!finish_output(r, c)) return false;
   bool is_over = c->input_over_settled && c->output_over;

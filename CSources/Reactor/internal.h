@@ -28,6 +28,7 @@
 #include <unistd.h>
 
 #include "CCycladesReactor.h"
+#include "polling.h"
 
 enum {
   CYC_IOVECS = 64,             // slices in one gathering send
@@ -204,6 +205,7 @@ struct cyc_reactor {
   cyc_backend backend;
   uint64_t now;
   uint64_t polls_until;
+  cyc_polling polling;
   cyc_reactor_statistics statistics;
   bool enabled, shut;
   int waker;

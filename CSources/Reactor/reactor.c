@@ -280,20 +280,28 @@ int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
   assert(r->enabled && !r->current.block);
   r->event_count = 0;
   r->statistics.turns++;
+  bool adapts = park && r->polling.is_adaptive;
+  uint64_t began = adapts ? cyc_reactor_clock(r) : 0;
+  uint64_t polls_until = adapts ? cyc_polling_deadline(&r->polling, began) : 0;
+  if (polls_until < r->polls_until) polls_until = r->polls_until;
   for (;;) {
     bool is_served = serve(r);
     // Blocks went to those who waited longest, and these may have nothing to receive: as long as
     // there are blocks, whoever waits behind them is armed in the next round, before we sleep.
     bool is_armed = !r->starved_first || r->driver->calls->lend(r) == 0;
     bool may_wait = park && is_served && is_armed && r->event_count == 0;
-    bool polls = may_wait && r->now < r->polls_until;
+    bool polls = may_wait && r->now < polls_until;
     uint64_t wait = may_wait && !polls ? cyc_timers_wait(r) : 0;
     int result = r->driver->calls->wait(r, wait < CYC_WAIT_MAX_NS ? wait : CYC_WAIT_MAX_NS);
     if (result < 0) return result;
     cyc_timers_expire(r);
     if (r->event_count > 0 || !park) break;
-    if (polls) sched_yield();
+    if (!polls) continue;
+    sched_yield();
+    uint64_t now = cyc_reactor_clock(r);
+    cyc_polling_note_yield(&r->polling, now - r->now, now);
   }
+  if (adapts) cyc_polling_note_wait(&r->polling, r->now - began);
   *events = r->events;
   return (int)r->event_count;
 }
@@ -314,6 +322,8 @@ void cyc_reactor_submit(cyc_reactor *r) {
 void cyc_reactor_poll(cyc_reactor *r, uint64_t duration_ns) {
   if (!r->options.world) r->polls_until = r->now + duration_ns;
 }
+
+void cyc_reactor_poll_adaptively(cyc_reactor *r) { r->polling.is_adaptive = !r->options.world; }
 
 void cyc_reactor_close_all(cyc_reactor *r, bool flush) {
   for (uint32_t i = 0; i < r->listener_capacity; i++) {

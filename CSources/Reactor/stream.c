@@ -15,7 +15,8 @@
 //     the kernel gets another block for it.
 //   - when `needs` is known, the input block is taken at that size as soon as enough has come to
 //     believe it, see input.c; so a large value is copied once, not log n times.
-//   - while paused nothing is shown; what the kernel had already received is gathered.
+//   - while paused nothing is shown; what the kernel had already received is gathered. After a
+//     resume, a backlog is shown before more is received.
 //
 // Where messages are larger than lent blocks, bulk.c receives.
 //
@@ -238,6 +239,8 @@ const uint8_t *cyc_stream_begin(cyc_reactor *r, const cyc_event *event, uint32_t
     bool gathered = gather(r, c, event->block->bytes + event->offset, event->length);
     r->driver->calls->reclaim(r, event->block);
     if (!gathered) return NULL;
+  } else if (!c->receiving) {
+    cyc_mark_dirty(r, c);
   }
   uint32_t have = unconsumed(c);
   if (c->paused || have == 0 || have < c->needs) return NULL;

@@ -113,9 +113,15 @@ bool cyc_script_push_reply(lua_State *L, const cyc_script_buffer *reply) {
 // ---------------------------------------------------------------------------------- to a reply
 
 static void append_number(cyc_script_buffer *reply, char mark, long long value) {
-  char line[32];
-  int length = snprintf(line, sizeof line, "%c%lld\r\n", mark, value);
-  cyc_script_append(reply, line, (size_t)length);
+  char line[32], *at = line + sizeof line;
+  *--at = '\n';
+  *--at = '\r';
+  uint64_t rest = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
+  do *--at = (char)('0' + rest % 10);
+  while ((rest /= 10) > 0);
+  if (value < 0) *--at = '-';
+  *--at = mark;
+  cyc_script_append(reply, at, (size_t)(line + sizeof line - at));
 }
 
 static void append_line(cyc_script_buffer *reply, char mark, const char *text, size_t length) {

@@ -36,6 +36,8 @@ typedef struct cyc_script_run_state {
   bool is_watched_closely;  // see instructions.c
   uint32_t flags;     // the script's own
   cyc_script_bytes function;  // the library function to call
+  bool uses_images;   // see images.c
+  bool is_loaded;     // it began from an image
   bool is_loading;    // a library is registering its functions
   bool allows_sparse_json;  // see json.c
   uint64_t random;
@@ -76,6 +78,8 @@ static inline const cyc_script_prices *prices_of(lua_State *L) { return run_of(L
 
 // Starts a run, in a fresh state with the libraries loaded.
 lua_State *cyc_script_begin(run_state run);
+// Saves the state after loading the script, if that is worthwhile.
+void cyc_script_save_image(lua_State *L);
 // Ends a run. The caller owns its reply.
 void cyc_script_end(lua_State *L);
 // Calls `body` with `given` in a fresh state, to inspect a script's source. `error` is set if that

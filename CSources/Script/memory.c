@@ -1,7 +1,7 @@
 // The memory of scripts: an arena with a reusable Lua state.
 //
 // Creating a Lua state and its libraries takes ten times as long as a short script. So it is done
-// once per arena and saved as an image, which is copied back after each run:
+// once per arena and saved as an image, which is copied back before each run:
 //
 //   arena   [ state, libraries | image: a copy of them | allocations of a run ...... | free ]
 //
@@ -15,7 +15,7 @@
 
 #ifdef CYCLADES_SCRIPTS
 
-#include "layout.h"
+#include "arena.h"
 
 #include <assert.h>
 #include <locale.h>
@@ -23,57 +23,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-
-enum {
-  // Address space; pages are only committed as they are used.
-  ARENA_BYTES = 256 << 20,
-  EXTENSIONS = 8,
-  // The place of Lua's first object in an arena. It decides the order of `pairs`, and so how old
-  // logs replay.
-  HEAD_BYTES = 752,
-  // The part that stays resident between runs.
-  KEPT_BYTES = 1 << 20,
-  // The most that the libraries may take.
-  LIBRARY_BYTES = 256 << 10,
-  UNIT = 16,
-  // The largest arena block, in units: a closure with the most upvalues.
-  CLASSES = 33,
-};
-
-typedef struct large_block {
-  struct large_block *next;
-  struct large_block *previous;
-} large_block;
-
-typedef struct free_block {
-  struct free_block *next;
-} free_block;
-
-// The allocator's state, which is restored together with the image.
-typedef struct arena_mark {
-  uint8_t *base;  // the arena's bytes, or the last extension
-  size_t used;
-  free_block *vacant[CLASSES + 1];
-} arena_mark;
-
-struct cyc_script_arena {
-  union {
-    struct {
-      run_state run;  // first: Lua has a pointer to it
-      struct cyc_script_arena *next;
-      arena_mark mark;
-      arena_mark *pristine;
-      uint8_t *image;  // as long as what is before it
-      large_block large;  // the head of a ring
-      uint8_t *extensions[EXTENSIONS];
-      size_t extension_count;
-    };
-    uint8_t head[HEAD_BYTES];
-  };
-  _Alignas(UNIT) uint8_t bytes[];
-};
-
-_Static_assert(offsetof(arena, bytes) == HEAD_BYTES, "the fields fit into the head");
 
 static const size_t room = ARENA_BYTES - offsetof(arena, bytes);
 
@@ -85,15 +34,21 @@ static size_t units_of(size_t size) { return (size + UNIT - 1) / UNIT; }
 static void *take_large(arena *a, size_t units) {
   large_block *block = malloc(sizeof *block + units * UNIT);
   assert(block);  // a replica that continued without it would diverge
-  *block = (large_block){a->large.next, &a->large};
+  *block = (large_block){a->large.next, &a->large, units * UNIT, false};
   block->next->previous = a->large.next = block;
   return block + 1;
 }
 
 // Avoids a copy, and the memory for both blocks.
-static void *resize_large(void *old, size_t units) {
-  large_block *block = realloc((large_block *)old - 1, sizeof *block + units * UNIT);
+static void *resize_large(arena *a, void *old, size_t units) {
+  large_block *block = (large_block *)old - 1;
+  const size_t size = units * UNIT;
+  if (block->is_saved) {
+    return memcpy(take_large(a, units), old, size < block->size ? size : block->size);
+  }
+  block = realloc(block, sizeof *block + size);
   assert(block);
+  block->size = size;
   block->next->previous = block->previous->next = block;
   return block + 1;
 }
@@ -136,6 +91,7 @@ static void *take(arena *a, size_t size) {
 static void release(arena *a, void *old, size_t size) {
   if (is_large(a, old)) {
     large_block *block = (large_block *)old - 1;
+    if (block->is_saved) return;
     block->next->previous = block->previous;
     block->previous->next = block->next;
     free(block);
@@ -166,7 +122,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   bool fits = old && size > 0 && units_of(size) == units_of(old_size);
   if (!fits && old && units_of(size) > CLASSES && is_large(a, old)) {
     run->memory += old_size - size;
-    return resize_large(old, units_of(size));
+    return resize_large(a, old, units_of(size));
   }
   void *block = fits ? old : size > 0 ? take(a, size) : NULL;
   if (!block && size > old_size) {
@@ -208,6 +164,9 @@ static arena *reserve(void) {
   return (arena *)found;
 }
 
+// LeakSanitizer does not scan mapped memory. This is null unless it is linked in.
+__attribute__((weak)) void __lsan_register_root_region(const void *start, size_t size);
+
 static arena *make(bool is_extended) {
   const char *fault = cyc_script_check_runtime();
   assert(!fault);
@@ -224,9 +183,9 @@ static arena *make(bool is_extended) {
   a->image = a->bytes + a->mark.used;
   memcpy(a->image, a->bytes, a->mark.used);
   a->mark.used *= 2;
-  // Mapped, like the arena: a leak checker would not find the pointer to a block of malloc's.
-  a->pristine = mmap(NULL, sizeof *a->pristine, PROT_READ | PROT_WRITE, private, -1, 0);
-  assert(a->pristine != MAP_FAILED);
+  if (__lsan_register_root_region) __lsan_register_root_region(a, HEAD_BYTES);
+  a->pristine = malloc(sizeof *a->pristine);
+  assert(a->pristine);
   *a->pristine = a->mark;
   return a;
 }
@@ -244,6 +203,11 @@ lua_State *cyc_script_begin(run_state run) {
   run.state = a->run.state;
   run.prices = cyc_script_prices_of(run.script->version);
   a->run = run;
+  a->run.is_loaded = run.uses_images && cyc_script_restore_image(a);
+  if (!a->run.is_loaded) {
+    memcpy(a->bytes, a->image, (size_t)(a->image - a->bytes));
+    a->mark = *a->pristine;
+  }
   cyc_script_running = &a->run;
   return run.state;
 }
@@ -260,8 +224,6 @@ void cyc_script_end(lua_State *L) {
     assert(code == 0);
   }
   while (a->extension_count > 0) munmap(a->extensions[--a->extension_count], ARENA_BYTES);
-  memcpy(a->bytes, a->image, (size_t)(a->image - a->bytes));
-  a->mark = *a->pristine;
   const bool is_extended = a->run.script->version >= 3;
   pthread_mutex_lock(&lock);
   a->next = idle[is_extended];

@@ -18,7 +18,7 @@
 
 #ifdef CYCLADES_SCRIPTS
 
-#include "internal.h"
+#include "layout.h"
 
 #include <assert.h>
 #include <openssl/sha.h>
@@ -35,6 +35,10 @@ enum {
 
 // Defined by Lua.
 _Noreturn void luaD_throw(lua_State *L, int error);
+int luaD_pcall(lua_State *L, void (*body)(lua_State *, void *), void *context, ptrdiff_t old_top,
+               ptrdiff_t handler);
+int luaD_poscall(lua_State *L, TValue *first_result);
+void luaC_step(lua_State *L);
 
 // ------------------------------------------------------------------------------------- buffers
 
@@ -279,15 +283,11 @@ static bool load(lua_State *L, cyc_script_bytes text, cyc_script_buffer *why) {
   return false;
 }
 
-static int perform(lua_State *L) {
+// Calls the loaded script, which is on the stack above its error handler.
+static int call_loaded(lua_State *L) {
   run_state *run = run_of(L);
   const cyc_script *script = run->script;
-  lua_pushcfunction(L, on_error);
-  int handler = lua_gettop(L);
-  if (!load(L, script->source, &run->answer)) {
-    cyc_script_take_error(&run->reply, (char *)run->answer.bytes, run->answer.length);
-    return 0;
-  }
+  int handler = lua_gettop(L) - 1;
   cyc_script_watch(L);
   bool is_library = run->function.length > 0;
   int code = is_library ? cyc_script_register(L, handler) : 0;
@@ -307,12 +307,36 @@ static int perform(lua_State *L) {
   return 0;
 }
 
+static int perform(lua_State *L) {
+  run_state *run = run_of(L);
+  lua_pushcfunction(L, on_error);
+  if (!load(L, run->script->source, &run->answer)) {
+    cyc_script_take_error(&run->reply, (char *)run->answer.bytes, run->answer.length);
+    return 0;
+  }
+  cyc_script_save_image(L);
+  return call_loaded(L);
+}
+
+// An image was saved in the middle of `perform`. This does the rest of it, and then what Lua does
+// when it returns, because the collector may charge steps.
+static void resume(lua_State *L, void *unused) {
+  (void)unused;
+  cyc_script_bytes text = run_of(L)->script->source;
+  take_shebang(run_of(L), &text, &run_of(L)->answer);
+  call_loaded(L);
+  luaD_poscall(L, L->top);
+  if (G(L)->totalbytes >= G(L)->GCthreshold) luaC_step(L);
+}
+
 uint8_t *cyc_script_run(cyc_script *script, size_t *length) {
   run_state begun = {.script = script, .steps = script->steps_max, .memory = script->memory_max,
-                     .random = script->seed};
+                     .random = script->seed, .uses_images = true};
   lua_State *L = cyc_script_begin(begun);
   run_state *run = run_of(L);
-  if (lua_cpcall(L, perform, NULL) != 0) {
+  int code = run->is_loaded ? luaD_pcall(L, resume, NULL, (char *)L->ci->func - (char *)L->stack, 0)
+                            : lua_cpcall(L, perform, NULL);
+  if (code != 0) {
     const char *text = run->spent ? run->spent : "ERR the script failed";
     refuse(run, text, strlen(text), NULL, 0);
   }

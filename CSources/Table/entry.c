@@ -2,7 +2,7 @@
  * Entries and digests.
  *
  * Key and value share one allocation: a lookup that hits touches the bucket's cache line and the
- * entry's, and a small entry has 36 bytes of overhead. Sizes are rounded up to what malloc hands
+ * entry's, and a small entry has 24 bytes of overhead. Sizes are rounded up to what malloc hands
  * out anyway, so a value that changes its length a little stays where it is. A value that grows by
  * being written to at its end doubles its room, up to one mebibyte more than it needs.
  *
@@ -13,6 +13,7 @@
  */
 #include "entry.h"
 
+#include "compact.h"
 #include "timed.h"
 #include "zeros.h"
 
@@ -24,13 +25,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 enum { CHUNK = 4096, PREALLOCATE_MAX = 1 << 20 };
+
+/* An entry with room for more is wide. Hashing less takes about as long as loading a sum. */
+enum { NARROW_MAX = 3 * sizeof(cyc_tree) };
 
 /* Of the buckets, a key has 64 / (2.5 ... 5) bytes: this much on the average over sizes. */
 enum { BUCKET_SHARE = 17 };
 
-_Static_assert(CYC_ENTRY_HEAD == 36, "an entry's overhead");
+_Static_assert(CYC_ENTRY_HEAD == 24, "an entry's overhead");
 
 _Noreturn void cyc_table_exhausted(size_t bytes) {
   fprintf(stderr, "cyclades: out of memory: the key table could not allocate %zu bytes\n", bytes);
@@ -38,9 +44,20 @@ _Noreturn void cyc_table_exhausted(size_t bytes) {
 }
 
 void *cyc_table_allocate(void *old, size_t bytes) {
-  void *memory = realloc(old, bytes);
+  void *memory = old == NULL ? malloc(bytes) : realloc(old, bytes);
   if (memory == NULL) cyc_table_exhausted(bytes);
   return memory;
+}
+
+/* glibc extends a thread's heap page by page, with a system call and a fault for each: a third of a
+ * restart. A block just below its thresholds for mapping and trimming extends it in one step. */
+size_t cyc_table_extend_heap(void) {
+  enum { BYTES = 120 << 10, POPULATE_WRITE = 23 /* since Linux 5.14 */ };
+  const uintptr_t page = (uintptr_t)getpagesize();
+  void *volatile block = malloc(BYTES);
+  if (block != NULL) madvise((void *)((uintptr_t)block / page * page), BYTES, POPULATE_WRITE);
+  free(block);
+  return BYTES;
 }
 
 void cyc_table_tune_allocator(void) {
@@ -66,46 +83,83 @@ static uint64_t trees_cost(const cyc_entry *entry) {
   return cost;
 }
 
+/* The same hash with the widest vectors that the processor has, where the library offers that. */
+extern XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void *, size_t, XXH64_hash_t)
+    __attribute__((weak));
+
+/* Sum of the hashes of the chunks that hold bytes [from, to) of a value of `length` bytes. */
+static uint64_t chunk_sum(const uint8_t *value, uint32_t length, uint32_t from, uint32_t to) {
+  uint64_t sum = 0;
+  for (uint64_t at = from & ~(uint32_t)(CHUNK - 1); at < to && at < length; at += CHUNK) {
+    const size_t size = length - at < CHUNK ? (size_t)(length - at) : CHUNK;
+    sum += size > 512 && XXH3_64bits_withSeed_dispatch != NULL
+        ? XXH3_64bits_withSeed_dispatch(value + at, size, at / CHUNK + 1)
+        : XXH3_64bits_withSeed(value + at, size, at / CHUNK + 1);
+  }
+  return sum;
+}
+
+static uint32_t room(size_t prefix, uint32_t capacity) {
+  const size_t free_bytes = rounded(prefix + capacity) - prefix;
+  return free_bytes > UINT32_MAX ? UINT32_MAX : (uint32_t)free_bytes;
+}
+
+uint32_t cyc_entry_capacity(const cyc_entry *entry) {
+  return entry->is_wide ? cyc_entry_wide(entry)->capacity
+                        : room(cyc_entry_prefix(entry), entry->value_length);
+}
+
+uint32_t cyc_entry_length(const cyc_entry *entry) {
+  return entry->is_compact ? cyc_compact_tree_count(entry) * sizeof(cyc_tree) : entry->value_length;
+}
+
+cyc_table_item cyc_entry_item(const cyc_entry *entry, uint64_t deadline) {
+  static const uint8_t no_trees[sizeof(cyc_decoded)];
+  return (cyc_table_item){
+      .key = entry->bytes,
+      .value = entry->is_compact ? no_trees : cyc_entry_value_const(entry),
+      .key_length = entry->key_length,
+      .value_length = cyc_entry_length(entry),
+      .deadline = deadline,
+      .position = entry->hash,
+      .kind = entry->kind,
+      .compact = entry->is_compact ? entry : NULL,
+  };
+}
+
 size_t cyc_entry_bytes(const cyc_entry *entry) {
-  return (size_t)CYC_ENTRY_HEAD + entry->key_length + entry->capacity + 8 + trees_cost(entry);
+  return cyc_entry_prefix(entry) + cyc_entry_capacity(entry) + 8 + trees_cost(entry);
 }
 
 uint64_t cyc_entry_cost(const cyc_entry *entry) {
-  const size_t bytes = (size_t)CYC_ENTRY_HEAD + entry->key_length + entry->value_length;
+  const size_t bytes = (size_t)CYC_ENTRY_HEAD_COST + entry->key_length + cyc_entry_length(entry);
   const size_t timer = entry->timer != 0 ? sizeof(cyc_timer) : 0;
   const size_t scheduled = cyc_entry_is_timed(entry) ? sizeof(cyc_timer) + entry->key_length : 0;
-  return rounded(bytes) + 8 + BUCKET_SHARE + timer + scheduled + trees_cost(entry);
+  const uint64_t trees = entry->is_compact ? cyc_compact_cost(entry) : trees_cost(entry);
+  return rounded(bytes) + 8 + BUCKET_SHARE + timer + scheduled + trees;
 }
 
-static uint32_t room(uint32_t key_length, uint32_t capacity) {
-  const size_t fixed = (size_t)CYC_ENTRY_HEAD + key_length;
-  const size_t free_bytes = rounded(fixed + capacity) - fixed;
-  return free_bytes > UINT32_MAX ? UINT32_MAX : (uint32_t)free_bytes;
+static cyc_entry *create(
+    uint64_t hash, const uint8_t *key, uint32_t length, uint32_t capacity, bool is_wide) {
+  const cyc_entry head = {.hash = hash, .key_length = length, .is_wide = is_wide};
+  capacity = room(cyc_entry_prefix(&head), capacity);
+  cyc_entry *entry = cyc_table_allocate(NULL, cyc_entry_prefix(&head) + capacity);
+  *entry = head;
+  if (length != 0) memcpy(entry->bytes, key, length);
+  if (is_wide) *cyc_entry_wide(entry) = (cyc_wide){.capacity = capacity};
+  return entry;
 }
 
 cyc_entry *cyc_entry_create(
     uint64_t hash, const uint8_t *key, uint32_t length, uint32_t capacity) {
-  capacity = room(length, capacity);
-  cyc_entry *entry = cyc_table_allocate(NULL, (size_t)CYC_ENTRY_HEAD + length + capacity);
-  entry->hash = hash;
-  entry->sum = 0;
-  entry->key_length = length;
-  entry->value_length = 0;
-  entry->capacity = capacity;
-  entry->timer = 0;
-  entry->epoch = 0;
-  entry->pinned = 0;
-  entry->uses = 0;
-  entry->period = 0;
-  entry->kind = 0;
-  if (length != 0) memcpy(entry->bytes, key, length);
-  return entry;
+  return create(hash, key, length, capacity, capacity > NARROW_MAX);
 }
 
 cyc_entry *cyc_entry_clone(const cyc_entry *entry) {
   cyc_entry *clone =
-      cyc_entry_create(entry->hash, entry->bytes, entry->key_length, entry->value_length);
-  clone->sum = entry->sum;
+      create(entry->hash, entry->bytes, entry->key_length, entry->value_length, entry->is_wide);
+  if (entry->is_wide) cyc_entry_wide(clone)->sum = cyc_entry_wide(entry)->sum;
+  clone->is_compact = entry->is_compact;
   clone->value_length = entry->value_length;
   clone->kind = entry->kind;
   cyc_zeros_copy(cyc_entry_value(clone), cyc_entry_value_const(entry), entry->value_length);
@@ -123,21 +177,13 @@ void cyc_entry_free(cyc_entry *entry, cyc_tree_garbage *garbage) {
 }
 
 void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned count) {
-  assert(count * sizeof(cyc_tree) <= entry->capacity);
   for (unsigned i = cyc_entry_tree_count(entry); i < count; i++) {
     cyc_entry_trees(entry)[i] = (cyc_tree){.order = orders[i]};
   }
   entry->value_length = (uint32_t)(count * sizeof(cyc_tree));
 }
 
-void cyc_entry_sum_trees(cyc_entry *entry) {
-  cyc_tree *first = cyc_entry_trees(entry);
-  const uint64_t words[2] = {cyc_tree_digest(first), first->count};
-  entry->sum = XXH3_64bits(words, sizeof words);
-  if (!cyc_entry_is_timed(entry)) return;
-  const uint64_t deadlines = cyc_tree_digest(first + 1);
-  entry->sum = XXH3_64bits_withSeed(&deadlines, sizeof deadlines, entry->sum);
-}
+void cyc_entry_sum_trees(cyc_entry *entry) { cyc_tree_digest(cyc_entry_trees(entry)); }
 
 uint32_t cyc_entry_grown(uint32_t needed) {
   const uint32_t extra = needed < PREALLOCATE_MAX ? needed : PREALLOCATE_MAX;
@@ -145,24 +191,21 @@ uint32_t cyc_entry_grown(uint32_t needed) {
 }
 
 cyc_entry *cyc_entry_reserve(cyc_entry *entry, uint32_t capacity) {
-  capacity = room(entry->key_length, capacity);
-  assert(capacity >= entry->value_length);
-  entry = cyc_table_allocate(entry, (size_t)CYC_ENTRY_HEAD + entry->key_length + capacity);
-  entry->capacity = capacity;
+  assert(capacity >= entry->value_length && !entry->is_compact);
+  const uint32_t length = entry->value_length;
+  const bool widens = !entry->is_wide && capacity > NARROW_MAX;
+  if (widens || length == 0) entry->is_wide = capacity > NARROW_MAX;
+  capacity = room(cyc_entry_prefix(entry), capacity);
+  entry = cyc_table_allocate(entry, cyc_entry_prefix(entry) + capacity);
+  if (widens) {
+    memmove(cyc_entry_value(entry), cyc_entry_wide(entry), length);
+    cyc_entry_wide(entry)->sum = chunk_sum(cyc_entry_value(entry), length, 0, length);
+  }
+  if (entry->is_wide) cyc_entry_wide(entry)->capacity = capacity;
   return entry;
 }
 
-/* Sum of the hashes of the chunks that hold bytes [from, to) of a value of `length` bytes. */
-static uint64_t chunk_sum(const uint8_t *value, uint32_t length, uint32_t from, uint32_t to) {
-  uint64_t sum = 0;
-  for (uint64_t at = from & ~(uint32_t)(CHUNK - 1); at < to && at < length; at += CHUNK) {
-    const size_t size = length - at < CHUNK ? (size_t)(length - at) : CHUNK;
-    sum += XXH3_64bits_withSeed(value + at, size, at / CHUNK + 1);
-  }
-  return sum;
-}
-
-/* The same for whole chunks of zeros. Reading them from the value would fault in its pages. */
+/* The sum of whole chunks of zeros. Reading them from the value would fault in its pages. */
 static uint64_t zero_chunk_sum(uint32_t from, uint32_t to) {
   static const uint8_t zeros[CHUNK];
   uint64_t sum = 0;
@@ -173,44 +216,62 @@ static uint64_t zero_chunk_sum(uint32_t from, uint32_t to) {
 }
 
 void cyc_entry_assign(cyc_entry *entry, const uint8_t *value, uint32_t length) {
-  assert(length <= entry->capacity);
+  assert(!entry->is_wide || length <= cyc_entry_wide(entry)->capacity);
   if (length != 0) memcpy(cyc_entry_value(entry), value, length);
   entry->value_length = length;
-  entry->sum = chunk_sum(cyc_entry_value(entry), length, 0, length);
+  if (entry->is_wide) cyc_entry_wide(entry)->sum = chunk_sum(value, length, 0, length);
 }
 
 void cyc_entry_write(
     cyc_entry *entry, uint32_t offset, const uint8_t *bytes, uint32_t count) {
-  assert(count != 0 && (uint64_t)offset + count <= entry->capacity);
+  cyc_wide unused = {.capacity = UINT32_MAX};
+  cyc_wide *wide = entry->is_wide ? cyc_entry_wide(entry) : &unused;
+  assert(count != 0 && (uint64_t)offset + count <= wide->capacity);
   uint8_t *value = cyc_entry_value(entry);
   const uint32_t end = offset + count, old = entry->value_length;
   uint32_t from = offset < old ? offset : old; /* the first byte that changes */
   const uint32_t length = end > old ? end : old;
   /* Chunks that change, or did not exist: a last chunk that becomes longer changes as well. */
   const uint32_t to = length > old ? length : end;
-  entry->sum -= chunk_sum(value, old, from, to);
+  wide->sum -= chunk_sum(value, old, from, to);
   if (offset > old) cyc_zeros_fill(value + old, offset - old);
   if (offset / CHUNK > old / CHUNK + 1) {
     const uint32_t gap = (old / CHUNK + 1) * CHUNK;
     from = offset / CHUNK * CHUNK;
-    entry->sum += chunk_sum(value, length, old, gap) + zero_chunk_sum(gap, from);
+    wide->sum += chunk_sum(value, length, old, gap) + zero_chunk_sum(gap, from);
   }
   memcpy(value + offset, bytes, count);
   entry->value_length = length;
-  entry->sum += chunk_sum(value, length, from, to);
+  wide->sum += chunk_sum(value, length, from, to);
 }
 
 void cyc_entry_truncate(cyc_entry *entry, uint32_t length) {
   const uint32_t old = entry->value_length;
   assert(length <= old);
-  if (length == old) return;
-  entry->sum -= chunk_sum(cyc_entry_value(entry), old, length, old);
-  entry->sum += chunk_sum(cyc_entry_value(entry), length, length, old);
   entry->value_length = length;
+  if (length == old || !entry->is_wide) return;
+  cyc_wide *wide = cyc_entry_wide(entry);
+  wide->sum -= chunk_sum(cyc_entry_value(entry), old, length, old);
+  wide->sum += chunk_sum(cyc_entry_value(entry), length, length, old);
+}
+
+static uint64_t value_sum(const cyc_entry *entry) {
+  const uint32_t length = entry->value_length;
+  if (!(entry->kind & CYC_KIND_TREES)) {
+    return entry->is_wide ? cyc_entry_wide(entry)->sum
+                          : chunk_sum(cyc_entry_value_const(entry), length, 0, length);
+  }
+  const cyc_tree *trees = cyc_entry_trees_const(entry);
+  const cyc_tree first = entry->is_compact ? cyc_compact_summary(entry) : trees[0];
+  const uint64_t words[2] = {first.digest, first.count};
+  const uint64_t sum = XXH3_64bits(words, sizeof words);
+  if (!cyc_entry_is_timed(entry)) return sum;
+  const uint64_t deadlines = trees[1].digest;
+  return XXH3_64bits_withSeed(&deadlines, sizeof deadlines, sum);
 }
 
 uint64_t cyc_entry_digest(const cyc_entry *entry, uint64_t deadline) {
-  const uint64_t shape = (uint64_t)entry->kind << 32 | entry->value_length;
-  const uint64_t words[4] = {entry->hash, entry->sum, shape, deadline};
+  const uint64_t shape = (uint64_t)entry->kind << 32 | cyc_entry_length(entry);
+  const uint64_t words[4] = {entry->hash, value_sum(entry), shape, deadline};
   return XXH3_64bits(words, sizeof words);
 }

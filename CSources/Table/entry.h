@@ -5,19 +5,20 @@
 #include "CCycladesTable.h"
 
 /*
- *   0      8     16        20          24         28      32      34     35     36
- *   | u64  | u64 | u32     | u32       | u32      | u32   | u16   | u8   | u8   | key | value |
- *   | hash | sum | key len | value len | capacity | timer | epoch | bits | kind |
+ *   0      8         12          16      20      22     23     24
+ *   | u64  | u32     | u32       | u32   | u16   | u8   | u8   | key | cyc_wide | value |
+ *   | hash | key len | value len | timer | epoch | bits | kind |
  *
- * The value has room for `capacity` bytes. `epoch` and `pinned` are the snapshot's (snapshot.c),
- * `uses` and `period` tell how much the key is used (usage.c).
+ * Only an entry with room for a long value is *wide*. The others compute what `cyc_wide` holds.
+ * `epoch` and `pinned` are the snapshot's (snapshot.c), `uses` and `period` tell how much the key
+ * is used (usage.c).
  */
-typedef struct cyc_entry {
+struct cyc_entry {
   uint64_t hash;
-  uint64_t sum; /* of the hashes of the value's chunks */
-  uint32_t key_length;
+  uint32_t key_length : 30;
+  uint32_t is_wide : 1;
+  uint32_t is_compact : 1; /* the value is a collection in the encoding of compact.c */
   uint32_t value_length;
-  uint32_t capacity; /* room for the value */
   uint32_t timer;    /* 1 + place in the heap; 0 when there is no deadline */
   uint16_t epoch;    /* of the snapshot that must not visit this entry (again); 0 for none */
   uint8_t pinned : 1; /* waits in the snapshot's queue, which does not own it */
@@ -25,22 +26,50 @@ typedef struct cyc_entry {
   uint8_t period : 4; /* of the last use */
   uint8_t kind;      /* what the value is: the caller's byte */
   uint8_t bytes[];
-} cyc_entry;
+};
 
-enum { CYC_ENTRY_HEAD = offsetof(cyc_entry, bytes) };
+typedef struct __attribute__((packed)) cyc_wide {
+  uint64_t sum;      /* of the hashes of a string's chunks, or the digest of a compact tree */
+  uint32_t capacity; /* room for the value */
+} cyc_wide;
+
+enum {
+  CYC_ENTRY_HEAD = offsetof(cyc_entry, bytes),
+  /* What the head counts for in memory limits. Those decide what replicas apply, so it is fixed. */
+  CYC_ENTRY_HEAD_COST = 36,
+};
+
+static inline cyc_wide *cyc_entry_wide(const cyc_entry *entry) {
+  return (cyc_wide *)(entry->bytes + entry->key_length);
+}
+
+/* The bytes before the value. */
+static inline size_t cyc_entry_prefix(const cyc_entry *entry) {
+  return (size_t)CYC_ENTRY_HEAD + entry->key_length + entry->is_wide * sizeof(cyc_wide);
+}
 
 static inline uint8_t *cyc_entry_value(cyc_entry *entry) {
-  return entry->bytes + entry->key_length;
+  return (uint8_t *)entry + cyc_entry_prefix(entry);
 }
 
 static inline const uint8_t *cyc_entry_value_const(const cyc_entry *entry) {
-  return entry->bytes + entry->key_length;
+  return (const uint8_t *)entry + cyc_entry_prefix(entry);
 }
 
-/* How many trees the value consists of; 0 for a string. */
+/* How many trees the value consists of; 0 for a string or a compact collection. */
 static inline unsigned cyc_entry_tree_count(const cyc_entry *entry) {
-  return entry->kind & CYC_KIND_TREES ? entry->value_length / sizeof(cyc_tree) : 0;
+  const bool has_trees = entry->kind & CYC_KIND_TREES && !entry->is_compact;
+  return has_trees ? entry->value_length / sizeof(cyc_tree) : 0;
 }
+
+/* The length of the value, whatever its encoding: that of a string, or of a collection's trees. */
+uint32_t cyc_entry_length(const cyc_entry *entry);
+
+/* The room that the value has at least. */
+uint32_t cyc_entry_capacity(const cyc_entry *entry);
+
+/* The entry as the table's callers see it. */
+cyc_table_item cyc_entry_item(const cyc_entry *entry, uint64_t deadline);
 
 /* The trees of an entry that has them. They are packed, so any address will do. */
 static inline cyc_tree *cyc_entry_trees(cyc_entry *entry) {
@@ -57,7 +86,7 @@ void cyc_entry_free(cyc_entry *entry, cyc_tree_garbage *garbage);
 /* Adds empty trees to an entry's value until it has `count`. */
 void cyc_entry_init_trees(cyc_entry *entry, const uint8_t *orders, unsigned count);
 
-/* Brings the sum of an entry up to date after its trees changed. */
+/* Brings the digests of an entry's trees up to date after they changed. */
 void cyc_entry_sum_trees(cyc_entry *entry);
 
 /* What the allocator really takes for an entry. */
@@ -120,6 +149,9 @@ void cyc_heap_clear(cyc_heap *heap);
 
 /* realloc that never fails. */
 void *cyc_table_allocate(void *old, size_t bytes);
+
+/* Prepares the heap for more allocations, and returns for how many bytes. */
+size_t cyc_table_extend_heap(void);
 
 /* Says that memory is exhausted, and aborts. */
 _Noreturn void cyc_table_exhausted(size_t bytes);

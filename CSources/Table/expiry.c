@@ -104,4 +104,7 @@ void cyc_table_on_expiry(cyc_table *table, cyc_expiry_visitor visit, void *conte
   table->on_expiry_context = context;
 }
 
-void cyc_table_take_over(cyc_table *table, uint64_t time) { table->time = time; }
+void cyc_table_take_over(cyc_table *table, uint64_t time) {
+  table->time = time;
+  table->space.is_filling = false;
+}

@@ -61,7 +61,7 @@ static inline uint64_t item_hash(const cyc_tree_item *item) {
 
 static inline int compare(const cyc_tree_item *item, const cyc_tree_key *key) {
   const uint32_t head = item->key_length < key->head_length ? item->key_length : key->head_length;
-  int order = memcmp(item->key, key->head, head);
+  int order = head == 0 ? 0 : memcmp(item->key, key->head, head);
   if (order != 0) return order;
   if (item->key_length < key->head_length) return -1;
   const uint32_t rest = item->key_length - key->head_length;
@@ -71,21 +71,21 @@ static inline int compare(const cyc_tree_item *item, const cyc_tree_key *key) {
   return rest < key->tail_length ? -1 : rest > key->tail_length;
 }
 
+/* The first eight bytes, padded with zeros. */
 static inline uint64_t big_endian(const uint8_t *bytes, uint32_t length) {
-  uint8_t first[8] = {0};
-  if (length != 0) memcpy(first, bytes, length < 8 ? length : 8);
-  uint64_t word;
-  memcpy(&word, first, sizeof word);
-  return __builtin_bswap64(word);
+  uint64_t word = 0;
+  if (length >= sizeof word) {
+    memcpy(&word, bytes, sizeof word);
+    return __builtin_bswap64(word);
+  }
+  for (uint32_t i = 0; i < length; i++) word |= (uint64_t)bytes[i] << (56 - 8 * i);
+  return word;
 }
 
 static inline uint64_t lead_of_key(const cyc_tree_key *key) {
-  uint8_t first[8] = {0};
-  memcpy(first, key->head, key->head_length);
-  const uint32_t room = 8 - key->head_length;
-  const uint32_t tail = key->tail_length < room ? key->tail_length : room;
-  if (tail != 0) memcpy(first + key->head_length, key->tail, tail);
-  return big_endian(first, 8);
+  const uint64_t head = big_endian(key->head, key->head_length);
+  if (key->head_length == 8) return head;
+  return head | big_endian(key->tail, key->tail_length) >> 8 * key->head_length;
 }
 
 #endif

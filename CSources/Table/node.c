@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LEAF_MIN = LEAF_MAX / 4, LEAF_MERGED = LEAF_MAX * 3 / 4 };
+enum { LEAF_MERGED = LEAF_MAX * 3 / 4 };
 enum { FAN_MIN = FAN / 4, FAN_MERGED = FAN * 3 / 4 };
 
 /* ---- Nodes ------------------------------------------------------------------------------------*/
@@ -97,14 +97,14 @@ static void shift_children(inner *node, unsigned at, int by) {
 
 /* ---- Leaves -----------------------------------------------------------------------------------*/
 
-/* Replaces `removed` bytes at an offset of an owned leaf by a gap of `added`. */
-static leaf *splice(cyc_node **slot, uint32_t offset, uint32_t removed, uint32_t added) {
+leaf *cyc_leaf_splice(cyc_node **slot, uint32_t offset, uint32_t removed, uint32_t added) {
   leaf *node = AS_LEAF(*slot);
   const uint64_t used = (uint64_t)node->head.used - removed + added;
   assert(used <= UINT32_MAX - 64);
   if (used > node->head.capacity || used + LEAF_MAX < node->head.capacity) {
     /* A leaf that fills up gets its full size in a few steps. */
-    const uint32_t spare = used < LEAF_MAX ? (uint32_t)used / 4 : 0;
+    uint32_t spare = used < LEAF_MAX ? LEAF_MAX - (uint32_t)used : 0;
+    if (spare > used / 4) spare = (uint32_t)used / 4;
     leaf *larger = leaf_create((uint32_t)used + spare);
     larger->head.fill = node->head.fill;
     memcpy(larger->items, node->items, offset);
@@ -123,7 +123,7 @@ static leaf *splice(cyc_node **slot, uint32_t offset, uint32_t removed, uint32_t
   return node;
 }
 
-static void write_new_item(uint8_t *at, const new_item *item) {
+void cyc_leaf_write(uint8_t *at, const new_item *item) {
   at = store_length(at, item->key->head_length + item->key->tail_length);
   at = store_length(at, item->value_length);
   memcpy(at, item->key->head, item->key->head_length);
@@ -133,12 +133,20 @@ static void write_new_item(uint8_t *at, const new_item *item) {
   if (item->value_length != 0) memcpy(at, item->value, item->value_length);
 }
 
+void cyc_node_append(cyc_node *node, const new_item *item) {
+  assert(node->used + new_item_size(item) <= node->capacity);
+  cyc_leaf_write(AS_LEAF(node)->items + node->used, item);
+  node->used += new_item_size(item);
+  node->fill++;
+}
+
 static void leaf_insert(cyc_node **slot, uint64_t rank, const new_item *item) {
   const uint32_t size = new_item_size(item);
   const uint8_t *items = AS_LEAF(*slot)->items;
-  const uint32_t offset = (uint32_t)(skip_items(items, rank) - items);
-  leaf *node = splice(slot, offset, 0, size);
-  write_new_item(node->items + offset, item);
+  const bool is_last = rank == (*slot)->fill;
+  const uint32_t offset = is_last ? (*slot)->used : (uint32_t)(skip_items(items, rank) - items);
+  leaf *node = cyc_leaf_splice(slot, offset, 0, size);
+  cyc_leaf_write(node->items + offset, item);
   node->head.fill++;
 }
 
@@ -167,8 +175,9 @@ static uint64_t leaf_middle(const cyc_node *node) {
   return rank == 0 ? 1 : rank;
 }
 
-/* Adds to an owned leaf; returns what has to become its right neighbour, or NULL. */
-static cyc_node *leaf_add(cyc_node **slot, uint64_t rank, const new_item *item) {
+/* Adds to an owned leaf; returns what has to become its right neighbour, or NULL. In a tree that
+ * `is_large`, a new leaf of a list or stream gets its full size at once. */
+static cyc_node *leaf_add(cyc_node **slot, uint64_t rank, const new_item *item, bool is_large) {
   cyc_node *node = *slot;
   const uint32_t size = new_item_size(item);
   if (node->fill == 0 || (node->used + size <= LEAF_MAX && node->fill < UINT16_MAX)) {
@@ -177,7 +186,8 @@ static cyc_node *leaf_add(cyc_node **slot, uint64_t rank, const new_item *item) 
   }
   if (rank == 0 || rank == node->fill) {
     /* At an end nothing is moved: ends are where sequences grow, and where large items stay put. */
-    cyc_node *fresh = &leaf_create(size)->head;
+    const bool will_fill = is_large && size < LEAF_MIN && item->key->head_length == 0;
+    cyc_node *fresh = cyc_node_create(will_fill ? LEAF_MAX : size);
     leaf_insert(&fresh, 0, item);
     if (rank != 0) return fresh;
     *slot = fresh;
@@ -219,19 +229,25 @@ static cyc_node *inner_add(inner *node, unsigned at, cyc_node *child) {
   return right == NULL ? NULL : &right->head;
 }
 
-static cyc_node *add(cyc_node **slot, uint64_t rank, const new_item *item) {
-  if (own(slot)->level == 0) return leaf_add(slot, rank, item);
+static cyc_node *add(cyc_node **slot, uint64_t rank, const new_item *item, bool is_large) {
+  if (own(slot)->level == 0) return leaf_add(slot, rank, item, is_large);
   inner *node = AS_INNER(*slot);
   unsigned i = 0;
   /* Between two children the left one takes it, so that appending goes to the last. */
   while (i + 1 < node->head.fill && rank > node->counts[i]) rank -= node->counts[i++];
-  cyc_node *right = add(&node->children[i], rank, item);
+  is_large = is_large || node->head.level > 1 || node->head.fill >= FAN_MIN;
+  cyc_node *right = add(&node->children[i], rank, item, is_large);
+  if (right == NULL) {
+    node->counts[i]++;
+    if (rank == 0) node->leads[i] = lead_of_node(node->children[i]);
+    return NULL;
+  }
   note_child(node, i);
-  return right == NULL ? NULL : inner_add(node, i + 1, right);
+  return inner_add(node, i + 1, right);
 }
 
 void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item) {
-  cyc_node *right = add(slot, rank, item);
+  cyc_node *right = add(slot, rank, item, false);
   if (right == NULL) return;
   inner *parent = inner_create((uint16_t)((*slot)->level + 1));
   parent->head.fill = 2;
@@ -258,7 +274,7 @@ static void merge(inner *node, unsigned left, cyc_tree_garbage *garbage) {
   cyc_node **slot = &node->children[left];
   if (own(slot)->level == 0) {
     const uint32_t used = (*slot)->used;
-    leaf *joined = splice(slot, used, 0, b->used);
+    leaf *joined = cyc_leaf_splice(slot, used, 0, b->used);
     memcpy(joined->items + used, AS_LEAF(b)->items, b->used);
     joined->head.fill = (uint16_t)(joined->head.fill + b->fill);
   } else {
@@ -280,7 +296,7 @@ void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage) 
   if (own(slot)->level == 0) {
     const uint8_t *items = AS_LEAF(*slot)->items, *at = skip_items(items, rank);
     const uint32_t size = (uint32_t)(skip_items(at, 1) - at);
-    splice(slot, (uint32_t)(at - items), size, 0)->head.fill--;
+    cyc_leaf_splice(slot, (uint32_t)(at - items), size, 0)->head.fill--;
     return;
   }
   inner *node = AS_INNER(*slot);
@@ -317,12 +333,12 @@ void cyc_node_replace(cyc_node **slot, uint64_t rank, const uint8_t *value, uint
   const uint32_t old_gap = length_size(item.value_length);
   const uint32_t size = head + gap + key_length + length;
   /* The key moves when the length before it takes another number of bytes. */
-  if (size > old) splice(slot, offset + old, 0, size - old);
+  if (size > old) cyc_leaf_splice(slot, offset + old, 0, size - old);
   uint8_t *place = AS_LEAF(*slot)->items + offset + head;
   memmove(place + gap, place + old_gap, key_length);
   store_length(place, length);
   if (length != 0) memcpy(place + gap + key_length, value, length);
-  if (size < old) splice(slot, offset + size, old - size, 0);
+  if (size < old) cyc_leaf_splice(slot, offset + size, old - size, 0);
 }
 
 /* ---- Invariants -------------------------------------------------------------------------------*/

@@ -17,7 +17,7 @@
 #include "include/CCycladesTree.h"
 #include "item.h"
 
-enum { LEAF_MAX = 1000, FAN = 32 };
+enum { LEAF_MAX = 1000, LEAF_MIN = LEAF_MAX / 4, FAN = 32 };
 
 struct cyc_node {
   uint32_t references;
@@ -60,6 +60,17 @@ static inline uint32_t new_item_size(const new_item *item) {
 
 /* An empty leaf with room for so many bytes. */
 cyc_node *cyc_node_create(uint32_t capacity);
+
+/* Replaces `removed` bytes at an offset of an owned leaf by a gap of `added`. */
+leaf *cyc_leaf_splice(cyc_node **slot, uint32_t offset, uint32_t removed, uint32_t added);
+
+void cyc_leaf_write(uint8_t *at, const new_item *item);
+
+/* Appends an item to a leaf that has room for it. */
+void cyc_node_append(cyc_node *node, const new_item *item);
+
+/* The digest of a tree, from its items. */
+uint64_t cyc_tree_compute_digest(const cyc_tree *tree);
 
 /* Drops one reference. An unreferenced node goes to the garbage list. */
 void cyc_node_release(cyc_node *node, cyc_tree_garbage *garbage);

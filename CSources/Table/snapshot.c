@@ -44,6 +44,7 @@ struct cyc_snapshot {
   uint64_t head, count, capacity;
   uint64_t kept_bytes;
   cyc_table_state state;
+  cyc_decoded decoded; /* of the last compact collection that was read */
 };
 
 /* ---- The queue --------------------------------------------------------------------------------*/
@@ -187,6 +188,13 @@ static void walk(cyc_table *table, cyc_snapshot *snapshot) {
   }
   snapshot->cursor = next;
   snapshot->walked = next == 0;
+  /* The next bucket's entries load while these are written out. */
+  const cyc_bucket *ahead = cyc_space_bucket(space, next, &next);
+  for (unsigned lane = 0; lane < cyc_lanes_of(ahead); lane++) {
+    for (unsigned at = 0; at <= 128 && ahead->tags[lane] != 0; at += 64) {
+      __builtin_prefetch((const uint8_t *)ahead->lanes[lane] + at);
+    }
+  }
 }
 
 bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *piece) {
@@ -200,19 +208,16 @@ bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *
   const kept *head = &snapshot->queue[snapshot->head];
   const cyc_entry *entry = head->entry;
   *piece = (cyc_table_piece){
-      .item = {
-          .key = entry->bytes,
-          .value = cyc_entry_value_const(entry),
-          .key_length = entry->key_length,
-          .value_length = entry->value_length,
-          .deadline = head->deadline,
-          .position = entry->hash,
-          .kind = entry->kind,
-      },
+      .item = cyc_entry_item(entry, head->deadline),
       .offset = snapshot->offset,
   };
   if (entry->kind & CYC_KIND_TREES) {
     const cyc_tree *tree = cyc_entry_trees_const(entry);
+    if (entry->is_compact) {
+      cyc_decoded_free(&snapshot->decoded);
+      snapshot->decoded = cyc_compact_decode(entry, false);
+      tree = snapshot->decoded.trees;
+    }
     piece->total = tree->count;
     if (cyc_entry_is_timed(entry)) piece->total += tree[1].count;
     piece->is_deadlines = snapshot->offset >= tree->count;
@@ -235,6 +240,7 @@ void cyc_table_snapshot_end(cyc_table *table) {
   cyc_snapshot *snapshot = table->snapshot;
   if (snapshot == NULL) return;
   while (snapshot->count != 0) pop(snapshot, &table->garbage);
+  cyc_decoded_free(&snapshot->decoded);
   free(snapshot->queue);
   if (snapshot->has_taken) cyc_retired_add(&table->retired, &snapshot->taken);
   free(snapshot);

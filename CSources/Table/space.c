@@ -19,8 +19,7 @@
  * One comparison decides in which array a key is. Every insertion and removal moves the frontier
  * by one bucket, so a sweep has ended long before the load calls for the next one. New arrays come
  * zeroed from the kernel page by page, and the old array goes back to it in pieces as the frontier
- * passes: unmapping it as a whole took milliseconds. Huge pages for the arrays were tried and
- * showed no gain above the noise.
+ * passes: unmapping it as a whole took milliseconds.
  *
  * Linear probing was not taken: its runs cross bucket borders, which would blur the frontier.
  */
@@ -31,7 +30,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-enum { BITS_MIN = 3, BITS_MAX = 40, LOAD_MAX = 5 };
+enum { BITS_MIN = 3, BITS_MAX = 40, LOAD_MAX = 5, EXPECTED_MAX = 1 << 28 };
 
 typedef cyc_bucket bucket;
 
@@ -114,21 +113,33 @@ cyc_bucket *cyc_space_bucket(const cyc_space *space, uint64_t position, uint64_t
   return bucket_of(space, position);
 }
 
-bool cyc_space_find(
-    const cyc_space *space, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
+/* Any key matches if `key` is NULL. */
+static inline bool find(
+    const cyc_space *space, uint64_t hash, const cyc_table_key *key, cyc_place *at) {
   const uint8_t tag = tag_of(hash);
   for (bucket *b = bucket_of(space, hash);; b = b->lanes[CYC_LINK]) {
     for (uint64_t lanes = match(b, tag); lanes != 0; lanes &= lanes - 1) {
       const unsigned lane = (unsigned)__builtin_ctzll(lanes) / 8;
       const cyc_entry *entry = b->lanes[lane];
-      if (b->tags[lane] == tag && entry->hash == hash && entry->key_length == length
-          && (length == 0 || memcmp(entry->bytes, key, length) == 0)) {
+      if (b->tags[lane] != tag || entry->hash != hash) continue;
+      if (key == NULL
+          || (entry->key_length == key->length
+              && (key->length == 0 || memcmp(entry->bytes, key->bytes, key->length) == 0))) {
         *at = (cyc_place){b, lane};
         return true;
       }
     }
     if (!b->chained) return false;
   }
+}
+
+bool cyc_space_find(
+    const cyc_space *space, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at) {
+  return find(space, hash, &(cyc_table_key){key, length}, at);
+}
+
+bool cyc_space_find_hash(const cyc_space *space, uint64_t hash, cyc_place *at) {
+  return find(space, hash, NULL, at);
 }
 
 void cyc_space_prefetch_bucket(const cyc_space *space, uint64_t hash) {
@@ -144,6 +155,7 @@ void cyc_space_prefetch_entry(const cyc_space *space, uint64_t hash) {
     /* Head and key, and the small value after them, lie in two lines or three. */
     __builtin_prefetch(entry, 1);
     __builtin_prefetch(entry + 64, 1);
+    __builtin_prefetch(entry + 112, 1);
   }
   if (b->chained) __builtin_prefetch(b->lanes[CYC_LINK], 1);
 }
@@ -261,7 +273,7 @@ void cyc_space_balance(cyc_space *space) {
   const uint64_t buckets = UINT64_C(1) << space->bits;
   if (space->count > buckets * LOAD_MAX && space->bits < BITS_MAX) {
     resize(space, space->bits + 1);
-  } else if (space->count < buckets && space->bits > BITS_MIN) {
+  } else if (space->count < buckets && space->bits > BITS_MIN && !space->is_filling) {
     resize(space, space->bits - 1);
   }
 }
@@ -269,6 +281,19 @@ void cyc_space_balance(cyc_space *space) {
 void cyc_space_open(cyc_space *space) {
   *space = (cyc_space){.bits = BITS_MIN, .now = allocate_zeroed(array_bytes(BITS_MIN))};
   space->schedule.order = CYC_TREE_INDEX;
+}
+
+void cyc_space_expect(cyc_space *space, uint64_t count) {
+  /* The count is not verified yet, and freeing an array takes time even if it is empty. */
+  if (space->count != 0 || space->old != NULL || count > EXPECTED_MAX) return;
+  free_array(space->now, space->bits, 0);
+  for (space->bits = BITS_MIN; count > (uint64_t)LOAD_MAX << space->bits;) space->bits++;
+  space->now = allocate_zeroed(array_bytes(space->bits));
+  /* In hash order the array fills from its start, so no huge page stays mostly empty. */
+  if (array_bytes(space->bits) >= MAPPED_MIN) {
+    madvise(space->now, array_bytes(space->bits), MADV_HUGEPAGE);
+  }
+  space->is_filling = true;
 }
 
 uint64_t cyc_space_overhead(const cyc_space *space) {

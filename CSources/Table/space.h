@@ -16,6 +16,7 @@ typedef struct cyc_space {
   cyc_bucket *now;
   cyc_bucket *old; /* being emptied, or NULL */
   unsigned bits, old_bits;
+  bool is_filling;   /* sized for keys that are yet to come, so it does not shrink */
   uint64_t moved;    /* buckets of the smaller array behind the frontier */
   uint64_t unmapped; /* bytes at the beginning of `old` that are given back already */
   uint64_t count;
@@ -40,6 +41,12 @@ static inline unsigned cyc_lanes_of(const cyc_bucket *b) {
 }
 
 void cyc_space_open(cyc_space *space);
+
+/* See `cyc_table_expect`. */
+void cyc_space_expect(cyc_space *space, uint64_t count);
+
+/* Finds some entry with this hash. */
+bool cyc_space_find_hash(const cyc_space *space, uint64_t hash, cyc_place *at);
 
 bool cyc_space_find(
     const cyc_space *space, uint64_t hash, const uint8_t *key, uint32_t length, cyc_place *at);

@@ -18,12 +18,13 @@ enum {
   RETIRED_CLEAR = 8,    /* by removing all keys */
   RETIRED_SWEEP = 128,  /* and by one sweep */
   GARBAGE_SWEEP = 256, /* tree nodes freed by one sweep */
+  PREPARED_MIN = 1 << 20, /* bytes that a table uses before it extends the heap ahead */
   PREFETCH_STEP = 64     /* keys that are looked up side by side */
 };
 
 cyc_table *cyc_table_create(uint64_t seed) {
   cyc_table *table = cyc_table_allocate(NULL, sizeof *table);
-  *table = (cyc_table){.seed = seed};
+  *table = (cyc_table){.seed = seed, .prepared = PREPARED_MIN};
   cyc_space_open(&table->space);
   return table;
 }
@@ -33,8 +34,11 @@ void cyc_table_seed(cyc_table *table, uint64_t seed) {
   table->seed = seed;
 }
 
+void cyc_table_expect(cyc_table *table, uint64_t count) { cyc_space_expect(&table->space, count); }
+
 void cyc_table_destroy(cyc_table *table) {
   if (table == NULL) return;
+  cyc_table_release_views(table);
   cyc_table_snapshot_end(table);
   cyc_retired_add(&table->retired, &table->space);
   cyc_retired_free(&table->retired, UINT64_MAX, &table->garbage);
@@ -50,6 +54,7 @@ void cyc_table_retire(cyc_table *table, cyc_space *space) {
 void cyc_table_clear(cyc_table *table) {
   assert(table->open.bucket == NULL);
   if (table->space.count == 0) return;
+  cyc_table_release_views(table);
   if (table->is_undoable) {
     cyc_undo_take_space(table);
   } else {
@@ -60,6 +65,7 @@ void cyc_table_clear(cyc_table *table) {
   cyc_space_open(&table->space);
   table->digest = 0;
   table->used = 0;
+  table->prepared = PREPARED_MIN;
   memset(table->counts, 0, sizeof table->counts);
   memset(table->part.counts, 0, sizeof table->part.counts);
   table->part.used = 0;
@@ -76,6 +82,7 @@ cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class) {
 }
 
 bool cyc_table_sweep(cyc_table *table) {
+  cyc_table_release_views(table);
   cyc_retired_free(&table->retired, RETIRED_SWEEP, &table->garbage);
   cyc_tree_sweep(&table->garbage, GARBAGE_SWEEP);
   return table->retired != NULL || table->garbage.nodes != NULL;
@@ -103,10 +110,14 @@ static void add_to_sums(cyc_table *table, const cyc_entry *entry, uint64_t times
 }
 
 void cyc_table_discount(cyc_table *table, const cyc_entry *entry) {
+  if (table->views.count != 0) cyc_table_release_views(table);
   add_to_sums(table, entry, UINT64_MAX);
 }
 
-void cyc_table_recount(cyc_table *table, const cyc_entry *entry) { add_to_sums(table, entry, 1); }
+void cyc_table_recount(cyc_table *table, const cyc_entry *entry) {
+  add_to_sums(table, entry, 1);
+  if (table->used > table->prepared) table->prepared = table->used + cyc_table_extend_heap();
+}
 
 /* Lets the undo log and a snapshot keep an entry that is about to change in place: its deadline,
  * its trees, or `count` bytes from `offset` on. */
@@ -135,15 +146,7 @@ void cyc_table_remove_at(cyc_table *table, cyc_place at) {
 }
 
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry) {
-  return (cyc_table_item){
-      .key = entry->bytes,
-      .value = cyc_entry_value_const(entry),
-      .key_length = entry->key_length,
-      .value_length = entry->value_length,
-      .deadline = cyc_heap_deadline(&table->space.heap, entry),
-      .position = entry->hash,
-      .kind = entry->kind,
-  };
+  return cyc_entry_item(entry, cyc_heap_deadline(&table->space.heap, entry));
 }
 
 /* Finds a key for writing; an expired one is removed first. */
@@ -251,8 +254,10 @@ static cyc_entry *renew(
     cyc_tree_drop(&cyc_entry_trees(entry)[i], &table->garbage);
   }
   entry->kind = 0;
+  entry->is_compact = 0;
+  const uint32_t capacity = cyc_entry_capacity(entry);
   /* Memory is kept unless the new value would leave more than half of it unused. */
-  if (needed > entry->capacity || entry->capacity / 2 > needed + 64) {
+  if (needed > capacity || capacity / 2 > needed + 64) {
     entry->value_length = 0;
     entry = cyc_table_reserve(table, at, needed);
   }
@@ -293,7 +298,7 @@ uint32_t cyc_table_write(
     entry = cyc_entry_at(at);
     cyc_table_discount(table, entry);
     preserve(table, entry, offset, count);
-    if (end > entry->capacity) entry = cyc_table_reserve(table, at, cyc_entry_grown(end));
+    if (end > cyc_entry_capacity(entry)) entry = cyc_table_reserve(table, at, cyc_entry_grown(end));
   }
   cyc_entry_write(entry, offset, bytes, count);
   cyc_table_recount(table, entry);
@@ -330,13 +335,13 @@ cyc_tree *cyc_table_open(
   const uint64_t hash = cyc_entry_hash(key, length, table->seed);
   const bool is_there = find(table, hash, key, length, &table->open);
   if (is_there) {
-    cyc_entry *entry = cyc_entry_at(table->open);
+    cyc_entry *entry = cyc_table_expand(table, table->open);
     assert(cyc_entry_tree_count(entry) != 0);
     cyc_table_discount(table, entry);
     preserve(table, entry, 0, 0);
     if (count == CYC_TIMED_TREES) {
       const uint32_t needed = count * (uint32_t)sizeof(cyc_tree);
-      if (needed > entry->capacity) entry = cyc_table_reserve(table, table->open, needed);
+      if (needed > cyc_entry_capacity(entry)) entry = cyc_table_reserve(table, table->open, needed);
       cyc_entry_init_trees(entry, orders, count);
     }
     table->is_open_new = false;
@@ -379,6 +384,7 @@ void cyc_table_close(cyc_table *table) {
   const cyc_place at = table->open;
   assert(at.bucket != NULL);
   cyc_entry *entry = cyc_entry_at(at);
+  const uint64_t hash = entry->hash;
   cyc_table_recount_trees(table, entry);
   table->open = (cyc_place){0};
   if (cyc_entry_trees(entry)->count == 0) {
@@ -392,19 +398,25 @@ void cyc_table_close(cyc_table *table) {
   } else {
     cyc_tree_sweep(&table->garbage, CYC_GARBAGE_STEP);
   }
+  cyc_table_note_written(table, hash);
 }
 
 static bool put_copy(
     cyc_table *table, const cyc_table_item *item, const uint8_t *target, uint32_t length) {
   if (item->key == NULL) return false;
-  /* Shared before the target goes, which may share the same nodes. */
-  if (item->kind & CYC_KIND_TREES) {
+  const uint8_t *value = item->value;
+  cyc_decoded decoded;
+  if (item->compact != NULL) {
+    decoded = cyc_compact_decode(item->compact, true);
+    value = (const uint8_t *)decoded.trees;
+  } else if (item->kind & CYC_KIND_TREES) {
+    /* Shared before the target goes, which may share the same nodes. */
     for (uint32_t i = 0; i < item->value_length / sizeof(cyc_tree); i++) {
       cyc_tree_share((const cyc_tree *)(const void *)item->value + i);
     }
   }
-  cyc_table_put(
-      table, target, length, item->kind, item->value, item->value_length, item->deadline);
+  cyc_table_put(table, target, length, item->kind, value, item->value_length, item->deadline);
+  cyc_table_note_written(table, cyc_entry_hash(target, length, table->seed));
   return true;
 }
 

@@ -2,6 +2,7 @@
 #ifndef CYC_TABLE_INTERNAL_H
 #define CYC_TABLE_INTERNAL_H
 
+#include "compact.h"
 #include "space.h"
 #include "timed.h"
 
@@ -12,6 +13,9 @@ typedef struct cyc_undo cyc_undo;
 
 /* Tree nodes freed by one change. */
 enum { CYC_GARBAGE_STEP = 8 };
+
+/* Recently written collections that keep their trees. */
+enum { CYC_WRITTEN_SLOTS = 8 };
 
 /* Sums over some of the keys. */
 typedef struct cyc_part {
@@ -26,6 +30,7 @@ struct cyc_table {
   cyc_space space;
   uint64_t digest;
   uint64_t used; /* sum of the entries' costs */
+  uint64_t prepared; /* how far `used` may rise before the heap is extended */
   uint64_t seed;
   uint64_t time; /* keys with a deadline at or before it are gone, even if not yet removed */
   cyc_table_classifier class_of; /* NULL: all keys are of class 0 */
@@ -40,6 +45,8 @@ struct cyc_table {
   uint8_t period;
   cyc_retired *retired;
   cyc_tree_garbage garbage;
+  cyc_views views;
+  uint64_t written[CYC_WRITTEN_SLOTS]; /* hashes of keys */
   cyc_place open; /* the entry whose trees are being changed */
   bool is_open_new;
   bool is_undoable; /* changes are saved in `undo` */
@@ -64,6 +71,12 @@ void cyc_table_report_expiry(const cyc_table *table, cyc_place at);
 
 /* Gives the entry at a place room for `capacity` bytes; it may get another address. */
 cyc_entry *cyc_table_reserve(cyc_table *table, cyc_place at, uint32_t capacity);
+
+/* Gives a compact collection its trees back, before it changes; it gets another address then. */
+cyc_entry *cyc_table_expand(cyc_table *table, cyc_place at);
+
+/* Notes that a collection was written. Another may become compact, and get another address. */
+void cyc_table_note_written(cyc_table *table, uint64_t hash);
 
 void cyc_table_remove_at(cyc_table *table, cyc_place at);
 

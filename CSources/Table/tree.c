@@ -6,8 +6,8 @@
  * per item on pointers. What that costs is O(log n) instead of O(1) for a lookup by key: for a
  * million members two inner nodes, which lie in the cache, and a leaf of which half is read.
  *
- * Every change is made by rank: a lookup by key yields the rank first. So sequences and sorted
- * trees share one insertion and one removal, those of the nodes (node.h).
+ * Every change is made by rank: a lookup by key (search.c) yields the rank first. So sequences and
+ * sorted trees share one insertion and one removal, those of the nodes (node.h).
  *
  * The digest of a sorted tree is the sum of its items' hashes. That of a sequence is the polynomial
  * sum of hash(i) * R^i, which both ends and an exchange change in O(log n). An item more or less
@@ -23,56 +23,13 @@
 
 /* ---- Reading ----------------------------------------------------------------------------------*/
 
-static const cyc_node *first_leaf(const cyc_node *node) {
-  while (node->level != 0) node = AS_INNER(node)->children[0];
-  return node;
-}
-
-/* The last child whose first key is not after `key`, or the first child. */
-static unsigned child_of_key(const inner *node, const cyc_tree_key *key, uint64_t lead) {
-  unsigned low = 0, high = node->head.fill; /* the answer is in [low, high) */
-  while (high - low > 1) {
-    const unsigned middle = (low + high) / 2;
-    bool is_after = node->leads[middle] > lead;
-    if (node->leads[middle] == lead) {
-      cyc_tree_item item;
-      read_item(AS_LEAF(first_leaf(node->children[middle]))->items, &item);
-      is_after = compare(&item, key) > 0;
-    }
-    if (is_after) high = middle;
-    else low = middle;
-  }
-  return low;
-}
-
-cyc_tree_found cyc_tree_find(const cyc_tree *tree, const cyc_tree_key *key) {
-  cyc_tree_found found = {0, false};
-  const cyc_node *node = tree->root;
-  if (node == NULL) return found;
-  const uint64_t lead = lead_of_key(key);
-  while (node->level != 0) {
-    const inner *parent = AS_INNER(node);
-    const unsigned child = child_of_key(parent, key, lead);
-    for (unsigned i = 0; i < child; i++) found.rank += parent->counts[i];
-    node = parent->children[child];
-  }
-  const uint8_t *at = AS_LEAF(node)->items;
-  for (unsigned i = 0; i < node->fill; i++) {
-    cyc_tree_item item;
-    at = read_item(at, &item);
-    const int order = compare(&item, key);
-    if (order >= 0) {
-      found.is_there = order == 0;
-      break;
-    }
-    found.rank++;
-  }
-  return found;
-}
-
 /* The leaf that holds a rank, which becomes the rank in it. */
 static const cyc_node *leaf_at(const cyc_tree *tree, uint64_t *rank) {
   const cyc_node *node = tree->root;
+  if (*rank == tree->count - 1) {
+    while (node->level != 0) node = AS_INNER(node)->children[node->fill - 1];
+    *rank = node->fill - 1u;
+  }
   while (node->level != 0) {
     const inner *parent = AS_INNER(node);
     unsigned i = 0;
@@ -171,6 +128,14 @@ static void digest_remove(cyc_tree *tree, const cyc_tree_item *item, uint64_t ra
   }
 }
 
+uint64_t cyc_tree_compute_digest(const cyc_tree *tree) {
+  if (tree->order == CYC_TREE_SEQUENCE) return digest_between(tree, 0, tree->count);
+  uint64_t digest = 0;
+  cyc_tree_iterator iterator = cyc_tree_iterate(tree, 0);
+  for (cyc_tree_item item; cyc_tree_next(&iterator, &item);) digest += item_hash(&item);
+  return digest;
+}
+
 uint64_t cyc_tree_digest(cyc_tree *tree) {
   tree->rehashed = 0;
   if (tree->is_dirty) {
@@ -192,7 +157,10 @@ void cyc_tree_insert(
   tree->root = root;
   tree->count++;
   tree->bytes += new_item_size(&item);
-  const cyc_tree_item added = cyc_tree_at(tree, rank);
+  if (tree->order == CYC_TREE_INDEX) return;
+  const cyc_tree_item added = key->head_length == 0
+      ? (cyc_tree_item){key->tail, value, key->tail_length, value_length}
+      : cyc_tree_at(tree, rank);
   digest_add(tree, &added, rank);
 }
 

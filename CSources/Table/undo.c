@@ -96,8 +96,10 @@ static void *add_chunk(cyc_undo *undo, size_t bytes) {
   return added + 1;
 }
 
+static size_t aligned(size_t bytes) { return (bytes + 7) & ~(size_t)7; }
+
 static void *take(cyc_undo *undo, size_t bytes) {
-  bytes = (bytes + 7) & ~(size_t)7;
+  bytes = aligned(bytes);
   undo->bytes += bytes;
   if (bytes > (size_t)(undo->end - undo->vacant)) {
     if (bytes > LATER_CHUNK / 8) return add_chunk(undo, bytes);
@@ -160,8 +162,11 @@ static record *append(cyc_table *table, record_kind kind, const cyc_entry *entry
 }
 
 static void save_copy(cyc_table *table, saved_key *key, const cyc_entry *entry) {
-  const size_t bytes = (size_t)CYC_ENTRY_HEAD + entry->key_length + entry->value_length;
-  record *added = append(table, COPIED, entry, bytes + sizeof *entry - CYC_ENTRY_HEAD);
+  const size_t bytes = cyc_entry_prefix(entry) + entry->value_length;
+  record *added = append(table, COPIED, entry, bytes);
+  /* The log's size can stop a script, so it must not depend on the entry's encoding. */
+  const size_t cost = aligned(CYC_ENTRY_HEAD_COST) + entry->key_length + cyc_entry_length(entry);
+  table->undo->bytes += aligned(cost) - aligned(bytes);
   added->entry = memcpy(added + 1, entry, bytes);
   for (unsigned i = 0; i < cyc_entry_tree_count(entry); i++) {
     cyc_tree_share(&cyc_entry_trees_const(entry)[i]);
@@ -170,7 +175,7 @@ static void save_copy(cyc_table *table, saved_key *key, const cyc_entry *entry) 
 }
 
 static bool is_large(const cyc_entry *entry) {
-  return entry->value_length > SMALL_VALUE && cyc_entry_tree_count(entry) == 0;
+  return entry->value_length > SMALL_VALUE && !(entry->kind & CYC_KIND_TREES);
 }
 
 void cyc_undo_note_new(cyc_table *table, const cyc_entry *entry) {
@@ -245,7 +250,7 @@ static void restore_patch(cyc_table *table, const record *saved) {
   cyc_table_discount(table, entry);
   if (old->count != 0) cyc_entry_write(entry, old->offset, old->bytes, old->count);
   cyc_entry_truncate(entry, old->value_length);
-  if (entry->capacity > cyc_entry_grown(old->value_length) + (uint64_t)SMALL_VALUE) {
+  if (cyc_entry_capacity(entry) > cyc_entry_grown(old->value_length) + (uint64_t)SMALL_VALUE) {
     entry = cyc_table_reserve(table, at, old->value_length);
   }
   cyc_heap_set(&table->space.heap, entry, saved->deadline);
@@ -290,6 +295,7 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back) {
   table->is_undoable = false;
   cyc_undo *undo = table->undo;
   if (undo->bytes == 0) return;
+  cyc_table_release_views(table);
   if (undo->cleared != NULL && rolls_back) {
     restore_space(table, undo->cleared);
   } else if (undo->cleared != NULL) {

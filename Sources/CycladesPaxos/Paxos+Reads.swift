@@ -6,6 +6,9 @@
 // applied, including the ballot's opening no-op. Round numbers increase for the lifetime of the
 // core and are echoed with the ballot, so a reply to an earlier round or leader is never mistaken
 // for a later one.
+//
+// A follower that forwards a read sends its promised ballot along, which proves as much as its reply
+// to a round. If it and the leader are a quorum, as two of three voters are, no round is needed.
 
 /// The reads that wait at a leader.
 struct Reads {
@@ -76,6 +79,19 @@ struct Reads {
 }
 
 extension Paxos {
+  /// The ballot that this replica confirms to a leader along with reads that have already begun;
+  /// zero for none.
+  package var confirmedBallot: Ballot { role == .follower && !hasForgotten ? promised : .zero }
+
+  /// Whether reads that came with a peer's `confirmedBallot` may be served now.
+  package func mayRead(confirmedBy node: NodeID, incarnation: UInt64, in ballot: Ballot) -> Bool {
+    guard role == .leader, ballot == promised || mutation.contains(.confirmInAnyBallot),
+      proposer.opening <= commit, let own, let index = peer(node, incarnation)
+    else { return false }
+    let (leader, follower) = (peers[own].member, peers[index].member)
+    return isQuorum { $0.member == leader || $0.member == follower }
+  }
+
   mutating func read(_ id: UInt64, at time: UInt64?) {
     guard role == .leader, reads.count < configuration.maximumReads else {
       outbox.append(.readRefused(id: id))

@@ -60,6 +60,8 @@ package struct Mutation: OptionSet, Hashable, Sendable {
   package static let auditBeforeVerdict = Mutation(rawValue: 1 << 25)
   /// Lets clients fill the window although a membership change is waiting.
   package static let starveMembership = Mutation(rawValue: 1 << 26)
+  /// Takes a forwarded read as a confirmation, whatever ballot its sender has promised.
+  package static let confirmInAnyBallot = Mutation(rawValue: 1 << 27)
 }
 
 extension Paxos {

@@ -43,14 +43,22 @@ public struct Reply {
   }
 
   /// Appends an integer as little-endian bytes.
+  @inlinable
   public mutating func append<T: FixedWidthInteger>(littleEndian value: T) {
-    var value = value.littleEndian
-    unsafe Swift.withUnsafeBytes(of: &value) { unsafe bytes.append(contentsOf: $0) }
+    unsafe Swift.withUnsafeBytes(of: value.littleEndian) { unsafe append(ignoringLimit: $0) }
   }
+
+  @usableFromInline
+  mutating func append(ignoringLimit new: UnsafeRawBufferPointer) {
+    unsafe bytes.append(contentsOf: new)
+  }
+
+  /// How many more bytes fit within the limit.
+  package var room: Int { byteCountMax - bytes.count }
 
   /// Whether this many more bytes fit within the limit. If not, sets `isOverfull`.
   package mutating func hasRoom(for byteCount: Int) -> Bool {
-    if byteCount <= byteCountMax - bytes.count { return true }
+    if byteCount <= room { return true }
     isOverfull = true
     return false
   }
@@ -118,7 +126,13 @@ public struct Reply {
 
   /// Sets the length prefix at `position` to the number of bytes after it.
   package mutating func endSized(at position: Int) {
-    let size = UInt32(bytes.count - position - 4)
+    setSize(bytes.count - position - 4, at: position)
+  }
+
+  /// Overwrites the four bytes at `position` with a length.
+  package mutating func setSize(_ size: Int, at position: Int) {
+    precondition(position >= 0 && position <= bytes.count - 4)
+    let size = UInt32(size)
     unsafe bytes.withUnsafeMutableBytes {
       unsafe $0.storeBytes(of: size.littleEndian, toByteOffset: position, as: UInt32.self)
     }

@@ -69,11 +69,11 @@ struct CollectionTests {
     }
     #expect(grown.shard.digest == whole.shard.digest)
     #expect(grown.shard.usedBytes == whole.shard.usedBytes)
-    for call in [grown, whole] {
+    func expectShortRuns(in table: borrowing Table) {
       let name = Array("h".utf8)
-      guard let entry = call.shard.shard.table.find(name.rawSpan) else {
+      guard let entry = table.find(name.rawSpan) else {
         Issue.record("there is no hash")
-        continue
+        return
       }
       let hash = Collection(entry)
       var rank = 0
@@ -83,6 +83,7 @@ struct CollectionTests {
         rank += run.count
       }
     }
+    for call in [grown, whole] { expectShortRuns(in: call.shard.shard.table) }
   }
 
   @Test("elements near the first one of a long list come and go without a look at all others")

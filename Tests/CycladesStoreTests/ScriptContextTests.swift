@@ -33,18 +33,6 @@ struct ScriptContextTests {
     }
   }
 
-  private func restored(_ harness: Harness) throws -> Harness {
-    let copy = Harness()
-    var snapshot = harness.shard.snapshot()
-    (copy.time, copy.slot) = (harness.time, harness.slot)
-    var part = Reply()
-    while snapshot.next(into: &part, byteCountTarget: 1 << 16) {
-      try copy.shard.restore(part.bytes.rawSpan)
-      part.removeAll()
-    }
-    return copy
-  }
-
   @Test("TIME rises from call to call, also after a snapshot, and stays close to log time")
   func clock() throws {
     let harness = Harness()
@@ -57,7 +45,7 @@ struct ScriptContextTests {
     let times = (0..<50).map { _ in now(harness) }
     #expect(zip(times, times.dropFirst()).allSatisfy { $0 < $1 })
     #expect(times[0] >= first + 250 && times[49] < first + 1000)
-    #expect(now(try restored(harness)) == now(harness))
+    #expect(now(try harness.restored()) == now(harness))
     harness.time += 5000
     #expect((0..<1000).contains(now(harness) - harness.time * 1000))
     let wait = """
@@ -92,7 +80,7 @@ struct ScriptContextTests {
       ("return redis.call('pubsub', 'channels', '*1')", "*1 $2 a1 "),
       ("return redis.call('pubsub', 'numpat')", ":1 "),
     ]
-    for shard in [harness, try restored(harness)] { check(cases, shard, context) }
+    for shard in [harness, try harness.restored()] { check(cases, shard, context) }
     harness.time += SubscriberCounts.lifetime + 1
     #expect(update([], by: 2, all: false) == "+OK ")
     #expect(update([], by: 1, all: false).hasPrefix("-ERR"))
@@ -191,7 +179,7 @@ struct ScriptContextTests {
       until cursor == '0'
       return {seen, #cursors, cursors}
       """
-    let copy = try restored(harness)
+    let copy = try harness.restored()
     let reply = run(script, on: harness)
     #expect(reply.hasPrefix("*3 :100 :15 ") && reply == run(script, on: copy))
   }

@@ -151,6 +151,19 @@ final class Harness {
     return reply.bytes
   }
 
+  /// Another shard, restored from a snapshot of this one.
+  func restored() throws -> Harness {
+    let copy = Harness()
+    var snapshot = shard.snapshot()
+    (copy.time, copy.slot) = (time, slot)
+    var part = Reply()
+    while snapshot.next(into: &part, byteCountTarget: 1 << 16) {
+      try copy.shard.restore(part.bytes.rawSpan)
+      part.removeAll()
+    }
+    return copy
+  }
+
   /// What a command counts for in a transaction.
   func cost(_ line: String) -> Int {
     let bytes = request(bytes(line))

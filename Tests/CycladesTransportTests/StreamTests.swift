@@ -226,6 +226,31 @@ extension TransportTests {
       #expect(end.receivedBytes == 4 << 20)
     }
 
+    @Test("a reader that takes little at each resume holds the sender back")
+    func backlog() async throws {
+      var configuration = ReactorConfiguration()
+      configuration.socketReceiveBufferBytes = 64 << 10
+      configuration.receiveBlocks = 4
+      let largest = Shared(0)
+      _ = try await withReactor(
+        configuration,
+        setUp: record { reactor, recorder in
+          recorder.onReceived = { connection, bytes in
+            largest.set(max(largest.value, bytes.byteCount))
+            reactor.pauseReading(connection)
+            reactor.schedule(after: .milliseconds(1)) { reactor.resumeReading(connection) }
+            return Progress(consumed: min(bytes.byteCount, 10_000))
+          }
+        }
+      ) { made, _ in
+        let client = try BlockingClient(made.0)
+        try client.send(pattern(4 << 20))
+        client.finishSending()
+        #expect(await made.1.log.wait { $0.closed == [.endOfInput] })
+      }
+      #expect(largest.value < 1 << 20)
+    }
+
     @Test("nothing is shown while paused, and the rest is shown on resume without new input")
     func resuming() async throws {
       let consumes = Shared(0)

@@ -90,7 +90,7 @@ static void parse(const uint8_t *bytes, size_t size) {
 }
 
 static void decode(const uint8_t *bytes, size_t size) {
-  const cyc_resp_argument first = cyc_packed_first(bytes, size);
+  const cyc_resp_argument first = cyc_packed_argument(bytes, size, 0);
   check((size_t)first.offset + first.length <= size);
   cyc_packed_short whole;
   const bool is_short = cyc_packed_decode_short(bytes, size, &whole);

@@ -1,7 +1,8 @@
 /*
  * Fuzzes scripts: any text as a script, and any bytes as patterns, subjects, formats, JSON and
  * MessagePack for the functions that a script has. Checked besides what the sanitizers check: every
- * run ends with one whole reply, and one that comes later is not changed by it.
+ * run ends with one whole reply, one that comes later is not changed by it, and a repeated one has
+ * the same reply and steps.
  */
 #include "CCycladesScript.h"
 
@@ -46,6 +47,15 @@ static void run(const char *text, size_t length, const uint8_t *data, size_t siz
   size_t reply_size;
   uint8_t *reply = cyc_script_run(&script, &reply_size);
   check(reply_size >= 3 && reply[reply_size - 2] == '\r' && reply[reply_size - 1] == '\n');
+  /* The third run at the latest begins from an image. */
+  for (int i = 0; i < 2; i++) {
+    cyc_script again = script;
+    size_t again_size;
+    uint8_t *other = cyc_script_run(&again, &again_size);
+    check(again.steps == script.steps && again_size == reply_size);
+    check(memcmp(other, reply, reply_size) == 0);
+    free(other);
+  }
   free(reply);
 }
 

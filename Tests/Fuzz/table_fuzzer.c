@@ -35,6 +35,31 @@ static const uint8_t ORDERS[][2] = {
 static uint8_t bytes_of[70000];
 static bool is_undoable;
 
+static cyc_tree_key score_key(cyc_tree_item member) {
+  double score;
+  memcpy(&score, member.value, sizeof score);
+  return cyc_tree_score_key(score, member.key + 4, member.key_length - 4);
+}
+
+static void check_scored(const cyc_tree *trees) {
+  if (!cyc_tree_is_valid(trees + 1) || trees[0].count != trees[1].count) abort();
+  for (uint64_t rank = 0; rank < trees->count; rank++) {
+    const cyc_tree_key key = score_key(cyc_tree_at(trees, rank));
+    if (!cyc_tree_find(trees + 1, &key).is_there) abort();
+  }
+}
+
+static void change_scored(cyc_table *table, program *input, const uint8_t *key, uint32_t length) {
+  cyc_tree *trees = cyc_table_open(table, key, length, ZSET, ORDERS[2], 2);
+  for (uint32_t i = draw(input, 60) + 1; i > 0; i--) {
+    const uint32_t number = draw(input, 90);
+    const double score = (draw(input, 20) - 5.0) / 3;
+    cyc_tree_put_score(trees, bytes_of + number, number % 70, score, cyc_table_garbage(table));
+  }
+  check_scored(trees);
+  cyc_table_close(table);
+}
+
 /* A table that is rebuilt from pieces. */
 static void take(cyc_table *copy, const cyc_table_piece *piece) {
   const cyc_table_item *item = &piece->item;
@@ -56,6 +81,10 @@ static void take(cyc_table *copy, const cyc_table_piece *piece) {
       ORDERS[item->kind == LIST ? 1 : trees == 2 ? 2 : item->kind == STREAM ? 3 : 0], trees);
   uint32_t items;
   if (!cyc_tree_append_run(tree, piece->bytes, piece->byte_count, &items)) abort();
+  for (uint64_t rank = piece->offset; trees == 2 && rank < tree->count; rank++) {
+    const cyc_tree_key key = score_key(cyc_tree_at(tree, rank));
+    cyc_tree_put(tree + 1, &key, NULL, 0, cyc_table_garbage(copy));
+  }
   if (items != piece->count || !cyc_tree_is_valid(tree)) abort();
   cyc_table_close(copy);
   cyc_table_set_deadline(copy, item->key, item->key_length, item->deadline);
@@ -72,7 +101,9 @@ static void change_sorted(
     const cyc_tree_key member = cyc_tree_member_key(field, sizeof field);
     const cyc_tree_found found = cyc_tree_find(tree, &member);
     const uint32_t size = number % 97 == 0 ? 3000 : number % 50;
-    if (!found.is_there) cyc_tree_insert(tree, found.rank, &member, bytes_of, size);
+    if (i % 2 == 0) {
+      if (cyc_tree_put(tree, &member, bytes_of + i, size, garbage) == found.is_there) abort();
+    } else if (!found.is_there) cyc_tree_insert(tree, found.rank, &member, bytes_of, size);
     else if (number % 3 != 0) cyc_tree_remove(tree, found.rank, garbage);
     else cyc_tree_replace(tree, found.rank, bytes_of, (size + number) % 300, garbage);
   }
@@ -107,6 +138,10 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
   const cyc_table_key keys[] = {{key, length}, {bytes_of, number}};
   cyc_table_prefetch(table, keys, 2);
   const cyc_table_item item = cyc_table_get(table, key, length);
+  if (item.compact != NULL) {
+    if (!cyc_tree_is_valid(cyc_table_view(table, item.compact))) abort();
+    if (item.kind == ZSET) check_scored(cyc_table_view(table, item.compact));
+  }
   const uint64_t deadline = choice % 3 == 0 ? *time + draw(input, 50) + 1 : CYC_DEADLINE_NONE;
   if (choice < 20) {
     cyc_table_put(table, key, length, 0, bytes_of, draw(input, 300), deadline);
@@ -114,6 +149,8 @@ static void step(cyc_table *table, program *input, uint64_t *time) {
     if (item.key == NULL || item.kind == 0) {
       cyc_table_write(table, key, length, draw(input, 5000), bytes_of, draw(input, 99) + 1);
     }
+  } else if (choice < 38) {
+    if (item.key == NULL || item.kind == ZSET) change_scored(table, input, key, length);
   } else if (choice < 55) {
     const uint8_t kind = number % 2 == 0 ? HASH : STREAM;
     if (item.key == NULL || item.kind == kind) change_sorted(table, input, kind, key, length);

@@ -119,9 +119,8 @@ typedef struct cyc_packed_short {
 /* Decodes a packed command of one or two arguments; false for anything else. */
 bool cyc_packed_decode_short(const uint8_t *bytes, size_t length, cyc_packed_short *command);
 
-/* The first argument of a packed command, which most often is a key; its length is 0 when there is
- * none. Reads no byte beyond `length`, whatever the bytes are. */
-cyc_resp_argument cyc_packed_first(const uint8_t *bytes, size_t length);
+/* Finds one argument without checking the whole command; it is empty if there is none. */
+cyc_resp_argument cyc_packed_argument(const uint8_t *bytes, size_t length, uint32_t index);
 
 /* ---- Replies ----------------------------------------------------------------------------------*/
 
@@ -134,6 +133,9 @@ size_t cyc_resp_write_number(uint8_t *out, char mark, int64_t value);
 
 /* A double; a bulk string in RESP2. Returns the bytes written. */
 size_t cyc_resp_write_double(uint8_t *out, bool resp3, double value);
+
+/* Writes a bulk string, which takes at most 25 bytes more than its `length`. */
+size_t cyc_resp_write_bulk(uint8_t *out, const void *bytes, size_t length);
 
 /* ---- Numbers ----------------------------------------------------------------------------------*/
 

@@ -201,6 +201,9 @@ void cyc_reactor_submit(cyc_reactor *reactor);
 /// idle.
 void cyc_reactor_poll(cyc_reactor *reactor, uint64_t duration_ns);
 
+/// From now on, makes turns busy-poll before they sleep, whenever recent waits were brief.
+void cyc_reactor_poll_adaptively(cyc_reactor *reactor);
+
 // -------------------------------------------------------------------- listeners and connections
 
 /// Timeouts of an open connection, in milliseconds; 0 means none. Exceeding one closes the

@@ -15,6 +15,7 @@
  *                   replace Lua's lstring.c, ltable.c and lobject.c, to charge for their work;
  *                   layout.h declares the private structs that they share with Lua
  *   memory.c        the arena of a run
+ *   images.c        the saved states of loaded scripts
  *   convert.c       RESP replies to Lua values, and back
  *   errors.c        Cyclades' own error messages, by cluster version
  *

@@ -12,7 +12,10 @@
  *   undo.c      the undo log
  *   usage.c     access statistics and eviction
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
+ *   search.c    their lookups and changes by key
  *   node.c      the nodes of their trees
+ *   compact.c   the compact encoding of small collections
+ *   views.c     their trees, for reading
  *   timed.c     collections whose members have deadlines (CCycladesTimed.h)
  *
  * Not thread-safe. Nothing here reads a clock or a random source: two tables made with the same
@@ -30,8 +33,9 @@
 #include "CCycladesTree.h"
 
 typedef struct cyc_table cyc_table;
+typedef struct cyc_entry cyc_entry;
 
-enum { CYC_TABLE_KEY_MAX = INT32_MAX };
+enum { CYC_TABLE_KEY_MAX = (1 << 30) - 1 };
 
 /* In a kind: the value consists of trees. The other bits are the caller's. */
 enum { CYC_KIND_TREES = 0x80 };
@@ -48,6 +52,8 @@ typedef struct cyc_table_item {
   uint64_t deadline;
   uint64_t position; /* the key's hash, by which iteration is ordered */
   uint8_t kind;      /* what the value is, as the caller said */
+  /* Set for a collection in the compact encoding. `value` is then zeros; see `cyc_table_view`. */
+  const cyc_entry *compact;
 } cyc_table_item;
 
 /* Must not change the table. */
@@ -66,6 +72,9 @@ void cyc_table_tune_allocator(void);
 cyc_table *cyc_table_create(uint64_t seed);
 /* Replaces the seed of an empty table. */
 void cyc_table_seed(cyc_table *table, uint64_t seed);
+/* Sizes an empty table for `count` keys, until `cyc_table_take_over`. A snapshot's keys come in
+ * hash order, and would pile up in the first buckets of a table that grows with them. */
+void cyc_table_expect(cyc_table *table, uint64_t count);
 void cyc_table_destroy(cyc_table *table);
 
 /* Sets a function that assigns each key a class below CYC_TABLE_CLASSES; the table counts the keys
@@ -83,6 +92,11 @@ cyc_key_counts cyc_table_counts_of(const cyc_table *table, uint32_t class);
 
 /* Finds a key; the item's `key` is NULL when there is none. O(1). */
 cyc_table_item cyc_table_get(const cyc_table *table, const uint8_t *key, uint32_t length);
+
+/* The trees of an item's `compact` collection, for reading. They are valid, and take memory, until
+ * the table changes or `cyc_table_release_views` is called. */
+const cyc_tree *cyc_table_view(cyc_table *table, const cyc_entry *compact);
+void cyc_table_release_views(cyc_table *table);
 
 /* A key to prefetch. */
 typedef struct cyc_table_key {

@@ -80,6 +80,16 @@ void cyc_tree_replace(
     cyc_tree *tree, uint64_t rank, const uint8_t *value, uint32_t value_length,
     cyc_tree_garbage *garbage);
 
+/* Inserts an item into a sorted or keyed tree, or replaces its value. True if it is new. */
+bool cyc_tree_put(
+    cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
+    cyc_tree_garbage *garbage);
+
+/* Sets a member's score in both trees of a sorted set. Returns the old one; NaN if it is new. */
+double cyc_tree_put_score(
+    cyc_tree *trees, const uint8_t *member, uint32_t length, double score,
+    cyc_tree_garbage *garbage);
+
 /* Puts an item in the place of the one at a rank; in a sorted tree its key must be the same. The
  * bytes must not lie in this tree. O(log n). */
 void cyc_tree_exchange(

@@ -59,11 +59,20 @@ struct Queries {
 
 extension Group {
   /// Queues a query to be confirmed and answered; false if this node does not lead.
-  func read(_ body: Bytes, id: UInt64, origin: NodeID, acceptsPartialReply: Bool = true) -> Bool {
+  func read(_ body: Bytes, id: UInt64, origin: NodeID) -> Bool {
     guard leads else { return false }
-    queries.incoming.append(
-      Queries.Query(origin: origin, id: id, body: body, acceptsPartialReply: acceptsPartialReply))
+    queries.incoming.append(Queries.Query(origin: origin, id: id, body: body))
     return true
+  }
+
+  /// As the leader, answers a peer's query at once if the ballot that came with it completes a
+  /// quorum, and otherwise queues it.
+  func read(_ query: Queries.Query, confirming ballot: Ballot, incarnation: UInt64) {
+    if core.mayRead(confirmedBy: query.origin, incarnation: incarnation, in: ballot) {
+      complete(confirmed: [query])
+    } else {
+      queries.incoming.append(query)
+    }
   }
 
   /// Queues a local query that this replica answers even as a follower; false if its state may have
@@ -101,11 +110,16 @@ extension Group {
 
   /// Completes a confirmed batch.
   func complete(read id: UInt64) {
-    guard var confirmed = queries.remove(id) else {
+    guard let confirmed = queries.remove(id) else {
       precondition(id > queries.barriers.passed, "a read was confirmed that nobody asked for")
       queries.barriers.passed = id
       return
     }
+    complete(confirmed: confirmed)
+  }
+
+  private func complete(confirmed: [Queries.Query]) {
+    var confirmed = confirmed
     // The state may have become suspect since the core confirmed them.
     guard leads || !core.isStateSuspect else { return redirect(confirmed) }
     let (time, deadline) = (time, machine.nextDeadline)

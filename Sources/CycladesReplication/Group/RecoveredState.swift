@@ -32,6 +32,7 @@ struct RecoveredState {
     let holes = group.index.holes
     // Nothing after a hole can be applied, even if decided, until a peer has filled it.
     let applicable = min(commit, (holes.first ?? .max) - 1)
+    let warming = machine as? any WarmingMachine
     var reply = Reply()
     var entries: [Entry] = []
     for slot in (group.index.base + 1)..<(group.index.last + 1) {
@@ -68,7 +69,7 @@ struct RecoveredState {
       }
       let context = Applier.advance(
         &machine, &logTime, payload, group: configuration.id, slot: slot)
-      Applier.apply(payload, context, &machine, nil, &sessions, &chain, &reply) { _, _ in }
+      Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) { _, _ in }
       if let membership = payload.membership,
         schedule.decide(membership, in: slot, window: GroupConfiguration.window)
       {

@@ -100,14 +100,7 @@ extension ReplicaHost: PeerHost {
       return true
     case .request: return receivedRequest(frame, from: peer, group)
     case .query:
-      let body = frame.slice(WireHeader.byteCount..<frame.byteCount)
-      busy.insert(group)
-      let acceptsPartialReply = header.flags == Frames.acceptsPartialReply
-      let isTaken = member(group)?.read(
-        body, id: header.token, origin: peer, acceptsPartialReply: acceptsPartialReply)
-      if isTaken != true {
-        complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
-      }
+      receivedQuery(header, frame, from: peer, group)
       return true
     case .reply:
       complete(remote: header, frame, group)
@@ -132,6 +125,20 @@ extension ReplicaHost: PeerHost {
       }
       return true
     }
+  }
+
+  private func receivedQuery(_ header: WireHeader, _ frame: Bytes, from peer: NodeID, _ group: Int)
+  {
+    guard let replica = member(group), replica.leads else {
+      return complete(.notLeader(leader: knownLeader(of: group)), to: peer, group: group)
+    }
+    busy.insert(group)
+    let query = Queries.Query(
+      origin: peer, id: header.token, body: frame.slice(WireHeader.byteCount..<frame.byteCount),
+      acceptsPartialReply: header.flags == Frames.acceptsPartialReply)
+    replica.read(
+      query, confirming: mayCount(peer, replica) ? header.ballot : .zero,
+      incarnation: peerDirectory.incarnation(of: peer))
   }
 
   private func receivedRequest(_ frame: Bytes, from peer: NodeID, _ group: Int) -> Bool {

@@ -459,6 +459,8 @@ extension ReplicaHost: ForwarderHost {
     member(group)?.readHere(query.body, id: query.id) ?? false
   }
 
+  func confirmedBallot(of group: Int) -> Ballot { member(group)?.core.confirmedBallot ?? .zero }
+
   func header(_ kind: WireHeader.Kind, group: Int, bodyByteCount: Int) -> WireHeader {
     WireHeader(
       kind: kind, cluster: cluster, group: UInt32(group), sender: node,

@@ -179,7 +179,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func compact(_ now: UInt64) {
     let (log, target) = (host.log, host.configuration.limits.logBytesTarget)
-    guard writer == nil else { return }
+    guard writer == nil, log.byteCount > target || isDamaged || space.isShort else { return }
     let bytesMax = max(target, 2 * (byteCount + undecidedBytes))
     let isDue = log.byteCount > bytesMax || isDamaged
     guard isDue || space.isShort else { return }

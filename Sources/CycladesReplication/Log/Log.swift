@@ -55,6 +55,8 @@ final class Log: FileCompletion {
   }
 
   private static let zeroChunk = 1 << 20
+  /// For writes of this size, writing zeros first costs more than the metadata that it saves.
+  private static let appendedBytesMin = 192 << 10
   /// Batching stops waiting for a write that takes longer than this, in nanoseconds.
   private static let batchWaitMax: UInt64 = 2_000_000
 
@@ -85,6 +87,8 @@ final class Log: FileCompletion {
   private var pending: [LogRecord] = []
   private var inFlight: [LogRecord] = []
   private var inFlightBytes = 0
+  /// A moving average.
+  private var typicalWriteBytes = 0
   private var writing = false
   private var writingSince: UInt64 = 0
   /// When the last write ended, in nanoseconds of the reactor's clock.
@@ -228,7 +232,8 @@ final class Log: FileCompletion {
     }
     head += byteCount
     preparedThrough = max(preparedThrough, head)
-    zeroAhead(segment)
+    typicalWriteBytes += (min(byteCount, Log.zeroChunk) - typicalWriteBytes) / 16
+    if typicalWriteBytes < Log.appendedBytesMin { zeroAhead(segment) }
     if hasPendingPromise {
       hasPendingPromise = false
       superblockPending = true

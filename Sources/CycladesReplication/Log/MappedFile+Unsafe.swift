@@ -84,6 +84,14 @@ struct LogWrite {
     }
   }
 
+  /// Takes the pages out of the process' resident memory; they stay in the page cache. Nothing before
+  /// `offset` may be accessed afterwards.
+  func unmapPages(resumingAt offset: Int) {
+    guard byteCount > 0 else { return }
+    _ = unsafe madvise(UnsafeMutableRawPointer(mutating: start), byteCount, MADV_DONTNEED)
+    readable = offset - offset % Int(getpagesize())
+  }
+
   private func place(_ offset: Int) -> cyc_log_place {
     cyc_log_place(log: log, cluster: cluster, segment: number, start: UInt32(offset))
   }

@@ -84,6 +84,7 @@ struct Scrubber {
       try check(write, file, segment, &findings)
       offset = write.start + write.byteCount
     }
+    file.unmapPages(resumingAt: offset)
     wanted = min(wanted, fetched + Scrubber.fetchedBytes, file.byteCount)
     if wanted > fetched {
       Files.prefetchPages(segment.descriptor, in: fetched..<wanted)

@@ -46,7 +46,7 @@ final class PeerLink: Endpoint {
   /// and the most bytes that may be delayed.
   private static let wait = Duration.milliseconds(2)
   private static let waitsMax = 4
-  private static let waitingBytesMax = 64 << 10
+  private static let waitingBytesMax = 512 << 10
   /// The first redial after a stable connection is quick, to detect a dead process.
   private static let probeDelay = Duration.milliseconds(1)
   private static let delayMin = Duration.milliseconds(20)

@@ -138,10 +138,10 @@ struct RequestBuilder: ~Copyable {
       copiedBytes += buffer.byteCount
       buffer = larger
     }
-    buffer.append(littleEndian: UInt32(size))
-    unsafe buffer.appendUnsafe(atMost: size) { target in
-      unsafe encode(target)
-      return size
+    unsafe buffer.appendUnsafe(atMost: 4 + size) { target in
+      unsafe target.storeBytes(of: UInt32(size).littleEndian, as: UInt32.self)
+      unsafe encode(target + 4)
+      return 4 + size
     }
     count += 1
     copiedBytes += size

@@ -26,6 +26,8 @@ protocol ForwarderHost: AnyObject {
   func lead(_ query: ReadRequest, group: Int) -> Bool
   /// Hands a follower read to this node's own replica; false when it cannot answer.
   func readHere(_ query: ReadRequest, group: Int) -> Bool
+  /// See `Paxos.confirmedBallot`.
+  func confirmedBallot(of group: Int) -> Ballot
   func send(_ frame: Bytes, to peer: NodeID)
   func header(_ kind: WireHeader.Kind, group: Int, bodyByteCount: Int) -> WireHeader
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan)
@@ -54,6 +56,8 @@ protocol ForwarderHost: AnyObject {
 /// sees the final result.
 final class RequestForwarder {
   private unowned let host: any ForwarderHost
+  /// The host's, kept here because each use of an unowned reference costs atomic operations.
+  private let pool: BufferPool
   private let group: Int
   private let node: NodeID
   private let limits: HostLimits
@@ -94,6 +98,7 @@ final class RequestForwarder {
     self.node = node
     self.limits = limits
     self.host = host
+    pool = host.pool
     session = host.randomID()
     nextReadID = host.randomID()
   }
@@ -145,7 +150,7 @@ final class RequestForwarder {
   ) -> Refusal? {
     if let refusal = refusal(ofByteCount: size) { return refusal }
     do {
-      let byteCount = try open.value.append(context, encode, pool: host.pool)
+      let byteCount = try open.value.append(context, encode, pool: pool)
       pendingBytes += size + 4
       if byteCount >= limits.requestBytesTarget { seal() }
       return nil
@@ -240,7 +245,7 @@ final class RequestForwarder {
 
   private func transmit(_ request: WriteRequest, to route: Route) -> Bool {
     if !request.wasSent {
-      guard let copiedBytes = request.build(host.pool) else { return false }
+      guard let copiedBytes = request.build(pool) else { return false }
       host.copied(copiedBytes)
       let floor = inFlight.first?.sequence ?? request.sequence
       request.frame.stamp(
@@ -283,14 +288,17 @@ final class RequestForwarder {
     _ frame: Bytes, _ kind: WireHeader.Kind, _ count: Int, _ token: UInt64, copy: Bool,
     to peer: NodeID
   ) -> Bool {
-    guard let frame = copy ? try? Bytes(copying: frame.span, in: host.pool) : frame else {
+    guard let frame = copy ? try? Bytes(copying: frame.span, in: pool) : frame else {
       return false
     }
     var header = host.header(
       kind, group: group, bodyByteCount: frame.byteCount - WireHeader.byteCount)
     header.count = UInt32(count)
     header.token = token
-    if kind == .query { header.flags = Frames.acceptsPartialReply }
+    if kind == .query {
+      header.flags = Frames.acceptsPartialReply
+      header.ballot = host.confirmedBallot(of: group)
+    }
     frame.seal(&header)
     host.send(frame, to: peer)
     return true
@@ -348,7 +356,7 @@ extension RequestForwarder {
       SizedItems.offset(of: first, in: read.body.span)..<read.body.byteCount)
     guard
       var buffer = try? Buffer(
-        minimumCapacity: WireHeader.byteCount + rest.byteCount, sparingReserveOf: host.pool)
+        minimumCapacity: WireHeader.byteCount + rest.byteCount, sparingReserveOf: pool)
     else {
       for context in contexts { host.complete(context, .notDone(.overloaded), RawSpan()) }
       return

@@ -21,6 +21,8 @@ final class ClusterView {
   private let foundingPlan: ShardMap
   /// Which shard owns which hash slots.
   private(set) var table: SlotTable
+  /// Whether the first shard has all slots, and is not being split.
+  private(set) var isUnsharded: Bool
   /// Called after the slot table has changed, with the splits that have just completed.
   var onSlotsChanged: (([SlotTable.Split]) -> Void)?
   private var requests = InternalRequests()
@@ -39,6 +41,7 @@ final class ClusterView {
     self.reactor = reactor
     self.logger = logger
     table = SlotTable(foundingCount: configuration.shards)
+    isUnsharded = configuration.shards == 1
     directory = NodeDirectory(own: configuration.node, host)
     rebalancer = (host as? any RebalancerHost).map {
       Rebalancer(configuration, $0, reactor: reactor, reactorIndex: share.index, logger: logger)
@@ -197,6 +200,7 @@ final class ClusterView {
   private func adopt(_ splits: [SlotTable.Split]) {
     let known = table.splits.filter(\.isDone).map(\.target)
     table = SlotTable(foundingCount: table.foundingCount, splits: splits)
+    isUnsharded = table.foundingCount == 1 && splits.isEmpty
     onSlotsChanged?(splits.filter { $0.isDone && !known.contains($0.target) })
   }
 

@@ -20,7 +20,8 @@ extension ServerCommands {
       guard count > 2 else { throw .badSubcommand }
       reply.appendArray(count - 2)
       for index in 2..<count {
-        reply.appendInteger(client.node.scripts.directory[arguments.string(index)] == nil ? 0 : 1)
+        reply.appendInteger(
+          client.node.scripts.directory.source(named: arguments[index]) == nil ? 0 : 1)
       }
     } else if arguments.equals(1, "FLUSH") {
       let hasMode = count == 3 && (arguments.equals(2, "SYNC") || arguments.equals(2, "ASYNC"))

@@ -131,7 +131,7 @@ struct Sessions {
       client.respond { $0.appendError(refusal) }
       return nil
     }
-    guard command.isTransactional, !command.isBlocking, command.keys != nil else {
+    guard command.isTransactional, !command.isBlocking, command.hasKeySpec else {
       client.respond {
         $0.appendError("ERR the command '\(command.name)' cannot be part of a session")
       }

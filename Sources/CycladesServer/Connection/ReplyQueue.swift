@@ -12,8 +12,7 @@ import CycladesStore
 /// ```
 ///
 /// A reply for the head goes straight to `emit`, followed by the ready cells after it; any other
-/// reply is parked in its cell. Most replies (`+OK`, counters, short values) fit inline, so an
-/// out-of-order reply costs no allocation.
+/// reply is parked. Short ones share a buffer, so an out-of-order reply usually costs no allocation.
 struct ReplyQueue {
   /// The kind of reply that a cell awaits.
   enum Expectation {
@@ -28,13 +27,19 @@ struct ReplyQueue {
     case gathering(Gather)
     /// A command, such as PUBLISH, that runs once all earlier ones have completed.
     case deferred
-    case short(ShortReply)
+    /// A range of `shortReplies`.
+    case short(Range<Int>)
     case long([UInt8])
   }
 
   private var cells: [Cell] = []
   private var head: UInt64 = 0
   private var tail: UInt64 = 0
+  /// Emptied whenever no cell refers to it.
+  private var shortReplies = Reply()
+  private var shortCount = 0
+
+  private static let shortBytesMax = 8 << 10
 
   /// Whether CLIENT REPLY suppresses the reply to the current command.
   var isSilent = false
@@ -120,7 +125,7 @@ struct ReplyQueue {
     }
     emit(reply)
     head += 1
-    emitReady(emit)
+    if parkedBytes > 0 || shortCount > 0 { emitReady(emit) }
   }
 
   private mutating func emitReady(_ emit: (RawSpan) -> Void) {
@@ -128,12 +133,17 @@ struct ReplyQueue {
       switch cells[index(of: head)] {
       case .waiting, .gathering, .deferred:
         return
-      case .short(let reply):
-        parkedBytes -= reply.byteCount
-        emit(reply.span)
+      case .short(let range):
+        parkedBytes -= range.count
+        do {
+          let bytes = shortReplies.bytes
+          emit(bytes.rawSpan.extracting(range))
+        }
+        shortCount -= 1
+        if shortCount == 0 { shortReplies.removeAll() }
       case .long(let reply):
         parkedBytes -= reply.count
-        cells[index(of: head)] = .short(ShortReply())
+        cells[index(of: head)] = .short(0..<0)
         emit(reply.rawSpan)
       }
       head += 1
@@ -142,8 +152,11 @@ struct ReplyQueue {
 
   private mutating func park(_ reply: RawSpan) -> Cell {
     parkedBytes += reply.byteCount
-    if let short = ShortReply(reply) { return .short(short) }
-    return .long([UInt8](copying: reply))
+    let range = shortReplies.byteCount..<shortReplies.byteCount + reply.byteCount
+    guard range.upperBound <= Self.shortBytesMax else { return .long([UInt8](copying: reply)) }
+    shortReplies.append(reply)
+    shortCount += 1
+    return .short(range)
   }
 
   private mutating func append(_ cell: Cell) -> UInt64 {
@@ -156,7 +169,7 @@ struct ReplyQueue {
   /// Doubles the ring and re-indexes the open cells.
   private mutating func grow() {
     let larger = max(8, cells.count * 2)
-    var moved = [Cell](repeating: .short(ShortReply()), count: larger)
+    var moved = [Cell](repeating: .short(0..<0), count: larger)
     for sequence in head..<tail {
       moved[Int(truncatingIfNeeded: sequence) & (larger - 1)] = cells[index(of: sequence)]
     }

@@ -183,6 +183,7 @@ final class StoreNode {
     // Before the host's observer, so that what features submit at the end of an iteration leaves in
     // the same one.
     cluster.reactor.addTurnObserver(hostDelegate)
+    cluster.reactor.pollAdaptively()
     try cluster.host.start()
     cluster.rebalancer?.start()
     splitter?.start()

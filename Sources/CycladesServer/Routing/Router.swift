@@ -48,7 +48,10 @@ final class Router {
   func route(_ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
     -> Bool
   {
-    guard client.port == .cluster, command.keys != nil else {
+    if cluster.isUnsharded, client.port == .plain, case .shard = command.scope {
+      return submit(command, arguments, to: 0, for: client)
+    }
+    guard client.port == .cluster, command.hasKeySpec else {
       return route(command, arguments, for: client, toAllShards: client.port == .plain)
     }
     guard let group = clusterGroup(command, arguments, for: client) else { return true }

@@ -58,6 +58,7 @@ extension Cluster {
     }
     let operation = history.operations[attempt.operation]
     if case .read = operation.action {
+      checkForwardedReads()
       node.readers.append(attempt)
       if random.chance(swarm.readsHere) {
         step(index, .readHere(id: attempt.number))

@@ -37,6 +37,7 @@ package final class Cluster {
   /// The attempts that were reported as certainly not done.
   var refused: Set<UInt64> = []
   var attempts: UInt64 = 0
+  var delayedRead = ForwardedRead()
   var noops: UInt64 = 0
   /// Faults go on until the cluster is healed.
   var isHealed = false

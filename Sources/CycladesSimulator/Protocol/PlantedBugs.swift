@@ -26,7 +26,7 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
     let rare: Mutation = [
       .ignoreNextQuorum, .skipPreparation, .ignoreLease, .ignoreDrift, .reuseReadToken,
       .indexUnconfirmed, .installForgetsAccepted, .damageIsNothing,
-      .quietBehind, .electByTooFew,
+      .quietBehind, .electByTooFew, .confirmInAnyBallot,
     ]
     return !core.isDisjoint(with: rare) || !shell.isDisjoint(with: [.truncateEarly, .mixSnapshots])
   }
@@ -83,6 +83,7 @@ package struct PlantedBug: Hashable, Sendable, CustomStringConvertible {
     PlantedBug("next audit begun before the verdict is sent", core: .auditBeforeVerdict),
     PlantedBug(
       "no slot reserved for a membership change", core: .starveMembership, in: .membership),
+    PlantedBug("a forwarded read confirms any ballot", core: .confirmInAnyBallot),
   ]
 }
 

@@ -125,8 +125,10 @@ public final class Command: Sendable {
   public let flags: Flags
   /// Where its keys are; `nil` when it has none.
   public let keys: KeySpec?
+  /// Whether `keys` is set. Comparing that with `nil` would copy it.
+  package let hasKeySpec: Bool
   /// Whether it has real keys, as opposed to sharded channels, which are only routed like keys.
-  package var hasKeys: Bool { keys != nil && group != .pubsub }
+  package var hasKeys: Bool { hasKeySpec && group != .pubsub }
   /// Where it is executed.
   public let scope: Scope
   /// Its group in the documentation.
@@ -180,6 +182,7 @@ public final class Command: Sendable {
     subcommands = isContainer ? syntax.subcommands : []
     self.flags = flags
     self.keys = keys
+    hasKeySpec = keys != nil
     self.scope = scope
     self.group = group
     self.since = since

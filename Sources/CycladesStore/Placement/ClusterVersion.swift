@@ -17,8 +17,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   public static let v2 = Self(rawValue: 2)
   /// The commands and script behaviour of Redis 7.4, and replicated users.
   public static let v3 = Self(rawValue: 3)
+  /// Shards store scripts, and their calls are logged by digest.
+  public static let v4 = Self(rawValue: 4)
   /// The highest version that this build supports.
-  public static let latest = v3
+  public static let latest = v4
 
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { self >= .v3 ? "7.4.0" : "7.0.15" }

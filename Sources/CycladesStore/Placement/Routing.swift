@@ -116,6 +116,7 @@ extension SlotTable {
   private func commonShard(
     _ command: Command, _ arguments: borrowing Arguments, whenSplit: Bool = false
   ) -> Int? {
+    if foundingCount == 1, splits.isEmpty { return 0 }
     var common: (shard: Int, futureOwner: Int)?
     for position in command.keyPositions(of: arguments) {
       let slot = KeySlot(arguments[position])

@@ -96,9 +96,7 @@ public struct Arguments: ~Escapable {
 
   /// An argument for display: its first bytes, and the number of bytes left out.
   package func shortened(_ index: Int, to byteCountMax: Int) -> [UInt8] {
-    let excess = self[index].byteCount - byteCountMax
-    let shown = self[index].extracting(first: byteCountMax).array
-    return excess > 0 ? shown + Array("... (\(excess) more bytes)".utf8) : shown
+    self[index].shortened(to: byteCountMax)
   }
 
   /// An argument as an integer in Redis' strict notation; `nil` if it is not one.
@@ -138,8 +136,14 @@ extension RawSpan {
     }
   }
 
+  func shortened(to byteCountMax: Int) -> [UInt8] {
+    let excess = byteCount - byteCountMax
+    let shown = extracting(first: byteCountMax).array
+    return excess > 0 ? shown + Array("... (\(excess) more bytes)".utf8) : shown
+  }
+
   /// Whether two spans hold the same bytes.
-  func isEqual(to other: RawSpan) -> Bool {
+  package func isEqual(to other: RawSpan) -> Bool {
     guard byteCount == other.byteCount else { return false }
     return unsafe withUnsafeBytes { a in
       unsafe other.withUnsafeBytes { b in

@@ -1,4 +1,5 @@
 internal import CCycladesRESP
+internal import CycladesReplication
 
 /// The encoding of a command in the log: a numeric code, the protocol version of the reply, and the
 /// arguments after the name. `CSources/RESP/packed.c` has the byte layout.
@@ -195,5 +196,15 @@ public enum PackedCommand {
       code: header.code, version: has(CYC_PACKED_RESP3) ? .v3 : .v2,
       hasWaited: has(CYC_PACKED_WAITED), isShortOfMemory: has(CYC_PACKED_SHORT),
       database: Int(header.flags >> UInt8(CYC_PACKED_DATABASE_SHIFT)))
+  }
+}
+
+extension Reply {
+  /// Appends the header of a packed command. The lengths of its arguments follow, then their bytes.
+  mutating func appendPackedHeader(
+    code: UInt16, count: Int, _ version: RESPVersion, database: Int = 0
+  ) {
+    let flags = (version == .v3 ? CYC_PACKED_RESP3 : 0) | database << CYC_PACKED_DATABASE_SHIFT
+    append(littleEndian: UInt64(code) | UInt64(flags) << 16 | UInt64(count) << 32)
   }
 }

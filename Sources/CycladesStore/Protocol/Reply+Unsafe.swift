@@ -37,9 +37,51 @@ extension Reply {
 
   /// Appends a bulk string.
   public mutating func appendBulk(_ bytes: RawSpan) {
+    if bytes.byteCount + Self.bulkOverhead <= min(256, room) {
+      return unsafe appendWritten(atMost: 256) { unsafe Self.writeBulk(bytes, to: $0) }
+    }
     appendNumber("$", Int64(bytes.byteCount))
     append(bytes)
     append("\r\n")
+  }
+
+  /// Appends members of a collection as bulk strings, until the limit is exceeded. Short ones are
+  /// collected first, because each append to an array costs more than their bytes.
+  mutating func appendBulks(_ ranks: Range<Int>, of members: borrowing Collection) {
+    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 1024) { scratch in
+      let start = scratch.baseAddress!
+      var (used, limit) = (0, min(scratch.count, room))
+      members.forEach(ranks) { member, _ in
+        if used + member.byteCount + Self.bulkOverhead <= limit {
+          used += unsafe Self.writeBulk(member, to: start + used)
+          return true
+        }
+        if used > 0 { unsafe append(RawSpan(_unsafeStart: start, byteCount: used)) }
+        appendBulk(member)
+        (used, limit) = (0, min(scratch.count, room))
+        return !isOverfull
+      }
+      if used > 0 { unsafe append(RawSpan(_unsafeStart: start, byteCount: used)) }
+    }
+  }
+
+  /// Appends a stream ID as a bulk string.
+  mutating func append(_ id: StreamID) {
+    guard let time = Int64(exactly: id.milliseconds), let sequence = Int64(exactly: id.sequence)
+    else { return appendBulk(id.string) }
+    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 48) { text in
+      var count = unsafe cyc_integer_format(time, text.baseAddress)
+      unsafe text[count] = UInt8(ascii: "-")
+      count += unsafe 1 + cyc_integer_format(sequence, text.baseAddress! + count + 1)
+      unsafe appendBulk(RawSpan(_unsafeStart: text.baseAddress!, byteCount: count))
+    }
+  }
+
+  /// More than the framing of a bulk string takes.
+  private static var bulkOverhead: Int { 32 }
+
+  private static func writeBulk(_ bytes: RawSpan, to out: UnsafeMutablePointer<UInt8>) -> Int {
+    unsafe bytes.withUnsafeBytes { unsafe cyc_resp_write_bulk(out, $0.baseAddress, $0.count) }
   }
 
   /// Appends a bulk string.
@@ -128,9 +170,12 @@ extension Reply {
   }
 
   /// Appends what a C writer puts into a small buffer on the stack.
-  private mutating func appendWritten(_ write: (UnsafeMutablePointer<UInt8>) -> Int) {
+  @inline(__always)
+  private mutating func appendWritten(
+    atMost capacity: Int = CYC_RESP_HEAD_MAX, _ write: (UnsafeMutablePointer<UInt8>) -> Int
+  ) {
     unsafe withUnsafeTemporaryAllocation(
-      of: UInt8.self, capacity: CYC_RESP_HEAD_MAX
+      of: UInt8.self, capacity: capacity
     ) { scratch in
       let count = unsafe write(scratch.baseAddress!)
       unsafe append(RawSpan(_unsafeStart: scratch.baseAddress!, byteCount: count))

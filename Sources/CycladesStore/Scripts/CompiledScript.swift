@@ -1,4 +1,3 @@
-internal import CycladesPaxos
 internal import CycladesReplication
 internal import Synchronization
 
@@ -14,7 +13,7 @@ final class CompiledScript: Sendable {
   private let source: [UInt8]
   private let isLibrary: Bool
 
-  /// Shorter sources are compiled by each run. Many are generated for one call.
+  /// Shorter sources get no bytecode. Many are generated for one call.
   fileprivate static let sourceBytesMin = 512
   /// Beyond this size the cache is emptied.
   private static let cacheBytesMax = 32 << 20
@@ -28,7 +27,7 @@ final class CompiledScript: Sendable {
 
   /// Compiles a source, unless it is cached.
   static func of(_ source: RawSpan, isLibrary: Bool) -> CompiledScript {
-    let hash = WireHeader.checksum(ofBody: source, cluster: 0).low
+    let hash = StoredScripts.digest(of: source)
     if let cached = cache.withLock({ $0.byHash[hash] }), cached.isLibrary == isLibrary {
       let known = cached.source
       if source.isEqual(to: known.rawSpan) { return cached }
@@ -60,7 +59,10 @@ extension Shard {
     var code = ScriptCode()
     let hasReferences = scripts.context?.references.isEmpty == false
     let reference = hasReferences ? scripts.context?.references[argument.array] : nil
-    if let reference {
+    if let stored = scripts.context?.stored {
+      code.source = stored
+      if scripts.context?.callsFunction == true { code.function = argument.array }
+    } else if let reference {
       code.source = scripts.context?.sources[reference.source]
       code.function = reference.function
       if let compiled = scripts.compiled[reference.source] {
@@ -73,9 +75,9 @@ extension Shard {
       return code
     }
     let compiled: CompiledScript
-    if let reference, let source = code.source {
+    if let source = code.source {
       compiled = CompiledScript.of(source.rawSpan, isLibrary: !code.function.isEmpty)
-      scripts.compiled[reference.source] = compiled
+      if let reference { scripts.compiled[reference.source] = compiled }
     } else {
       compiled = CompiledScript.of(argument, isLibrary: false)
     }

@@ -28,7 +28,8 @@
     private let permissions: ScriptPermissions?
     /// The time at which the script began, in microseconds.
     private let startedAt: UInt64
-    private let list = ArgumentList()
+    private let list: ArgumentList
+    private var words = Reply()
     private var reply = Reply()
 
     /// The reply limit of one command before cluster version 3: more than a script's memory holds.
@@ -50,24 +51,37 @@
       unsafe self.slots = slots
       unsafe self.keys = keys
       unsafe self.mayPublish = mayPublish
-      let context = unsafe shard.pointee.scripts.context
-      unsafe hasAllCommands = unsafe context != nil && shard.pointee.clusterVersion >= .v3
-      unsafe permissions = context?.permissions
-      unsafe startedAt = unsafe shard.pointee.scripts.clock.start(
-        of: call, sentAt: context?.sentAt ?? 0)
+      let sentAt = unsafe shard.pointee.scripts.context?.sentAt
+      unsafe hasAllCommands = unsafe sentAt != nil && shard.pointee.clusterVersion >= .v3
+      unsafe permissions = shard.pointee.scripts.context?.permissions
+      unsafe startedAt = unsafe shard.pointee.scripts.clock.start(of: call, sentAt: sentAt ?? 0)
+      unsafe list = shard.pointee.scripts.buffers.list
+      unsafe swapBuffers()
+    }
+
+    /// Leaves the buffers to the shard's next script, unless they have grown large.
+    mutating func returnBuffers() {
+      if unsafe words.bytes.capacity + reply.bytes.capacity <= 64 << 10 { unsafe swapBuffers() }
+    }
+
+    private mutating func swapBuffers() {
+      let buffers = unsafe shard.pointee.scripts.buffers
+      unsafe swap(&words, &buffers.words)
+      unsafe swap(&reply, &buffers.reply)
     }
 
     mutating func execute(
       _ words: UnsafeBufferPointer<cyc_script_bytes>, _ flags: UInt32, _ answer: OpaquePointer?
     ) {
       unsafe list.reserve(words.count + 1)
-      var bytes: [UInt8] = []
+      unsafe self.words.removeAll()
       for index in words.indices {
-        let word = unsafe UnsafeBufferPointer(start: words[index].start, count: words[index].length)
+        let word = unsafe words[index]
         unsafe list.storage[index] = cyc_resp_argument(
-          offset: UInt32(bytes.count), length: UInt32(word.count))
-        unsafe bytes.append(contentsOf: word)
+          offset: UInt32(self.words.byteCount), length: UInt32(word.length))
+        unsafe self.words.append(RawSpan(_unsafeStart: word.start, byteCount: word.length))
       }
+      var bytes = unsafe self.words.bytes
       unsafe list.count = words.count
       let command = unsafe Command.named(Arguments(bytes.rawSpan, list)[0])?
         .known(toScriptsAt: shard.pointee.clusterVersion)
@@ -87,7 +101,7 @@
           bytes += word
         }
       }
-      if command?.scope == .scan {
+      if case .scan = command?.scope {
         // An empty end-of-shard cursor; see ``Shard/scan(_:_:)``.
         unsafe list.storage[words.count] = cyc_resp_argument(offset: 0, length: 0)
         unsafe list.count += 1
@@ -179,12 +193,12 @@
       guard unsafe usesOnlyKeysGiven(command, arguments) else {
         return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
       }
-      guard unsafe command.keys != nil || shard.pointee.hasAllSlots else {
+      guard unsafe command.hasKeySpec || shard.pointee.hasAllSlots else {
         return unsafe reply.append(
           .scriptNeedsAllShards(command: command.name), shard.pointee.clusterVersion)
       }
       guard
-        !command.flags.contains(.denyOOM)
+        !command.flags.contains(.denyOOM) || arguments.bytes.byteCount <= StoreShard.keyBytesMax
           || command.keyPositions(of: arguments).allSatisfy({
             arguments[$0].byteCount <= StoreShard.keyBytesMax
           })
@@ -200,7 +214,7 @@
         version: version, isLogged: isLogged, database: database)
       guard unsafe cyc_script_pay(answer, shard.pointee.scriptSteps(for: call)) else { return }
       unsafe hasWritten = hasWritten || !command.isReadOnly
-      if command.keys == nil, !command.isReadOnly { unsafe shard.pointee.restartMigration() }
+      if !command.hasKeySpec, !command.isReadOnly { unsafe shard.pointee.restartMigration() }
       // Without undo, a pop must leave its elements unless the script is sure to receive them.
       let start =
         if unsafe shard.pointee.checkpoint != nil {
@@ -295,7 +309,7 @@
       _ command: Command, _ arguments: borrowing Arguments
     ) -> Bool {
       guard let keys = unsafe keys else { return true }
-      if command.keys == nil { return false }
+      if !command.hasKeySpec { return false }
       for position in command.keyPositions(of: arguments)
       where !keys.contains(arguments[position].array) { return false }
       return !command.looksAtOtherKeys(arguments)
@@ -304,6 +318,7 @@
     /// Checks the keys of a command; returns false if the shard may not own one of them.
     private mutating func admits(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
       let hasAllSlots = unsafe shard.pointee.hasAllSlots
+      if hasAllSlots, unsafe shard.pointee.changes?.firstSlot == nil { return true }
       let keys = command.keyPositions(of: arguments)
       for position in keys {
         let slot = KeySlot(arguments[position])

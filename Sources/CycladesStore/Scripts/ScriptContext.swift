@@ -1,4 +1,4 @@
-internal import CycladesReplication
+package import CycladesReplication
 
 /// What the client's node tells a shard along with a command or transaction that runs scripts.
 ///
@@ -9,11 +9,21 @@ internal import CycladesReplication
 ///  packed command | code | version | argument: context | argument: packed command
 ///                 | arguments: sources
 ///
-///  context    | u64 sent at | u64 subscribers | u8 is cluster port | u32 count | count x reference
+///  context    | u64 sent at | u64 subscribers | u8 flags | u32 count | count x reference
+///             | u64 digest, with the flag `hasDigest`
 ///             | permissions, unless the user may do everything |
 ///  reference  | name | function | u32 index of the source |        a string is | u32 bytes | bytes |
 /// ```
+///
+/// From version 4, a single call may name its source by a digest; see ``StoredScripts``. The first
+/// argument of an EVAL is then empty.
 package struct ScriptContext {
+  private enum Flag {
+    static let isClusterPort: UInt8 = 1
+    static let hasDigest: UInt8 = 2
+    static let callsFunction: UInt8 = 4
+  }
+
   /// What the first argument of an EVALSHA or FCALL stands for.
   package struct Reference {
     /// An index into `sources`.
@@ -37,24 +47,62 @@ package struct ScriptContext {
   /// The scripts and libraries that are called by name, each once.
   package var sources: [[UInt8]] = []
   package var references: [[UInt8]: Reference] = [:]
+  /// The stored source of the one call.
+  package var digest: UInt64?
+  /// Whether that is a library, and the call's first argument a function.
+  package var callsFunction = false
+  /// The source that the shard has found for the digest.
+  var stored: [UInt8]?
 
   package init() {}
 
   /// Wraps a packed command or transaction.
   package func wrap(_ packed: [UInt8]) -> [UInt8] {
     var head = Reply()
+    encode(into: &head)
+    return PackedCommand.pack(
+      code: PackedCommand.scriptContextCode, [head.bytes, packed] + sources, .v2)
+  }
+
+  /// Wraps a call by digest into a reusable buffer.
+  ///
+  /// - Parameter hasSource: whether the request's first argument is the source, which is left out.
+  package func wrap(
+    _ command: Command, _ request: borrowing Arguments, hasSource: Bool, _ version: RESPVersion,
+    database: Int, into wrapper: inout Reply
+  ) {
+    wrapper.removeAll()
+    wrapper.appendPackedHeader(code: PackedCommand.scriptContextCode, count: 2, .v2)
+    let lengths = wrapper.byteCount
+    wrapper.append(littleEndian: UInt64(0))
+    encode(into: &wrapper)
+    let start = wrapper.byteCount
+    wrapper.appendPackedHeader(
+      code: command.code, count: request.count - 1, version, database: database)
+    let first = hasSource ? 2 : 1
+    for index in 1..<request.count {
+      wrapper.append(littleEndian: index < first ? 0 : UInt32(request[index].byteCount))
+    }
+    for index in first..<request.count { wrapper.append(request[index]) }
+    wrapper.setSize(start - lengths - 8, at: lengths)
+    wrapper.setSize(wrapper.byteCount - start, at: lengths + 4)
+  }
+
+  private func encode(into head: inout Reply) {
     head.append(littleEndian: sentAt)
     head.append(littleEndian: subscribers)
-    head.append(isClusterPort ? 1 : 0)
+    var flags = isClusterPort ? Flag.isClusterPort : 0
+    if digest != nil { flags |= Flag.hasDigest }
+    if callsFunction { flags |= Flag.callsFunction }
+    head.append(flags)
     head.append(littleEndian: UInt32(references.count))
     for (name, reference) in references.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
       head.append(sized: name)
       head.append(sized: reference.function)
       head.append(littleEndian: UInt32(reference.source))
     }
+    if let digest { head.append(littleEndian: digest) }
     permissions?.encode(into: &head)
-    return PackedCommand.pack(
-      code: PackedCommand.scriptContextCode, [head.bytes, packed] + sources, .v2)
   }
 
   /// Reads the arguments of a wrapper, of which there are at least two.
@@ -62,7 +110,9 @@ package struct ScriptContext {
     var reader = ByteReader(parts[0])
     sentAt = try reader.integer()
     subscribers = try reader.integer()
-    isClusterPort = try reader.integer() as UInt8 != 0
+    let flags: UInt8 = try reader.integer()
+    isClusterPort = flags & Flag.isClusterPort != 0
+    callsFunction = flags & Flag.callsFunction != 0
     for index in 2..<parts.count { sources.append(parts[index].array) }
     for _ in 0..<(try reader.integer() as UInt32) {
       let (name, function) = (try reader.sizedBytes(), try reader.sizedBytes())
@@ -70,6 +120,7 @@ package struct ScriptContext {
       guard source < sources.count else { throw reader.damage(.truncated) }
       references[name] = Reference(source: source, function: function)
     }
+    if flags & Flag.hasDigest != 0 { digest = try reader.integer() as UInt64 }
     if !reader.isAtEnd { permissions = try ScriptPermissions(&reader) }
   }
 }
@@ -78,6 +129,8 @@ package struct ScriptContext {
 struct ScriptState {
   var clock = ScriptClock()
   var subscribers = SubscriberCounts()
+  var stored = StoredScripts()
+  let buffers = CallBuffers()
   /// The context of the command that is being executed.
   var context: ScriptContext?
   /// The context's sources that were called so far, by their index.
@@ -93,6 +146,13 @@ struct ScriptState {
   }
 }
 
+/// The memory of `redis.call`, reused from one call to the next.
+final class CallBuffers {
+  let list = ArgumentList()
+  var words = Reply()
+  var reply = Reply()
+}
+
 extension ScriptState {
   init(_ reader: inout ByteReader) throws(RecordError) {
     self.init()
@@ -104,6 +164,7 @@ extension ScriptState {
 extension PackedCommand {
   static let scriptContextCode: UInt16 = 290
   static let subscribersCode: UInt16 = 291
+  static let storeScriptCode: UInt16 = 292
 }
 
 extension StoreShard {
@@ -114,11 +175,26 @@ extension StoreShard {
   func performInContext(
     _ parts: Arguments, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) {
-    guard parts.count >= 2, shard.scripts.context == nil, let given = try? ScriptContext(parts)
+    guard parts.count >= 2, shard.scripts.context == nil, var given = try? ScriptContext(parts)
     else { return reply.appendError("ERR malformed command") }
+    if let digest = given.digest {
+      guard let source = given.sources.first ?? shard.scripts.stored[digest] else {
+        return reply.appendError("TRYAGAIN the shard no longer stores this script; not executed")
+      }
+      given.stored = source
+    }
     shard.scripts.context = given
     perform(parts[1], context, mayWrite: mayWrite, &reply)
     shard.scripts.context = nil
-    shard.scripts.compiled.removeAll(keepingCapacity: true)
+    if !shard.scripts.compiled.isEmpty { shard.scripts.compiled.removeAll(keepingCapacity: true) }
+  }
+
+  /// Adds the source to a call by digest, for a shard that may not store it; otherwise `nil`.
+  func addingSource(to parts: borrowing Arguments) -> [UInt8]? {
+    guard parts.count == 2, let digest = try? ScriptContext(parts).digest,
+      let source = shard.scripts.stored[digest]
+    else { return nil }
+    return PackedCommand.pack(
+      code: PackedCommand.scriptContextCode, [parts[0].array, parts[1].array, source], .v2)
   }
 }

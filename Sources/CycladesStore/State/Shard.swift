@@ -1,5 +1,6 @@
 internal import CycladesReplication
 internal import CycladesTransport
+internal import Synchronization
 
 /// The state that commands operate on. The command handlers are its extensions in `Handlers`.
 struct Shard: ~Copyable {
@@ -52,6 +53,9 @@ struct Shard: ~Copyable {
   /// Whether commands must be checked against slot ownership, because a migration is running or has
   /// run.
   private(set) var isMoving = false
+  /// Makes the type address-only. Otherwise `StoreShard.shard` yields a copy of all these fields,
+  /// which a debug build of Swift 6.3 still reads after it has freed it.
+  private let anchor = Atomic(false)
 
   /// Counts a database's keys, without the leftovers of migrated slots. Replicas may be at
   /// different points in counting those, but while any exist, a logged command that asks for the

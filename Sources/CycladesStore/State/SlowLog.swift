@@ -1,3 +1,4 @@
+internal import CycladesReplication
 internal import CycladesTransport
 internal import DequeModule
 
@@ -59,10 +60,16 @@ package final class SlowLog {
   }
 
   /// Records a command that began at `start`, if it was slow.
-  func note(_ call: borrowing Invocation, since start: Instant) {
-    let microseconds = Int((Instant.current() - start) / .microseconds(1))
+  ///
+  /// - Parameter script: the source of an EVAL that was logged by its digest.
+  func note(_ call: borrowing Invocation, since start: Instant, script: @autoclosure () -> [UInt8]?)
+  {
+    let microseconds = Int((Instant.current().nanoseconds - start.nanoseconds) / 1000)
     guard microseconds >= limits.microseconds else { return }
-    let words = Self.words(Array(call.command.name.utf8), call.arguments)
+    var words = Self.words(Array(call.command.name.utf8), call.arguments)
+    if let source = script(), words.count > 1, words[1].isEmpty {
+      words[1] = source.rawSpan.shortened(to: Self.wordBytesMax)
+    }
     append(Entry(id: nextID, time: call.time, microseconds: microseconds, words: words))
   }
 

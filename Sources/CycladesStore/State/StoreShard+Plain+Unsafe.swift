@@ -42,17 +42,24 @@ extension StoreShard {
 extension StoreShard: WarmingMachine {
   private static let keysPerCall = 64
 
-  /// Prefetches the table entry of each command's first argument, which is usually a key.
+  /// Prefetches the table entry of each command's first argument, which is usually a key, or of a
+  /// script's first key.
   package func warm(_ commands: RawSpan) {
     unsafe withUnsafeTemporaryAllocation(of: cyc_table_key.self, capacity: Self.keysPerCall) {
       keys in
       var count = 0
       _ = SizedItems.forEach(commands) { command in
+        let isScript = PackedCommand.code(of: command) == PackedCommand.scriptContextCode
         unsafe command.withUnsafeBytes { raw in
           guard let base = unsafe raw.baseAddress?.assumingMemoryBound(to: UInt8.self) else {
             return
           }
-          let key = unsafe cyc_packed_first(base, raw.count)
+          var key = unsafe cyc_packed_argument(base, raw.count, isScript ? 1 : 0)
+          if isScript {
+            let call = key
+            key = unsafe cyc_packed_argument(base + Int(call.offset), Int(call.length), 2)
+            key.offset += call.offset
+          }
           guard key.length > 0 else { return }
           unsafe keys.initializeElement(
             at: count, to: cyc_table_key(bytes: base + Int(key.offset), length: key.length))

@@ -167,6 +167,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     if isFilled, Self.isReplySizeUnknown(header.code) {
       return reply.append(.batchRepliesTooLong, clusterVersion)
     }
+    shard.table.releaseViews()
     let given = Arguments(bytes, arguments)
     switch header.code {
     case PackedCommand.sessionCode:
@@ -197,6 +198,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       performInContext(given, context, mayWrite: mayWrite, &reply)
     case PackedCommand.subscribersCode where mayWrite:
       updateSubscribers(given, context, &reply)
+    case PackedCommand.storeScriptCode where mayWrite && given.count == 1:
+      reply.appendInteger(shard.scripts.stored.store(given[0], at: context.time) ? 1 : 0)
     case PackedCommand.slotCode:
       appendKeys(given, &reply)
     case PackedCommand.downloadCode where !mayWrite:
@@ -273,7 +276,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       if isScript { shard.checkpoint?.isStopped = true }
     }
     if hasCheckpoint { shard.endCheckpoint() }
-    if let started { slowLog?.note(call, since: started) }
+    if let started { slowLog?.note(call, since: started, script: shard.scripts.context?.stored) }
   }
 
   /// The longest key. When a shard is split, a key and any one of its elements must fit into a
@@ -281,6 +284,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   static let keyBytesMax = 512 << 10
 
   private func hasLongKey(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
+    guard arguments.bytes.byteCount > Self.keyBytesMax else { return false }
     for position in command.keyPositions(ofPacked: arguments)
     where arguments[position].byteCount > Self.keyBytesMax { return true }
     return false
@@ -301,7 +305,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     reply.append(.replyTooLong, clusterVersion)
   }
 
-  private var isFull: Bool { usedBytes > memoryBytesMax }
+  private var isFull: Bool { memoryBytesMax < .max && usedBytes > memoryBytesMax }
 
   /// Executes a session's command unless it is a duplicate; see ``ClientSessions``.
   private func performOnce(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {

@@ -29,17 +29,30 @@ internal import CCycladesTable
   }
 
   /// A value in the table, and its expiry time.
-  struct Entry: ~Escapable {
+  @safe struct Entry: ~Escapable {
     let kind: UInt8
     let value: RawSpan
     /// Milliseconds of log time; `nil` when the key does not expire.
     let deadline: UInt64?
 
+    private let table: OpaquePointer
+    private let compact: OpaquePointer?
+
     @_lifetime(copy value)
-    init(kind: UInt8, value: RawSpan, deadline: UInt64?) {
-      self.kind = kind
+    fileprivate init(_ item: cyc_table_item, value: RawSpan, in table: OpaquePointer) {
+      kind = unsafe item.kind
       self.value = value
-      self.deadline = deadline
+      deadline = unsafe Table.deadline(item.deadline)
+      unsafe self.table = table
+      unsafe compact = item.compact
+    }
+
+    /// The trees of a collection.
+    var trees: UnsafePointer<cyc_tree> {
+      if let compact = unsafe compact { return unsafe cyc_table_view(table, compact) }
+      return unsafe value.withUnsafeBytes {
+        unsafe $0.baseAddress!.assumingMemoryBound(to: cyc_tree.self)
+      }
     }
   }
 
@@ -96,10 +109,14 @@ internal import CCycladesTable
     let item = unsafe key.withBytes { unsafe cyc_table_get(raw, $0, $1) }
     guard unsafe item.key != nil else { return nil }
     let value = unsafe RawSpan(_unsafeStart: item.value, byteCount: Int(item.value_length))
-    return unsafe _overrideLifetime(
-      Entry(kind: item.kind, value: value, deadline: Self.deadline(item.deadline)),
-      borrowing: self)
+    return unsafe _overrideLifetime(Entry(item, value: value, in: raw), borrowing: self)
   }
+
+  /// Frees what reads of compact collections have decoded, as any change does too.
+  mutating func releaseViews() { unsafe cyc_table_release_views(raw) }
+
+  /// Sizes the empty table for the keys of a snapshot, until `takeOver`.
+  mutating func expect(_ count: UInt64) { unsafe cyc_table_expect(raw, count) }
 
   /// Prefetches what a lookup of these keys will touch.
   func prefetch(_ keys: UnsafeBufferPointer<cyc_table_key>) {
@@ -118,6 +135,11 @@ internal import CCycladesTable
   }
 
   func contains(_ key: RawSpan) -> Bool { find(key) != nil }
+
+  func kind(of key: RawSpan) -> ValueKind? {
+    guard let entry = find(key) else { return nil }
+    return ValueKind(stored: entry.kind)
+  }
 
   /// A key's expiry time; `nil` if it has no TTL or is missing.
   func deadline(of key: RawSpan) -> UInt64? { find(key)?.deadline }

@@ -296,6 +296,8 @@ internal import CCycladesReactor
     unsafe cyc_connection_settle_end(raw, connection.rawValue)
   }
 
+  func pollAdaptively() { unsafe cyc_reactor_poll_adaptively(raw) }
+
   func closeAll(flush: Bool) { unsafe cyc_reactor_close_all(raw, flush) }
   func pause(_ connection: ConnectionID) { unsafe cyc_connection_pause(raw, connection.rawValue) }
   func resume(_ connection: ConnectionID) {

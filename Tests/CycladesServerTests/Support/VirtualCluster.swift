@@ -99,6 +99,9 @@ final class VirtualCluster {
   /// The number of entries in the log of the first shard.
   var entryCount: UInt64 { stores[leader]!.groups[0].last }
 
+  /// The size of the leader's log.
+  var loggedBytes: Int { stores[leader]!.logStatus!.byteCount }
+
   func run(for duration: Duration) {
     let end = world.now + duration
     while world.now < end {

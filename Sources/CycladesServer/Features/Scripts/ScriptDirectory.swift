@@ -41,7 +41,7 @@ final class ScriptDirectory: Feature {
   }
 
   /// The source of a cached script.
-  subscript(digest: String) -> ScriptSource? { cache[digest] }
+  func source(named digest: RawSpan) -> ScriptSource? { cache.source(named: digest) }
 
   /// Caches a script on all reactors, and returns it with its SHA-1.
   func add(_ text: RawSpan) -> (source: ScriptSource, name: String) {
@@ -67,8 +67,7 @@ final class ScriptDirectory: Feature {
   func missing(_ arguments: borrowing Arguments, positions: Range<Int>) -> [String] {
     var missing: [String] = []
     for position in positions where arguments[position].byteCount == Self.digestLength {
-      let digest = arguments.string(position)
-      if cache[digest] == nil { missing.append(digest) }
+      if source(named: arguments[position]) == nil { missing.append(arguments.string(position)) }
     }
     return missing
   }
@@ -119,7 +118,7 @@ final class ScriptDirectory: Feature {
     guard cluster.share.index == 0, lookup.byteCount >= Self.headerLength else { return }
     for start in stride(from: Self.headerLength, to: lookup.byteCount, by: Self.digestLength) {
       let end = min(start + Self.digestLength, lookup.byteCount)
-      guard let source = cache[String(decoding: lookup.extracting(start..<end))] else { continue }
+      guard let source = source(named: lookup.extracting(start..<end)) else { continue }
       var notice = Self.notice(.source)
       notice.append(contentsOf: source.bytes)
       cluster.host.notify(notice.bytes.rawSpan, to: peer)

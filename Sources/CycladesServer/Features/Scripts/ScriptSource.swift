@@ -4,11 +4,16 @@ import CycladesStore
 /// The source of a script or library, shared by the calls of one reactor.
 final class ScriptSource {
   let bytes: [UInt8]
+  let digest: UInt64
+  let uploads = ScriptUploads()
   /// The number of open transactions that call it by name.
   var transactionCount = 0
   private(set) lazy var needs = ScriptNeeds(source: bytes)
 
-  init(_ bytes: [UInt8]) { self.bytes = bytes }
+  init(_ bytes: [UInt8]) {
+    self.bytes = bytes
+    digest = StoredScripts.digest(of: bytes.rawSpan)
+  }
 }
 
 /// The commands that a script may call, among those that need preparation. They are guessed from

@@ -1,10 +1,11 @@
 import CycladesReplication
 import CycladesStore
 
-/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL, and get the source with every command.
+/// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL.
 ///
 /// From cluster version 3 a `ScriptContext` wraps the command, and holds each source that is called
-/// by name. Below it, a call by name is rewritten to one with the source.
+/// by name. Below it, a call by name is rewritten to one with the source. From version 4, a call
+/// outside a transaction carries only a digest once its shard has stored the source.
 ///
 /// Function libraries are in the cluster map, so every node has them.
 final class Scripts {
@@ -15,6 +16,8 @@ final class Scripts {
   private let access: AccessControl
   private let subscribers: SubscriberUpdates
   private let parser: RequestParser
+  /// The buffer in which calls by digest are packed.
+  private var wrapper = Reply()
   private var librarySources: [String: ScriptSource] = [:]
   /// Whether the cluster map was read since the start, or that was tried.
   private var hasReadMap: Bool
@@ -96,14 +99,30 @@ final class Scripts {
       client.reject { Refusals.crossShard(&$0) }
       return true
     }
+    let needs = call.source.needs.union(ScriptNeeds(arguments: arguments))
+    // Only the log orders a read after the shard's other calls of TIME, and after the counts.
+    let isRead = command.isReadOnly && needs.isDisjoint(with: [.clock, .subscribers])
+    let kind: ProgramOrder.Kind = isRead ? .read : .write
+    let admission = client.node.admission
+    if !admission.isRestricted,
+      call.source.uploads.isStored(call.source.bytes, in: group, of: cluster)
+    {
+      return router.submit(kind, to: group, for: client) {
+        var context = context(for: client, kind, needs, to: group)
+        context.digest = call.source.digest
+        context.callsFunction = call.function?.isEmpty == false
+        context.wrap(
+          command, arguments, hasSource: call.function == nil, version, database: client.database,
+          into: &wrapper)
+        return wrapper.bytes
+      } != nil
+    }
     var calls = ScriptBatch()
     calls.add(call, arguments)
-    // Only the log orders a read after the shard's other calls of TIME, and after the counts.
-    let isRead = command.isReadOnly && calls.needs.isDisjoint(with: [.clock, .subscribers])
-    return submit(calls, isRead ? .read : .write, to: group, for: client) {
+    return submit(calls, kind, to: group, for: client) {
       var packed = Databases.marking(
         PackedCommand.pack(command, arguments, version), client.database)
-      if client.node.admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
+      if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
       return packed
     } != nil
   }
@@ -119,20 +138,28 @@ final class Scripts {
     }
     if window.pauses(client, byteCount: calls.sourceBytes, to: group) { return nil }
     let sequence = router.submit(kind, to: group, for: client) {
-      if kind == .write, !calls.needs.isDisjoint(with: [.publishing, .subscribers]) {
-        subscribers.send(before: group)
-      }
-      var context = ScriptContext()
-      context.sentAt = UInt64(clamping: microsecondsSinceEpoch())
-      context.subscribers = subscribers.sender
-      context.isClusterPort = client.port == .cluster
-      context.permissions = access.scriptPermissions(of: client)
+      var context = context(for: client, kind, calls.needs, to: group)
       context.sources = calls.sources.map(\.bytes)
       context.references = calls.references
       return context.wrap(packed())
     }
     if let sequence { window.began(sequence, of: client, byteCount: calls.sourceBytes, to: group) }
     return sequence
+  }
+
+  /// The context of a command that is being submitted. Subscriber counts that it needs go first.
+  private func context(
+    for client: ClientConnection, _ kind: ProgramOrder.Kind, _ needs: ScriptNeeds, to group: UInt32
+  ) -> ScriptContext {
+    if kind == .write, !needs.isDisjoint(with: [.publishing, .subscribers]) {
+      subscribers.send(before: group)
+    }
+    var context = ScriptContext()
+    context.sentAt = UInt64(clamping: microsecondsSinceEpoch())
+    context.subscribers = subscribers.sender
+    context.isClusterPort = client.port == .cluster
+    context.permissions = access.scriptPermissions(of: client)
+    return context
   }
 
   /// Calls `body` with the EVAL that a call by name stands for, or responds with an error.
@@ -194,7 +221,9 @@ final class Scripts {
   func resolve(_ arguments: borrowing Arguments) throws(CommandError) -> ScriptCall {
     let isReadOnly = arguments.equals(0, "EVALSHA_RO") || arguments.equals(0, "FCALL_RO")
     guard Self.isFunctionCall(arguments) else {
-      guard let source = directory[arguments.string(1)] else { throw Self.notFound(arguments) }
+      guard let source = directory.source(named: arguments[1]) else {
+        throw Self.notFound(arguments)
+      }
       return ScriptCall(
         command: isReadOnly ? Self.readOnlyEval : Self.eval, source: source, function: [])
     }

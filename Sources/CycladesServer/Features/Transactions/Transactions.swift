@@ -238,7 +238,7 @@ final class Transactions: Feature {
   ) -> Bool {
     let transaction = transaction(of: client)
     var own: UInt32?
-    if client.port == .cluster, command.keys != nil {
+    if client.port == .cluster, command.hasKeySpec {
       own = router.clusterGroup(command, arguments, for: client)
       if own == nil { return false }
       if command.hasKeys { transaction.note(command.slot(of: arguments)) }
@@ -254,7 +254,7 @@ final class Transactions: Feature {
     }
     if let own, own == group(of: transaction) ?? own { return true }
     return client.reject {
-      command.keys == nil ? Refusals.everyShard(command, &$0) : Refusals.crossShard(&$0)
+      !command.hasKeySpec ? Refusals.everyShard(command, &$0) : Refusals.crossShard(&$0)
     }
   }
 

@@ -197,8 +197,7 @@ extension StoreShard {
 
   /// Whether, on this replica, a key has the wrong type for the blocking commands of a group.
   package func holdsOther(than group: Command.Group, under key: [UInt8]) -> Bool {
-    guard let entry = shard.table.find(key.rawSpan) else { return false }
-    let kind = ValueKind(stored: entry.kind)
+    guard let kind = shard.table.kind(of: key.rawSpan) else { return false }
     return group == .sortedSet ? kind != .sortedSet : group == .list && kind != .list
   }
 }

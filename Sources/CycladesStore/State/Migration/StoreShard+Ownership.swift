@@ -22,15 +22,19 @@ extension StoreShard {
   ) -> Bool {
     guard let header = PackedCommand.decode(bytes, into: arguments) else { return true }
     switch header.code {
-    case PackedCommand.moveCode, PackedCommand.upgradeCode, PackedCommand.subscribersCode:
+    case PackedCommand.moveCode, PackedCommand.upgradeCode, PackedCommand.subscribersCode,
+      PackedCommand.storeScriptCode:
       return true
     default: break
     }
     var location = KeyLocation()
     locate(at: header, Arguments(bytes, arguments), mayWrite: mayWrite, &location)
     if let slot = location.elsewhere, !location.isHere {
+      let isScript = header.code == PackedCommand.scriptContextCode
+      let command = (isScript ? addingSource(to: Arguments(bytes, arguments)) : nil) ?? bytes.array
       ReturnedCommand.append(
-        bytes, slot: slot, of: context.group, round: shard.ownership.departureRound, to: &reply)
+        command.rawSpan, slot: slot, of: context.group, round: shard.ownership.departureRound,
+        to: &reply)
       return false
     }
     if location.elsewhere != nil || location.isStale || !shard.ownership.isOwner {

@@ -35,8 +35,8 @@ extension ByteReader {
 
   @_lifetime(self: copy self)
   mutating func integer<T: FixedWidthInteger & BitwiseCopyable>() throws(RecordError) -> T {
-    guard let value = read(T.self) else { throw damage(.truncated) }
-    return value
+    // Not `read`, which is not specialized across modules and took a third of a restart.
+    try span(UInt32(MemoryLayout<T>.size)).littleEndianInteger(as: T.self)!
   }
 
   @_lifetime(self: copy self)

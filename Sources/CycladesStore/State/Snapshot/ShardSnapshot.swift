@@ -20,6 +20,7 @@ public import CycladesReplication
 ///  waiters|10 | see `WaitQueues.encode` |
 ///  ttls   |11 | u32 piece bytes | piece |                    of the hash begun before
 ///  scripts|12 | see `ScriptState.encode` |
+///  stored |13 | see `StoredScripts.encode` |
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -39,6 +40,7 @@ public import CycladesReplication
 /// - `waiters` is present once a client has blocked at cluster version 3, except in those copies.
 /// - `scripts` is present once scripts have used TIME or subscriber counts at cluster version 3,
 ///   except in those copies.
+/// - `stored` follows it if the shard stores scripts (cluster version 4), except in those copies.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -48,7 +50,7 @@ enum SnapshotFormat {
 
   enum Record: UInt8 {
     case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs,
-      scripts
+      scripts, storedScripts
   }
 }
 
@@ -154,6 +156,10 @@ final class ShardSnapshot: SnapshotSource {
       if scripts.isUsed, !isLent {
         part.append(SnapshotFormat.Record.scripts.rawValue)
         scripts.encode(into: &part)
+      }
+      if !scripts.stored.isEmpty, !isLent {
+        part.append(SnapshotFormat.Record.storedScripts.rawValue)
+        scripts.stored.encode(into: &part)
       }
       if ownership != SlotOwnership() { ownership.encode(into: &part) }
       if watched.hasCounted {

@@ -28,6 +28,7 @@ struct SnapshotRestorer {
         }
         shard.ownership = SlotOwnership()
         head = (try reader.integer(), try reader.integer(), try reader.integer())
+        shard.table.expect(head?.count ?? 0)
         if version > 1 { sessions.lastID = try reader.integer() }
       case .key:
         try takeKey(&reader, &shard)
@@ -45,6 +46,8 @@ struct SnapshotRestorer {
         shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
       case .scripts:
         shard.scripts = try ScriptState(&reader)
+      case .storedScripts:
+        shard.scripts.stored = try StoredScripts(&reader)
       case .watched:
         watched = try WatchedKeys(&reader)
       case .waiters:

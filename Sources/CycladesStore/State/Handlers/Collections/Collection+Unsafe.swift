@@ -65,9 +65,7 @@ struct ValueKind: Equatable {
   /// Views an entry, which must hold a collection.
   @_lifetime(copy entry)
   init(_ entry: borrowing Table.Entry) {
-    unsafe trees = entry.value.withUnsafeBytes {
-      unsafe $0.baseAddress!.assumingMemoryBound(to: cyc_tree.self)
-    }
+    unsafe trees = entry.trees
     head = ValueKind(stored: entry.kind).headByteCount
   }
 
@@ -144,6 +142,7 @@ struct ValueKind: Equatable {
   }
 
   /// Visits members and their values in order, until the visitor returns false.
+  @inline(__always)
   func forEach(_ ranks: Range<Int>, _ visit: (_ member: RawSpan, _ value: RawSpan) -> Bool) {
     guard !ranks.isEmpty else { return }
     var iterator = unsafe cyc_tree_iterate(trees, UInt64(ranks.lowerBound))
@@ -247,13 +246,7 @@ extension Collection {
     unsafe member.withTreeBytes { bytes, length in
       unsafe value.withTreeBytes { value, valueLength in
         var key = unsafe treeKey(bytes, length, isHashed: isHashed)
-        let found = unsafe cyc_tree_find(trees, &key)
-        if !found.is_there {
-          unsafe cyc_tree_insert(trees, found.rank, &key, value, valueLength)
-        } else {
-          unsafe cyc_tree_replace(trees, found.rank, value, valueLength, cyc_table_garbage(table))
-        }
-        return !found.is_there
+        return unsafe cyc_tree_put(trees, &key, value, valueLength, cyc_table_garbage(table))
       }
     }
   }
@@ -327,24 +320,15 @@ extension Collection {
   ///
   /// - Returns: whether the member is new.
   func setScore(_ member: RawSpan, _ score: Double) -> Bool {
-    var bits = (score == 0 ? 0 : score).bitPattern.littleEndian
-    return unsafe member.withTreeBytes { bytes, length in
-      var key = unsafe cyc_tree_member_key(bytes, length)
-      let found = unsafe cyc_tree_find(trees, &key)
-      return unsafe withUnsafeBytes(of: &bits) { raw in
-        let value = unsafe raw.baseAddress!.assumingMemoryBound(to: UInt8.self)
-        if found.is_there {
-          unsafe removeOrdered(scoreAt(found.rank), bytes, length)
-          unsafe cyc_tree_replace(trees, found.rank, value, 8, cyc_table_garbage(table))
-        } else {
-          unsafe cyc_tree_insert(trees, found.rank, &key, value, 8)
-        }
-        var orderKey = unsafe cyc_tree_score_key(score, bytes, length)
-        let place = unsafe cyc_tree_find(trees + 1, &orderKey)
-        unsafe cyc_tree_insert(trees + 1, place.rank, &orderKey, nil, 0)
-        return !found.is_there
-      }
+    replaceScore(member, score) == nil
+  }
+
+  /// As `setScore`, but returns the old score.
+  func replaceScore(_ member: RawSpan, _ score: Double) -> Double? {
+    let old = unsafe member.withTreeBytes {
+      unsafe cyc_tree_put_score(trees, $0, $1, score, cyc_table_garbage(table))
     }
+    return old.isNaN ? nil : old
   }
 
   /// The score of a member; `nil` when there is no such member.

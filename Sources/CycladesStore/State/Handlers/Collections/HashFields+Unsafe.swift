@@ -24,9 +24,7 @@ private let noDeadline = UInt64.max  // CYC_DEADLINE_NONE
       expiredCount = 0
       return
     }
-    let first = unsafe entry.value.withUnsafeBytes {
-      unsafe $0.baseAddress!.assumingMemoryBound(to: cyc_tree.self)
-    }
+    let first = unsafe entry.trees
     unsafe trees = first
     expiredCount = Int(unsafe cyc_timed_count_expired(first, time))
   }

@@ -120,10 +120,7 @@ extension Shard {
     read(call[0], .list, &reply, missing: { $0.appendEmptyArray() }) { elements, reply in
       let ranks = Self.ranks(start, stop, elements.count)
       reply.appendArray(ranks.count)
-      elements.forEach(ranks) { element, _ in
-        reply.appendBulk(element)
-        return !reply.isOverfull
-      }
+      reply.appendBulks(ranks, of: elements)
     }
   }
 

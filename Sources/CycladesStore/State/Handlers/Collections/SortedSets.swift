@@ -88,12 +88,16 @@ extension Shard {
     }
     var (added, changed) = (Int64(0), Int64(0))
     var result: Double?
+    // Then the old score decides nothing, and one lookup is enough.
+    let isPlain =
+      !(options.increments || options.ifPresent || options.ifMissing || options.ifGreater
+      || options.ifLess)
     _ = table.edit(call[0], .sortedSet, creates: !options.ifPresent) { edit in
       for (number, given) in scores.enumerated() {
         let member = call[options.first + options.width * (number + 1) - 1]
-        guard let old = edit.score(of: member) else {
+        guard let old = isPlain ? edit.replaceScore(member, given) : edit.score(of: member) else {
           guard !options.ifPresent else { continue }
-          _ = edit.setScore(member, given)
+          if !isPlain { _ = edit.setScore(member, given) }
           if member.byteCount > CompactLimits.itemBytes { edit.markLarge() }
           added += 1
           result = given
@@ -106,7 +110,7 @@ extension Shard {
         }
         result = score
         guard score != old else { continue }
-        _ = edit.setScore(member, score)
+        if !isPlain { _ = edit.setScore(member, score) }
         changed += 1
       }
       if edit.count > CompactLimits.members { edit.markLarge() }

@@ -98,7 +98,8 @@ extension RawSpan {
 
   /// The integer whose bytes, most significant first, start at an offset.
   func bigEndian(at offset: Int, byteCount: Int = 8) -> UInt64 {
-    (offset..<offset + byteCount).reduce(0) { $0 << 8 | UInt64(byte($1)) }
+    if byteCount == 8 { return littleEndianInteger(at: offset, as: UInt64.self)!.byteSwapped }
+    return (offset..<offset + byteCount).reduce(0) { $0 << 8 | UInt64(byte($1)) }
   }
 
   /// The ID in the sixteen bytes at an offset.
@@ -107,23 +108,7 @@ extension RawSpan {
   }
 }
 
-extension [UInt8] {
-  /// Appends an integer in big-endian order, so that byte order is numeric order.
-  mutating func append(bigEndian value: UInt64, byteCount: Int = 8) {
-    for index in (0..<byteCount).reversed() {
-      append(UInt8(truncatingIfNeeded: value >> (8 * UInt64(index))))
-    }
-  }
-
-  mutating func append(_ id: StreamID) {
-    append(bigEndian: id.milliseconds)
-    append(bigEndian: id.sequence)
-  }
-}
-
 extension Reply {
-  mutating func append(_ id: StreamID) { appendBulk(id.string) }
-
   mutating func appendInvalidStreamID() {
     appendError("ERR Invalid stream ID specified as stream command argument")
   }

@@ -38,8 +38,7 @@ struct StreamNode {
   }
 
   var bytes: [UInt8] {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(29)
+    var bytes = [UInt8](capacity: 29)
     bytes.append(last)
     bytes.append(bigEndian: names)
     bytes.append(UInt8(count))
@@ -129,10 +128,13 @@ extension Collection {
 
   /// The last node as it is with one more entry, or a new node.
   func lastNode(adding id: StreamID, _ fields: RawSpan) -> StreamNode {
-    if member(count - 1).byte(0) == StreamKey.nodes[0] {
-      var node = node(at: count - 1)
-      if node.append(id, fields) { return node }
+    var last: StreamNode?
+    forEach(count - 1..<count) { key, value in
+      guard key.byte(0) == StreamKey.nodes[0] else { return false }
+      last = StreamNode(first: key.streamID(at: key.byteCount - 16), stored: value)
+      return false
     }
+    if var last, last.append(id, fields) { return last }
     return StreamNode(id, fields)
   }
 

@@ -55,7 +55,8 @@ enum StreamKey {
   }
 
   private static func join(_ section: [UInt8], _ id: StreamID) -> [UInt8] {
-    var key = section
+    var key = [UInt8](capacity: section.count + 16)
+    key += section
     key.append(id)
     return key
   }
@@ -79,7 +80,7 @@ struct StreamState {
   }
 
   var bytes: [UInt8] {
-    var bytes: [UInt8] = []
+    var bytes = [UInt8](capacity: 40)
     bytes.append(last)
     bytes.append(deleted)
     bytes.append(bigEndian: UInt64(bitPattern: added))
@@ -302,11 +303,11 @@ extension CollectionEdit {
 /// Numbers take four bytes.
 enum StreamFields {
   static func encode(_ call: borrowing Invocation, from first: Int) -> [UInt8] {
-    var bytes: [UInt8] = []
+    var bytes = [UInt8](capacity: call.arguments.bytes.byteCount + 4 * call.count)
     bytes.append(bigEndian: UInt64(call.count - first), byteCount: 4)
     for index in first..<call.count {
       bytes.append(bigEndian: UInt64(call[index].byteCount), byteCount: 4)
-      bytes += call[index].array
+      bytes.append(bytes: call[index])
     }
     return bytes
   }

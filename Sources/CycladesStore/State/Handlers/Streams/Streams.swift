@@ -57,8 +57,8 @@ extension Shard {
     }
     _ = table.edit(call[0], .stream, creates: true) { edit in
       edit.put(StreamKey.whole, state.bytes)
-      edit.put(StreamKey.entry(id), fields)
-      if let node { edit.put(StreamKey.node(node.first), node.bytes) }
+      edit.put(StreamKey.entries, id, fields)
+      if let node { edit.put(StreamKey.nodes, node.first, node.bytes) }
     }
     reply.append(id)
     notify(.stream, "xadd", call[0])
