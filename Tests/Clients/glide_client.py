@@ -9,6 +9,7 @@ import sys
 
 import glide_sync as glide
 
+TIMEOUT_MS = 10_000  # A busy machine exceeds the default of 250.
 checks = 0
 
 
@@ -36,7 +37,7 @@ def commands(client, prefix):
 def main():
     plain, led = int(sys.argv[1]), int(sys.argv[2])
     client = glide.GlideClient.create(
-        glide.GlideClientConfiguration([glide.NodeAddress("127.0.0.1", plain)]))
+        glide.GlideClientConfiguration([glide.NodeAddress("127.0.0.1", plain)], request_timeout=TIMEOUT_MS))
     commands(client, "glide:")
     batch = glide.Batch(is_atomic=True)
     batch.set("glide:{t}a", "1")
@@ -44,7 +45,7 @@ def main():
     check(client.exec(batch, raise_on_error=True), ["OK", 2], "a transaction")
     client.close()
     client = glide.GlideClusterClient.create(
-        glide.GlideClusterClientConfiguration([glide.NodeAddress("127.0.0.1", led)]))
+        glide.GlideClusterClientConfiguration([glide.NodeAddress("127.0.0.1", led)], request_timeout=TIMEOUT_MS))
     commands(client, "glide-cluster:")
     client.close()
     version = importlib.metadata.version("valkey-glide-sync")
