@@ -15,7 +15,7 @@ package import CycladesReplication
 ///  reference  | name | function | u32 index of the source |        a string is | u32 bytes | bytes |
 /// ```
 ///
-/// From version 4, a single call may name its source by a digest; see ``StoredScripts``. The first
+/// From version 4, a single call may name its source by a digest; see `StoredScripts`. The first
 /// argument of an EVAL is then empty.
 package struct ScriptContext {
   private enum Flag {

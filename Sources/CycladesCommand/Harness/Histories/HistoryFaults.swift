@@ -81,7 +81,10 @@ enum HistoryFault: String, CaseIterable, ExpressibleByArgument {
         && cluster.status(of: newNode)?.shards.allSatisfy { $0.role == "none" } == true
         && cluster.status(of: 1)?.mapVoters?.contains(newNode) == false
     }
-    try cluster.change(["REMOVE", "\(newNode)"])
+    // Node 1 refuses until it has itself learned that the node holds nothing.
+    try await eventually(.seconds(30), "node \(newNode) to be removed") {
+      (try? cluster.change(["REMOVE", "\(newNode)"])) != nil
+    }
     cluster.leave(newNode)
   }
 }
