@@ -200,7 +200,8 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes dependent fencing engines redis-tests redis-py-tests test-tooling fuzz fuzz-commands sanitize
+  upgrade-test import-sizes dependent fencing engines redis-tests redis-py-tests test-tooling test-bench \
+  fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
@@ -330,15 +331,49 @@ sanitize: setup ## Run the tests of transport and MapReduce under each of SANITI
 	@.ci/setup test_programs
 	Tests/Sanitizers/run.sh .build/sanitize $(SANITIZERS)
 
+BENCH_PYTHON := PYTHONPATH=Benchmarks:Benchmarks/bench-paxos:Benchmarks/suite
+BENCH = $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" Benchmarks/suite/bench.py \
+  --peer "$$(command -v "$(VALKEY)" || echo redis-server)"
+
+.PHONY: bench-tools
+bench-tools:
+	@.ci/setup redis redis_server plots "$(TOOLS)/plots"
+	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
+
+.PHONY: built-benchmarks
+built-benchmarks: setup
+	for product in bench-ring bench-transport paxos-replica store-client store-latency; do \
+	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
+	    --product $$product $(BUILD_FLAGS); \
+	done
+
+.PHONY: bench
+bench: build built-benchmarks bench-tools ## Measure everything beside its peers, into a report; ARGS="--compare OLD.json".
+	@.ci/setup etcd duckdb "$(TOOLS)/bench"
+	@$(BENCH) $(ARGS)
+
+.PHONY: profile
+profile: build ## Draw a flame graph of the store under a load; ARGS="zadd --cluster three", or --help.
+	@.ci/setup redis profiler
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py $(ARGS)
+
+.PHONY: test-bench
+test-bench: build ## Test the benchmark suite itself, on short runs.
+	@.ci/setup redis redis_server plots "$(TOOLS)/plots"
+	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" -m unittest discover --start-directory Tests/Benchmarks
+
+.PHONY: bench-store
+bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.
+	@$(BENCH) --only store memory $(ARGS)
+
+.PHONY: bench-client
+bench-client: build built-benchmarks bench-tools ## The Swift client's part of `make bench`.
+	@$(BENCH) --only client $(ARGS)
+
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.
 	swift run -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	  bench-ring $(ARGS)
-
-.PHONY: bench-store
-bench-store: build ## Measure the store beside redis-server and etcd, all in one run.
-	@.ci/setup redis redis_server etcd
-	python3 Benchmarks/bench-store/bench_store.py .build/release/cyclades $(ARGS)
 
 .PHONY: bench-paxos
 bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in one run.
@@ -346,13 +381,6 @@ bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in
 	for product in paxos-replica paxos-raw; do $(SWIFT) build -c release --package-path Benchmarks \
 	  --scratch-path .build/benchmarks --product $$product; done
 	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
-
-.PHONY: bench-client
-bench-client: build ## Measure StoreClient beside redis-benchmark, against the same server.
-	@.ci/setup redis
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks --product store-client
-	python3 Benchmarks/bench-client/bench_client.py .build/release/cyclades \
-	  .build/benchmarks/release/store-client $(ARGS)
 
 .PHONY: bench-propose
 bench-propose: setup ## Measure Replica.propose and typed commands beside the pipelined rate of bench-paxos.

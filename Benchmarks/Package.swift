@@ -52,7 +52,8 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ],
       path: "paxos-replica", swiftSettings: settings),
-    // The load generator of bench_client.py.
+    // Load generators of `make bench`.
+    .executableTarget(name: "store-latency", path: "store-latency"),
     .executableTarget(
       name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
       path: "store-client", swiftSettings: settings),

@@ -10,7 +10,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import socket
 import statistics
@@ -55,7 +54,6 @@ def ask(port, request):
 class Server:
     """A server that runs for one turn. `port` is where redis-benchmark goes."""
 
-    is_cluster = False
     speaks_redis = True
     process = None
 
@@ -100,14 +98,6 @@ class Server:
             for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
                 found += [int(child) for child in children.read_text().split()]
         return found
-
-    def resident_bytes(self):
-        total = 0
-        for pid in self.processes():
-            for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines():
-                if line.startswith("VmRSS:"):
-                    total += int(line.split()[1]) * 1024
-        return total
 
     def answers(self):
         return self.answers_on(self.port)
@@ -156,41 +146,25 @@ class RedisAlways(Redis):
 class Cyclades(Server):
     program = None
     copies = 1
-    uses_memory = False
-    memory = None
     lease = 0
     shards = 1
 
     def start(self):
         base = free_ports(210) - 1
         data = os.path.join(self.folder, "data")
-        if self.uses_memory:
-            self.memory = tempfile.mkdtemp(prefix="bench-store-", dir="/dev/shm")
-            data = self.memory
         self.spawn(
             self.program, "cluster", "--nodes", self.copies, "--port", base, "--data", data,
             "--lease", self.lease, "--shards", self.shards)
-        self.port = base + (1 if self.is_cluster else 101)
+        self.port = base + 101
         self.plain = base + 101
         # redis-benchmark ends at the first CLUSTERDOWN: every node must know every leader.
         self.wait(lambda: all(
             b"cluster_state:ok" in ask(base + 101 + node, b"CLUSTER INFO\r\n")
             for node in range(self.copies)) and self.answers_on(self.plain))
 
-    def stop(self):
-        super().stop()
-        if self.memory:
-            shutil.rmtree(self.memory, ignore_errors=True)
-
 
 class CycladesThree(Cyclades):
     copies = 3
-
-
-class CycladesSixteen(CycladesThree):
-    """Three nodes that lead five or six shards each."""
-
-    shards = 16
 
 
 def redis_benchmark(port, command, clients, depth, requests, size=64, extra=()):

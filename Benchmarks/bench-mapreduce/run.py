@@ -315,6 +315,14 @@ def main():
             "Polars, streaming": bench.peer("polars", "words-blank", text),
         })
 
+    def words():
+        text = data.english()
+        command = [options.cyclades, "mapreduce", "wordcount", "--input", text, "--output", bench.out / "ours"]
+        bench.compare("wordcount", {
+            OURS: (command + ["--threads", 2, "--no-sync"], "ours"),
+            "DuckDB": bench.peer("duckdb", "words-blank", text),
+        })
+
     def spark():
         text = data.english()
         bench.compare("words, Spark", {
@@ -398,7 +406,7 @@ def main():
         bench.results += json.loads(output)
 
     works = {f.__name__: f for f in (
-        kernel, english, sort, lineitem, groupby, growth, stations, shuffle, losses, spark, stream
+        kernel, english, words, sort, lineitem, groupby, growth, stations, shuffle, losses, spark, stream
     )}
     for name, work in works.items():
         if not options.only or name in options.only:

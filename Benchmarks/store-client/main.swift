@@ -1,4 +1,4 @@
-// The load generator of bench_client.py: tasks that share one StoreClient, each awaiting one
+// A load generator of `make bench`: tasks that share one StoreClient, each awaiting one
 // command at a time. Prints the commands per second.
 //
 //   store-client HOST:PORT set|get TASKS COMMANDS VALUE_BYTES [reactor]

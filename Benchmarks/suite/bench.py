@@ -1,0 +1,131 @@
+"""Measures Cyclades beside its peers, and writes results.json and report.html."""
+
+import argparse
+import os
+import platform
+import re
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import library_parts
+import report
+import store_parts
+import tables
+from command import positive, run_main
+from figures import RATIO, Figure, Run, distinct, read_run
+from loads import LOADS
+from rounds import Setup
+from servers import note
+from stores import Peer
+
+PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
+    "store": (
+        store_parts.throughput,
+        "Durable servers in alternating turns; 50 clients and 64-byte values unless said.",
+    ),
+    "latency": (store_parts.latency, "A fixed offered load on 50 connections, timed from when each command was due."),
+    "memory": (store_parts.memory, "Growth of a new process' resident memory, for a million items."),
+    "restart": (store_parts.restart, "From starting a killed server to its first read, with a warm page cache."),
+    "ring": (library_parts.ring, "Lookups of hashed keys, with 256 virtual nodes each."),
+    "transport": (library_parts.transport, "Echo servers, with one message in flight on each connection."),
+    "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
+    "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
+    "mapreduce": (
+        library_parts.mapreduce,
+        "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
+    ),
+}
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="make bench ARGS=...", description=__doc__)
+    parser.add_argument(
+        "--only", nargs="+", choices=PARTS, default=list(PARTS), metavar="PART", help="some of: %(choices)s"
+    )
+    parser.add_argument(
+        "--loads", nargs="+", choices=LOADS, default=list(LOADS), metavar="LOAD", help="of the store: %(choices)s"
+    )
+    parser.add_argument("--pairs", "--rounds", type=positive(int), default=5, help="turns of each server (%(default)s)")
+    parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
+    parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
+    parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
+    parser.add_argument(
+        "--output",
+        type=Path,
+        default=".build/bench",
+        help="the folder for the results; the servers use its disk (%(default)s)",
+    )
+    parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
+    parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
+    parser.add_argument("--peer", default="redis-server", help="a valkey-server or redis-server")
+    return parser.parse_args()
+
+
+def context(setup: Setup) -> dict[str, str]:
+    models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [platform.machine()]
+    commit = subprocess.getoutput("git describe --always --dirty 2>/dev/null")
+    return {
+        "date": time.strftime("%Y-%m-%d %H:%M"),
+        "commit": commit or "unknown",
+        "processor": f"{len(os.sched_getaffinity(0))} × {models[0]}",
+        "peer": Peer(setup.peer).name,
+        "turns": f"{setup.rounds} × {setup.turn_seconds} s",
+    }
+
+
+def measure(options: argparse.Namespace) -> Run:
+    # Not in /tmp, which may be memory, where a sync costs nothing.
+    with tempfile.TemporaryDirectory(prefix="data-", dir=options.output.resolve()) as scratch:
+        setup = Setup(
+            options.cyclades.resolve(),
+            Path(".build/benchmarks/release").resolve(),
+            Path(".build/tools"),
+            options.peer,
+            Path(scratch),
+            options.pairs,
+            options.seconds,
+            distinct(options.loads),
+            options.restart_keys,
+        )
+        run, started, parts = Run(context(setup), [], []), time.monotonic(), distinct(options.only)
+        for index, part in enumerate(parts, 1):
+            note(f"[{index}/{len(parts)}] {part}, at {time.monotonic() - started:.0f} s")
+            # What the build or the last part wrote would go to the disk during this one.
+            os.sync()
+            run.figures += PARTS[part][0](setup)
+            run.targets = store_parts.targets(run.figures)
+            # After each part, so that an interrupted run keeps what it measured.
+            (options.output / "results.json").write_text(run.json())
+        note(f"measured in {time.monotonic() - started:.0f} s")
+        return run
+
+
+def main() -> None:
+    options = parse_arguments()
+    old = read_run(options.compare.expanduser()) if options.compare else None
+    options.output.mkdir(parents=True, exist_ok=True)
+    run = measure(options)
+    methods = {part: method for part, (_, method) in PARTS.items()}
+    (options.output / "report.html").write_text(report.page(run, old, methods), encoding="utf-8")
+    if ratios := tables.by_metric(run, "store").get(RATIO):
+        title = f"Throughput relative to one durable {run.context['peer']}"
+        (options.output / "store.svg").write_text(report.plot(ratios, title), encoding="utf-8")
+    if options.json:
+        print(run.json())
+    else:
+        for part in distinct(options.only):
+            print(f"== {part}: {methods[part]}\n")
+            for figures in tables.by_metric(run, part).values():
+                print(tables.text(tables.of_figures(figures)))
+        if run.targets:
+            print(tables.text(tables.of_targets(run)))
+    if old:
+        (note if options.json else print)(tables.text(tables.of_changes(old, run)))
+    note(f"wrote {options.output / 'results.json'} and {options.output / 'report.html'}")
+
+
+if __name__ == "__main__":
+    run_main(main)

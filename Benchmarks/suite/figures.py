@@ -1,0 +1,110 @@
+"""The results of a run: its figures, their JSON file, and the comparison of two runs."""
+
+import json
+import math
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from servers import Failure
+
+FORMAT = 1
+
+RATE = "operations per second"
+RATIO = "throughput ratio"
+CPU = "CPU µs per operation"
+SECONDS = "seconds"
+BYTES = "bytes per item"
+PERCENTILES = ("p50 µs", "p99 µs", "p99.9 µs")
+
+
+@dataclass(frozen=True)
+class Figure:
+    """One measured value. `low` and `high` are its range over the rounds, if it had several."""
+
+    part: str
+    workload: str
+    system: str
+    metric: str
+    value: float
+    process: str = ""
+    low: float | None = None
+    high: float | None = None
+
+    @property
+    def name(self) -> str:
+        return " / ".join(filter(None, (self.part, self.workload, self.system, self.process, self.metric)))
+
+
+@dataclass(frozen=True)
+class Target:
+    name: str
+    value: float
+    bound: float
+    is_minimum: bool = True
+
+    @property
+    def is_met(self) -> bool:
+        return self.value >= self.bound if self.is_minimum else self.value <= self.bound
+
+
+@dataclass
+class Run:
+    context: dict[str, str]
+    figures: list[Figure]
+    targets: list[Target]
+
+    def json(self) -> str:
+        targets = [asdict(target) | {"is_met": target.is_met} for target in self.targets]
+        return json.dumps({"format": FORMAT} | asdict(self) | {"targets": targets}, indent=1)
+
+
+def read_run(path: Path) -> Run:
+    """Reads an earlier run, without its targets."""
+    try:
+        stored = json.loads(path.read_bytes())
+        if stored["format"] != FORMAT:
+            raise Failure(f"{path} has format {stored['format']!r}, and this version reads format {FORMAT}")
+        run = Run(dict(stored["context"]), [Figure(**figure) for figure in stored["figures"]], [])
+        for figure in run.figures:
+            if not figure.name or not all(map(math.isfinite, (figure.value, figure.low or 0, figure.high or 0))):
+                raise Failure(f"{path}: '{figure.name}' is not a finite number")
+    except OSError as error:
+        raise Failure(f"cannot read {path}: {error.strerror}") from error
+    except (ValueError, KeyError, TypeError, RecursionError) as error:
+        raise Failure(f"{path} is not a results file of `make bench`: {type(error).__name__}: {error}") from error
+    return run
+
+
+@dataclass(frozen=True)
+class Change:
+    old: Figure
+    new: Figure
+
+    @property
+    def percent(self) -> float:
+        return (self.new.value / self.old.value - 1) * 100
+
+    @property
+    def is_better(self) -> bool:
+        return (self.new.value > self.old.value) == (self.new.metric in (RATE, RATIO))
+
+    @property
+    def is_significant(self) -> bool:
+        """Whether it exceeds 10 %, and the ranges of the two runs do not overlap."""
+        lower, upper = sorted((self.old, self.new), key=lambda figure: figure.value)
+        return abs(self.percent) > 10 and (lower.high or lower.value) < (upper.low or upper.value)
+
+
+def changes(old: Run, new: Run) -> list[Change]:
+    """Pairs the figures that both runs have."""
+    before = {figure.name: figure for figure in old.figures if figure.value > 0}
+    return [Change(before[figure.name], figure) for figure in new.figures if figure.name in before]
+
+
+def distinct(names: Iterable[str]) -> list[str]:
+    return list(dict.fromkeys(names))
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"

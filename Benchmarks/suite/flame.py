@@ -1,0 +1,146 @@
+"""Profiles the store under a load, or any command, with perf, and draws a flame graph.
+
+Swift frames are green, C frames yellow and kernel frames orange.
+"""
+
+import argparse
+import collections
+import dataclasses
+import json
+import os
+import shlex
+import subprocess
+from pathlib import Path
+
+from command import positive, run_main
+from loads import LOADS, warm_up
+from rounds import output_of, settle
+from servers import Failure, note
+from stores import ONE_NODE, SHARDED, THREE_NODES, Cluster, running
+
+# Debian packages Brendan Gregg's renderer with Perl's profiler.
+RENDERER = os.environ.get("FLAMEGRAPH", "/usr/share/perl5/Devel/NYTProf/flamegraph.pl")
+TIMED_OUT = 124  # The exit status of timeout(1).
+CLUSTERS = {"one": ONE_NODE, "three": THREE_NODES, "sharded": SHARDED}
+COLOURS = {
+    "swift": "rgb(120,210,120)",
+    "c": "rgb(225,215,90)",
+    "kernel": "rgb(240,160,70)",
+    "process": "rgb(200,200,200)",
+}
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="make profile ARGS=...", description=__doc__)
+    parser.add_argument(
+        "load",
+        nargs="?",
+        choices=LOADS,
+        default="set-pipelined",
+        metavar="LOAD",
+        help="one of: %(choices)s (%(default)s)",
+    )
+    parser.add_argument("--cluster", choices=CLUSTERS, default="one", help="one node, three, or three with 16 shards")
+    parser.add_argument(
+        "--send", type=shlex.split, metavar="COMMAND", help="in place of the load's: 'SADD s __rand_int__'"
+    )
+    parser.add_argument(
+        "--run", type=shlex.split, metavar="PROGRAM", help="profile this command line instead of the store"
+    )
+    parser.add_argument("--seconds", type=positive(float), default=10, help="(%(default)s)")
+    parser.add_argument(
+        "--output", type=Path, default=".build/profile", help="the folder for the results (%(default)s)"
+    )
+    parser.add_argument("--json", action="store_true", help="print the hottest functions as JSON")
+    parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
+    return parser.parse_args()
+
+
+def record(options: argparse.Namespace, data: Path) -> dict[int, str]:
+    """Returns the roles of the profiled processes."""
+    perf = ["perf", "record", "--freq", 997, "-g", "--no-buildid-cache", "--output", data]
+    if options.run:
+        output_of(*perf, "--", *options.run, timeout=86_400)
+        return {}
+    load = dataclasses.replace(LOADS[options.load], command=options.send or LOADS[options.load].command)
+    with running(options.output, Cluster(options.cyclades.resolve(), CLUSTERS[options.cluster])) as (store,):
+        note(f"profiling {load.command[0] if options.send else load.title} on {store.name} for {options.seconds} s")
+        warm_up(store)
+        load.prepare(store)
+        # perf fails if a thread ends while it attaches, so it attaches to idle nodes and starts the load itself.
+        settle(store.pids().values(), 0.5)
+        pids = ",".join(map(str, store.pids().values()))
+        generator = ["timeout", "--foreground", options.seconds, *load.generator(store.port, 2_000_000_000)]
+        command = [str(word) for word in (*perf, "--pid", pids, "--", *generator)]
+        run = subprocess.run(command, capture_output=True, text=True, check=False)
+        if run.returncode != TIMED_OUT:
+            raise Failure(f"perf or the load stopped early: {run.stderr.strip()}")
+        return {pid: role for role, pid in store.pids().items()}
+
+
+def fold(script: str, roles: dict[int, str]) -> tuple[collections.Counter[tuple[str, ...]], dict[str, str]]:
+    """Counts the demangled stacks of `perf script`, root first. Also returns the kind of each frame."""
+    mangled: collections.Counter[tuple[str, ...]] = collections.Counter()
+    kinds = {}
+    for sample in filter(str.strip, script.split("\n\n")):
+        pid, *lines = sample.strip().splitlines()
+        stack = [roles.get(int(pid), f"process {int(pid)}")]
+        kinds[stack[0]] = "process"
+        for line in reversed(lines):
+            address, _, rest = line.strip().partition(" ")
+            symbol, _, file = rest.rpartition(" (")
+            # Distributions strip their libraries, so some frames have only a file.
+            stack.append(f"[{Path(file.strip('[])')).name}]" if symbol == "[unknown]" else symbol)
+            is_kernel = int(address, 16) >> 63 and symbol != "[unknown]"
+            kinds[stack[-1]] = "kernel" if is_kernel else "swift" if symbol.startswith("$s") else "c"
+        mangled[tuple(stack)] += 1
+    if not mangled:
+        raise Failure("perf recorded no samples")
+    text = subprocess.check_output(["swift", "demangle", "--simplified"], input="\n".join(kinds) + "\n", text=True)
+    names = dict(
+        zip(kinds, text.replace(";", ",").replace("->", "to").replace("specialized ", "").splitlines(), strict=True)
+    )
+    stacks: collections.Counter[tuple[str, ...]] = collections.Counter()
+    for symbols, count in mangled.items():
+        stacks[tuple(names[symbol] for symbol in symbols)] += count
+    return stacks, {names[symbol]: kind for symbol, kind in kinds.items()}
+
+
+def main() -> None:
+    options = parse_arguments()
+    folder: Path = options.output
+    folder.mkdir(parents=True, exist_ok=True)
+    roles = record(options, folder / "perf.data")
+    stacks, kinds = fold(
+        output_of("perf", "script", "-i", folder / "perf.data", "-F", "pid,ip,sym,dso", "--no-inline"), roles
+    )
+    if "kernel" not in kinds.values():
+        note("warning: no kernel frames; run as root, or set kernel.perf_event_paranoid=1 and kernel.kptr_restrict=0")
+    (folder / "stacks.folded").write_text("".join(f"{';'.join(stack)} {count}\n" for stack, count in stacks.items()))
+    # The renderer takes fixed colours from this file.
+    (folder / "palette.map").write_text("".join(f"{name}->{COLOURS[kind]}\n" for name, kind in kinds.items()))
+    render = [
+        "perl",
+        RENDERER,
+        "--cp",
+        "--width",
+        "1600",
+        "--title",
+        "Green: Swift, yellow: C, orange: kernel",
+        "stacks.folded",
+    ]
+    (folder / "flame.svg").write_bytes(subprocess.check_output(render, cwd=folder))
+    (folder / "palette.map").unlink()
+    leaves: collections.Counter[str] = collections.Counter()
+    for stack, count in stacks.items():
+        leaves[stack[-1]] += count
+    shares = {name: count / leaves.total() for name, count in leaves.most_common(20)}
+    if options.json:
+        print(json.dumps([{"function": name, "kind": kinds[name], "share": share} for name, share in shares.items()]))
+    else:
+        print(*(f"{share:6.1%}  {kinds[name]:6}  {name:.110}" for name, share in shares.items()), sep="\n")
+    note(f"wrote {folder / 'flame.svg'}, and perf.data for `perf report`")
+
+
+if __name__ == "__main__":
+    run_main(main)

@@ -1,0 +1,120 @@
+"""The libraries beside their peers: ring, transport, Paxos, the Swift client and MapReduce."""
+
+import contextlib
+import json
+import subprocess
+import sys
+import tempfile
+from functools import partial
+from pathlib import Path
+
+import bench_paxos
+import servers
+from figures import CPU, RATE, SECONDS, Figure
+from rounds import Contender, Setup, compare, output_of
+from stores import ONE_NODE, Cluster, running
+
+
+def ring(setup: Setup) -> list[Figure]:
+    names = {
+        "ketama": "ketama",
+        "jump": "jump hash",
+        "maglev": "Maglev",
+        "single": "Cyclades",
+        "batch": "Cyclades, batched",
+    }
+    return [
+        Figure("ring", f"{row['nodes']:,} nodes", name, "ns per lookup", row["lookup_ns"][key])
+        for row in json.loads(output_of(setup.programs / "bench-ring", "--json", "--rounds", 2))
+        for key, name in names.items()
+    ]
+
+
+def transport(setup: Setup) -> list[Figure]:
+    names = {
+        "raw C": "liburing in C",
+        "NIO": "SwiftNIO",
+        "NIO async": "SwiftNIO, async",
+        "handler": "Cyclades",
+        "async": "Cyclades, async",
+    }
+    figures = []
+    # The servers start to count after 0.2 s of load.
+    seconds = max(0.3, setup.turn_seconds / 2)
+    for row, title in (("64 B x 50", "64 B, 50 connections"), ("64 KiB x 16", "64 KiB, 16 connections")):
+        options = ["--json", "--rounds", 3, "--seconds", seconds, "--only", row]
+        cells = {cell["server"]: cell for cell in json.loads(output_of(setup.programs / "bench-transport", *options))}
+        for key, name in names.items():
+            figures.append(Figure("transport", title, name, RATE, 1000 * cells[key]["messages_per_ms"]))
+            figures.append(Figure("transport", title, name, CPU, cells[key]["cpu_us"], "server"))
+    return figures
+
+
+def _redis_benchmark(port: int, command: str, clients: int, pipeline: int, count: int) -> float:
+    return float(servers.redis_benchmark(port, command, clients, pipeline, count)["rate"])
+
+
+def paxos(setup: Setup) -> list[Figure]:
+    roles, clients = ("leader", "follower 1", "follower 2"), 64
+    with contextlib.ExitStack() as cleanup:
+        etcd = servers.EtcdThree(tempfile.mkdtemp(dir=setup.scratch))
+        cleanup.callback(etcd.stop)
+        etcd.start()
+        replicas = bench_paxos.Replicas(str(setup.programs / "paxos-replica"), tempfile.mkdtemp(dir=setup.scratch))
+        cleanup.callback(replicas.stop)
+        members = [member.process.pid for member in etcd.members]  # type: ignore[var-annotated]
+        members.insert(0, members.pop(etcd.leading()))
+        own = dict(zip(roles, (process.pid for process in replicas.processes), strict=True))
+
+        def drive_etcd(command: str, count: int) -> float:
+            return float(servers.etcd_benchmark(etcd, command, clients, count)["rate"])
+
+        figures = []
+        for command, title in (("set", "writes"), ("get", "linearizable reads")):
+            contenders = [
+                Contender("etcd", dict(zip(roles, members, strict=True)), partial(drive_etcd, command)),
+                Contender("Cyclades", own, partial(_redis_benchmark, replicas.port, command, clients, 1)),
+            ]
+            figures += compare(setup, "paxos", title, contenders, clients)
+        return figures
+
+
+def client(setup: Setup) -> list[Figure]:
+    connections, pipeline = 50, 16
+    tasks = connections * pipeline
+    with running(setup.scratch, Cluster(setup.cyclades, ONE_NODE)) as (store,):
+
+        def drive(command: str, count: int) -> float:
+            return float(
+                output_of(setup.programs / "store-client", f"127.0.0.1:{store.port}", command, tasks, count, 64)
+            )
+
+        figures = []
+        for command in ("set", "get"):
+            contenders = [
+                Contender(
+                    "redis-benchmark",
+                    store.pids(),
+                    partial(_redis_benchmark, store.port, command, connections, pipeline),
+                ),
+                Contender("StoreClient", store.pids(), partial(drive, command)),
+            ]
+            figures += compare(setup, "client", command.upper(), contenders, tasks)
+        return figures
+
+
+def mapreduce(setup: Setup) -> list[Figure]:
+    script = Path(__file__).parent.parent / "bench-mapreduce" / "run.py"
+    options = ["--tools", setup.tools, "--cyclades", setup.cyclades, "--jobs", "", "--json", "--rounds", 1]
+    command = [sys.executable, str(script), *map(str, options), "--only", "words", "groupby"]
+    # It also fails when one of its own targets is missed, but prints its figures then.
+    run = subprocess.run(command, capture_output=True, text=True, timeout=1200, check=False)
+    if "[\n" not in run.stdout:
+        raise servers.Failure(f"{script} failed: {run.stderr[-500:]}")
+    return [
+        Figure(
+            "mapreduce", row["work"], "Cyclades" if row["row"].startswith("cyclades") else row["row"], metric, row[key]
+        )
+        for row in reversed(json.loads(run.stdout[run.stdout.index("[\n") :]))
+        for metric, key in ((SECONDS, "seconds"), ("CPU seconds", "processorSeconds"))
+    ]

@@ -1,0 +1,128 @@
+"""The store beside Valkey: throughput, latency, memory and restart time."""
+
+import os
+import statistics
+import time
+from functools import partial
+
+from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target
+from loads import GET, KEY, LOADS, MEMBER, SET, warm_up
+from rounds import Contender, Setup, compare, output_of, settle
+from servers import Failure, note
+from stores import (
+    ONE_NODE,
+    SHAPES,
+    SHARDED,
+    THREE_NODES,
+    Cluster,
+    Peer,
+    encode,
+    running,
+)
+
+OFFERED_RATES = (2_000, 10_000, 20_000)
+MEMORY_ITEMS = 1_000_000
+# The memory target is for collections.
+STRINGS = "strings of 64 bytes"
+MEMORY_FILLERS = {
+    STRINGS: SET,
+    "hashes of 3 fields": ("HSET", KEY, "name", "Ada Lovelace", "city", "London", "visits", "17"),
+    "sorted sets of 3 members": ("ZADD", KEY, "10", "alice", "25", "bob", "7.5", "carol"),
+    "members of one sorted set": ("ZADD", "zset", "1", MEMBER),
+    "entries of one list": ("RPUSH", "list", MEMBER),
+}
+
+
+def throughput(setup: Setup) -> list[Figure]:
+    figures = []
+    with running(setup.scratch, Peer(setup.peer), *(Cluster(setup.cyclades, shape) for shape in SHAPES)) as stores:
+        for store in stores:
+            warm_up(store)
+        os.sync()
+        for load in (LOADS[name] for name in setup.loads):
+            note(f"  {load.title}")
+            contenders = []
+            for store in stores:
+                if load.is_sharded or store.name != SHARDED:
+                    load.prepare(store)
+                    contenders.append(Contender(store.name, store.pids(), partial(load.run, store.port)))
+            figures += compare(setup, "store", load.title, contenders, load.clients * load.pipeline)
+    return figures
+
+
+def latency(setup: Setup) -> list[Figure]:
+    figures = []
+    clusters = [Cluster(setup.cyclades, shape) for shape in (ONE_NODE, THREE_NODES)]
+    with running(setup.scratch, Peer(setup.peer), *clusters) as stores:
+        for store in stores:
+            LOADS["get"].prepare(store)
+        for command in (SET, GET):
+            for rate in OFFERED_RATES:
+                for store in stores:
+                    count = max(1, int(rate * 3 * setup.turn_seconds))
+                    times = output_of(
+                        setup.programs / "store-latency", store.port, rate, count, encode(command).decode()
+                    )
+                    figures += [
+                        Figure("latency", f"{command[0]} at {rate:,}/s", store.name, metric, float(value))
+                        for metric, value in zip(PERCENTILES, times.split(), strict=True)
+                    ]
+    return figures
+
+
+def memory(setup: Setup) -> list[Figure]:
+    figures = []
+    for workload, command in MEMORY_FILLERS.items():
+        for store in (Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)):
+            with running(setup.scratch, store):
+                before = store.resident_bytes()
+                store.fill(command, MEMORY_ITEMS)
+                settle(store.pids().values(), 0.2)
+                growth = store.resident_bytes() - before
+                figures.append(Figure("memory", workload, store.name, BYTES, growth / MEMORY_ITEMS))
+    return figures
+
+
+def restart(setup: Setup) -> list[Figure]:
+    figures = []
+    value, count = "x" * 100, setup.restart_keys
+    for store in (Peer(setup.peer, compacts=True), Cluster(setup.cyclades, ONE_NODE)):
+        with running(setup.scratch, store):
+            store.fill(("SET", KEY, value), count, pipeline=10_000)
+            settle(store.pids().values(), 1)
+            while "aof_rewrite_in_progress:1" in store.ask("INFO", "persistence"):
+                time.sleep(0.1)
+            store.kill()
+            started = time.monotonic()
+            store.start()
+            seconds = time.monotonic() - started
+            if store.ask("DBSIZE") != str(count) or store.ask("GET", f"key:{count - 1:012}") != value:
+                raise Failure(f"{store.name} lost keys in the restart")
+            figures.append(Figure("restart", f"{count:,} keys of 100 bytes", store.name, SECONDS, seconds))
+    return figures
+
+
+def targets(figures: list[Figure]) -> list[Target]:
+    """The project's targets, as far as their figures were measured."""
+
+    def ratios(system: str) -> dict[str, float]:
+        return {f.workload: f.value for f in figures if (f.part, f.system, f.metric) == ("store", system, RATIO)}
+
+    def pairs(part: str) -> list[tuple[Figure, Figure]]:
+        found = [figure for figure in figures if figure.part == part]
+        return list(zip(found[::2], found[1::2], strict=True))
+
+    found = []
+    for system, mean, least, exempt in ((ONE_NODE, 1.3, 0.95, ""), (THREE_NODES, 0.85, 0.5, LOADS["get-single"].title)):
+        if len(own := ratios(system)) == len(LOADS):
+            found.append(Target(f"{system}: geometric mean", statistics.geometric_mean(own.values()), mean))
+            value, title = min((value, title) for title, value in own.items() if title != exempt)
+            found.append(Target(f"{system}: lowest ({title})", value, least))
+    if (title := LOADS["get-pipelined"].title) in ratios(SHARDED):
+        found.append(Target(f"{SHARDED}: {title}", ratios(SHARDED)[title], 0.7))
+    found += [
+        Target(f"memory: {our.workload}", our.value / peer.value, 1.1, False)
+        for peer, our in pairs("memory")
+        if our.workload != STRINGS
+    ]
+    return found + [Target("restart: times as fast", peer.value / our.value, 1.5) for peer, our in pairs("restart")]

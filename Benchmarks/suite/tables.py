@@ -1,0 +1,57 @@
+"""A run as tables, for the terminal and for the report. The first row of a table is its header."""
+
+from figures import CPU, Figure, Run, changes, distinct, number
+
+Table = list[list[str]]
+
+
+def by_metric(run: Run, part: str) -> dict[str, list[Figure]]:
+    own = [figure for figure in run.figures if figure.part == part]
+    return {metric: [f for f in own if f.metric == metric] for metric in distinct(f.metric for f in own)}
+
+
+def of_figures(figures: list[Figure]) -> Table:
+    """Workloads by systems. A cell of CPU times lists the system's processes."""
+    systems = distinct(figure.system for figure in figures)
+    table = [[figures[0].metric, *systems]]
+    if figures[0].metric == CPU:
+        table.append(["", *(" / ".join(distinct(f.process for f in figures if f.system == s)) for s in systems)])
+    for workload in distinct(figure.workload for figure in figures):
+        row = [figure for figure in figures if figure.workload == workload]
+        table.append([workload, *(" / ".join(number(f.value) for f in row if f.system == s) for s in systems)])
+    return table
+
+
+def of_targets(run: Run) -> Table:
+    return [["target, against the peer", "measured", "bound", ""]] + [
+        [t.name, f"{t.value:.2f}", f"{'≥' if t.is_minimum else '≤'} {t.bound}", "met" if t.is_met else "MISSED"]
+        for t in run.targets
+    ]
+
+
+def of_changes(old: Run, new: Run) -> Table:
+    common = changes(old, new)
+    changed = sorted((change for change in common if change.is_significant), key=lambda change: -abs(change.percent))
+    title = f"{len(changed)} of {len(common)} common figures changed by over 10 % and beyond their ranges"
+    table = [[title, "old", "new", "change", ""]]
+    table += [
+        [key, str(old.context.get(key, "")), value, "", ""]
+        for key, value in new.context.items()
+        if old.context.get(key) != value
+    ]
+    return table + [
+        [
+            c.new.name,
+            number(c.old.value),
+            number(c.new.value),
+            f"{c.percent:+.0f} %",
+            "better" if c.is_better else "WORSE",
+        ]
+        for c in changed
+    ]
+
+
+def text(table: Table) -> str:
+    first, *others = (max(map(len, column)) for column in zip(*table, strict=True))
+    lines = ("   ".join([row[0].ljust(first), *map(str.rjust, row[1:], others)]).rstrip() for row in table)
+    return "\n".join(lines) + "\n"

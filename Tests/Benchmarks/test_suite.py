@@ -1,0 +1,86 @@
+"""The benchmark suite's own logic, and a short real run. No test depends on a speed."""
+
+import json
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+import flame
+import store_parts
+from figures import CPU, RATIO, Change, Figure, Run, read_run
+from loads import LOADS
+from servers import Failure
+
+BENCH = [sys.executable, "Benchmarks/suite/bench.py"]
+
+
+class SuiteTests(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def test_a_run_is_reported_and_compared(self):
+        old = self.folder / "old.json"
+        figure = Figure("store", "LRANGE of 100", "one node", RATIO, 1000)
+        old.write_text(Run({"commit": "<script>"}, [figure], []).json(), encoding="utf-16")
+        flags = ["--only", "store", "restart", "--loads", "lrange", "--pairs", "1", "--restart-keys", "1000"]
+        done = subprocess.run(
+            [*BENCH, *flags, "--json", "--compare", old, "--output", self.folder],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("leader", {figure["process"] for figure in json.loads(done.stdout)["figures"]})
+        self.assertRegex(done.stderr, "LRANGE of 100.*WORSE")
+        self.assertEqual(read_run(self.folder / "results.json").figures[-1].part, "restart")
+        page = (self.folder / "report.html").read_text()
+        self.assertIn("&lt;script&gt;", page)
+        self.assertEqual(page.count("<img"), 4)
+        self.assertEqual(list(self.folder.glob("data-*")), [])
+
+    def test_an_interrupt_leaves_nothing_behind(self):
+        command = [*BENCH, "--only", "memory", "--output", self.folder]
+        with subprocess.Popen(command, stderr=subprocess.PIPE) as bench:
+            while bench.poll() is None and not list(self.folder.glob("data-*/*/appendonlydir")):
+                time.sleep(0.01)
+            servers = Path(f"/proc/{bench.pid}/task/{bench.pid}/children").read_text().split()
+            bench.send_signal(signal.SIGTERM)
+            self.assertNotIn(b"Traceback", bench.communicate()[1])
+        self.assertEqual([Path(f"/proc/{pid}").exists() for pid in servers], [False])
+        self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_other_files_are_refused_by_name(self):
+        good = Run({}, [Figure("a", "b", "c", RATIO, 1.5)], []).json()
+        for text in ("", "[]", "<html>", good[:-5], good.replace("1.5", '"1,5"'), good.replace("1.5", "NaN")):
+            (self.folder / "old.json").write_text(text)
+            with self.subTest(text), self.assertRaisesRegex(Failure, "old.json"):
+                read_run(self.folder / "old.json")
+
+    def test_a_change_must_exceed_the_noise(self):
+        def change(high):
+            return Change(Figure("", "", "", CPU, 10, low=9, high=11), Figure("", "", "", CPU, 7, low=6, high=high))
+
+        self.assertTrue(change(8).is_significant and change(8).is_better)
+        self.assertFalse(change(9.5).is_significant)
+
+    def test_targets_need_all_loads_and_exempt_only_one(self):
+        def verdicts(slow, loads=LOADS):
+            figures = [
+                Figure("store", LOADS[name].title, "three replicas", RATIO, 0.4 if name == slow else 1)
+                for name in loads
+            ]
+            return [target.is_met for target in store_parts.targets(figures)]
+
+        self.assertEqual(verdicts("get-single"), [True, True])
+        self.assertEqual(verdicts("set-single"), [True, False])
+        self.assertEqual(verdicts("", ["set"]), [])
+
+    def test_stacks_are_demangled_and_classified(self):
+        sample = " 7\n\tffffffff81000000 tcp_ack ([kernel.kallsyms])\n\t 1a [unknown] (/lib/liburing.so)\n\t 2b $s4main3runyyF (/bin/a b)\n\n"
+        stacks, kinds = flame.fold(sample * 2, {7: "leader"})
+        self.assertEqual(stacks, {("leader", "run()", "[liburing.so]", "tcp_ack"): 2})
+        self.assertEqual(list(kinds.values()), ["process", "swift", "c", "kernel"])
