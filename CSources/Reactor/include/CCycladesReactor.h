@@ -201,7 +201,7 @@ void cyc_reactor_submit(cyc_reactor *reactor);
 /// idle.
 void cyc_reactor_poll(cyc_reactor *reactor, uint64_t duration_ns);
 
-/// From now on, makes turns busy-poll before they sleep, whenever recent waits were brief.
+/// Makes turns busy-poll before they sleep, whenever recent waits were brief.
 void cyc_reactor_poll_adaptively(cyc_reactor *reactor);
 
 // -------------------------------------------------------------------- listeners and connections

@@ -179,7 +179,7 @@ public final class Reactor {
   /// soon.
   package func poll(nanoseconds: UInt64) { core.poll(nanoseconds: nanoseconds) }
 
-  /// From now on, busy-polls before sleeping whenever recent waits were brief.
+  /// Busy-polls before sleeping whenever recent waits were brief.
   package func pollAdaptively() { core.pollAdaptively() }
 
   /// Submits the queued sends and writes before the iteration ends. Works only with io_uring and
