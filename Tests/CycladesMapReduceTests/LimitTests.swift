@@ -216,18 +216,20 @@ struct LimitTests {
     _ = try shell(
       "awk 'BEGIN { for (i = 0; i < 800000; i++) print \"word-\" (i * 7919) % 650003, i }' "
         + "> '\(folder.file("text"))'")
-    // The kernel's high-water mark, in KiB, read again and again until the process is gone.
+    // The kernel's high-water mark in KiB, sampled until the process is gone. Mapped code is left
+    // out: how much of a debug build is resident depends on the page cache.
     let output = try shell(
       """
       '\(program)' mapreduce wordcount --input '\(folder.file("text"))' --workers 0 --threads 2 \
         --output '\(folder.file("out"))' --memory 64 --json > '\(folder.file("summary"))' & \
-      most=0; while mark=$(awk '/VmHWM/ { print $2 }' /proc/$!/status 2> /dev/null) \
-        && [ -n "$mark" ]; do most=$mark; sleep 0.01; done; wait $! && echo $most
+      most=0; while mark=$(awk '/VmHWM/ { peak = $2 } /RssFile/ { print peak - $2 }' \
+        /proc/$!/status 2> /dev/null) && [ -n "$mark" ]; do most=$mark; sleep 0.01; done; \
+      wait $! && echo $most
       """)
     let text = String(decoding: output, as: UTF8.self)
     let most = try #require(Int(text.dropLast()))
-    // Of the debug build more code is in memory: some 10 MiB.
-    #expect(most > 0 && most <= (64 + 64 + 8) << 10, "\(most) KiB")
+    // The code of an optimised build and its libraries takes 26 MiB.
+    #expect(most > 0 && most <= (64 + 64 - 26) << 10, "\(most) KiB")
     let summary = String(
       decoding: try shell("cat '\(folder.file("summary"))'"), as: UTF8.self)
     #expect(summary.contains("\"spilledBytes\":") && !summary.contains("\"spilledBytes\":0,"))
