@@ -56,6 +56,9 @@ import Testing
     #expect(reports.contains { $0.statistics.detection != nil })
   }
 
+  @Test("damage that a snapshot overwrites is not reported as undetected")
+  func overwrittenDamage() { #expect(run(146, .turnover).failure == nil) }
+
   @Test("an audit that begins before the last verdict is sent is a bug that the simulator finds")
   func plantedBug() {
     #expect((1...5).contains { run($0, .calm, bug: .auditBeforeVerdict).failure != nil })

@@ -246,7 +246,10 @@ package final class Cluster {
 
   /// Every fourth seed limits the window to 1 to 16 bytes, where an entry has one byte. The limit
   /// is derived from the seed, so that it consumes no numbers of the generator.
-  private var windowBytes: Int { seed % 4 == 3 ? 1 + Int(seed / 4 % 16) : 64 << 20 }
+  private var windowBytes: Int {
+    // A learner fetches one window per round trip, which must exceed what a steady load adds.
+    seed % 4 == 3 ? max(options.isSteady ? 8 : 1, 1 + Int(seed / 4 % 16)) : 64 << 20
+  }
 
   /// Starts a process from its disk. The shell restores the snapshot, and the core replays the log.
   package func start(_ index: Int) {

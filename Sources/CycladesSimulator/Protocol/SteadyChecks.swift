@@ -93,6 +93,8 @@ struct SteadyChecks {
     cluster.damageState(of: victim)
     let isFound = { cluster.nodes[victim].outvotedAt != nil }
     cluster.run(until: plantedAt + SteadyLoad.detectionLimit, orWhen: isFound)
+    // A snapshot that was already on its way has replaced the damaged state.
+    if !isFound(), !cluster.nodes[victim].isCorrupt { return }
     guard isFound() else {
       let node = cluster.nodes[victim].id
       return cluster.fail(
