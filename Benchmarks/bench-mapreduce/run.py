@@ -85,6 +85,8 @@ class Data:
             print(f"making {name}", file=sys.stderr)
             shell(f"set -euo pipefail; cd '{self.root}'; {command}")
             (self.root / f"{name}.new").rename(path)
+        # Into the page cache, or only the first program to read it would wait for the disk.
+        shell(f"cat '{path}' > /dev/null")
         return path
 
     def packages(self, *names):

@@ -1,8 +1,11 @@
 """The store beside Valkey: throughput, latency, memory and restart time."""
 
 import os
+import re
 import statistics
 import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from figures import BYTES, PERCENTILES, RATIO, SECONDS, Figure, Target
@@ -16,6 +19,7 @@ from stores import (
     THREE_NODES,
     Cluster,
     Peer,
+    Store,
     encode,
     running,
 )
@@ -70,13 +74,23 @@ def latency(setup: Setup) -> list[Figure]:
     return figures
 
 
+def _fill(stores: Sequence[Store], words: Sequence[str], count: int, pipeline: int) -> None:
+    """Fills all stores at once, because that is not timed."""
+    pool = ThreadPoolExecutor()
+    fills = [pool.submit(store.fill, words, count, pipeline) for store in stores]
+    # So that Ctrl-C does not wait for them.
+    pool.shutdown(wait=False)
+    for fill in fills:
+        fill.result()
+
+
 def memory(setup: Setup) -> list[Figure]:
     figures = []
     for workload, command in MEMORY_FILLERS.items():
-        for store in (Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)):
-            with running(setup.scratch, store):
-                before = store.resident_bytes()
-                store.fill(command, MEMORY_ITEMS)
+        with running(setup.scratch, Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)) as stores:
+            sizes = [store.resident_bytes() for store in stores]
+            _fill(stores, command, MEMORY_ITEMS, 1000)
+            for store, before in zip(stores, sizes, strict=True):
                 settle(store.pids().values(), 0.2)
                 growth = store.resident_bytes() - before
                 figures.append(Figure("memory", workload, store.name, BYTES, growth / MEMORY_ITEMS))
@@ -86,18 +100,24 @@ def memory(setup: Setup) -> list[Figure]:
 def restart(setup: Setup) -> list[Figure]:
     figures = []
     value, count = "x" * 100, setup.restart_keys
-    for store in (Peer(setup.peer, compacts=True), Cluster(setup.cyclades, ONE_NODE)):
-        with running(setup.scratch, store):
-            store.fill(("SET", KEY, value), count, pipeline=10_000)
+    with running(setup.scratch, peer := Peer(setup.peer), Cluster(setup.cyclades, ONE_NODE)) as stores:
+        # The peer gets its best case: an AOF that was just rewritten, with no commands to replay.
+        peer.ask("CONFIG", "SET", "appendonly", "no")
+        _fill(stores, ("SET", KEY, value), count, 10_000)
+        peer.ask("CONFIG", "SET", "appendonly", "yes")
+        while re.search("aof_rewrite_(in_progress|scheduled):1", peer.ask("INFO", "persistence")):
+            time.sleep(0.1)
+        for store in stores:
             settle(store.pids().values(), 1)
-            while "aof_rewrite_in_progress:1" in store.ask("INFO", "persistence"):
-                time.sleep(0.1)
             store.kill()
+        for store in stores:
+            store.cache_files()
             started = time.monotonic()
             store.start()
             seconds = time.monotonic() - started
             if store.ask("DBSIZE") != str(count) or store.ask("GET", f"key:{count - 1:012}") != value:
                 raise Failure(f"{store.name} lost keys in the restart")
+            store.kill()
             figures.append(Figure("restart", f"{count:,} keys of 100 bytes", store.name, SECONDS, seconds))
     return figures
 

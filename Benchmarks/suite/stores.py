@@ -83,23 +83,26 @@ class Store:
                     replied += replies.count(b"\n")
                 connection.sendall(batch)
 
+    def cache_files(self) -> None:
+        """Reads the data folder into the page cache."""
+        subprocess.run(["cat", *filter(Path.is_file, self.folder.rglob("*"))], stdout=subprocess.DEVNULL, check=True)
+
     def resident_bytes(self) -> int:
         status = Path(f"/proc/{self.processes[0].pid}/status").read_text()
         return 1024 * int(re.findall(r"VmRSS:\s*(\d+)", status)[0])
 
 
 class Peer(Store):
-    """Valkey or Redis with `appendfsync always`. Unless it `compacts`, it is spared rewriting its AOF."""
+    """Valkey or Redis with `appendfsync always`. It is spared rewriting its AOF."""
 
-    def __init__(self, program: str, compacts: bool = False) -> None:
+    def __init__(self, program: str) -> None:
         version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
         super().__init__(re.sub(r" server v=(\d+\.\d+).*", r" \1", version.strip()))
         self._program = program
-        self._options = [] if compacts else ["--auto-aof-rewrite-percentage", "0"]
 
     def commands(self) -> list[list[object]]:
         self.port = free_ports(1)
-        durable = ["--save", "", "--appendonly", "yes", "--appendfsync", "always", *self._options]
+        durable = ["--save", "", "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
         return [[self._program, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, *durable]]
 
 
