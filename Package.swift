@@ -49,6 +49,8 @@ let lifecycle = Target.Dependency.product(
   condition: .when(traits: ["ServiceLifecycle"]))
 let metrics = Target.Dependency.product(
   name: "Metrics", package: "swift-metrics", condition: .when(traits: ["Metrics"]))
+let metricsTestKit = Target.Dependency.product(
+  name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Metrics"]))
 let tracing = Target.Dependency.product(
   name: "Tracing", package: "swift-distributed-tracing", condition: .when(traits: ["Tracing"]))
 let inMemoryTracing = Target.Dependency.product(
@@ -101,7 +103,11 @@ let package = Package(
       description:
         "The store runs Lua scripts; needs liblua5.1-0-dev, lua-cjson-dev, lua-bitop-dev "
         + "and libssl-dev."),
-    .trait(name: "Metrics", description: "Exports reactor counters to swift-metrics."),
+    .trait(
+      name: "HTTP",
+      description: "The command serves metrics, probes and a page; needs libmicrohttpd-dev."),
+    .trait(
+      name: "Metrics", description: "Exports reactors' and replicas' metrics to swift-metrics."),
     .trait(
       name: "Tracing", description: "The store's client makes swift-distributed-tracing spans."),
   ],
@@ -165,6 +171,9 @@ let package = Package(
       linked: ["lua5.1-cjson", "lua5.1-bitop", "lua5.1"].map {
         .linkedLibrary(":lib\($0).a", .when(traits: ["Scripts"]))
       }),
+    core(
+      "HTTP", [], [.define("CYCLADES_HTTP", .when(traits: ["HTTP"]))],
+      linked: ["microhttpd", "gnutls"].map { .linkedLibrary($0, .when(traits: ["HTTP"])) }),
     // Used only by tests.
     core("Testing"),
 
@@ -233,8 +242,10 @@ let package = Package(
       dependencies: [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
         "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSimulator", logging, deque, arguments,
-      ], swiftSettings: swiftSettings),
+        "CycladesSimulator", "CCycladesHTTP", logging, deque, arguments,
+      ],
+      resources: ["html", "css", "js"].map { .embedInCode("Monitor/Page/page." + $0) },
+      swiftSettings: swiftSettings),
 
     tests("CycladesRing"),
     tests("CycladesTransport", ["CCycladesTesting", logging]),
@@ -245,7 +256,7 @@ let package = Package(
       "CycladesReplicated",
       [
         "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", logging, lifecycle,
+        "CycladesReplication", logging, lifecycle, metrics, metricsTestKit,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
     tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),

@@ -243,6 +243,24 @@ void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity) {
   pthread_mutex_unlock(&tls->lock);
 }
 
+static int64_t expiry_of(const X509 *certificate) {
+  struct tm end;
+  return certificate && ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) ? timegm(&end) : 0;
+}
+
+int64_t cyc_tls_expiry(cyc_tls *tls) {
+  pthread_mutex_lock(&tls->lock);
+  int64_t first = expiry_of(SSL_CTX_get0_certificate(tls->context));
+  STACK_OF(X509) *chain = NULL;
+  SSL_CTX_get0_chain_certs(tls->context, &chain);
+  for (int i = 0; i < sk_X509_num(chain); i++) {
+    int64_t end = expiry_of(sk_X509_value(chain, i));
+    if (end < first) first = end;
+  }
+  pthread_mutex_unlock(&tls->lock);
+  return first;
+}
+
 void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity) {
   error[0] = 0;
   pthread_mutex_lock(&tls->lock);
@@ -580,6 +598,11 @@ cyc_tls *cyc_tls_retain(cyc_tls *tls) {
 }
 
 void cyc_tls_release(cyc_tls *tls) { assert(!tls); }
+
+int64_t cyc_tls_expiry(cyc_tls *tls) {
+  assert(!tls);
+  return 0;
+}
 
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity) {
   (void)error, (void)capacity;

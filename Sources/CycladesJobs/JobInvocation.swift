@@ -1,6 +1,6 @@
 package import CycladesMapReduce
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 package import Logging
 
 /// What every command line does around a job: standard output, stores, and where the job runs.

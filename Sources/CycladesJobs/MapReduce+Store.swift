@@ -1,6 +1,6 @@
 public import CycladesMapReduce
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 public import Logging
 
 extension JobRegistry {

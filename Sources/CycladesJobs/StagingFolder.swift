@@ -1,19 +1,18 @@
 internal import CycladesMapReduce
-internal import Foundation
-internal import Glibc
+package import FoundationEssentials
 
 /// A temporary folder for copies of a store's keys.
 ///
 /// The owner holds a lock on a file in it. If the owner is killed, the next process finds the lock
 /// free and removes the folder.
-struct StagingFolder {
-  let url: URL
-  private let lock: FileHandle
+package struct StagingFolder {
+  package let url: URL
+  private let lock: OpenFile
 
   private static let prefix = "cyclades-store-"
   private static let lockName = "lock"
 
-  init(in parent: URL = FileManager.default.temporaryDirectory) throws {
+  package init(in parent: URL = FileManager.default.temporaryDirectory) throws {
     StagingFolder.removeAbandoned(in: parent)
     while true {
       let url = parent.appending(path: StagingFolder.prefix + UUID().uuidString)
@@ -21,9 +20,9 @@ struct StagingFolder {
       try FileManager.default.createDirectory(
         at: url, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
       let file = url.appending(path: StagingFolder.lockName).path
-      guard FileManager.default.createFile(atPath: file, contents: nil),
-        let lock = FileHandle(forUpdatingAtPath: file), flock(lock.fileDescriptor, LOCK_EX) == 0
-      else { throw MapReduceError(.input, "cannot write '\(file)'") }
+      guard let lock = try? OpenFile(creating: file), (try? lock.lock(waits: true)) != nil else {
+        throw MapReduceError(.input, "cannot write '\(file)'")
+      }
       // Another process may have removed it as abandoned before it was locked.
       guard FileManager.default.fileExists(atPath: file) else { continue }
       (self.url, self.lock) = (url, lock)
@@ -31,14 +30,14 @@ struct StagingFolder {
     }
   }
 
-  func remove() { try? FileManager.default.removeItem(at: url) }
+  package func remove() { try? FileManager.default.removeItem(at: url) }
 
   private static func removeAbandoned(in parent: URL) {
     let names = (try? FileManager.default.contentsOfDirectory(atPath: parent.path)) ?? []
     for name in names where name.hasPrefix(prefix) {
       let folder = parent.appending(path: name)
-      guard let lock = FileHandle(forUpdatingAtPath: folder.appending(path: lockName).path),
-        flock(lock.fileDescriptor, LOCK_EX | LOCK_NB) == 0
+      guard let lock = try? OpenFile(updating: folder.appending(path: lockName).path),
+        (try? lock.lock(waits: false)) != nil
       else { continue }
       try? FileManager.default.removeItem(at: folder)
     }

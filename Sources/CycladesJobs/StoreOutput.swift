@@ -2,7 +2,7 @@ internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesServer
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 
 /// The driver's side of a job's output to a store: it opens and closes the sessions through which
 /// workers write.

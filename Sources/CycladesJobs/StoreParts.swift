@@ -3,7 +3,7 @@ internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesStore
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 internal import Logging
 internal import Synchronization
 

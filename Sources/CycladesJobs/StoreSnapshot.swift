@@ -4,7 +4,7 @@ internal import CycladesRing
 internal import CycladesServer
 internal import CycladesStore
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 internal import Logging
 
 /// Keys of a store as input files of a job: one file per shard.
@@ -139,19 +139,17 @@ struct StoreSnapshot {
       records.append((Array(key.dropFirst(prefix.count)), value))
     }
     records.sort { $0.key.lexicographicallyPrecedes($1.key) }
-    guard FileManager.default.createFile(atPath: file.path, contents: nil) else {
+    guard let handle = try? OpenFile(creating: file.path) else {
       throw MapReduceError(.input, "cannot write '\(file.path)'")
     }
-    let handle = try FileHandle(forWritingTo: file)
-    defer { try? handle.close() }
     var bytes = isTable ? Array("key,value\n".utf8) : []
     for record in records {
       try append(record.key, record.value, to: &bytes)
       guard bytes.count >= 1 << 20 else { continue }
-      try handle.write(contentsOf: bytes)
+      try handle.write(bytes)
       bytes.removeAll(keepingCapacity: true)
     }
-    try handle.write(contentsOf: bytes)
+    try handle.write(bytes)
   }
 
   private func append(_ key: [UInt8], _ value: [UInt8], to bytes: inout [UInt8]) throws {

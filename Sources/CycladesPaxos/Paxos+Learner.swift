@@ -16,6 +16,9 @@ struct Fetch {
 }
 
 extension Paxos {
+  /// The entries that are known to be decided, and are not applied here.
+  package var lag: Slot { max(leaderCommit, commit, applied) - applied }
+
   /// Decides what a quorum has accepted in the leader's ballot.
   ///
   /// A leader re-proposes all undecided slots before any new value. All entries beyond its commit

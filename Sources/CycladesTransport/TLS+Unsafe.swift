@@ -33,6 +33,7 @@ internal import CCycladesReactor
   }
 
   private let context: Context
+  package let paths: (certificate: String?, key: String?, roots: String?)
   /// The server certificates to accept. Used only when connecting.
   public var server: Server
   /// Makes `naming` check host names although `server` is `.any`. Set for command-line tools, which
@@ -63,6 +64,12 @@ internal import CCycladesReactor
     guard let raw = unsafe created else { throw TransportError(.invalidConfiguration, error) }
     unsafe context = Context(raw)
     self.server = server
+    paths = (certificate, key, roots)
+  }
+
+  /// When the certificate in use, or one of its intermediates, expires; in seconds since 1970.
+  package var expiry: Int? {
+    paths.certificate == nil ? nil : Int(unsafe cyc_tls_expiry(raw))
   }
 
   /// Reloads the files if they have changed. Returns the reason if the previous contents stay in
@@ -107,6 +114,9 @@ internal import CCycladesReactor
 }
 
 extension Reactor {
+  /// The TLS settings of framed connections.
+  package var ownFrameTLS: TLS? { configuration.frameTLS }
+
   /// The TLS settings for a framed connection to an address that the user gave.
   package func frameTLS(naming address: SocketAddress) -> TLS? {
     configuration.frameTLS?.naming(address)

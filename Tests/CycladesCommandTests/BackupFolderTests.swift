@@ -153,3 +153,7 @@ struct BackupSetTests {
     #expect(try BackupSet([paths[1]]).copies.isEmpty)
   }
 }
+
+extension BackupSet {
+  fileprivate init(_ paths: [String]) throws { try self.init(paths.map { BackupFolder(path: $0) }) }
+}

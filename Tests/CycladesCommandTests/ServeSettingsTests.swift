@@ -62,7 +62,7 @@ struct ServeSettingsTests {
       "sentinel": "a:4", "announce-sentinel-port": "26379", "plain-mode": "standalone",
       "data": "d", "shards": "8", "cluster": "c", "max-value": "1MB", "max-clients": "5",
       "reactors": "1", "io": "uring", "log-level": "debug", "join": "127.0.0.1:5",
-      "lease": "200", "leaders": "clients",
+      "lease": "200", "leaders": "clients", "http": "a:5", "log-format": "json",
       "spare-shards": "3", "max-memory": "2GB", "max-memory-policy": "allkeys-lru", "zone": "east",
       "evict-after": "60", "request-timeout": "2.5",
       "password-file": "p", "users-file": "u", "notify-keyspace-events": "Ex",
@@ -90,6 +90,7 @@ struct ServeSettingsTests {
         && settings.node.peerListen == "a:3")
     #expect(settings.clients.announceHost == "db" && settings.clients.announcePort == 17001)
     #expect(settings.node.sentinel == "a:4" && settings.clients.announceSentinelPort == 26379)
+    #expect(settings.monitoring.http == "a:5" && settings.monitoring.logFormat == "json")
     #expect(settings.clients.plainMode == "standalone")
     #expect(settings.clients.notifyKeyspaceEvents == "Ex")
     #expect(settings.access.passwordFile == "p" && settings.clients.announcePlainPort == 16379)

@@ -4,6 +4,10 @@ import FoundationEssentials
 import Logging
 import Testing
 
+#if Metrics
+  import Metrics
+  import MetricsTestKit
+#endif
 #if ServiceLifecycle
   import ServiceLifecycle
 #endif
@@ -178,3 +182,28 @@ private func failure(of body: () async throws -> Void) async -> ReplicationError
     }
   #endif
 }
+
+#if Metrics
+  @Suite struct MetricsTests {
+    @Test("a replica's figures reach swift-metrics until it stops", .timeLimit(.minutes(2)))
+    func exports() async throws {
+      let (nodes, metrics, labels) = (try Nodes(1), TestMetrics(), [("state", "tally")])
+      MetricsSystem.bootstrap(metrics)
+      let tally = try await Replicated.start(Tally(), nodes[1])
+      async let export: Void = tally.exportMetrics(every: .milliseconds(5), dimensions: labels)
+      func total(_ name: String) -> Int64 {
+        (try? metrics.expectCounter("cyclades_" + name, labels))?.totalValue ?? 0
+      }
+      for _ in 0..<20 { try await tally.propose(.add) }
+      while total("server_proposals_applied_total") < 20
+        || total("disk_wal_fsync_duration_seconds_count") < 20
+      {
+        try await Task.sleep(for: .milliseconds(5))
+      }
+      #expect(try metrics.expectGauge("cyclades_server_is_leader", labels).lastValue == 1)
+      await tally.stop()
+      await export
+      withExtendedLifetime(nodes) {}
+    }
+  }
+#endif

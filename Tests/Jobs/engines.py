@@ -24,6 +24,7 @@ import duckdb
 import networkx
 import pyarrow.dataset
 import pyspark
+from control_plane import start_control_plane
 from support import CYCLADES, JobTest, free_port, parse, table, wait_for
 
 ADDRESS = socket.gethostbyname(socket.gethostname())
@@ -171,14 +172,55 @@ class EngineTest(JobTest):
         self.assertEqual(self.objects("centres/part-"), {"00000.csv": b"cluster,count,x,y\n0,1,1.0,2.0\n"})
         self.assertEqual(self.objects("."), {})
 
+    def store(self, name):
+        port = str(free_port())
+        ports = [f"--plain=127.0.0.1:{port}", "--listen=127.0.0.1:0", f"--peer-listen=127.0.0.1:{free_port()}"]
+        self.start(CYCLADES, "serve", "--data", name, "--shards=2", *ports)
+        wait_for(lambda: self.run_program("redis-cli", "-p", port, "dbsize") == "0\n")
+        return port
+
+    def check_backups(self, port):
+        proxy = self.enterContext(FlakyProxy(port))
+        self.addCleanup(proxy.shutdown)
+        self.env["AWS_ENDPOINT_URL"] = proxy.url
+        source, target = self.store("source"), self.store("target")
+        self.run_program("redis-benchmark", "-p", source, "-t", "set", "-n", "300", "-r", "999999", "-d", "100000")
+
+        def run(command, port, url, code=0):
+            flag = "--output" if command == "backup" else "--input"
+            process = self.start(CYCLADES, command, f"--connect=127.0.0.1:{port}", flag, url)
+            self.assertEqual(process.wait(300), code, process.log.read_text())
+            self.assertEqual(list(self.folder.glob("cyclades-store-*")), [])
+            return process.log.read_text()
+
+        url, key = "s3://data/back üp", "back üp/shard-00001"
+        run("backup", source, url + "/")
+        self.assertIn("not empty", run("backup", source, url, 1))
+        self.assertIn("bucket does not exist", run("backup", source, "s3://nobucket/a", 1))
+        self.assertIn("s3://BUCKET", run("backup", source, "gs://data/a", 1))
+        self.assertIn("s3://data/back is not a complete backup", run("restore", target, "s3://data/back", 1))
+        whole = self.objects(key)[""]
+        for damaged in (whole[:-1], whole[:-1] + bytes([whole[-1] ^ 1])):
+            self.s3.put_object(Bucket="data", Key=key, Body=damaged)
+            self.assertIn(f"s3://data/{key} is ", run("restore", target, url, 1))
+            self.assertEqual(self.run_program("redis-cli", "-p", target, "dbsize"), "0\n")
+        self.s3.put_object(Bucket="data", Key=key, Body=whole)
+        run("restore", target, url)
+        keys = self.run_program("redis-cli", "-p", source, "keys", "*").split()
+        before, after = (self.run_program("redis-cli", "-p", port, "mget", *keys) for port in (source, target))
+        self.assertTrue(before == after and len(after) > 20 << 20)
+
     def test_moto(self):
-        self.check_s3(self.moto())
+        port = self.moto()
+        self.check_backups(port)
+        self.check_s3(port)
 
     def test_seaweedfs(self):
         user = {"name": "a", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]}
         users = self.write("weed/users.json", json.dumps({"identities": [user]}))
         self.start("weed", "server", "-dir=weed", "-ip=127.0.0.1", "-volume.max=100", "-s3", f"-s3.config={users}")
-        self.check_s3(self.connect(8333))
+        self.check_backups(self.connect(8333))
+        self.check_s3(8333)
         self.env["AWS_SECRET_ACCESS_KEY"] = "wrong"
         self.fails("sort --input s3://data/in --output -", "credentials")
 
@@ -239,41 +281,6 @@ class EngineTest(JobTest):
     def kubectl(self, kind):
         return json.loads(self.run_program("kubectl", "get", kind, "--output=json") or "{}").get("items", [])
 
-    def start_control_plane(self):
-        self.run_program("openssl", "genrsa", "-out", "key.pem", "2048")
-        self.write("tokens", "token,admin,1,system:masters\n")
-        config = {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "current-context": "a",
-            "clusters": [
-                {"name": "a", "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}}
-            ],
-            "users": [{"name": "a", "user": {"token": "token"}}],
-            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
-        }
-        self.env["KUBECONFIG"] = str(self.write("kubeconfig", json.dumps(config)))
-        self.start("etcd", "--unsafe-no-fsync")
-        self.start(
-            "kube-apiserver",
-            "--etcd-servers=http://127.0.0.1:2379",
-            "--cert-dir=certificates",
-            "--token-auth-file=tokens",
-            "--service-account-key-file=key.pem",
-            "--service-account-signing-key-file=key.pem",
-            "--service-account-issuer=test",
-            f"--advertise-address={ADDRESS}",
-        )
-        wait_for(lambda: self.kubectl("namespaces"))
-        self.start(
-            "kube-controller-manager",
-            "--kubeconfig=kubeconfig",
-            "--leader-elect=false",
-            "--secure-port=0",
-            "--controllers=job,garbagecollector,serviceaccount",
-        )
-        wait_for(lambda: self.kubectl("serviceaccounts"))
-
     def run_pod(self, pod):
         """Does the work of a kubelet and of the cluster's DNS, with a process in place of a container."""
         (container,), (secret,) = pod["spec"]["containers"], self.kubectl("secrets")
@@ -313,7 +320,7 @@ class EngineTest(JobTest):
         return job.returncode, job.log.read_text()
 
     def test_kubernetes(self):
-        self.start_control_plane()
+        start_control_plane(self, ADDRESS, "job")
         self.moto()
         code, log = self.run_in_pods("wordcount --input s3://data/in --output s3://data/out --partitions 1")
         self.assertEqual(code, 0, log)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# engines.sh TOOLS [TEST...]: runs engines.py as root, with a network, a host name and process IDs of its own.
+# engines.sh TOOLS SCRIPT [TEST...]: runs Python as root, with a network, a host name and process IDs of its own.
 # The servers reach nothing else, and end with it.
 set -euo pipefail
 if [[ $$ != 1 ]]; then exec unshare --net --uts --pid --fork --kill-child --mount-proc "$0" "$@"; fi
@@ -17,4 +17,4 @@ hosts=$(mktemp)
 printf '127.0.0.1 localhost\n10.77.0.1 engines\n' >"$hosts"
 mount --bind "$hosts" /etc/hosts
 rm "$hosts"
-PATH=$tools/python/bin:$PATH:$tools/servers/bin:/usr/sbin python3 "$(dirname "$0")/engines.py" "$@"
+PATH=$tools/python/bin:$PATH:$tools/servers/bin:/usr/sbin python3 "$@"

@@ -27,6 +27,10 @@ void cyc_tls_release(cyc_tls *tls);
 /// in use and `error` gets a one-line reason; otherwise `error` becomes empty.
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity);
 
+/// When the first of the certificate in use and its intermediates expires, in seconds since 1970;
+/// 0 without a certificate.
+int64_t cyc_tls_expiry(cyc_tls *tls);
+
 /// Checks that the certificate is valid for both clients and servers. If so, `error` becomes empty
 /// and a renewed certificate is used only if it is too; otherwise `error` says what is missing.
 void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity);

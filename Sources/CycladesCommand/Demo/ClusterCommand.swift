@@ -15,8 +15,9 @@ struct ClusterCommand: AsyncParsableCommand {
     abstract: "Run a development cluster on this machine.",
     discussion: """
       Each node is a process that listens on 127.0.0.1. Node i (from 1) uses PORT+i for cluster \
-      clients, PORT+100+i for any client, PORT+200+i for other nodes, and PORT+400+i, if it is \
-      free, for Sentinel clients. Its data is in DIR/node-i and its log in DIR/node-i.log.
+      clients, PORT+100+i for any client, PORT+200+i for other nodes and, if they are free, \
+      PORT+300+i for its page and metrics and PORT+400+i for Sentinel clients. \
+      Its data is in DIR/node-i and its log in DIR/node-i.log.
 
       Ctrl-C stops all nodes and keeps the data. Start again with the same options to continue.
       """)
@@ -107,17 +108,20 @@ struct ClusterCommand: AsyncParsableCommand {
     let processes = NodeProcesses()
     onInterruption { _ in processes.isStopping.store(true, ordering: .releasing) }
     defer { processes.end() }
-    let sentinels = sentinelAddresses()
+    let sentinels = optionalAddresses(from: port + 400, for: "sentinel")
+    let pages = HTTPServer.isAvailable ? optionalAddresses(from: port + 300, for: "HTTP") : [:]
     for node in 1...nodes {
       try processes.start(
-        node, arguments(for: node, sentinels[node]), output: "\(data)/node-\(node).log")
+        node, arguments(for: node, sentinels[node], pages[node]), output: "\(data)/node-\(node).log"
+      )
     }
     let shards = try await waitForLeaders(processes, tls)
     guard !processes.isStopping.load(ordering: .acquiring) else { return }
-    writeAll(welcome(shards, sentinels), to: STDOUT_FILENO)
+    writeAll(
+      welcome(shards, sentinels, page: pages.min { $0.key < $1.key }?.value), to: STDOUT_FILENO)
     while !processes.isStopping.load(ordering: .acquiring) {
       for (node, termination) in processes.reap() {
-        let rest = arguments(for: node, sentinels[node]).joined(separator: " ")
+        let rest = arguments(for: node, sentinels[node], pages[node]).joined(separator: " ")
         let log = "\(data)/node-\(node).log"
         writeAll(
           "node \(node) \(termination.text). Last line of \(log): \(lastLine(ofFile: log))\n  "
@@ -145,24 +149,24 @@ struct ClusterCommand: AsyncParsableCommand {
     return own
   }
 
-  /// The sentinel address of each node whose port is free. Few users need one, so a port that is
-  /// taken is only a warning.
-  private func sentinelAddresses() -> [Int: String] {
+  /// The address of each node whose port is free. The cluster works without these ports, so one
+  /// that is taken is only a warning.
+  private func optionalAddresses(from base: Int, for purpose: String) -> [Int: String] {
     var addresses: [Int: String] = [:]
     for node in 1...nodes {
-      let wanted = port + 400 + node
+      let wanted = base + node
       if let number = UInt16(exactly: wanted), (try? freePort(preferring: number)) == number {
         addresses[node] = "127.0.0.1:\(number)"
       } else {
         writeAll(
-          "warning: port \(wanted) is not available, so node \(node) has no sentinel port\n",
+          "warning: port \(wanted) is not available, so node \(node) has no \(purpose) port\n",
           to: STDERR_FILENO)
       }
     }
     return addresses
   }
 
-  private func arguments(for node: Int, _ sentinel: String?) -> [String] {
+  private func arguments(for node: Int, _ sentinel: String?, _ http: String?) -> [String] {
     let peers = (1...nodes).map { "\($0)=127.0.0.1:\(port + 200 + $0)" }
     var arguments = [
       "serve", "--id", "\(node)", "--cluster", cluster, "--listen", "127.0.0.1:\(port + node)",
@@ -171,6 +175,7 @@ struct ClusterCommand: AsyncParsableCommand {
       "--lease", "\(lease)", "--leaders", leaders,
     ]
     if let sentinel { arguments += ["--sentinel", sentinel] }
+    if let http { arguments += ["--http", http] }
     if let plainMode { arguments += ["--plain-mode", plainMode] }
     if let shards { arguments += ["--shards", "\(shards)"] }
     if let spareShards { arguments += ["--spare-shards", "\(spareShards)"] }
@@ -236,7 +241,7 @@ struct ClusterCommand: AsyncParsableCommand {
     return shards
   }
 
-  private func welcome(_ shards: Int, _ sentinels: [Int: String]) -> String {
+  private func welcome(_ shards: Int, _ sentinels: [Int: String], page: String?) -> String {
     var table = TextTable(["NODE", "ANY CLIENT", "CLUSTER CLIENTS", "SENTINEL", "DATA"])
     for node in 1...nodes {
       table.append([
@@ -246,6 +251,8 @@ struct ClusterCommand: AsyncParsableCommand {
     }
     let redis = "redis-cli" + (tls.tlsRoots.map { " --tls --cacert \($0)" } ?? "")
     let roots = tls.tlsRoots.map { "CYCLADES_TLS_ROOTS=\($0) " } ?? ""
+    let scheme = tls.tlsCertificate == nil ? "http" : "https"
+    let watch = page.map { "Watch the cluster at \(scheme)://\($0)/\n" } ?? ""
     return """
       \(table.lines.joined(separator: "\n"))
 
@@ -254,7 +261,7 @@ struct ClusterCommand: AsyncParsableCommand {
         \(redis) -p \(port + 100 + nodes) get island
         \(redis) -c -p \(port + 1) get island
         \(roots)cyclades status --connect 127.0.0.1:\(port + 101)
-      Ctrl-C stops the cluster and keeps its data.
+      \(watch)Ctrl-C stops the cluster and keeps its data.
 
       """
   }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import CycladesSimulator
 import Dispatch
-import Foundation
+import FoundationEssentials
 import Synchronization
 
 /// `cyclades simulate --nodes`: whole nodes, seed by seed.

@@ -1,7 +1,7 @@
 import ArgumentParser
 import CycladesSimulator
 import Dispatch
-import Foundation
+import FoundationEssentials
 import Synchronization
 
 /// `cyclades simulate`: runs whole groups under virtual time and faults, seed by seed.

@@ -50,12 +50,16 @@ extension MapReduceCommand {
     )
     var dieAtDecision: Int?
 
+    @OptionGroup var monitoring: MonitoringOptions
+
     func run() async throws {
+      let logger = try monitoring.logger(label: "cyclades.mapreduce.node")
       let node = try await JobNode.start(
         try ledger.configuration(), listen: try address(listen), jobs: .offered,
-        logger: Logger(label: "cyclades.mapreduce.node"), diesAtDecision: dieAtDecision)
-      print("node \(ledger.node) takes jobs at \(node.address)")
-      fflush(nil)
+        logger: logger, diesAtDecision: dieAtDecision)
+      let page = try monitoring.serve(JobMonitor(node), tls: try environmentFrameTLS(), logger)
+      logger.announce("node \(ledger.node) takes jobs at \(node.address)")
+      if let page { logger.announce("its page is at \(page)") }
       let (interruptions, continuation) = AsyncStream.makeStream(of: Int32.self)
       onInterruption { continuation.yield($0) }
       for await _ in interruptions { break }

@@ -41,18 +41,23 @@ struct ServeCommand: AsyncParsableCommand {
 
   private static func serve(_ source: SettingsSource) async throws {
     let settings = source.settings
-    var logger = Logger(label: "cyclades", factory: StreamLogHandler.standardError(label:))
+    var logger = try settings.monitoring.logger(label: "cyclades")
     logger.logLevel = try settings.parsedLogLevel()
     if let warning = source.warning { logger.warning("\(warning)") }
     let joined = try await settings.joinedCluster(logger)
     let configuration =
       try joined.map(settings.serverConfiguration(joining:)) ?? settings.serverConfiguration()
     try checkCertificate(of: configuration, logger)
-    try becomeOwner(of: configuration.directory, logger)
     StoreShard.tuneAllocator()
     let server = StoreServer(configuration, logger: logger)
+    // Before recovery, which may take minutes, so that the liveness probe is answered.
+    let page = try settings.monitoring.serve(StoreMonitor(server), tls: configuration.tls, logger)
+    try becomeOwner(of: configuration.directory, logger)
     ignoreHangup()
-    onInterruption { _ in Task { await server.stop() } }
+    onInterruption { _ in
+      notifyServiceManager("STOPPING=1")
+      Task { await server.stop() }
+    }
     do { try server.start() } catch { throw Self.explained(error, configuration) }
     if joined == nil { FolderSettings(configuration).save(in: configuration.directory) }
     do { try joined?.save(in: configuration.directory) } catch {
@@ -63,11 +68,16 @@ struct ServeCommand: AsyncParsableCommand {
         """, metadata: ["reason": "\(error)"])
     }
     if let addresses = server.addresses {
-      writeAll(
-        "node \(configuration.node.rawValue) of cluster \(configuration.cluster) serves any client "
-          + "on \(addresses.plain), cluster clients on \(addresses.cluster)"
-          + (addresses.sentinel.map { ", Sentinel clients on \($0)" } ?? "") + "\n",
-        to: STDOUT_FILENO)
+      let ports: [String?] = [
+        "any client on \(addresses.plain)", "cluster clients on \(addresses.cluster)",
+        addresses.sentinel.map { "Sentinel clients on \($0)" }, page.map { "its page at \($0)" },
+      ]
+      let line =
+        "node \(configuration.node.rawValue) of cluster \(configuration.cluster) serves "
+        + ports.compactMap(\.self).joined(separator: ", ")
+      logger.announce(line)
+      // Not only with a quorum: starting the first node would then wait for the second.
+      notifyServiceManager("READY=1\nSTATUS=\(line)")
     }
     try await server.run()
   }

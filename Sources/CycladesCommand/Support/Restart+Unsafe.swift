@@ -1,5 +1,6 @@
+import Glibc
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 
 /// Re-executes this command in the same process.
 enum Restart {

@@ -1,5 +1,6 @@
+internal import Glibc
 internal import CycladesMapReduce
-internal import Foundation
+internal import FoundationEssentials
 
 /// Runs this command in an indexed Job, follows it with `kubectl`, and deletes it.
 ///
@@ -86,7 +87,7 @@ final class KubernetesLaunch {
     _ arguments: [String], _ input: KubernetesObjects.Object? = nil
   ) throws -> String {
     let process = try PipedProcess(kubectl + arguments)
-    if let input { process.input = Array(try JSONSerialization.data(withJSONObject: input)) }
+    if let input { process.input = Array(try JSONEncoder().encode(JSONTree(value: input))) }
     process.endsInput = true
     let deadline = ContinuousClock.now + .seconds(60)
     while process.termination == nil, .now < deadline { process.pump(milliseconds: 50) }
@@ -96,5 +97,20 @@ final class KubernetesLaunch {
         "kubectl \(arguments[0]) failed: \(process.errors.takeLines().last ?? "it timed out")")
     }
     return String(decoding: process.output, as: UTF8.self)
+  }
+}
+
+/// Nested dictionaries and arrays of encodable values.
+private struct JSONTree: Encodable {
+  let value: Any
+
+  func encode(to encoder: any Encoder) throws {
+    var container = encoder.singleValueContainer()
+    switch value {
+    case let object as [String: Any]: try container.encode(object.mapValues(JSONTree.init))
+    case let array as [Any]: try container.encode(array.map(JSONTree.init))
+    case let leaf as any Encodable: try container.encode(leaf)
+    default: preconditionFailure("\(type(of: value)) is not encodable")
+    }
   }
 }

@@ -1,5 +1,4 @@
 internal import CycladesMapReduce
-internal import Foundation
 
 /// The indexed Job of a launch, and the Service and Secret that it owns.
 struct KubernetesObjects {

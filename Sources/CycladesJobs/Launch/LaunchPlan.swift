@@ -1,6 +1,6 @@
 internal import CycladesMapReduce
 package import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 
 /// A cluster to start for one command, on an engine that schedules machines.
 package struct LaunchPlan: Sendable {

@@ -1,6 +1,8 @@
+internal import Glibc
+internal import Dispatch
 package import CycladesMapReduce
 internal import CycladesTransport
-internal import Foundation
+internal import FoundationEssentials
 
 /// One task of Slurm, or one pod of Kubernetes. Each keeps a worker running. The first also runs
 /// the node, and in Kubernetes the driver.
@@ -68,10 +70,10 @@ package final class LaunchedTask {
   private func runInSlurm() throws -> Int32 {
     if environmentVariable("SLURM_PROCID") == "0" {
       let address = try startNode(at: .ofThisMachine())
-      try FileHandle.standardOutput.write(contentsOf: Data("takes jobs at \(address)\n".utf8))
+      try OpenFile.standardOutput.write(Array("takes jobs at \(address)\n".utf8))
     }
     guard let line = readLine() else { return 0 }
-    Thread.detachNewThread { [cancellation] in
+    DispatchQueue(label: "stdin").async { [cancellation] in
       while readLine() != nil {}
       cancellation.cancel()
     }

@@ -1,6 +1,7 @@
+internal import Glibc
+internal import Dispatch
 internal import CycladesMapReduce
 internal import CycladesTransport
-internal import Foundation
 internal import Synchronization
 
 /// Runs a node and workers as the tasks of one `srun`, while this process drives the job.
@@ -47,7 +48,7 @@ final class SlurmLaunch: @unchecked Sendable {
     srun.input = Array("\(cluster.nodes[0])\n".utf8)
 
     let watched = DispatchSemaphore(value: 0)
-    Thread.detachNewThread { [self] in
+    DispatchQueue(label: "srun").async { [self] in
       while !isDone.load(ordering: .relaxed), pump() {}
       if srun.termination != nil { cancellation.cancel() }
       watched.signal()

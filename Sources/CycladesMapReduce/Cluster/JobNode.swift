@@ -23,6 +23,7 @@ import Synchronization
 public final class JobNode: Sendable {
   /// The address to which drivers and workers connect.
   public let address: SocketAddress
+  private let node: NodeID
   private let replica: Replica
   private let thread: ReactorThread
   private let host: Host
@@ -36,6 +37,7 @@ public final class JobNode: Sendable {
     _ replica: Replica, _ thread: ReactorThread, _ host: Host, _ address: SocketAddress,
     node: NodeID
   ) {
+    self.node = node
     self.replica = replica
     self.thread = thread
     self.host = host
@@ -92,6 +94,22 @@ public final class JobNode: Sendable {
       await replica.stop()
       throw error
     }
+  }
+
+  /// `nil` when the node has stopped.
+  package func sample() async -> JobNodeSample? {
+    guard let ledger = await replica.metrics() else { return nil }
+    return try? await thread.executor.withReactor { [host] _ in
+      JobNodeSample(ledger: ledger, activity: host.host.activity)
+    }
+  }
+
+  /// `nil` when the node has stopped.
+  package func overview() async -> JobOverview? {
+    guard let sample = await sample() else { return nil }
+    let logged = sample.hasQuorum ? try? await MapReduce.jobs(in: replica) : nil
+    return JobOverview(
+      node: node, leader: await replica.status()?.leader, sample, logged: logged ?? [])
   }
 
   /// Stops the node. Jobs continue on the other nodes.

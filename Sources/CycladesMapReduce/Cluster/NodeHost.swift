@@ -65,6 +65,12 @@ final class NodeHost: Endpoint {
     lead(false)
   }
 
+  var activity: JobOverview.Activity {
+    JobOverview.Activity(
+      workers: Array(workers.values), running: running,
+      waiting: queue.compactMap { drivers[$0]?.spec })
+  }
+
   // MARK: Leading
 
   /// Updates the node list and the leadership from the replica's status.

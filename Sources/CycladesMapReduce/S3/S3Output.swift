@@ -102,7 +102,8 @@ final class S3Output: JobOutput {
   {
     try checkOwner()
     for partition in layout.kept(parts) {
-      try complete(parts[partition], layout.name(of: partition))
+      let (part, object) = (parts[partition], folder.appending(layout.name(of: partition)))
+      try client.complete(part.upload, of: object, byteCount: part.byteCount)
     }
     try checkOwner()
     for (name, text) in layout.closingFiles(job, arguments, parts, badRecords) {
@@ -115,21 +116,6 @@ final class S3Output: JobOutput {
   private func checkOwner() throws {
     guard try client.contents(marker) == claim else {
       throw MapReduceError(.output, "another job has taken over '\(path)'; choose another prefix")
-    }
-  }
-
-  private func complete(_ part: PartInfo, _ name: String) throws {
-    let object = folder.appending(name)
-    let pieces = part.upload.enumerated().dropFirst().map {
-      "<Part><PartNumber>\($0.offset)</PartNumber><ETag>\($0.element)</ETag></Part>"
-    }
-    let body = "<CompleteMultipartUpload>\(pieces.joined())</CompleteMultipartUpload>"
-    do {
-      try client.request(
-        "POST", object, query: ["uploadId": part.upload.first ?? ""], body: Array(body.utf8))
-    } catch {
-      // If only the reply was lost, the retry finds no such upload.
-      guard try client.status(object)?.byteCount == part.byteCount else { throw error }
     }
   }
 

@@ -1,4 +1,4 @@
-/// A part that is written as a multipart upload, and left for `S3Output` to complete.
+/// A multipart upload, which is invisible until `S3Client.complete` gets its receipt.
 final class S3Upload: PartFile {
   /// The upload's ID, then the ETag of each piece.
   private(set) var receipt: [String]
@@ -24,12 +24,33 @@ final class S3Upload: PartFile {
     while piece.count > pieceBytes { try send(pieceBytes) }
   }
 
-  func finish(_ info: PartInfo, syncs: Bool) throws { try send(piece.count) }
+  func append(contentsOf bytes: [UInt8]) throws {
+    try unsafe bytes.withUnsafeBytes { try unsafe append($0) }
+  }
+
+  func finish(_ info: PartInfo, syncs: Bool) throws { try sendLastPiece() }
+
+  func sendLastPiece() throws { try send(piece.count) }
 
   private func send(_ count: Int) throws {
     let query = ["partNumber": "\(receipt.count)", "uploadId": receipt[0]]
     let response = try client.request("PUT", object, query: query, body: Array(piece[..<count]))
     receipt.append(response.headers["etag"] ?? "")
     piece.removeFirst(count)
+  }
+}
+
+extension S3Client {
+  func complete(_ receipt: [String], of object: S3Path, byteCount: Int) throws {
+    let pieces = receipt.enumerated().dropFirst().map {
+      "<Part><PartNumber>\($0.offset)</PartNumber><ETag>\($0.element)</ETag></Part>"
+    }
+    let body = "<CompleteMultipartUpload>\(pieces.joined())</CompleteMultipartUpload>"
+    do {
+      try request("POST", object, query: ["uploadId": receipt.first ?? ""], body: Array(body.utf8))
+    } catch {
+      // If only the reply was lost, the retry finds no such upload.
+      guard try status(object)?.byteCount == byteCount else { throw error }
+    }
   }
 }

@@ -526,7 +526,7 @@ extension Group {
     }
     announcing?.isAnnouncing = true
     if let failure = halting?.failure { return host.halt(failure) }
-    if leads { host.noteDecision() }
+    host.noteDecision(isLeading: leads)
     noteState(after: entry.slot)
     completeOverdue()
   }

@@ -26,8 +26,8 @@ protocol GroupHost: AnyObject {
   func send(_ header: inout WireHeader, _ body: RawSpan, to peer: NodeID)
   /// Returns a response to the node that submitted the request.
   func complete(_ response: Response, to origin: NodeID, group: Int)
-  /// A group that this node leads has decided an entry.
-  func noteDecision()
+  /// A group has applied a decided entry.
+  func noteDecision(isLeading: Bool)
   /// The group needs ticks again.
   func woke(_ group: Int)
   func leaderChanged(_ group: Int)

@@ -94,7 +94,7 @@ extension ReplicaHost {
     let refusals = refused
     refused = []
     for (context, refusal) in refusals {
-      delegate?.completed(context, .notDone(refusal), RawSpan())
+      complete(context, .notDone(refusal), RawSpan())
     }
   }
 }

@@ -431,12 +431,16 @@ extension ReplicaHost: GroupHost {
     if !isStopping { fail(error, "stopping: the state machine cannot apply the log") }
   }
 
-  func noteDecision() { counters.decisions += 1 }
+  func noteDecision(isLeading: Bool) {
+    counters.applied += 1
+    if isLeading { counters.decisions += 1 }
+  }
 
   func woke(_ group: Int) { awake.insert(group) }
 
   func leaderChanged(_ group: Int) {
-    if replicas[group]?.core.leader != nil {
+    if let leader = replicas[group]?.core.leader {
+      counters.note(leader: leader, of: group)
       leaderHints[group] = nil
       forwarders[group].leaderFound()
     }
@@ -472,6 +476,7 @@ extension ReplicaHost: ForwarderHost {
   func sendNow() { reactor.submit() }
 
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
+    if outcome != .done { counters.failures += 1 }
     delegate?.completed(context, outcome, reply)
   }
 

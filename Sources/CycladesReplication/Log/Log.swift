@@ -44,6 +44,7 @@ final class Log: FileCompletion {
     var bytes: UInt64 = 0
     /// Bytes copied for direct I/O.
     var joinedBytes: UInt64 = 0
+    var writeTimes = DurationHistogram()
   }
 
   private enum Token {
@@ -278,6 +279,7 @@ final class Log: FileCompletion {
       return fail(Files.failure("write", path, code))
     }
     counters.writes += 1
+    counters.writeTimes.record(microseconds: (idleSince - min(idleSince, writingSince)) / 1000)
     counters.records += UInt64(inFlight.count)
     counters.bytes += UInt64(result)
     durablePosition = LogPosition(

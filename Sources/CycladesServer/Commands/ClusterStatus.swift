@@ -9,10 +9,10 @@ struct ClusterStatus {
   private let cluster: ClusterView
   private let parts: [ReactorReport]
 
-  init(_ node: StoreNode) {
+  init(_ node: StoreNode, parts: [ReactorReport]? = nil) {
     store = node
     cluster = node.cluster
-    parts = node.commands.reports(of: node)
+    self.parts = parts ?? node.commands.reports(of: node)
   }
 
   /// Whether a node is a member of any shard, or votes on the map, as far as this node knows.
@@ -105,7 +105,7 @@ struct ClusterStatus {
 extension GroupStatus {
   /// The members, followed by those that the latest change removes: the group may need their votes
   /// until that change takes effect.
-  fileprivate var holders: [NodeID] {
+  var holders: [NodeID] {
     members + (membership?.members.map(\.id) ?? []).filter { !members.contains($0) }
   }
 

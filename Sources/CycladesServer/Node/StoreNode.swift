@@ -135,6 +135,7 @@ final class StoreNode {
     }
     blocking.onRestored = { [self] in finishDrainIfPossible() }
     queries.respond(to: .command) { [self] in commands.answer($0, on: self) }
+    queries.respond(to: .sample) { [self] _ in ReactorSample(self).records }
     settings.onChange = { [self] in ConfigParameter.set($0, to: $1, on: self) }
     access.describe = { ClientListing($0).line }
     access.allowsSubscriptions = { permissions, client in

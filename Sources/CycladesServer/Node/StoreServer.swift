@@ -245,6 +245,8 @@ public final class StoreServer: Sendable {
     }
   }
 
+  var hasStopped: Bool { phase.withLock { if case .stopped = $0 { true } else { false } } }
+
   var threads: [ReactorThread] {
     phase.withLock { phase in
       guard case .serving(let threads, _) = phase else { return [] }

@@ -84,6 +84,15 @@ struct CommandTimes: Sendable {
       return scale.upperBound(of: bucketCount - 1)
     }
 
+    var durations: DurationHistogram {
+      var durations = DurationHistogram()
+      for (bucket, count) in replies.enumerated() where count > 0 {
+        durations.record(microseconds: scale.upperBound(of: bucket), times: count)
+      }
+      durations.totalMicroseconds = microseconds
+      return durations
+    }
+
     /// The cumulative counts of replies below 1, 2, 4... microseconds, omitting steps that add
     /// none.
     var histogram: [(microseconds: UInt64, count: UInt64)] {
@@ -100,10 +109,10 @@ struct CommandTimes: Sendable {
 
   /// The commands that were called, sorted by name.
   var called: [Row] {
-    Command.all.sorted { $0.name < $1.name }.map { command in
+    Command.all.map { command in
       let start = Int(command.code) * Self.rowLength
       return Row(command, rows[start..<start + Self.rowLength])
-    }.filter { $0.calls + $0.rejections > 0 }
+    }.filter { $0.calls + $0.rejections > 0 }.sorted { $0.command.name < $1.command.name }
   }
 
   /// Adds the counts of another reactor.

@@ -2,7 +2,7 @@ import ArgumentParser
 import CycladesJobs
 import CycladesServer
 import CycladesTransport
-import Foundation
+import FoundationEssentials
 import Glibc
 import Logging
 
@@ -10,7 +10,7 @@ import Logging
 struct BackupCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "backup",
-    abstract: "Back up all keys and functions of a running cluster into a folder.",
+    abstract: "Back up all keys and functions of a running cluster into a folder or S3.",
     discussion: """
       The backup is a point-in-time snapshot that includes every write acknowledged before it. \
       The cluster keeps serving while it is read. With several shards, writes pause for a few \
@@ -24,7 +24,9 @@ struct BackupCommand: AsyncParsableCommand {
   var connect: String
 
   @Option(
-    help: ArgumentHelp("The folder to write the backup to. Must be new or empty.", valueName: "dir")
+    help: ArgumentHelp(
+      "A new or empty folder, or s3://BUCKET/PREFIX, which needs room for the backup in $TMPDIR.",
+      valueName: "dir")
   )
   var output: String
 
@@ -39,8 +41,12 @@ struct BackupCommand: AsyncParsableCommand {
     let time = Stopwatch()
     let address = try parsed(connect, "connect")
     let cluster = try await ShardExport(through: address)
-    let folder = try BackupFolder.make(output)
+    let remote = try S3Backup(output)
+    defer { remote?.removeLocalCopy() }
+    try remote?.checkEmpty()
+    let folder = try BackupFolder.make(remote?.localPath ?? output)
     onInterruption { number in
+      remote?.removeLocalCopy()
       folder.discard()
       _exit(128 + number)
     }
@@ -55,6 +61,7 @@ struct BackupCommand: AsyncParsableCommand {
       }
       throw writeFailure(error, output)
     }
+    try remote?.upload(manifest)
     let keys = manifest.shards.reduce(0) { $0 + $1.keys }
     let bytes = manifest.shards.reduce(0) { $0 + $1.bytes }
     print(
@@ -126,7 +133,7 @@ func writeFailure(_ error: any Error, _ path: String) -> any Error {
   guard let failure = error as? CocoaError else { return error }
   let isFull = failure.code == .fileWriteOutOfSpace
   return CommandFailure(
-    "cannot write to \(path): \(isFull ? "the disk is full" : failure.localizedDescription)")
+    "cannot write to \(path): \(isFull ? "the disk is full" : "\(failure)")")
 }
 
 /// Parses the address given for `--option`.

@@ -1,6 +1,7 @@
+import CycladesJobs
 import CycladesReplication
 import CycladesRing
-import Foundation
+import FoundationEssentials
 
 /// A folder that holds a copy of every shard of a cluster.
 ///
@@ -52,12 +53,17 @@ struct BackupFolder {
     var digest = ""
   }
 
+  static let manifestName = "manifest.json"
   static let partBytesMax = 1 << 30
   let path: String
   /// Whether the backup created the folder.
   var isNew = false
+  /// The URL of the backup, if this is a local copy of it.
+  var origin: String?
 
-  private var manifestPath: String { "\(path)/manifest.json" }
+  /// What messages call the backup.
+  var name: String { origin ?? path }
+  private var manifestPath: String { "\(path)/\(Self.manifestName)" }
 
   /// Creates the folder, which must be new or empty.
   static func make(_ path: String) throws -> BackupFolder {
@@ -104,19 +110,19 @@ struct BackupFolder {
   /// Writes the parts of one shard, and syncs them.
   struct Writer {
     private let shard: Int
-    private let file: FileHandle
+    private let file: OpenFile
     private var sums: [UInt8] = []
     private var bytes = 0
     private var parts = 0
 
     init(shard: Int, in folder: BackupFolder) throws {
       self.shard = shard
-      file = try BackupFolder.create("\(folder.path)/\(BackupFolder.fileName(shard))")
+      file = try OpenFile(creating: "\(folder.path)/\(BackupFolder.fileName(shard))")
     }
 
     mutating func add(_ part: [UInt8]) throws {
       let sum = littleEndian(BackupFolder.digest(part))
-      try file.write(contentsOf: Data(littleEndian(UInt32(part.count)) + sum + part))
+      try file.write(littleEndian(UInt32(part.count)) + sum + part)
       sums += sum
       bytes += 12 + part.count
       parts += 1
@@ -124,23 +130,11 @@ struct BackupFolder {
 
     /// Syncs the file and returns its manifest entry.
     func finish(keys: Int) throws -> Manifest.Shard {
-      try file.synchronize()
-      try file.close()
+      try file.sync()
       return Manifest.Shard(
         shard: shard, file: BackupFolder.fileName(shard), bytes: bytes, parts: parts, keys: keys,
         digest: text(BackupFolder.digest(sums)))
     }
-  }
-
-  private static func create(_ path: String) throws -> FileHandle {
-    let manager = FileManager.default
-    guard
-      manager.createFile(atPath: path, contents: nil, attributes: [.posixPermissions: 0o600]),
-      let file = FileHandle(forWritingAtPath: path)
-    else {
-      throw CommandFailure("cannot create \(path). Check the folder's permissions and free space")
-    }
-    return file
   }
 
   static func fileName(_ shard: Int) -> String {
@@ -153,10 +147,9 @@ struct BackupFolder {
     var manifest = manifest
     manifest.digest = try Self.sum(manifest)
     let draft = manifestPath + ".new"
-    let file = try Self.create(draft)
-    try file.write(contentsOf: Data(Self.encode(manifest)))
-    try file.synchronize()
-    try file.close()
+    let file = try OpenFile(creating: draft)
+    try file.write(Self.encode(manifest))
+    try file.sync()
     try FileManager.default.moveItem(atPath: draft, toPath: manifestPath)
     try syncNames()
   }
@@ -164,11 +157,11 @@ struct BackupFolder {
   /// Syncs the folder and its ancestors, which may also be new.
   private func syncNames() throws {
     var folder = URL(filePath: path).standardizedFileURL
-    try FileHandle(forReadingFrom: folder).synchronize()
+    try OpenFile(reading: folder.path).sync()
     while folder.path != "/" {
       folder.deleteLastPathComponent()
       // An ancestor that cannot be read or synced was not created for the backup.
-      try? FileHandle(forReadingFrom: folder).synchronize()
+      try? OpenFile(reading: folder.path).sync()
     }
   }
 
@@ -190,19 +183,19 @@ struct BackupFolder {
   func manifest() throws -> Manifest {
     guard let data = FileManager.default.contents(atPath: manifestPath) else {
       throw CommandFailure(
-        "\(path) is not a complete backup: it has no manifest.json. Check the path, or use "
+        "\(name) is not a complete backup: it has no manifest.json. Check the path, or use "
           + "another backup")
     }
     guard let manifest = try? JSONDecoder().decode(Manifest.self, from: data),
       manifest.format == 1, manifest.digest == (try? Self.sum(manifest))
     else {
       throw CommandFailure(
-        "\(manifestPath) is corrupt, or was written by a newer version of Cyclades")
+        "\(name)/\(Self.manifestName) is corrupt, or was written by a newer version of Cyclades")
     }
     for shard in manifest.shards {
-      let file = "\(path)/\(shard.file)"
-      let size =
-        (try? FileManager.default.attributesOfItem(atPath: file)[.size] as? NSNumber)?.intValue
+      let file = "\(name)/\(shard.file)"
+      let attributes = try? FileManager.default.attributesOfItem(atPath: "\(path)/\(shard.file)")
+      let size = (attributes?[.size] as? any BinaryInteger).map { Int($0) }
       guard shard.file == Self.fileName(shard.shard), size == shard.bytes else {
         throw CommandFailure(
           "\(file) is missing or has the wrong size (expected \(shard.bytes) bytes). Use "
@@ -214,19 +207,17 @@ struct BackupFolder {
 
   /// Reads the parts of a shard's file, verifying each part and finally the whole file.
   func read(_ shard: Manifest.Shard, _ take: ([UInt8]) throws -> Void) throws {
-    let name = "\(path)/\(shard.file)"
-    guard let file = FileHandle(forReadingAtPath: name) else {
+    let name = "\(name)/\(shard.file)"
+    guard let file = try? OpenFile(reading: "\(path)/\(shard.file)") else {
       throw CommandFailure("cannot read \(name). Check its permissions")
     }
-    defer { try? file.close() }
     var (offset, parts, sums) = (0, 0, [UInt8]())
-    while let head = try file.read(upToCount: 12), !head.isEmpty {
-      let head = [UInt8](head)
+    while case let head = try file.bytes(upTo: 12), !head.isEmpty {
       let size = head.count == 12 ? Int(Self.number(Array(head[..<4]), as: UInt32.self)) : -1
       guard size >= 0, size <= Self.partBytesMax else {
         throw CommandFailure("\(name) is corrupt at byte \(offset). Use another copy of the backup")
       }
-      let part = size == 0 ? [] : [UInt8](try file.read(upToCount: size) ?? Data())
+      let part = try file.bytes(upTo: size)
       guard part.count == size,
         Self.digest(part) == Self.number(Array(head[4...]), as: UInt64.self)
       else {

@@ -1,7 +1,7 @@
 import CycladesReplication
 import CycladesRing
 import CycladesStore
-import Foundation
+import FoundationEssentials
 
 /// The input of a restore: one backup, or exports of several nodes' data folders, where each hash
 /// slot is taken from the most advanced replica.
@@ -20,13 +20,11 @@ struct BackupSet {
   /// Hash slots that no export covers.
   let missing: [ClosedRange<Int>]
 
-  /// - Parameter paths: One backup, or several that `cyclades recover --export` made of folders of
+  /// - Parameter folders: One backup, or several that `cyclades recover --export` made of folders of
   ///   one cluster.
-  init(_ paths: [String]) throws {
-    let inputs = try paths.map { path in
-      let folder = BackupFolder(path: path)
-      return (folder: folder, manifest: try folder.manifest())
-    }
+  init(_ folders: [BackupFolder]) throws {
+    let inputs = try folders.map { (folder: $0, manifest: try $0.manifest()) }
+    let paths = folders.map(\.name)
     cluster = inputs[0].manifest.cluster
     let all = inputs.flatMap { input in
       input.manifest.shards.map { Copy(folder: input.folder, shard: $0) }
@@ -97,11 +95,11 @@ extension BackupSet.Copy {
     do {
       try folder.read(shard) { try loaded.restore(part: $0) }
     } catch let error as StoreError {
-      throw CommandFailure("\(folder.path)/\(shard.file) is corrupt: \(error)")
+      throw CommandFailure("\(folder.name)/\(shard.file) is corrupt: \(error)")
     }
     guard loaded.isRestored, loaded.keyCount == shard.keys else {
       throw CommandFailure(
-        "\(folder.path)/\(shard.file) is corrupt: it has \(loaded.keyCount) keys, but the "
+        "\(folder.name)/\(shard.file) is corrupt: it has \(loaded.keyCount) keys, but the "
           + "manifest lists \(shard.keys)"
       )
     }

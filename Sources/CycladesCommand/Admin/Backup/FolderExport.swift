@@ -2,7 +2,8 @@ import CycladesPaxos
 import CycladesReplication
 import CycladesServer
 import CycladesStore
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Exports the data folder of a stopped node as a backup.
 ///

@@ -1,7 +1,8 @@
+import CycladesJobs
 import ArgumentParser
 import CycladesClient
 import CycladesStore
-import Foundation
+import FoundationEssentials
 import Glibc
 
 /// `cyclades restore`: writes a backup into an empty cluster, or prints it as Redis commands.
@@ -23,7 +24,8 @@ struct RestoreCommand: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       """
-      The folder written by 'cyclades backup'. Or repeat the option for each folder written by \
+      The folder or s3://BUCKET/PREFIX written by 'cyclades backup'. \
+      Or repeat the option for each folder written by \
       'cyclades recover --export': each hash slot is then taken from the most up-to-date replica.
       """, valueName: "dir"))
   var input: [String]
@@ -43,7 +45,16 @@ struct RestoreCommand: AsyncParsableCommand {
 
   func run() async throws {
     let time = Stopwatch()
-    let backup = try BackupSet(input)
+    let remotes = try input.map(S3Backup.init)
+    defer { for remote in remotes { remote?.removeLocalCopy() } }
+    if remotes.contains(where: { $0 != nil }) {
+      onInterruption { number in
+        for remote in remotes { remote?.removeLocalCopy() }
+        _exit(128 + number)
+      }
+    }
+    let backup = try BackupSet(
+      zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) })
     let terminal = Terminal(descriptor: STDERR_FILENO)
     defer { terminal.clear() }
     var keys = 0
@@ -114,35 +125,31 @@ struct RestoreCommand: AsyncParsableCommand {
   }
 
   private static func printCommands(_ backup: BackupSet) throws {
-    let output = FileHandle.standardOutput
-    do {
-      if let functions = backup.functions {
-        try output.write(contentsOf: Data(RequestEncoding.request(restoring(functions))))
-      }
-      var selected = 0
-      for copy in backup.copies {
-        var bytes = Data()
-        try copy.forEachKey(backup.cluster) { commands in
-          let kept = commands[0][1]
-          let (database, name) = (KeyName.database(of: kept), KeyName.own(kept))
-          if database != selected {
-            selected = database
-            let words = ["SELECT", "\(database)"].map { Array($0.utf8) }
-            bytes.append(contentsOf: RequestEncoding.request(words))
-          }
-          for command in commands {
-            // The key is the first argument, or follows a subcommand.
-            let words = command.enumerated().map { $0 < 3 && $1 == kept ? name : $1 }
-            bytes.append(contentsOf: RequestEncoding.request(words))
-          }
-          guard bytes.count > 1 << 20 else { return }
-          try output.write(contentsOf: bytes)
-          bytes.removeAll(keepingCapacity: true)
+    let output = OpenFile.standardOutput
+    if let functions = backup.functions {
+      try output.write(RequestEncoding.request(restoring(functions)))
+    }
+    var selected = 0
+    for copy in backup.copies {
+      var bytes: [UInt8] = []
+      try copy.forEachKey(backup.cluster) { commands in
+        let kept = commands[0][1]
+        let (database, name) = (KeyName.database(of: kept), KeyName.own(kept))
+        if database != selected {
+          selected = database
+          let words = ["SELECT", "\(database)"].map { Array($0.utf8) }
+          bytes.append(contentsOf: RequestEncoding.request(words))
         }
-        try output.write(contentsOf: bytes)
+        for command in commands {
+          // The key is the first argument, or follows a subcommand.
+          let words = command.enumerated().map { $0 < 3 && $1 == kept ? name : $1 }
+          bytes.append(contentsOf: RequestEncoding.request(words))
+        }
+        guard bytes.count > 1 << 20 else { return }
+        try output.write(bytes)
+        bytes.removeAll(keepingCapacity: true)
       }
-    } catch {
-      throw writeFailure(error, "stdout")
+      try output.write(bytes)
     }
   }
 }

@@ -1,4 +1,4 @@
-import Foundation
+import CycladesJobs
 import Synchronization
 
 /// The changes that a server has sent and that are not yet applied.
@@ -8,7 +8,7 @@ import Synchronization
 final class ChangeBacklog: Sendable {
   private struct State {
     let file: TemporaryFile
-    var readOffset: UInt64 = 0
+    var readOffset = 0
     var failure: (any Error)?
     var receiver: Task<Void, Never>?
   }
@@ -40,12 +40,12 @@ final class ChangeBacklog: Sendable {
   /// The next bytes, if there are any. Throws once all are taken and the connection has failed.
   func take() throws -> [UInt8] {
     try state.withLock { state in
-      try state.file.handle.seek(toOffset: state.readOffset)
+      try state.file.handle.seek(to: state.readOffset)
       let bytes = try state.file.handle.bytes(upTo: Self.readBytesMax)
       if bytes.isEmpty, let failure = state.failure { throw failure }
-      state.readOffset += UInt64(bytes.count)
+      state.readOffset += bytes.count
       if bytes.count < Self.readBytesMax, state.readOffset > 0 {
-        try state.file.handle.truncate(atOffset: 0)
+        try state.file.handle.truncate()
         state.readOffset = 0
       }
       return bytes

@@ -1,5 +1,6 @@
+import CycladesMapReduce
 import CycladesTransport
-import Foundation
+import FoundationEssentials
 
 /// A full synchronization, as a new replica requests it: first a dump of all keys, then every
 /// change since.
@@ -47,7 +48,7 @@ struct FullSync {
       {
         throw CommandFailure("cannot copy \(endpoint.name) now: \(cause). Try again later")
       }
-      refusals.append("\(request[0]) (\(cause.trimmingCharacters(in: .whitespaces)))")
+      refusals.append("\(request[0]) (\(cause.trimmed))")
     }
     throw Refusal(description: "\(endpoint.name) refused \(refusals.joined(separator: " and "))")
   }

@@ -2,7 +2,7 @@ import ArgumentParser
 import CycladesClient
 import CycladesStore
 import CycladesTransport
-import Foundation
+import FoundationEssentials
 import Glibc
 
 /// `cyclades import`: copies the keys of a Redis server, cluster or dump into a cluster.

@@ -1,7 +1,7 @@
 import CycladesReplication
 import CycladesClient
 import CycladesStore
-import Foundation
+import FoundationEssentials
 
 /// Writes snapshots into a cluster in two passes: `check` reads everything and writes nothing, then
 /// `write` does.

@@ -1,7 +1,8 @@
+import CycladesJobs
 import CycladesReplication
 import CycladesClient
 import CycladesStore
-import Foundation
+import FoundationEssentials
 
 /// Copies the keys of a server by SCAN and DUMP, for servers that refuse replication.
 ///
@@ -124,12 +125,12 @@ extension KeyScan {
   struct Reader: KeyReader {
     private(set) var metadata = RedisDump.Metadata()
     private(set) var offset = 0
-    private let file: FileHandle
+    private let file: OpenFile
     private let now: UInt64
     private var parser = ReplyParser()
     private var records: ArraySlice<ReplyParser.Item> = []
 
-    init(_ file: FileHandle, functions: [[UInt8]], now: UInt64) {
+    init(_ file: OpenFile, functions: [[UInt8]], now: UInt64) {
       (self.file, self.now) = (file, now)
       metadata.functions = functions
     }

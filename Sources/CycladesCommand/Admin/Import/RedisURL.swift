@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 
 /// `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, as redis-cli and valkey-cli take it.
 struct RedisURL: Equatable {
@@ -15,7 +15,8 @@ struct RedisURL: Equatable {
   /// Returns `nil` for a path. Errors never quote the text: in a malformed URL, any part may be the
   /// password.
   init?(_ text: String) throws {
-    let text = text.trimmingCharacters(in: .whitespacesAndNewlines)
+    let text = String(
+      text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
     guard let separator = text.firstRange(of: "://") else { return nil }
     guard let usesTLS = Self.schemes[text[..<separator.lowerBound].lowercased()] else {
       if FileManager.default.fileExists(atPath: text) { return nil }
@@ -29,7 +30,7 @@ struct RedisURL: Equatable {
         throw Self.malformed("a query")
       }
       let parts = login.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        .map { $0.removingPercentEncoding ?? String($0) }
+        .map { Self.percentDecoded($0) ?? String($0) }
       if !login.isEmpty { credentials = parts[0].isEmpty ? Array(parts.dropFirst()) : parts }
       rest = rest[at...].dropFirst()
     }
@@ -46,8 +47,21 @@ struct RedisURL: Equatable {
       }
       (self.port, rest) = (Int(port), rest[..<colon])
     }
-    host = rest.trimmingCharacters(in: ["[", "]"])
+    host = String(rest.filter { $0 != "[" && $0 != "]" })
     guard !host.isEmpty else { throw Self.malformed("no host") }
+  }
+
+  /// `nil` if an escape is malformed or the result is not UTF-8.
+  private static func percentDecoded(_ text: Substring) -> String? {
+    let pieces = text.utf8.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
+    var bytes = Array(pieces[0])
+    for piece in pieces.dropFirst() {
+      let digits = piece.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+      guard digits.count == 2 else { return nil }
+      bytes.append(UInt8(digits[0] * 16 + digits[1]))
+      bytes += piece.dropFirst(2)
+    }
+    return String(validating: bytes, as: UTF8.self)
   }
 
   private static func malformed(_ flaw: String) -> ValidationError {

@@ -1,5 +1,6 @@
+import CycladesJobs
 import CycladesStore
-import Foundation
+import FoundationEssentials
 
 /// Reads the keys of a snapshot in order.
 protocol KeyReader {
@@ -21,7 +22,7 @@ struct SourceSnapshot {
 
   /// The path or the server's address, for messages.
   let name: String
-  let file: FileHandle
+  let file: OpenFile
   let format: Format
   /// The hash slots that the server owns, if it is one of the masters of a cluster that is imported
   /// as a whole.
@@ -34,8 +35,8 @@ struct SourceSnapshot {
   func read<Value>(
     now: UInt64, _ body: (inout any KeyReader, _ size: Int) async throws -> Value
   ) async throws -> Value {
-    let size = Int(try file.seekToEnd())
-    try file.seek(toOffset: 0)
+    let size = try file.seekToEnd()
+    try file.seek(to: 0)
     do {
       var reader: any KeyReader
       switch format {
@@ -66,7 +67,7 @@ extension SourceSnapshot {
     if let entries = try? FileManager.default.contentsOfDirectory(atPath: path) {
       throw Self.folder(path, entries)
     }
-    guard var file = FileHandle(forReadingAtPath: path) else {
+    guard var file = try? OpenFile(reading: path) else {
       let cause =
         FileManager.default.fileExists(atPath: path) ? "permission denied" : "no such file"
       throw CommandFailure(
@@ -75,7 +76,7 @@ extension SourceSnapshot {
     // A server can adopt the dump of its master as the base, which then has no mark.
     if path.hasSuffix(".base.rdb") { throw Self.appendOnly(path, "it is the base file") }
     if (try? file.seekToEnd()) == nil { file = try Self.copy(ofPipe: file) }
-    try file.seek(toOffset: 0)
+    try file.seek(to: 0)
     let head = try file.bytes(upTo: 8)
     guard !head.isEmpty else { throw CommandFailure("\(path) is empty") }
     if ["*", "#TS:"].contains(where: { head.starts(with: $0.utf8) }) {
@@ -93,7 +94,7 @@ extension SourceSnapshot {
     "bzip2": [0x42, 0x5a, 0x68], "zip": [0x50, 0x4b, 0x03, 0x04], "lz4": [0x04, 0x22, 0x4d, 0x18],
   ]
 
-  private static func copy(ofPipe pipe: FileHandle) throws -> FileHandle {
+  private static func copy(ofPipe pipe: OpenFile) throws -> OpenFile {
     let copy = try TemporaryFile()
     while case let bytes = try pipe.bytes(upTo: 1 << 20), !bytes.isEmpty { try copy.append(bytes) }
     return copy.handle

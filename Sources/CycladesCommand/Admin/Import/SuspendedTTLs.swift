@@ -1,6 +1,6 @@
 import CycladesClient
 import CycladesStore
-import Foundation
+import FoundationEssentials
 
 /// Suspends TTLs while a server is followed, by moving expiry times far into the future.
 ///

@@ -1,35 +1,26 @@
-import Foundation
+import CycladesJobs
+import FoundationEssentials
 
 /// A file in `TMPDIR` without a name, which is gone when the process ends.
 struct TemporaryFile {
-  let handle: FileHandle
-
-  private static var folder: String { FileManager.default.temporaryDirectory.path }
+  let handle: OpenFile
 
   init() throws {
-    let path = "\(Self.folder)/cyclades-import-\(UUID())"
-    guard
-      FileManager.default.createFile(
-        atPath: path, contents: nil, attributes: [.posixPermissions: 0o600]),
-      let handle = FileHandle(forUpdatingAtPath: path)
-    else {
-      throw CommandFailure("cannot create a file in \(Self.folder). Set TMPDIR to another folder")
+    let folder = FileManager.default.temporaryDirectory.path
+    let path = "\(folder)/cyclades-import-\(UUID())"
+    guard let handle = try? OpenFile(creating: path) else {
+      throw CommandFailure("cannot create a file in \(folder). Set TMPDIR to another folder")
     }
     try FileManager.default.removeItem(atPath: path)
     self.handle = handle
   }
 
-  func append(_ bytes: some DataProtocol) throws {
+  func append(_ bytes: some Sequence<UInt8>) throws {
     do {
       try handle.seekToEnd()
-      try handle.write(contentsOf: bytes)
+      try handle.write(Array(bytes))
     } catch {
-      throw CommandFailure("\(writeFailure(error, Self.folder)). Set TMPDIR to another folder")
+      throw CommandFailure("\(error). Set TMPDIR to another folder")
     }
   }
-}
-
-extension FileHandle {
-  /// The next bytes, up to `count`; none at the end.
-  func bytes(upTo count: Int) throws -> [UInt8] { [UInt8](try read(upToCount: count) ?? Data()) }
 }

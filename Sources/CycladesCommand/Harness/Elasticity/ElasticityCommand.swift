@@ -1,6 +1,7 @@
 import ArgumentParser
 import CycladesServer
-import Foundation
+import FoundationEssentials
+import Glibc
 import Synchronization
 
 /// `cyclades elasticity`: measures how a join or a split affects concurrent writes.

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Write stalls: for each watched range of slots, the longest time between two acknowledged writes.
 struct WriteStalls {

@@ -14,6 +14,7 @@ struct ServeSettings: ParsableArguments {
   @OptionGroup(title: "Memory") var memory: MemoryOptions
   @OptionGroup(title: "Security") var access: AccessOptions
   @OptionGroup(title: "Security") var tls: TLSSettings
+  @OptionGroup(title: "Monitoring") var monitoring: MonitoringOptions
   @OptionGroup(title: "Tuning") var tuning: TuningOptions
 
   /// The names of the settings, as a configuration file has them.
@@ -24,6 +25,7 @@ struct ServeSettings: ParsableArguments {
     "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
     "password-file", "users-file",
+    "http", "log-format",
     "reactors", "lease", "leaders", "io",
   ])
 
@@ -74,6 +76,8 @@ struct ServeSettings: ParsableArguments {
     take(\.tuning.leaders)
     take(\.tuning.io)
     take(\.node.logLevel)
+    take(\.monitoring.http)
+    take(\.monitoring.logFormat)
     return isChanged
   }
 

@@ -219,6 +219,11 @@ final class Permissions: Sendable {
 
   private var scriptSelectors: [Permissions] { selectors.filter { $0.readingScriptRefusal == nil } }
 
+  /// Whether the user may run a keyless command, or a `command|subcommand`.
+  func allows(command name: String) -> Bool {
+    names.contains(name) || selectors.contains { $0.allows(command: name) }
+  }
+
   /// Whether the user may subscribe to a channel or pattern.
   func allows(channel name: [UInt8], isPattern: Bool) -> Bool {
     allowsItself(channel: name, isPattern: isPattern)

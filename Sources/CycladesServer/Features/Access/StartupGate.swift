@@ -55,7 +55,7 @@ final class StartupGate {
     return true
   }
 
-  private func isOpen(forDiagnostic isDiagnostic: Bool) -> Bool {
+  func isOpen(forDiagnostic isDiagnostic: Bool) -> Bool {
     stored.isCurrent
       || isDiagnostic && !stored.isInUse && diagnosticsAt.map { cluster.reactor.now >= $0 } == true
   }

@@ -28,6 +28,8 @@ final class ClusterQueries: Feature {
     case invalidation
     /// The answer is the epoch of a reactor's cluster map, in decimal.
     case mapEpoch
+    /// The answer is a ``ReactorSample``.
+    case sample
   }
 
   /// The answer of one reactor.

@@ -1,0 +1,54 @@
+/// Copies whole files to and from a prefix on S3. It belongs to one thread.
+package struct S3Folder {
+  private let path: S3Path
+  private let client: S3Client
+
+  private static let rangeBytes = 8 << 20
+
+  /// The URL without surrounding blanks and final slash; `nil` if it is not one of S3.
+  package static func normalized(_ text: String) -> String? {
+    let text = text.trimmed
+    guard let url = S3Path(text.prefix(3).lowercased() + text.dropFirst(3))?.description else {
+      return nil
+    }
+    return url.hasSuffix("/") ? String(url.dropLast()) : url
+  }
+
+  package init(_ url: String, for role: MapReduceError.Code) throws {
+    guard let path = S3Path(url) else { throw MapReduceError(.usage, "'\(url)' is not an S3 URL") }
+    self.path = path
+    client = try S3Client(for: role)
+  }
+
+  /// The sizes of the objects, by their names below the prefix.
+  package func sizes() throws -> [String: Int] {
+    try client.list(path, prefix: path.folder).reduce(into: [:]) {
+      $0[$1.key.utf8.dropFirst(path.folder.utf8.count).text] = $1.byteCount
+    }
+  }
+
+  /// Writes an object from the bytes that `next` returns, until it returns none.
+  package func upload(_ name: String, _ next: () throws -> [UInt8]) throws {
+    let object = path.appending(name)
+    let upload = try S3Upload(object)
+    do {
+      var byteCount = 0
+      while case let bytes = try next(), !bytes.isEmpty {
+        try upload.append(contentsOf: bytes)
+        byteCount += bytes.count
+      }
+      try upload.sendLastPiece()
+      try client.complete(upload.receipt, of: object, byteCount: byteCount)
+    } catch {
+      _ = try? client.request("DELETE", object, query: ["uploadId": upload.receipt[0]])
+      throw error
+    }
+  }
+
+  package func download(_ name: String, byteCount: Int, _ take: ([UInt8]) throws -> Void) throws {
+    for start in stride(from: 0, to: byteCount, by: Self.rangeBytes) {
+      let range = "Range: bytes=\(start)-\(min(start + Self.rangeBytes, byteCount) - 1)"
+      try take(client.request("GET", path.appending(name), headers: [range]).body)
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import CycladesReplication
+
+extension ClusterOverview {
+  private static let certificateWarningSeconds = 14 * 86_400
+
+  /// The problems, critical ones first.
+  func diagnose(_ report: StatusReport) -> [Problem] {
+    var problems: [Problem] = []
+    func add(
+      _ severity: Problem.Severity, _ noun: String, _ ids: [UInt32], _ one: String, _ many: String,
+      _ rest: String
+    ) {
+      if ids.isEmpty { return }
+      let list =
+        ids.prefix(8).map(String.init).joined(separator: ", ")
+        + (ids.count > 8 ? " and \(ids.count - 8) more" : "")
+      let subject = ids.count == 1 ? "\(noun) \(list) \(one)" : "\(noun)s \(list) \(many)"
+      problems.append(Problem(severity, "\(subject) \(rest)"))
+    }
+    func ids(_ isAffected: (Figures) -> Bool) -> [UInt32] {
+      nodes.filter { $0.figures.map(isAffected) ?? false }.map(\.id)
+    }
+    let down = nodes.filter { $0.state == "down" }.map(\.id)
+    func spareVotes(_ shard: Shard) -> Int {
+      let voters = Set(shard.members).subtracting(shard.learners)
+      return voters.subtracting(down).count - (voters.count / 2 + 1)
+    }
+
+    add(
+      .critical, "Shard", shards.filter { spareVotes($0) < 0 }.map(\.id), "has", "have",
+      "no quorum. Reads and writes there fail until a majority of the replicas is back.")
+    add(
+      .critical, "Shard", shards.filter { spareVotes($0) >= 0 && $0.leader == nil }.map(\.id),
+      "has", "have", "no leader. Commands there wait for an election.")
+    add(
+      .critical, "Node", report.nodes.filter { $0.isDiskFull == true }.map(\.id), "has", "have",
+      "almost no disk space left. Writes may be refused: free some, or enlarge the disk.")
+    add(
+      .warning, "Node", down, "is", "are", "down, or unreachable from node \(node).")
+    add(
+      .warning, "Shard",
+      shards.filter { spareVotes($0) == 0 && $0.members.contains(where: down.contains) }.map(\.id),
+      "is", "are", "one failure away from losing the quorum. Do not stop another node.")
+    add(
+      .warning, "Node", nodes.filter { $0.state == "silent" }.map(\.id), "is", "are",
+      "connected but slow to answer. Look for a long command or an overloaded machine.")
+    add(
+      .warning, "Node", ids { $0.lag > Self.lagMax }, "is", "are",
+      "more than \(Self.lagMax) log entries behind.")
+    add(
+      .warning, "Node", ids { $0.usedBytes >= ($0.limitBytes ?? .max) / 10 * 9 }, "uses", "use",
+      "over 90 % of the memory limit, at which writes are refused.")
+    add(
+      .warning, "Node", ids { $0.divergences > 0 }, "has", "have",
+      "found a replica that differed from the others. Read the log, and check the hardware.")
+    add(
+      .warning, "Node", report.nodes.filter { $0.clockError != nil }.map(\.id), "has", "have",
+      "a wrong clock. Synchronise it, for example with NTP.")
+    add(
+      .warning, "Node",
+      ids { $0.certificateExpiry ?? .max < time / 1000 + Self.certificateWarningSeconds }, "has",
+      "have", "a TLS certificate that expires within 14 days, or has expired. Renew it.")
+    if mapLeader == nil {
+      problems.append(
+        Problem(.warning, "The cluster map has no leader, so nodes cannot join or leave."))
+    }
+    return problems
+  }
+}
