@@ -9,8 +9,8 @@ export CYCLADES_STRICT := 1
 
 SWIFT_SOURCES := Package.swift Sources Tests Examples Benchmarks
 TOOLS := .build/tools
-# What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, and TLS.
-TRAITS := --traits Archives,Compression,PCRE,S3,Scripts,TLS
+# What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, TLS, HTTP.
+TRAITS := --traits Archives,Compression,HTTP,PCRE,S3,Scripts,TLS
 # SwiftPM passes traits on in the order of a hash table. In another order than the last time, it would build
 # everything anew.
 SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
@@ -40,6 +40,7 @@ KILLS ?= 20
 FAULTS ?= 50
 IO ?= $(CYCLADES_IO)
 BUILD_FLAGS ?=
+PREFIX ?= /usr/local
 # The fastest cold build: no debug information, one compiler process per module. The C core is optimised, which
 # costs seconds and saves the tests more. For a debugger, or to recompile file by file, set TEST_BUILD_FLAGS to ''.
 TEST_BUILD_FLAGS ?= -debug-info-format none -Xcc -O2 -Xswiftc -whole-module-optimization \
@@ -68,6 +69,16 @@ tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for
 .PHONY: build
 build: setup ## Build the optimised `cyclades` command; the binary runs without a Swift installation.
 	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib $(BUILD_FLAGS)
+
+.PHONY: install
+install: build ## Install the command, man page, completions and systemd unit under PREFIX.
+	@.ci/setup installer
+	@Packaging/install.sh .build/release/cyclades "$(PREFIX)"
+
+.PHONY: package
+package: build ## Build the Debian package into .build/package.
+	@.ci/setup installer packager
+	@Packaging/debian/build.sh .build/release/cyclades .build/package
 
 .PHONY: demo
 demo: build ## Start three nodes, kill one and run a word count; seconds after the build.
@@ -103,7 +114,7 @@ lint: ## Check the format of Swift and C, and that each target declares exactly 
 	@.ci/check_imports.py . Examples Benchmarks
 
 .PHONY: lint-scripts
-lint-scripts: ## Check Python with ruff and mypy, and shell scripts with shellcheck.
+lint-scripts: ## Check Python with ruff and mypy, shell with shellcheck, and JavaScript with eslint and tsc.
 	@.ci/setup linters "$(TOOLS)/linters"
 	.ci/lint-scripts "$(TOOLS)/linters"
 
@@ -200,7 +211,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
-  upgrade-test import-sizes dependent fencing engines redis-tests redis-py-tests test-tooling test-bench \
+  upgrade-test import-sizes dependent fencing engines chart redis-tests redis-py-tests test-tooling test-bench \
   fuzz fuzz-commands sanitize
 
 .PHONY: nightly
@@ -256,7 +267,7 @@ jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming
 .PHONY: engines
 engines: build ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
 	@.ci/setup engines "$(TOOLS)/engines"
-	CYCLADES=.build/release/cyclades timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" $(ARGS)
+	CYCLADES=.build/release/cyclades timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Jobs/engines.py $(ARGS)
 
 .PHONY: nodes
 nodes: tools build ## Test adding and replacing a node with `cyclades nodes`.
@@ -280,9 +291,22 @@ import-sizes: tools build ## Import and RESTORE elements of every size to 20,000
 	done
 
 .PHONY: packaging
-packaging: build ## Start a node as the systemd unit does; check the binary's runtime dependencies.
+packaging: build ## Start a node as the systemd unit does, and nodes that know each other by name.
 	Tests/Packaging/run.sh .build/release/cyclades
 	Tests/Packaging/names.sh .build/release/cyclades
+
+OPERATING := CYCLADES=.build/release/cyclades PYTHONPATH=Tests/Jobs:Tests/Operating
+
+.PHONY: operating
+operating: package ## Test the package, the HTTP port, the page in Chromium, and the alerts in Prometheus.
+	@.ci/setup test_programs operating "$(TOOLS)/operating"
+	$(OPERATING) "$(TOOLS)/operating/bin/python3" -m unittest discover --start-directory Tests/Operating $(ARGS)
+
+.PHONY: chart
+chart: package ## Build the image, and run the Helm chart's pods from it in namespaces; needs root.
+	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
+	Tests/Chart/image.sh .build/package .build/image
+	$(OPERATING) IMAGE=.build/image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/chart.py $(ARGS)
 
 .PHONY: histories
 histories: build ## Run OPERATIONS client operations under faults and check them for linearizability.
@@ -369,6 +393,11 @@ bench-store: build bench-tools ## The store's throughput and memory from `make b
 .PHONY: bench-client
 bench-client: build built-benchmarks bench-tools ## The Swift client's part of `make bench`.
 	@$(BENCH) --only client $(ARGS)
+
+.PHONY: bench-scraping
+bench-scraping: build ## Measure what scraping every second and an open page cost.
+	@.ci/setup redis
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/scraping.py $(ARGS)
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.

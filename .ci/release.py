@@ -44,6 +44,11 @@ def updated_sources(version: str) -> dict[Path, str]:
     return {file: CONSTANT.sub(rf'\g<1>{version}"', text) for file, text in texts.items() if CONSTANT.search(text)}
 
 
+def updated_charts(version: str) -> dict[Path, str]:
+    field = re.compile(rf'^((?:version|appVersion): "?){VERSION}', re.MULTILINE)
+    return {file: field.sub(rf"\g<1>{version}", file.read_text()) for file in ROOT.glob("Packaging/*/Chart.yaml")}
+
+
 def updated_changelog(version: str) -> str:
     text = CHANGELOG.read_text() if CHANGELOG.exists() else ""
     tags = [tag.removeprefix("v") for tag in git("tag").split() if re.fullmatch(f"v?{VERSION}", tag)]
@@ -64,7 +69,7 @@ def release(version: str) -> None:
         raise ReleaseError(f'"{version}" is not a version. Use three numbers, as in `make release VERSION=1.2.3`.')
     if changes := git("status", "--porcelain", "--untracked-files=normal"):
         raise ReleaseError(f"the working tree has uncommitted changes. Commit or remove them:\n{changes.rstrip()}")
-    files = {CHANGELOG: updated_changelog(version), **updated_sources(version)}
+    files = {CHANGELOG: updated_changelog(version), **updated_sources(version), **updated_charts(version)}
 
     before = git("rev-parse", "HEAD").strip()
     try:

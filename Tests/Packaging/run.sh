@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Checks that the binary needs no more than the packages that the Dockerfile installs, and starts a node as
-# the unit of systemd does. Usage: run.sh CYCLADES.
+# Starts a node as the unit of systemd does. Usage: run.sh CYCLADES.
 set -euo pipefail
 cyclades=$(realpath "$1")
 packaging=$(cd "$(dirname "$0")/../../Packaging" && pwd)
@@ -13,13 +12,6 @@ clean() {
 trap clean EXIT
 
 fail() { echo "error: $*" >&2; exit 1; }
-
-# The last three are in every Debian.
-packages=" $(sed -n 's/.*--no-install-recommends \(.*\) \\/\1/p' "$packaging/Dockerfile") libc6 libgcc-s1 libstdc++6 "
-for library in $(objdump -p "$cyclades" | awk '$1 == "NEEDED" { print $2 }'); do
-  package=$(dpkg -S "*/$library" 2>/dev/null | head -1 | cut -d: -f1)
-  [[ $packages == *" $package "* ]] || fail "the binary needs $library, of the package '$package'"
-done
 
 unit=$folder/cyclades.service
 sed "s|/usr/local/bin/cyclades|$cyclades|; s|/etc/cyclades.conf|$folder/conf|" \

@@ -1,0 +1,101 @@
+# Alert rules for Prometheus. Scrape each cluster as a job of its own.
+groups:
+  - name: cyclades
+    rules:
+      - alert: CycladesNoQuorum
+        expr: cyclades_server_has_quorum == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a shard without a quorum or a leader"
+          description: Commands on that shard fail. Bring a majority of its nodes back.
+      - alert: CycladesNodeDown
+        expr: up == 0 and on (job, instance) last_over_time(cyclades_server_groups[1d])
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: Check that the node runs, and that Prometheus can reach it and log in.
+      - alert: CycladesAllNodesDown
+        expr: max by (job) (up) == 0 and on (job) last_over_time(cyclades_server_groups[1d])
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} can be scraped"
+          description: No node is left to report the lost quorum.
+      - alert: CycladesPeerUnreachable
+        expr: cyclades_network_active_peers < cyclades_network_known_peers
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach a peer"
+          description: One more failure may stop writes. Do not stop another node.
+      - alert: CycladesDivergence
+        expr: increase(cyclades_server_divergences_total[1h]) + increase(cyclades_server_audit_ties_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} found a replica that differs from the others"
+          description: Read the log of the node, and check the hardware.
+      - alert: CycladesDiskFull
+        expr: cyclades_disk_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has almost no disk space left"
+          description: Writes may be refused. Free some space, or enlarge the disk.
+      - alert: CycladesDiskFilling
+        expr: cyclades_disk_free_bytes / cyclades_disk_size_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has under 15 % of its disk free"
+          description: Free some space, or enlarge the disk.
+      - alert: CycladesMemoryNearLimit
+        expr: cyclades_memory_used_bytes / cyclades_memory_limit_bytes > 0.9 unless on (job) cyclades_store_evicted_keys_total > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 90 % of max-memory"
+          description: Without an eviction policy, writes are refused at the limit.
+      - alert: CycladesSlowFsync
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(cyclades_disk_wal_fsync_duration_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} takes over 250 ms for some log writes"
+          description: The disk is overloaded or failing.
+      - alert: CycladesFrequentLeaderChanges
+        expr: increase(cyclades_server_leader_changes_seen_total[15m]) / (cyclades_server_groups > 0) > 6
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees frequent leader changes"
+          description: Look for an unstable network, a slow disk or a lack of CPU.
+      - alert: CycladesFailedProposals
+        expr: rate(cyclades_server_proposals_failed_total[2m]) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing commands"
+          description: A shard is overloaded, or often has no leader.
+      - alert: CycladesReplicaLagging
+        expr: cyclades_server_replication_lag_entries > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} trails its leader by {{ $value }} entries"
+          description: Its disk or network is slower than the writes.
+      - alert: CycladesClientsNearLimit
+        expr: cyclades_clients_connected / cyclades_clients_limit > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 90 % of max-clients"
+          description: New connections will be refused. Look for a connection leak.
+      - alert: CycladesCertificateExpiring
+        expr: cyclades_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a certificate that expires within 14 days"
+          description: Replace the files. The node reloads them without a restart.

@@ -1,0 +1,53 @@
+image:
+  # Build it from Packaging/Dockerfile, and push it to your registry.
+  repository: cyclades
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of nodes. Change it with `helm upgrade`, which drains nodes first, never with `kubectl scale`.
+replicas: 3
+# The first pods found the cluster, and later ones join it. Odd, at least 3, and fixed at installation.
+founders: 3
+# A power of two, fixed at installation. More than three nodes add capacity only with several shards.
+shards: 1
+
+# More options of `cyclades serve`, such as max-memory: 4GB.
+settings:
+  log-format: json
+
+storage:
+  size: 10Gi
+  className: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it.
+  secret: ""
+
+users:
+  # A Secret with users.acl, and the username and password with which the chart joins, drains and backs up.
+  secret: ""
+
+backup:
+  # s3://BUCKET/PREFIX turns backups on. Each gets a folder that is named after its time.
+  destination: ""
+  schedule: "0 3 * * *"
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
+  secret: ""
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# DoNotSchedule insists on an even spread over zones, and needs machines with a zone label.
+zoneSpread: ScheduleAnyway
+clusterDomain: cluster.local
+resources:
+  requests:
+    cpu: 500m
+    memory: 512Mi
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
