@@ -29,7 +29,8 @@ struct ClusterTests {
   func sameBytes() throws {
     let folder = try TemporaryFolder()
     let expected = try text(folder)
-    let cluster = try TestCluster()
+    // One node, because a trace covers only the time since the last leader change.
+    let cluster = try TestCluster(nodes: 1)
     let output = try cluster.run(wordcount(folder, "--trace '\(folder.file("trace"))'"))
     #expect(output.hasSuffix("}\n0\n"), "\(output)")
     #expect(try outputLines(folder.file("out")) == expected)

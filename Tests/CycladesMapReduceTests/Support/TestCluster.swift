@@ -3,7 +3,7 @@ import Glibc
 
 @testable import CycladesMapReduce
 
-/// Three nodes and some workers, processes of the `cyclades` executable; all killed with its last reference.
+/// Nodes and workers, processes of the `cyclades` executable; all killed with its last reference.
 final class TestCluster {
   private let folder: TemporaryFolder
   private(set) var nodes: [pid_t] = []
@@ -15,18 +15,23 @@ final class TestCluster {
   let addresses: String
 
   init(
-    workers count: Int = 2, nodeArguments: String = "", workerArguments: String = "--no-local-files"
+    nodes nodeCount: Int = 3, workers count: Int = 2, nodeArguments: String = "",
+    workerArguments: String = "--no-local-files"
   ) throws {
     folder = try TemporaryFolder()
-    let ports = try freePorts(6)
-    peers = (0..<3).map { "\($0 + 1)=127.0.0.1:\(ports[$0])" }.joined(separator: ",")
-    self.ports = Array(ports[3...])
+    let ports = try freePorts(2 * nodeCount)
+    peers = (0..<nodeCount).map { "\($0 + 1)=127.0.0.1:\(ports[$0])" }.joined(separator: ",")
+    self.ports = Array(ports[nodeCount...])
     addresses = self.ports.map { "127.0.0.1:\($0)" }.joined(separator: ",")
-    for node in 1...3 {
+    for node in 1...nodeCount {
       nodes.append(
         try start(
           "node --ledger '\(folder.file("ledger\(node)"))' --node \(node) --peers \(peers) "
-            + "--listen 127.0.0.1:\(ports[node + 2]) \(nodeArguments)", log: "node\(node)"))
+            + "--listen 127.0.0.1:\(self.ports[node - 1]) \(nodeArguments)", log: "node\(node)"))
+      // The preferred leader is up first. Otherwise it would take over in the middle of a test.
+      while node == 1, (try? log("node1"))?.contains("takes jobs") != true, isRunning(nodes[0]) {
+        usleep(10_000)
+      }
     }
     for _ in 0..<count { try addWorker(workerArguments) }
   }
