@@ -158,6 +158,8 @@ class Kubelet:
     def __init__(self, test):
         self.test, self.pods, self.services, self.failures = test, {}, [], []
         subprocess.run(["mount", "--types", "tmpfs", "none", "/run"], check=True)
+        subprocess.run(["umount", "/etc/hosts"], check=True)
+        subprocess.run(["mount", "--bind", test.write("hosts", "127.0.0.1 localhost"), "/etc/hosts"], check=True)
         ip("link add pods up address 02:00:00:00:00:01 type bridge", f"address add {GATEWAY}/24 dev pods")
         self.spawn("the kubelet", self.watch)
 

@@ -23,7 +23,7 @@ struct HelpTests {
     let sections = sections(of: ServeCommand.self)
     let topics = [
       "NODE": "data", "CLUSTER": "join", "CLIENTS": "request-timeout", "MEMORY": "max-memory",
-      "SECURITY": "tls-key", "TUNING": "reactors",
+      "SECURITY": "tls-key", "MONITORING": "http", "TUNING": "reactors",
     ]
     for (title, name) in topics { #expect(sections[title]?.contains(name) == true, "\(title)") }
     #expect(topics.keys.flatMap { sections[$0] ?? [] }.sorted() == ServeSettings.names.sorted())

@@ -75,7 +75,7 @@ env:
   - {name: FOUNDERS, value: {{ int .Values.founders | quote }}}
   {{- if eq $script "node" }}
   - {name: SHARDS, value: {{ int .Values.shards | quote }}}
-  - {name: SPARE_SHARDS, value: {{ get .Values.settings "spare-shards" | quote }}}
+  - {name: SPARE_SHARDS, value: {{ get (.Values.settings | default dict) "spare-shards" | quote }}}
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}

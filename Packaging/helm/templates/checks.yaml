@@ -18,8 +18,14 @@
 {{- end }}
 
 {{- range list "id" "data" "peers" "join" "cluster" "shards" "plain" "listen" "peer-listen" "http" }}
-{{- if hasKey $.Values.settings . }}
+{{- if hasKey ($.Values.settings | default dict) . }}
 {{- fail (printf "settings.%s cannot be set, because the chart sets it" .) }}
+{{- end }}
+{{- end }}
+
+{{- range $name, $value := .Values.settings }}
+{{- if kindIs "invalid" $value }}
+{{- fail (printf "settings.%s has no value" $name) }}
 {{- end }}
 {{- end }}
 

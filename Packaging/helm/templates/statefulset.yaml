@@ -41,7 +41,7 @@ spec:
             {{- if .Values.users.secret }}
             - --users-file=/etc/cyclades/users/users.acl
             {{- end }}
-            {{- range $name, $value := omit .Values.settings "spare-shards" }}
+            {{- range $name, $value := omit (.Values.settings | default dict) "spare-shards" }}
             {{- /* As JSON, a large number gets no exponent. Kubernetes would expand $(NAME). */}}
             - {{ printf "--%s=%s" $name (kindIs "string" $value | ternary $value (toJson $value)) | replace "$" "$$" | quote }}
             {{- end }}

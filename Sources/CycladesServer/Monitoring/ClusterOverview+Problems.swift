@@ -11,10 +11,12 @@ extension ClusterOverview {
       _ rest: String
     ) {
       if ids.isEmpty { return }
-      let list =
-        ids.prefix(8).map(String.init).joined(separator: ", ")
-        + (ids.count > 8 ? " and \(ids.count - 8) more" : "")
-      let subject = ids.count == 1 ? "\(noun) \(list) \(one)" : "\(noun)s \(list) \(many)"
+      let subject =
+        switch ids.count {
+        case 1: "\(noun) \(ids[0]) \(one)"
+        case ...8: "\(noun)s \(ids.map(String.init).joined(separator: ", ")) \(many)"
+        default: "\(ids.count) \(noun.lowercased())s \(many)"
+        }
       problems.append(Problem(severity, "\(subject) \(rest)"))
     }
     func ids(_ isAffected: (Figures) -> Bool) -> [UInt32] {

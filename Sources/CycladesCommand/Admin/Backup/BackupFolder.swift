@@ -194,8 +194,10 @@ struct BackupFolder {
     }
     for shard in manifest.shards {
       let file = "\(name)/\(shard.file)"
-      let attributes = try? FileManager.default.attributesOfItem(atPath: "\(path)/\(shard.file)")
-      let size = (attributes?[.size] as? any BinaryInteger).map { Int($0) }
+      let local = "\(path)/\(Self.fileName(shard.shard))"
+      let size =
+        FileManager.default.fileExists(atPath: local)
+        ? try OpenFile(reading: local).seekToEnd() : nil
       guard shard.file == Self.fileName(shard.shard), size == shard.bytes else {
         throw CommandFailure(
           "\(file) is missing or has the wrong size (expected \(shard.bytes) bytes). Use "

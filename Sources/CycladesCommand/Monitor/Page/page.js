@@ -70,10 +70,10 @@ const showTotals = (totals) =>
 const showProblems = (problems) => show("problems", problems.map(({ severity, text }) => html("li", { class: severity }, text)));
 
 /**
- * Hues that are a golden angle apart stay distinct for any number of nodes.
+ * Steps of the golden ratio keep any number of hues apart. Red is left for failures.
  * @param {number} node
  */
-const colour = (node) => `oklch(56% 0.12 ${(node * 137.5 + 112) % 360})`;
+const colour = (node) => `oklch(58% 0.12 ${70 + 260 * ((node * 0.618 + 0.1) % 1)})`;
 
 /** @param {number} node */
 const badge = (node) => {
@@ -262,6 +262,7 @@ function showShards(shards) {
     const step = shard.learners.length ? "copying" : to.length ? "queued" : "removing the old replica";
     return [[shard.id, badges(from), badges(to), isSplit ? `splitting into shard ${shard.splitsInto}` : step, count(shard.keys)]];
   });
+  byID("moving").hidden = moves.length === 0;
   showTable("moves", ["Shard", "From", "To", "Step", "#Keys"], moves);
   showTable("shards", ["Shard", "Slots", "Leader", "Replicas", "#Keys"], shards.map((shard) => [
     shard.id, `${shard.firstSlot}–${shard.lastSlot}`, shard.leader ? badge(shard.leader) : "none",
