@@ -156,7 +156,7 @@ final class RedisConnection {
       while position == input.count { try fill() }
       line.append(input[position])
       position += 1
-      if line.count >= 2, line.suffix(2) == [13, 10] { break }
+      if input[position - 1] == 10, line.count >= 2, line[line.count - 2] == 13 { break }
     }
     let number = Int(String(decoding: line.dropFirst().dropLast(2), as: UTF8.self)) ?? -1
     switch line[0] {

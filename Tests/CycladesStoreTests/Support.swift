@@ -29,9 +29,19 @@ struct SeededRandom: RandomNumberGenerator {
 /// A request in RESP.
 func request(_ arguments: [[UInt8]]) -> [UInt8] {
   var out = Array("*\(arguments.count)\r\n".utf8)
-  for argument in arguments { out += Array("$\(argument.count)\r\n".utf8) + argument + [13, 10] }
+  for argument in arguments {
+    out += argument.count < 256 ? shortBulkHeaders[argument.count] : bulkHeader(argument.count)
+    out += argument
+    out.append(13)
+    out.append(10)
+  }
   return out
 }
+
+private func bulkHeader(_ count: Int) -> [UInt8] { Array("$\(count)\r\n".utf8) }
+
+/// Formatting a number is most of a request's cost in a debug build.
+private let shortBulkHeaders = (0..<256).map(bulkHeader)
 
 func request(_ arguments: String...) -> [UInt8] { request(arguments.map { Array($0.utf8) }) }
 
@@ -39,7 +49,7 @@ func bytes(_ line: String) -> [[UInt8]] { bytes(line.split(separator: " ").map(S
 
 func bytes(_ words: [String]) -> [[UInt8]] { words.map { Array($0.utf8) } }
 
-func copy(_ span: RawSpan) -> [UInt8] { (0..<span.byteCount).map { span.byte($0) } }
+func copy(_ span: RawSpan) -> [UInt8] { [UInt8](copying: span) }
 
 func copy(_ arguments: borrowing Arguments) -> [[UInt8]] {
   var out: [[UInt8]] = []

@@ -148,11 +148,15 @@ final class Echo: Endpoint {
 /// Random bytes, repeated with a period that no block size is a multiple of.
 func pattern(_ count: Int, seed: UInt64 = 1) -> [UInt8] {
   var state = seed &* 0x9e37_79b9_7f4a_7c15 | 1
-  let period: [UInt8] = (0..<min(count, 4099)).map { _ in
+  var period: [UInt8] = []
+  // A debug build iterates over a range many times slower.
+  var remaining = min(count, 4099)
+  while remaining > 0 {
     state ^= state << 13
     state ^= state >> 7
     state ^= state << 17
-    return UInt8(truncatingIfNeeded: state)
+    period.append(UInt8(truncatingIfNeeded: state))
+    remaining -= 1
   }
   var bytes: [UInt8] = []
   bytes.reserveCapacity(count + period.count)
