@@ -18,9 +18,7 @@ SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
 TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
 RUN_TESTS = CYCLADES_IO=$(IO) python3 Tests/Runner/run.py $(TEST_EXECUTABLE)
-# The tests that `make test` leaves to `make nightly`: simulator seeds and clusters that grow, which are slow in a
-# debug build.
-NIGHTLY_TESTS := PaxosTests.SimulationTests/(seeds|plantedBugs)|NodeSimulationTests|ElasticityTests|NightlyTests
+NIGHTLY_TESTS = $(shell grep '^[A-Za-z]' Tests/Runner/nightly.txt | paste -s -d '|')
 export PYTHONDONTWRITEBYTECODE := 1
 # The Python that has redis-py and xxhash.
 export CYCLADES_PYTHON := $(abspath $(TOOLS)/python/bin/python3)
@@ -101,7 +99,7 @@ test-runner: built-tests ## Check that `make test` reports failures, crashes and
 	python3 Tests/Runner/test_runner.py $(TEST_EXECUTABLE)
 
 .PHONY: long-tests
-long-tests: built-tests ## Run NIGHTLY_TESTS, and test the job coordinator with SEED_BLOCKS x 100 seeds.
+long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 
