@@ -115,7 +115,10 @@ func listpackSize(of text: RawSpan) -> Int {
 
 extension Collection {
   /// The ranks of the recorded nodes, which are the last parts of a stream.
-  var nodes: Range<Int> { find(StreamKey.nodes.rawSpan).rank..<count }
+  var nodes: Range<Int> {
+    let first = StreamKey.nodes
+    return find(first.rawSpan).rank..<count
+  }
 
   /// The number of nodes; an estimate for entries that are older than the first recorded one.
   var nodeCount: Int {
