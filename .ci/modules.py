@@ -63,8 +63,10 @@ class Modules:
         self._compiler = run("swiftc", "--version")
         self._keys: dict[str, str] = {}
         folder.mkdir(parents=True, exist_ok=True)
+        # A cached module is valid only under the path with which it was built.
+        cache = (BUILD / "cache").resolve()
         # The flags with which swiftc and the other tools find these modules.
-        self.search_flags = ["-module-cache-path", str(BUILD / "cache"), "-I", str(folder), "-I", str(dependencies)]
+        self.search_flags = ["-module-cache-path", str(cache), "-I", str(folder), "-I", str(dependencies)]
         for target in manifest.targets.values():
             headers = (target.folder / "include").resolve()
             if target.kind == "system":
