@@ -20,10 +20,14 @@ import time
 import traceback
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "Benchmarks"))
-from servers import CycladesSixteen, CycladesThree, note
+from servers import CycladesThree, note
 
 PORT = int(sys.argv[2]) if sys.argv[1:2] == ["--on"] else 0
 URL = f"redis://127.0.0.1:{PORT}"
+
+
+class CycladesSixteen(CycladesThree):
+    shards = 16
 
 
 def expect(found, expected, what):
