@@ -34,6 +34,8 @@ CRASH_STATES ?= 4096
 SEED_BLOCKS ?= 100
 SANITIZERS ?= address thread
 JOBS ?= $(shell nproc)
+SHARDS ?= 1 16
+SCALE ?= 16 64 256
 KILLS ?= 20
 FAULTS ?= 50
 IO ?= $(CYCLADES_IO)
@@ -185,8 +187,13 @@ simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults
 	@echo 'The seed replayed exactly.'
 
 .PHONY: bugs
-bugs: build ## Plant each known bug in the protocol, and print how many seeds find it.
+bugs: build ## Plant each known bug in Paxos and in transactions, and print how many seeds find it.
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	.build/release/cyclades simulate --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+
+.PHONY: simulate-scale
+simulate-scale: build ## Simulate clusters of SCALE nodes that lose a zone; print idle messages and metadata.
+	.build/release/cyclades simulate --scale $(SCALE)
 
 .PHONY: simulate-all
 simulate-all: build ## Run NIGHTLY_SEEDS simulated clusters in every scenario, with and without pauses.
@@ -208,9 +215,9 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 
 # What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
-NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes bugs \
+NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes simulate-scale bugs \
   upgrade-test import-sizes dependent fencing engines chart redis-tests redis-py-tests test-tooling test-bench \
-  fuzz fuzz-commands sanitize
+  applications growth fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
@@ -234,10 +241,13 @@ applications: build ## Test job queues, locks and caches built on Redis and prin
 	"$(TOOLS)/applications/bin/python3" Tests/Applications/applications.py .build/release/cyclades $(ARGS)
 
 .PHONY: redis-tests
-redis-tests: build ## Run Redis' own test suite against a cluster; ARGS="type/hash scripting" selects files.
+redis-tests: build ## Run Redis' own test suite with each count of SHARDS; ARGS="type/hash scripting" selects files.
 	@.ci/setup redis tcl
 	@mkdir -p "$(TOOLS)"
-	python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS)
+	for shards in $(SHARDS); do \
+	  echo "Shards: $$shards"; \
+	  SHARDS=$$shards python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS); \
+	done
 
 .PHONY: redis-py-tests
 redis-py-tests: tools build ## Run redis-py's own tests against a cluster and Valkey, or REDIS_SERVER, and compare.
@@ -300,6 +310,14 @@ operating: package ## Test the package, the HTTP port, the page in Chromium, and
 	@.ci/setup test_programs operating "$(TOOLS)/operating"
 	$(OPERATING) "$(TOOLS)/operating/bin/python3" -m unittest discover --start-directory Tests/Operating $(ARGS)
 
+.PHONY: sharding
+sharding: tools build ## Test that backups, recovery, eviction and jobs see transactions across shards whole.
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/whole.py $(ARGS)
+
+.PHONY: growth
+growth: tools build ## Grow a cluster with --shards auto from three nodes to six under load, and let it shrink.
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/growth.py $(ARGS)
+
 .PHONY: chart
 chart: package ## Build the image, and run the Helm chart's pods from it in namespaces; needs root.
 	@.ci/setup engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
@@ -307,7 +325,7 @@ chart: package ## Build the image, and run the Helm chart's pods from it in name
 	$(OPERATING) IMAGE=.build/image/root timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Chart/chart.py $(ARGS)
 
 .PHONY: histories
-histories: build ## Run OPERATIONS client operations under faults and check them for linearizability.
+histories: build ## Run OPERATIONS client operations under faults and check them for strict serializability.
 	timeout 7200 .build/release/cyclades histories --operations $(OPERATIONS) $(ARGS)
 
 .PHONY: elasticity
@@ -320,10 +338,12 @@ crowd: tools build ## Measure memory and service with 10,000 clients, half of wh
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
-differential: built-tests ## Compare COMMANDS random commands with Valkey, reply by reply.
+differential: build built-tests ## Compare the replies of one shard and of 16 with Valkey's, for COMMANDS random commands.
 	@.ci/setup valkey "$(TOOLS)/valkey"
 	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
+	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) CYCLADES_SHARDED=.build/release/cyclades \
+	  $(RUN_TESTS) --timeout 1800 --filter CycladesStoreTests.DifferentialTests
 
 .PHONY: fuzz-client
 fuzz-client: setup ## Fuzz the client's reply parser for FUZZ_SECONDS.
@@ -396,6 +416,11 @@ bench-client: build built-benchmarks bench-tools ## The Swift client's part of `
 bench-scraping: build ## Measure what scraping every second and an open page cost.
 	@.ci/setup redis
 	@$(BENCH_PYTHON) python3 Benchmarks/suite/scraping.py $(ARGS)
+
+.PHONY: bench-shards
+bench-shards: build ## Measure ordered pipelines and transactions across shards; ARGS="--baseline OTHER_BINARY".
+	@.ci/setup redis
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/sharding.py $(ARGS)
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.

@@ -228,7 +228,7 @@ let package = Package(
       "CycladesSimulator",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CycladesStore", "CycladesServer", logging, heap,
+        "CycladesStore", "CycladesServer", "CycladesClient", logging, heap,
       ]),
     library(
       "Cyclades",

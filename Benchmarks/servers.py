@@ -148,13 +148,14 @@ class Cyclades(Server):
     copies = 1
     lease = 0
     shards = 1
+    flags = ()
 
     def start(self):
         base = free_ports(210) - 1
         data = os.path.join(self.folder, "data")
         self.spawn(
             self.program, "cluster", "--nodes", self.copies, "--port", base, "--data", data,
-            "--lease", self.lease, "--shards", self.shards)
+            "--lease", self.lease, "--shards", self.shards, *self.flags)
         self.port = base + 101
         self.plain = base + 101
         # redis-benchmark ends at the first CLUSTERDOWN: every node must know every leader.

@@ -114,9 +114,9 @@ SHAPES = {ONE_NODE: (1, 1), THREE_NODES: (3, 1), SHARDED: (3, 16)}
 class Cluster(Store):
     """Cyclades with default settings. Clients use the plain port of node 1, which leads a sole shard."""
 
-    def __init__(self, program: Path, shape: str) -> None:
+    def __init__(self, program: Path, shape: str, *flags: str) -> None:
         super().__init__(shape)
-        self._program = program
+        self._program, self._flags = program, flags
         self._nodes, self._shards = SHAPES[shape]
 
     def commands(self) -> list[list[object]]:
@@ -142,6 +142,7 @@ class Cluster(Store):
                 "--peer-listen",
                 address(node, 2),
                 *common,
+                *self._flags,
             ]
             for node in nodes
         ]

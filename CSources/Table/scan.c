@@ -74,7 +74,7 @@ static void release(chain *chain) {
 void cyc_part_add(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   cyc_part *part = &table->part;
   if (entry->hash >= part->end) return;
-  if (!part->holds(entry->bytes, entry->key_length, part->bound)) return;
+  if (!part->holds(entry->bytes, entry->key_length, part->context)) return;
   cyc_key_counts *counts = &part->counts[cyc_class_of(table, entry)];
   const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
   part->used += times * cyc_entry_cost(entry);
@@ -83,8 +83,8 @@ void cyc_part_add(cyc_table *table, const cyc_entry *entry, uint64_t times) {
   if (cyc_entry_is_timed(entry)) counts->timed += times;
 }
 
-void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, uint32_t bound) {
-  table->part = (cyc_part){.holds = holds, .bound = bound};
+void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, void *context) {
+  table->part = (cyc_part){.holds = holds, .context = context};
 }
 
 bool cyc_table_count_part(cyc_table *table, uint64_t count) {

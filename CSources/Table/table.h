@@ -20,7 +20,7 @@ enum { CYC_WRITTEN_SLOTS = 8 };
 /* Sums over some of the keys. */
 typedef struct cyc_part {
   cyc_table_filter holds; /* NULL: nobody asks for them */
-  uint32_t bound;
+  void *context;
   uint64_t end; /* keys of lower positions were taken in */
   uint64_t used;
   cyc_key_counts counts[CYC_TABLE_CLASSES];

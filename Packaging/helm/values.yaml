@@ -10,7 +10,7 @@ image:
 replicas: 3
 # The first pods found the cluster, and later ones join it. Odd, at least 3, and fixed at installation.
 founders: 3
-# A power of two, fixed at installation. More than three nodes add capacity only with several shards.
+# A power of two or auto, fixed at installation. More than three nodes add capacity only with several shards.
 shards: 1
 
 # More options of `cyclades serve`, such as max-memory: 4GB.

@@ -4,6 +4,8 @@ struct Route {
   /// The lowest and highest hash slot of its keys; `nil` when any node will do. A shard's slots are
   /// contiguous, so these two tell whether it has all the keys.
   var slots: ClosedRange<Int>?
+  /// The hash slot of the first of several keys. Its shard has the session of a command across shards.
+  var firstSlot: Int?
   /// Whether one command has keys of several slots, which the cluster port refuses.
   var needsPlainPort = false
   /// Whether its keys may belong to several shards, as those of MGET, MSET and DEL may.
@@ -20,12 +22,12 @@ struct Route {
   /// Whether it may share a call with others; see `CallGroup`.
   var isGroupable = false
 
-  /// Whether the client splits it by shard. The plain port splits a read itself, but takes a write
-  /// into a session only whole.
+  /// Whether the client splits it by shard if the cluster refuses it whole, as one below version 5 does.
   var isSplittable: Bool { mayCrossShards && effect == .numbered }
 
   /// Adds the slots of more keys.
   mutating func include(_ more: ClosedRange<Int>) {
+    firstSlot = firstSlot ?? (slots ?? more).lowerBound
     let known = slots ?? more
     slots = min(known.lowerBound, more.lowerBound)...max(known.upperBound, more.upperBound)
   }

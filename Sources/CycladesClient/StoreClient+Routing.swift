@@ -12,13 +12,15 @@ extension StoreClient {
   func dispatch(_ call: Call) {
     guard !call.isComplete else { return }
     guard let slots = call.route.slots else { return send(call, to: call.node ?? anyNode()) }
-    guard let shard = topology.shard(of: slots.lowerBound) else {
+    guard let shard = topology.shard(of: call.route.firstSlot ?? slots.lowerBound) else {
       refresh()
       return retryLater(call)
     }
     let isGathered = call.route.mayCrossShards && !call.route.isSplittable
-    guard slots.upperBound <= shard.slots.upperBound || isGathered else {
-      return failAcrossShards(call)
+    if !isGathered, slots.clamped(to: shard.slots) != slots {
+      guard call.group == nil else { return failAcrossShards(call) }
+      guard plainPorts.isKnown else { return moveToPlainPort(call, after: nil) }
+      call.route.needsPlainPort = true
     }
     if call.effect == .numbered, call.number == nil {
       // Queue after the calls that are already waiting.

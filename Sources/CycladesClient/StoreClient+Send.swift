@@ -76,11 +76,11 @@ extension StoreClient: StoreCommandSender {
 
   /// Runs commands atomically and exactly once, like MULTI and EXEC in a single request.
   ///
-  /// All keys must belong to one shard: in a cluster with several, give them the same `{tag}`. As
+  /// The keys may belong to any shards. As
   /// in Redis, a command that fails yields ``StoreReply/error(_:)`` at its position, and the other
   /// commands still run.
   ///
-  /// - Throws: ``StoreClientError``; `crossSlot` when the keys do not belong to one shard.
+  /// - Throws: ``StoreClientError``; `crossSlot` for keys of several shards below cluster version 5.
   public nonisolated(nonsending) func transaction(
     _ commands: [StoreCommand]
   ) async throws(StoreClientError) -> [StoreReply] {
@@ -94,6 +94,7 @@ extension StoreClient: StoreCommandSender {
           .unsupported, .notDone,
           "\(command.shortName) has no key, so it cannot be part of a transaction")
       }
+      whole.firstSlot = whole.firstSlot ?? route.firstSlot
       whole.include(slots)
       if route.needsPlainPort { whole.needsPlainPort = true }
     }

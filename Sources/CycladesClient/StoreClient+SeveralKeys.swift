@@ -44,7 +44,8 @@ struct PlainPorts {
 
 /// Commands whose keys have several slots.
 extension StoreClient {
-  static let crossShardReason = "the keys belong to different shards; give them the same {tag}"
+  static let crossShardReason =
+    "the keys belong to different shards; give them the same {tag}, or finish the upgrade of all nodes"
 
   /// The plain port of a node or, while that is unreachable, of another. Until the ports are known
   /// it is the given address, which is a plain port already if the client was connected to one.
@@ -84,12 +85,16 @@ extension StoreClient {
 
   func handleCrossSlot(_ call: Call, _ error: StoreServerError, from node: NodeAddress) {
     let isAtPlainPort = plainPorts[node] == node
-    guard error.isOfClusterPort, !isAtPlainPort, call.route.slots != nil else {
-      // A shard may have been split.
-      refresh()
+    // A shard may have been split.
+    if !error.isOfClusterPort { refresh() }
+    guard error.isOfClusterPort || call.group == nil, !isAtPlainPort, call.route.slots != nil else {
       return failAcrossShards(call, error)
     }
     // The client does not find all keys of every command: not the destination of SORT, for one.
+    moveToPlainPort(call, after: error)
+  }
+
+  func moveToPlainPort(_ call: Call, after error: StoreServerError?) {
     call.route.needsPlainPort = true
     if plainPorts.isKnown { return dispatch(call) }
     learnPlainPorts { failure in

@@ -14,7 +14,7 @@ package import CycladesTransport
 /// Every write in any copy began before it, because no write begins until all copies have started.
 /// So the cut contains a write only if it contains all writes acknowledged before that one began,
 /// and is a state that the cluster could have been in. No synchronised clocks are needed: each node
-/// reports whether its hold lasted.
+/// reports whether its hold lasted. A hold also keeps transactions across shards whole.
 extension ShardExport {
   /// The copy of one shard.
   package struct Copy<Sink> {
@@ -29,7 +29,7 @@ extension ShardExport {
   /// `makeSink` gets the shard's ID. `wait` is called with the error before each retry.
   package func copyAll<Sink>(
     on executor: ReactorExecutor, into makeSink: (UInt32) throws -> Sink,
-    waiting wait: (any Error) -> Void, _ add: (inout Sink, [UInt8]) throws -> Void
+    waiting wait: (any Error) throws -> Void, _ add: (inout Sink, [UInt8]) throws -> Void
   ) async throws -> [Copy<Sink>] {
     // Retry slowly, because every attempt pauses clients' writes.
     try await retrying("the cluster", every: .seconds(1), waiting: wait) { budget in
@@ -46,7 +46,7 @@ extension ShardExport {
         budget.renew()
         unread.append(index)
       }
-      try await cut.checkSlots()
+      if report.clusterVersion ?? 0 < 5 { try await cut.checkSlots() }
       return copies
     }
   }
@@ -105,6 +105,7 @@ private struct Cut {
         "TRYAGAIN a node resumed writes before all shards had started their copies")
     }
     try await checkNodes()
+    try await checkSlots()
     return counts
   }
 
@@ -113,11 +114,12 @@ private struct Cut {
     try await shards[index].dialogue.ask(["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)).bytes
   }
 
-  /// Throws if a shard was split, because the slots that moved may be in no copy.
+  /// Throws if a shard was split or merged, because the slots that moved may be in no copy.
   func checkSlots() async throws {
     for now in try await reports() {
-      for (shard, before) in zip(now.shards, report.shards) where shard.lastSlot != before.lastSlot
-      {
+      let slots = Dictionary(
+        uniqueKeysWithValues: now.shards.map { ($0.id, [$0.firstSlot, $0.lastSlot]) })
+      for before in report.shards where slots[before.id] != [before.firstSlot, before.lastSlot] {
         throw ShardWasSplit(shard: before.id)
       }
     }

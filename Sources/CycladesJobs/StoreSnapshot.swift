@@ -9,7 +9,7 @@ internal import Logging
 
 /// Keys of a store as input files of a job: one file per shard.
 ///
-/// Each shard is copied at a single log index. Tasks read the copy, so a repeated task sees the
+/// All shards are copied as of one moment. Tasks read the copy, so a repeated task sees the
 /// same bytes while the store keeps changing. The records are the string keys with the prefix, with
 /// the prefix removed, in byte order:
 ///
@@ -50,19 +50,17 @@ struct StoreSnapshot {
     do {
       let cluster = try await connect()
       return try await withReactors(logger: logger) { reactors in
-        // Check before and after, because a job could start writing between two shards' copies.
+        // Check before and after, because a job could start writing meanwhile.
         try await checkFinished(cluster.report, on: reactors.next(), cancellation)
         var (paths, keys) = ([String](), KeyCount())
-        for shard in cluster.report.shards {
-          let seed = Ring.position(of: Array(cluster.report.cluster.utf8).span)
-          let (copy, _) = try await cluster.copy(
-            shard, on: reactors.next(), into: { StoreShard(seed: seed) },
-            waiting: { _ in try cancellation.check() }
-          ) {
+        for spool in try await download(cluster, on: reactors.next(), cancellation) {
+          let copy = StoreShard(seed: Ring.position(of: Array(cluster.report.cluster.utf8).span))
+          for part in spool.parts {
             try cancellation.check()
-            try $0.restore(part: $1)
+            try copy.restore(part: [UInt8](Data(contentsOf: part)))
+            try FileManager.default.removeItem(at: part)
           }
-          let file = folder.appending(path: "shard-\(shard.id)\(StoreSnapshot.suffix)")
+          let file = folder.appending(path: "shard-\(spool.shard)\(StoreSnapshot.suffix)")
           try write(copy, to: file, &keys)
           paths.append(file.path)
         }
@@ -82,6 +80,36 @@ struct StoreSnapshot {
     } catch {
       throw MapReduceError(.input, "cannot read input '\(place)'", cause: error)
     }
+  }
+
+  /// The snapshot of a shard, in files of about a megabyte.
+  private struct Spool {
+    let shard: UInt32
+    var parts: [URL] = []
+  }
+
+  private func download(
+    _ cluster: ShardExport, on executor: ReactorExecutor, _ cancellation: JobCancellation
+  ) async throws -> [Spool] {
+    func add(_ spool: inout Spool, _ part: [UInt8]) throws {
+      try cancellation.check()
+      let file = folder.appending(path: "shard-\(spool.shard).part-\(spool.parts.count)")
+      try Data(part).write(to: file)
+      spool.parts.append(file)
+    }
+    // A single shard needs no pause of writes.
+    if cluster.report.shards.count == 1, cluster.report.hasAutomaticShards != true {
+      let shard = cluster.report.shards[0]
+      return [
+        try await cluster.copy(
+          shard, on: executor, into: { Spool(shard: shard.id) },
+          waiting: { _ in try cancellation.check() }, add
+        ).sink
+      ]
+    }
+    return try await cluster.copyAll(
+      on: executor, into: { Spool(shard: $0) }, waiting: { _ in try cancellation.check() }, add
+    ).map(\.sink)
   }
 
   private func connect() async throws -> ShardExport {

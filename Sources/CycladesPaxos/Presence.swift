@@ -26,14 +26,14 @@ public struct Presence {
   /// Excludes time in which a node could not be heard from its timeout.
   package mutating func discount(_ duration: UInt64, of node: NodeID, now: UInt64) {
     guard let index = present.firstIndex(of: node) else { return }
-    heardAt[index] = min(now, heardAt[index] + duration)
+    heardAt[index] = min(max(now, heardAt[index]), heardAt[index] + duration)
   }
 
   /// Removes and returns a node that has timed out; nil when there are no more.
   public mutating func nextSilent(now: UInt64) -> NodeID? {
     // If this process was itself paused, it could not hear anyone: restart all timeouts.
     if now - min(now, askedAt) >= timeout {
-      for index in heardAt.indices { heardAt[index] = now }
+      for index in heardAt.indices { heardAt[index] = max(now, heardAt[index]) }
     }
     askedAt = now
     guard let index = heardAt.firstIndex(where: { now - min(now, $0) >= timeout }) else {

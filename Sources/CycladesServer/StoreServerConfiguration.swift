@@ -3,6 +3,14 @@ package import CycladesReplication
 public import CycladesStore
 public import CycladesTransport
 
+/// The order in which the commands of one connection take effect.
+public enum PipelineOrder: String, CaseIterable, Sendable {
+  /// The order in which they were sent, as on a single server.
+  case connection
+  /// That order within each shard. Commands for different shards are concurrent, which is faster.
+  case shard
+}
+
 /// The configuration of one store node.
 ///
 /// All nodes of a cluster must agree on ``cluster``, ``founders``, ``shards`` and ``spareShards``,
@@ -53,9 +61,17 @@ public struct StoreServerConfiguration: Sendable {
   /// The data folder. It is created if missing, and refused if it belongs to another node or holds
   /// something else.
   public var directory: String
-  /// The initial number of shards: a power of two up to 1024. Transactions, scripts and other
-  /// commands that combine keys need them in one shard.
+  /// The initial number of shards: a power of two up to 4096.
   public var shards = 1
+  /// Whether shards are split and merged by their size and load. It holds for the whole cluster from
+  /// the start of any node that has it, and ``spareShards`` is no limit then.
+  public var hasAutomaticShards = false
+  /// Glob patterns of keys that stay in one shard, for scripts that use keys which they do not declare.
+  ///
+  /// The cluster keeps every pattern that any node has been started with.
+  public var keepTogether: [String] = []
+  /// In which order the pipelined commands of the plain port take effect.
+  public var pipelineOrder = PipelineOrder.connection
   /// The number of reactors: event loop threads, each with an equal part of the shards and clients.
   ///
   /// Use one per available core, and no more than there are shards, including spare ones. A single
@@ -162,6 +178,8 @@ public struct StoreServerConfiguration: Sendable {
   /// Shards depend on it: `INCRBYFLOAT` adds in `long double`, and Lua converts numbers as the
   /// processor does.
   package var architecture = Architecture.native
+  package var scaling = ScalingPolicy()
+  package var plantedBug: TransactionBug?
   /// The reactor's limits and backend.
   public var reactor = ReactorConfiguration()
 
@@ -205,11 +223,11 @@ public struct StoreServerConfiguration: Sendable {
     try require(!cluster.isEmpty, "the cluster name is empty")
     try require(!directory.isEmpty, "the path of the data folder is empty")
     try require(
-      shards > 0 && shards <= 1024 && shards & (shards - 1) == 0,
-      "\(shards) shards: the number must be a power of two from 1 to 1024")
+      shards > 0 && shards <= 4096 && shards & (shards - 1) == 0,
+      "\(shards) shards: the number must be a power of two from 1 to 4096")
     try require(
-      shardGroups >= shards && shardGroups <= 2048,
-      "\(shardGroups - shards) spare shards: the number must be 0 or more, and at most 2048 with the other shards"
+      shardGroups >= shards && shardGroups <= 4096,
+      "\(shardGroups - shards) spare shards: the number must be 0 or more, and at most 4096 with the other shards"
     )
     try require(
       (1...min(shardGroups, Self.reactorsMax)).contains(reactors),
@@ -233,6 +251,9 @@ public struct StoreServerConfiguration: Sendable {
       KeyEvents.Kinds(keyspaceEvents) != nil,
       "the keyspace events '\(keyspaceEvents)' may contain only the letters '\(KeyEvents.Kinds.known)'"
     )
+    try require(
+      keepTogether.count <= 64 && keepTogether.allSatisfy { (1...256).contains($0.utf8.count) },
+      "keep-together takes at most 64 patterns, each of 1 to 256 bytes")
     try require(timeout > .zero, "the request timeout must be greater than 0")
     try require(subscriberBytesMax > 0, "subscriberBytesMax must be greater than 0")
     try require(maximumClients > 0, "the client limit must be at least 1")

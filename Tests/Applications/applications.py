@@ -5,8 +5,7 @@ usage: applications.py CYCLADES [NAME...]       the built executable; all of the
        applications.py --on PORT NAME           one of them, on a server that runs already
 
 Each does what it is for: a queue gets jobs, has its own worker do them, also later and again after a failure,
-and is asked for the results. On a cluster of one shard all have to succeed. Most use keys together that a
-cluster of 16 shards has in different ones: the table says which do not.
+and is asked for the results. All must succeed, on one shard and on 16.
 """
 
 import asyncio
@@ -25,9 +24,13 @@ from servers import CycladesThree, note
 PORT = int(sys.argv[2]) if sys.argv[1:2] == ["--on"] else 0
 URL = f"redis://127.0.0.1:{PORT}"
 
+# The patterns of --keep-together, for those whose scripts use undeclared keys.
+KEPT = {"bullmq": "bull:*", "dramatiq": "dramatiq*"}
+
 
 class CycladesSixteen(CycladesThree):
     shards = 16
+    flags = [f"--keep-together={pattern}" for pattern in KEPT.values()]
 
 
 def expect(found, expected, what):
@@ -425,7 +428,7 @@ def run_on(kind, names):
                     ["timeout", "60", sys.executable, __file__, "--on", str(server.plain), name],
                     capture_output=True, text=True)
                 found[name] = done.stdout.splitlines()[-1] if done.returncode == 0 else None
-                if done.returncode != 0 and kind is CycladesThree:
+                if done.returncode != 0:
                     note(done.stderr[-3000:])
         finally:
             server.stop()
@@ -453,10 +456,11 @@ def main():
     print("| --- | --- | --- | --- |")
     for name in names:
         if one[name]:
-            print(f"| {one[name]} | {'yes' if many[name] else 'no'} |")
-    failed = [name for name in names if not one[name]]
+            sharded = f"`--keep-together '{KEPT[name]}'`" if name in KEPT else "yes"
+            print(f"| {one[name]} | {sharded if many[name] else 'no'} |")
+    failed = [name for name in names if not one[name] or not many[name]]
     if failed:
-        raise SystemExit(f"error: failed with one shard: {', '.join(failed)}")
+        raise SystemExit(f"error: failed: {', '.join(failed)}")
 
 
 if __name__ == "__main__":

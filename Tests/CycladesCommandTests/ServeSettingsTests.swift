@@ -63,7 +63,8 @@ struct ServeSettingsTests {
       "data": "d", "shards": "8", "cluster": "c", "max-value": "1MB", "max-clients": "5",
       "reactors": "1", "io": "uring", "log-level": "debug", "join": "127.0.0.1:5",
       "lease": "200", "leaders": "clients", "http": "a:5", "log-format": "json",
-      "spare-shards": "3", "max-memory": "2GB", "max-memory-policy": "allkeys-lru", "zone": "east",
+      "keep-together": "q:*", "pipeline-order": "shard", "spare-shards": "3", "max-memory": "2GB",
+      "max-memory-policy": "allkeys-lru", "zone": "east",
       "evict-after": "60", "request-timeout": "2.5",
       "password-file": "p", "users-file": "u", "notify-keyspace-events": "Ex",
       "tls-certificate": "n", "tls-key": "k",
@@ -76,7 +77,7 @@ struct ServeSettingsTests {
     settings.fill(from: file)
     #expect(settings.node.id == 7 && settings.membership.cluster == "mine")
     #expect(
-      settings.membership.shards == 8 && settings.clients.maxClients == 5
+      settings.membership.shards == .fixed(8) && settings.clients.maxClients == 5
         && settings.node.logLevel == "debug")
     #expect(settings.membership.spareShards == 3)
     #expect(settings.tuning.reactors == 1 && settings.tuning.io == "uring")

@@ -275,6 +275,25 @@ struct ClusterMapTests {
   }
 
   /// What a node has that is given a snapshot of the map.
+  @Test("automatic shards are created and merged, and every step survives a snapshot")
+  func layout() throws {
+    var map = makeMap(1, 2, 3, 4)
+    #expect(apply("auto on 64", to: &map).hasPrefix("-"))
+    for command in [
+      "version 5", "auto on 64", "divide 0 65 100 size 1:1,2:1,3:1", "merge 2 3", "merged 0",
+    ] {
+      #expect(apply(command, to: &map) == "+OK\r\n", "\(command)")
+      #expect(try copy(map) == map)
+    }
+    #expect(map.table.slots(of: 2) == 512..<1024 && map.table.isSpare(3))
+    for command in [
+      "merge 0 1", "merge 4 6", "divide 1 64 300 size", "divide 1 66 300 size",
+      "divide 1 3 256 load",
+    ] {
+      #expect(apply(command, to: &map).hasPrefix("-"), "\(command)")
+    }
+  }
+
   private func copy(_ map: ClusterMap) throws -> ClusterMap {
     var source = map.snapshot()
     var part = Reply()

@@ -84,12 +84,12 @@ struct DifferentialTests {
         ["SPOP", "s"]
         + (Bool.random(using: &random)
           ? ["\(Int.random(in: -1...40, using: &random))"] : [])
-      let mine = Node(parsing: pair.harness.run([add, pop].map(bytes)[0]))
+      let mine = Node(parsing: try pair.answer([add, pop].map(bytes)[0]))
       #expect(mine != nil)
-      let ours = Node(parsing: pair.harness.run(bytes(pop)))!
+      let ours = Node(parsing: try pair.answer(bytes(pop)))!
       let theirs = Node(parsing: try pair.redis.call([bytes(add), bytes(pop)])[1])!
       #expect(ours.shape == theirs.shape, "\(pop)")
-      let left = Node(parsing: pair.harness.run(bytes(["SMEMBERS", "s"])))!
+      let left = Node(parsing: try pair.answer(bytes(["SMEMBERS", "s"])))!
       let popped = if case .leaf(UInt8(ascii: "-"), _) = ours { [[UInt8]]() } else { ours.leaves }
       #expect(Set(popped).union(left.leaves).count == members.count)
       #expect(Set(popped).isDisjoint(with: left.leaves))
@@ -280,6 +280,8 @@ final class Pair {
 
   let redis: RedisServer
   let harness = Reference.chosen.harness()
+  /// If there is one, its replies are compared instead of the harness's.
+  private let server: ShardedServer?
 
   struct Difference: CustomStringConvertible {
     let words: [[UInt8]]
@@ -297,6 +299,8 @@ final class Pair {
 
   init(_ version: RESPVersion, database: Int = 0) throws {
     redis = try Reference.chosen.start()
+    server = try ShardedServer.program.map(ShardedServer.init)
+    _ = try server?.call([bytes("HELLO \(version.rawValue)"), bytes("SELECT \(database)")])
     _ = try redis.call("HELLO", "\(version.rawValue)")
     harness.version = version
     if database == 0 { return }
@@ -308,6 +312,11 @@ final class Pair {
     String(decoding: words[0], as: UTF8.self).lowercased()
   }
 
+  /// Runs a command in Cyclades alone.
+  func answer(_ words: [[UInt8]]) throws -> [UInt8] {
+    try server?.call([words])[0] ?? harness.run(words)
+  }
+
   /// Runs commands in both, and returns those that were answered differently.
   func run(_ batch: [[[UInt8]]]) throws -> [Difference] {
     var (sent, answers): ([[[UInt8]]], [[UInt8]]) = ([], [])
@@ -315,6 +324,7 @@ final class Pair {
       sent.append(words)
       answers.append(harness.run(words))
     }
+    if let server { answers = try server.call(sent) }
     return zip(zip(sent, answers), try redis.call(sent)).compactMap { mine, theirs in
       let (words, ours) = mine
       if ours == theirs || isKnown(words) { return nil }
@@ -342,7 +352,8 @@ final class Pair {
     // Redis counts keys that ended until somebody asks for them.
     let replies = try redis.call(
       [RandomCommands.sweep, bytes("MULTI")] + commands + [bytes("EXEC")])
-    let ours = harness.transaction(commands)
+    var ours = harness.transaction(commands)
+    if let server { ours = try server.call([bytes("MULTI")] + commands + [bytes("EXEC")]).last! }
     guard withoutMinusZero(ours) != withoutMinusZero(replies.last!) else { return nil }
     return Difference(words: commands.flatMap { $0 }, ours: ours, theirs: replies.last!)
   }
@@ -362,7 +373,7 @@ final class Pair {
       } while cursor != "0"
       return found.sorted()
     }
-    return (all { harness.run($0) }, try all { try redis.call([$0])[0] })
+    return (try all(answer), try all { try redis.call([$0])[0] })
   }
 
   private func isSame(_ ours: [UInt8], _ theirs: [UInt8], _ words: [[UInt8]]) -> Bool {

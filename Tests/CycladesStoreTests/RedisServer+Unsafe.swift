@@ -54,7 +54,7 @@ final class RedisServer {
     unsafe rmdir(folder)
   }
 
-  private static func spawn(_ arguments: [String]) throws -> pid_t {
+  static func spawn(_ arguments: [String]) throws -> pid_t {
     var process = pid_t()
     var actions = unsafe posix_spawn_file_actions_t()
     unsafe posix_spawn_file_actions_init(&actions)
@@ -82,6 +82,21 @@ final class RedisConnection {
   init?(_ path: String) {
     descriptor = Self.connect(path)
     if descriptor < 0 { return nil }
+  }
+
+  /// Connects to a port of 127.0.0.1.
+  init?(port: UInt16) {
+    let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+    self.descriptor = descriptor
+    var address = sockaddr_in()
+    (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), port.bigEndian)
+    address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
+    let result = unsafe withUnsafePointer(to: &address) { pointer in
+      unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+        unsafe Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+      }
+    }
+    if result != 0 { return nil }
   }
 
   deinit { if descriptor >= 0 { close(descriptor) } }

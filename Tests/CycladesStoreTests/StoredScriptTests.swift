@@ -78,13 +78,17 @@ struct StoredScriptTests {
     #expect(apply(call("return 8"), to: harness).starts(with: "-TRYAGAIN".utf8))
   }
 
-  @Test("a call that is returned after a split takes its source along")
-  func split() throws {
-    let source = Harness()
+  @Test(
+    "a call that is returned after a split takes its source along",
+    arguments: [ClusterVersion.v4, .v5])
+  func split(version: ClusterVersion) throws {
+    let source = Harness(clusterVersion: version)
     #expect(store(Self.counter, in: source))
     source.shard.shard.ownership.end = 1
     let reply = apply(call(Self.counter), to: source)
-    let returned = ReturnedCommand(reply.rawSpan)
-    #expect(apply(try #require(returned).packed, to: Harness()) == Array(":5\r\n".utf8))
+    let returned =
+      version == .v4
+      ? ReturnedCommand(reply.rawSpan)?.packed : DeferredCommand(reply.rawSpan)?.packed
+    #expect(apply(try #require(returned), to: Harness()) == Array(":5\r\n".utf8))
   }
 }

@@ -328,9 +328,14 @@ struct TransactionTests {
     }
   }
 
-  @Test("a transaction over all keys is refused by a shard that some have left")
-  func allKeysAfterSplit() {
-    let call = Harness()
+  @Test(
+    "a transaction over all keys is refused by a shard that some have left",
+    arguments: [ClusterVersion.v4, .v5])
+  func allKeysAfterSplit(version: ClusterVersion) {
+    func isRefused(_ reply: [UInt8]) -> Bool {
+      version == .v4 ? text(reply).hasPrefix("-TRYAGAIN") : DeferredCommand(reply.rawSpan) != nil
+    }
+    let call = Harness(clusterVersion: version)
     _ = (call("SET", "a", "1"), call("SET", "b", "1"))
     var reply = Reply()
     let steps: [PackedCommand.Move] = [
@@ -345,9 +350,9 @@ struct TransactionTests {
     // The first key has left, the second has not.
     for key in ["a", "b"] {
       let reply = call.transaction([bytes("FLUSHALL"), bytes("SET \(key) 2")])
-      #expect(String(decoding: reply, as: UTF8.self).hasPrefix("-TRYAGAIN"))
+      #expect(isRefused(reply))
     }
-    #expect(text(call.transaction([bytes("SCAN 0")])).hasPrefix("-TRYAGAIN"))
+    #expect(isRefused(call.transaction([bytes("SCAN 0")])))
     #expect(call.shard.digest == digest)
   }
 

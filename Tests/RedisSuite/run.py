@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the tests that Redis has for itself against a cluster of three nodes.
 
-usage: run.py CYCLADES FOLDER [UNIT ...]
+usage: [SHARDS=16] run.py CYCLADES FOLDER [UNIT ...]
 
 They come with the source of Redis 7.0 that Debian distributes, which is fetched into FOLDER once. What they ask
 of a server's inside is left out by their own tags; `left_out.txt` names the others that are, each with the reason.
@@ -38,6 +38,7 @@ introspection introspection-2 bitops bitfield geo hyperloglog pause violations
 TAGS = ["needs:debug", "needs:repl", "needs:save", "needs:pfdebug", "needs:config-maxmemory", "slow"]
 
 SECONDS_MAX = 150
+SHARDS = os.environ.get("SHARDS", "1")
 
 
 def fetch(folder):
@@ -125,7 +126,8 @@ def main():
         suite = pathlib.Path(folder) / "suite"
         unpack(source, suite)
         cluster = subprocess.Popen(
-            [cyclades, "cluster", "--nodes", "3", "--shards", "1", "--port", str(first), "--data", f"{folder}/nodes"],
+            [cyclades, "cluster", "--nodes", "3", "--shards", SHARDS, "--port", str(first), "--data",
+             f"{folder}/nodes"],
             stdout=subprocess.DEVNULL)
         try:
             for _ in range(200):

@@ -34,6 +34,13 @@ def check_folder(binary, folder, shards):
         node.start(binary).ready()
         expect_same(node, expected, f"{shards} shards, restarted")
 
+        wait_for("automatic shards", lambda: node.client().execute_command("CYCLADES", "NODES", "AUTO", "ON"))
+        wait_for("small shards to merge", lambda: len(node.status()["shards"]) == 1, seconds=180)
+        node.kill()
+        node.flags[-1] = "auto"
+        node.start(binary).ready()
+        expect_same(node, expected, f"{shards} shards, made automatic")
+
 
 def check_backup(binary, folder):
     run(binary, "restore", "--check", "--input", folder / "backup")

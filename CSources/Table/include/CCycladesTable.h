@@ -227,13 +227,13 @@ typedef struct cyc_table_state {
 cyc_table_state cyc_table_current(const cyc_table *table);
 
 /*
- * Sums over a subset of the keys: those for which `holds` is true, given `bound`. They start empty,
+ * Sums over a subset of the keys: those that `holds` accepts, given `context`. They start at 0,
  * and each call of `count_part` visits about `count` more keys; it returns false when all are
  * visited. The sums stay exact for the visited keys, whatever changes. Passing NULL for `holds`
  * stops counting.
  */
-typedef bool (*cyc_table_filter)(const uint8_t *key, uint32_t length, uint32_t bound);
-void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, uint32_t bound);
+typedef bool (*cyc_table_filter)(const uint8_t *key, uint32_t length, void *context);
+void cyc_table_begin_part(cyc_table *table, cyc_table_filter holds, void *context);
 bool cyc_table_count_part(cyc_table *table, uint64_t count);
 uint64_t cyc_table_part_bytes(const cyc_table *table);
 cyc_key_counts cyc_table_part_counts_of(const cyc_table *table, uint32_t class);

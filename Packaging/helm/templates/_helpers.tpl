@@ -74,7 +74,7 @@ env:
   - {name: DOMAIN, value: {{ include "cyclades.domain" . | quote }}}
   - {name: FOUNDERS, value: {{ int .Values.founders | quote }}}
   {{- if eq $script "node" }}
-  - {name: SHARDS, value: {{ int .Values.shards | quote }}}
+  - {name: SHARDS, value: {{ .Values.shards | quote }}}
   - {name: SPARE_SHARDS, value: {{ get (.Values.settings | default dict) "spare-shards" | quote }}}
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

@@ -1,4 +1,4 @@
-{{- range $name := list "founders" "replicas" "shards" }}
+{{- range $name := list "founders" "replicas" }}
 {{- if not (index $.Values $name | toString | regexMatch "^[0-9]+$") }}
 {{- fail (printf "%s is '%v', but must be a whole number" $name (index $.Values $name)) }}
 {{- end }}
@@ -11,8 +11,8 @@
 {{- fail (printf "founders is %d, but must be odd: an even number survives no more failures than one less" $founders) }}
 {{- else if or (lt $replicas $founders) (gt $replicas 32) }}
 {{- fail (printf "replicas is %d, but must be from %d (founders) to 32" $replicas $founders) }}
-{{- else if not (has (int .Values.shards) (list 1 2 4 8 16 32 64 128 256 512 1024)) }}
-{{- fail (printf "shards is %v, but must be a power of two up to 1024" .Values.shards) }}
+{{- else if not (has (toString .Values.shards) (list "auto" 1 2 4 8 16 32 64 128 256 512 1024 | toStrings)) }}
+{{- fail (printf "shards is %v, but must be auto or a power of two up to 1024" .Values.shards) }}
 {{- else if hasKey .Values "replicaCount" }}
 {{- fail "replicaCount is not a value of this chart: set replicas" }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "cyclades.labels" . | nindent 4 }}
   annotations:
     cyclades/founders: {{ int .Values.founders | quote }}
-    cyclades/shards: {{ int .Values.shards | quote }}
+    cyclades/shards: {{ .Values.shards | quote }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ include "cyclades.name" . }}-nodes

@@ -2,24 +2,41 @@ import ArgumentParser
 import CycladesServer
 
 extension NodesCommand {
+  /// Switches automatic shards on or off.
+  struct Auto: AsyncParsableCommand {
+    enum State: String, CaseIterable, ExpressibleByArgument { case on, off }
+
+    static let configuration = CommandConfiguration(
+      abstract: "Switch automatic splits and merges of shards on or off.",
+      discussion: "A node that starts with '--shards auto' switches them on again.")
+    @Argument(help: "The new state.") var state = State.on
+    @OptionGroup var target: Target
+
+    func run() async throws {
+      _ = try await target.change(["AUTO", state.rawValue]) {
+        ($0.hasAutomaticShards ?? false) == (state == .on)
+      }
+      print("Automatic shards are \(state).")
+    }
+  }
+
   /// Splits a shard in two.
   struct Split: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Move half of a shard's hash slots to a new shard, and wait until it is done.",
       discussion: """
         The cluster keeps serving. Commands for the slots that move pause for a few milliseconds \
-        at the end. Each split uses one spare shard: see --spare-shards in 'cyclades serve \
-        --help'.
+        at the end. Unless shards are automatic, each split uses one spare shard: see \
+        --spare-shards in 'cyclades serve --help'.
 
-        --cancel aborts a split until the new shard owns the slots. After that, the split cannot \
-        be undone. With more than one shard, transactions, scripts and other multi-key commands \
-        fail unless their keys have the same hash {tag}.
+        --cancel aborts a split until the new shard owns the slots. With more than one shard, \
+        scripts must declare their keys, or those must match --keep-together.
         """)
     @Argument(help: "The shard's ID, as shown by 'cyclades status'.") var shard: UInt32
     @Flag(
       help: """
         Confirm that keys used together have the same hash {tag}. Required to split a cluster's \
-        only shard.
+        only shard below cluster version 5.
         """)
     var taggedKeys = false
     @Flag(help: "Cancel the shard's split in progress.")
@@ -35,7 +52,7 @@ extension NodesCommand {
       guard let before = first.shards.first(where: { $0.id == shard }) else {
         throw CommandFailure("there is no shard \(shard). Run 'cyclades status' to list the shards")
       }
-      guard cancel || taggedKeys || first.shards.count > 1 else {
+      guard cancel || taggedKeys || first.shards.count > 1 || first.clusterVersion ?? 0 >= 5 else {
         throw CommandFailure(
           "shard \(shard) is the only shard, and a split cannot be undone. Afterwards, "
             + "multi-key commands fail unless their keys have the same hash {tag}. If yours do, "

@@ -17,7 +17,7 @@ struct NodesCommand: AsyncParsableCommand {
       """,
     subcommands: [
       List.self, Plan.self, Add.self, Drain.self, Up.self, Weight.self, Replace.self, Remove.self,
-      Split.self,
+      Split.self, Auto.self,
     ],
     defaultSubcommand: List.self)
 

@@ -92,7 +92,12 @@ struct RecoverCommand: ParsableCommand {
     if export == nil { try becomeOwner(of: configuration.directory, logger) }
     var loss: [QuorumLoss]
     do {
-      loss = try StoreServer.quorumLoss(of: configuration, lost: Set(nodes), logger: logger)
+      loss =
+        export == nil
+        ? try StoreServer.quorumLoss(of: configuration, lost: Set(nodes), logger: logger)
+        : try StoreServer.quorumLoss(of: configuration, lost: Set(nodes), logger: logger) { _ in
+          true
+        }
     } catch let error as ReplicationError where error.code == .folderBusy {
       throw CommandFailure(
         "the data folder \(configuration.directory) is in use by node \(configuration.node) "

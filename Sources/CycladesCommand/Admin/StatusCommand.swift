@@ -107,6 +107,16 @@ extension StatusReport {
 }
 
 extension StatusReport.Shard {
+  /// What is happening to the shard and why, if anything is.
+  fileprivate var change: String? {
+    let nodes = (planned ?? []).map(String.init).joined(separator: ",")
+    let what =
+      splitsInto.map { "splitting into shard \($0)" } ?? mergesInto.map {
+        "merging into shard \($0)"
+      } ?? "moving to nodes \(nodes)"
+    return explanation.map { "shard \(id) is \(what): \($0)" }
+  }
+
   /// The voters, followed by the learners that are still catching up.
   var memberText: String {
     let learners = learners ?? []
@@ -133,8 +143,11 @@ struct ClusterView {
     let head =
       "cluster \(asked.cluster): \(asked.nodes.count) nodes, \(led) of \(shards.count) shards led, "
       + "\(keys.grouped) keys" + (isMapLed ? "" : "; the cluster map has no leader")
-      + versionRemark
-    return ([head, ""] + nodeTable(shards).lines + [""] + shardTable(shards).lines)
+      + (asked.hasAutomaticShards == true ? "; automatic shards" : "") + versionRemark
+    let changes = shards.compactMap(\.change)
+    return
+      ([head, ""] + nodeTable(shards).lines + [""] + shardTable(shards).lines
+      + (changes.isEmpty ? [] : [""] + changes))
       .joined(separator: "\n")
   }
 

@@ -23,7 +23,7 @@ struct ClusterCommand: AsyncParsableCommand {
       """)
 
   @Option(
-    help: ArgumentHelp("The number of nodes, from 1 to \(ClusterMap.nodesMax).", valueName: "count")
+    help: ArgumentHelp("The number of nodes, from 1 to \(Self.nodesMax).", valueName: "count")
   )
   var nodes = 3
 
@@ -35,9 +35,19 @@ struct ClusterCommand: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "The initial number of shards; see 'cyclades serve --help'. (default: 1)", valueName: "count")
+      "The initial number of shards, or 'auto'; see 'cyclades serve --help'. (default: 1)",
+      valueName: "count")
   )
-  var shards: Int?
+  var shards: ShardCount?
+
+  @Option(
+    help: ArgumentHelp("Keep the keys that match in one shard. Repeatable.", valueName: "pattern"))
+  var keepTogether: [String] = []
+
+  @Option(
+    help: ArgumentHelp(
+      "Keep the order of a pipeline per 'connection' or per 'shard'.", valueName: "scope"))
+  var pipelineOrder: String?
 
   @Option(
     help:
@@ -79,6 +89,9 @@ struct ClusterCommand: AsyncParsableCommand {
       valueName: "mode"))
   var plainMode: String?
 
+  /// Each kind of port has a range of a hundred.
+  private static let nodesMax = 99
+
   @OptionGroup(title: "Security") var tls: TLSSettings
 
   func validate() throws {
@@ -86,8 +99,8 @@ struct ClusterCommand: AsyncParsableCommand {
     guard ReactorConfiguration.IO(rawValue: io.lowercased()) != nil else {
       throw ValidationError("--io: '\(io)' is not valid. Use auto, uring or epoll")
     }
-    guard (1...ClusterMap.nodesMax).contains(nodes) else {
-      throw ValidationError("--nodes must be from 1 to \(ClusterMap.nodesMax)")
+    guard (1...Self.nodesMax).contains(nodes) else {
+      throw ValidationError("--nodes must be from 1 to \(Self.nodesMax)")
     }
     guard (1...65_535 - 200 - nodes).contains(port) else {
       throw ValidationError(
@@ -179,6 +192,8 @@ struct ClusterCommand: AsyncParsableCommand {
     if let plainMode { arguments += ["--plain-mode", plainMode] }
     if let shards { arguments += ["--shards", "\(shards)"] }
     if let spareShards { arguments += ["--spare-shards", "\(spareShards)"] }
+    arguments += keepTogether.map { "--keep-together=\($0)" }
+    if let pipelineOrder { arguments += ["--pipeline-order", pipelineOrder] }
     if let maxValue { arguments += ["--max-value", maxValue] }
     return arguments + tls.arguments
   }
@@ -202,7 +217,7 @@ struct ClusterCommand: AsyncParsableCommand {
     let terminal = Terminal(descriptor: STDERR_FILENO)
     let start = clock.now
     defer { terminal.clear() }
-    var shards = shards ?? 1
+    var shards = 1
     for node in 1...nodes {
       let address = SocketAddress.loopback(port: UInt16(port + 100 + node))
       var most = -1

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CycladesSimulator
+import CycladesStore
 import Dispatch
 import FoundationEssentials
 import Synchronization
@@ -18,6 +19,7 @@ struct NodeSeeds {
     var acknowledged = 0
     var crashes = 0
     var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0, thawed = 0
+    var merges = 0, createdShards = 0, transactions = 0
     var stopped = 0
     var tornWrites = 0
     var undecided = 0
@@ -34,6 +36,9 @@ struct NodeSeeds {
       moves += report.statistics.moves
       splits += report.statistics.splits
       thawed += report.statistics.thawed
+      merges += report.statistics.merges
+      createdShards += report.statistics.createdShards
+      transactions += report.statistics.transactions
       stopped += report.statistics.stopped
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
@@ -62,7 +67,7 @@ struct NodeSeeds {
     let failures = tally.failures.sorted { $0.seed < $1.seed }
     for report in failures.prefix(5) { print(report) }
     for report in failures.dropFirst(5) {
-      print("seed \(report.seed): FAILED, \(report.failure!.kind)")
+      print("seed \(report.seed): FAILED, \(report.failure!.description.prefix { $0 != "\n" })")
     }
     print(
       "\(count) seeds of whole nodes, \(tally.failures.count) failed, \(tally.undecided) histories "
@@ -70,11 +75,34 @@ struct NodeSeeds {
         + "\(tally.joins) nodes joined, \(tally.leaves) left, \(tally.losses) lost their disks, "
         + "\(tally.moves) copies of shards moved, \(tally.splits) shards were split, "
         + "\(tally.thawed) frozen splits were taken back, "
+        + "\(tally.merges) merges, \(tally.createdShards) shards created, "
+        + "\(tally.transactions) transactions and pipelined commands, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
         + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")
     if !tally.failures.isEmpty { throw ExitCode.failure }
+  }
+
+  /// Plants each bug of transactions, and prints the first seed that finds it.
+  func findBugs() throws {
+    try Restart.withDeterministicHashing()
+    var isAnyMissed = false
+    for bug in TransactionBug.allCases {
+      var options = NodeSimulation.Options(folder: Self.folder)
+      (options.isSteady, options.plantedBug) = (isSteady, bug)
+      if let report = try runAll(options).failures.min(by: { $0.seed < $1.seed }),
+        let failure = report.failure
+      {
+        print(
+          "\(bug): found by seed \(report.seed), \(failure.message.prefix { $0 != "\n" }.prefix(100))"
+        )
+      } else {
+        print("\(bug): NOT FOUND in \(count) seeds")
+        isAnyMissed = true
+      }
+    }
+    if isAnyMissed { throw ExitCode.failure }
   }
 
   private func runAll(_ options: NodeSimulation.Options) throws -> Tally {
@@ -84,7 +112,9 @@ struct NodeSeeds {
     DispatchQueue.concurrentPerform(iterations: jobs) { _ in
       while problem.withLock({ $0 == nil }) {
         let seed = next.add(1, ordering: .relaxed).oldValue
-        guard seed < first + count else { return }
+        guard seed < first + count,
+          options.plantedBug == nil || tally.withLock({ $0.failures.isEmpty })
+        else { return }
         do {
           let report = try NodeSimulation(seed: seed, options: options).run()
           tally.withLock { $0.add(report) }
@@ -98,7 +128,7 @@ struct NodeSeeds {
   }
 
   /// A folder in memory if there is one: simulated disks need no real disk.
-  private static var folder: String {
+  static var folder: String {
     let inMemory = "/dev/shm"
     return FileManager.default.isWritableFile(atPath: inMemory)
       ? inMemory : FileManager.default.temporaryDirectory.path

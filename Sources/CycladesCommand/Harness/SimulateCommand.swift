@@ -55,19 +55,34 @@ struct SimulateCommand: ParsableCommand {
   @Flag(help: "Plant each known bug in turn, and print how many seeds it takes to find it.")
   var bugs = false
 
+  @Option(
+    parsing: .upToNextOption,
+    help: ArgumentHelp(
+      "Simulate clusters of so many nodes, with 16 shards per node, that lose a zone.",
+      valueName: "nodes"))
+  var scale: [Int] = []
+
   func validate() throws {
+    guard scale.allSatisfy({ (4...256).contains($0) && $0.nonzeroBitCount == 1 }) else {
+      throw ValidationError("--scale takes powers of two from 4 to 256")
+    }
     guard (1...1024).contains(jobs) else { throw ValidationError("--jobs must be from 1 to 1024") }
     guard seeds <= UInt64.max - first else {
       throw ValidationError("--first plus --seeds must fit in 64 bits")
     }
-    guard !nodes || (replay == nil && shrink == nil && !bugs && scenario == .swarm) else {
+    guard !nodes || (replay == nil && shrink == nil && scenario == .swarm) else {
       throw ValidationError(
-        "--nodes cannot be combined with --scenario, --replay, --shrink or --bugs")
+        "--nodes cannot be combined with --scenario, --replay or --shrink")
     }
   }
 
   func run() throws {
     let loads = all && !steady && seed == nil ? [false, true] : [steady]
+    if !scale.isEmpty { return try runAtScale() }
+    if nodes, bugs {
+      return try NodeSeeds(seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady)
+        .findBugs()
+    }
     if nodes {
       for isSteady in loads {
         try NodeSeeds(seed: seed, first: first, count: seeds, jobs: jobs, isSteady: isSteady).run()
@@ -106,6 +121,24 @@ struct SimulateCommand: ParsableCommand {
       }
     }
     if hasFailed { throw ExitCode.failure }
+  }
+
+  private func runAtScale() throws {
+    try Restart.withDeterministicHashing()
+    let terminal = Terminal()
+    var rates: [(nodes: Int, messages: Int)] = []
+    for count in Set(scale).sorted() {
+      let simulation = try ScaleSimulation(
+        nodes: count, seed: seed ?? first, folder: NodeSeeds.folder)
+      defer { simulation.tearDown() }
+      rates.append((count, try simulation.run { terminal.line("\(count) nodes: \($0)") }))
+    }
+    // Up to 32 nodes, all exchange fast heartbeats.
+    for (small, large) in zip(rates, rates.dropFirst())
+    where large.nodes > 32 && large.messages * small.nodes >= small.messages * large.nodes {
+      throw CommandFailure(
+        "the messages of an idle node grow linearly from \(small.nodes) to \(large.nodes) nodes")
+    }
   }
 
   /// Runs the seeds and prints the results; returns false if any failed.

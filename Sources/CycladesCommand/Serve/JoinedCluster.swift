@@ -21,7 +21,8 @@ struct JoinedCluster: Codable, Equatable {
     name = report.cluster
     founders = report.founders
     shards = report.foundingShards ?? report.shards.count
-    spareShards = report.shards.count + (report.spares?.count ?? 0) - shards
+    spareShards =
+      report.foundingSpares ?? report.shards.count + (report.spares?.count ?? 0) - shards
     peers = report.nodes.filter { $0.id != node && !$0.peerAddress.isEmpty }.map {
       "\($0.id)=\($0.peerAddress)"
     }

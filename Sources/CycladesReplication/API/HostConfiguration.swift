@@ -11,6 +11,9 @@ public struct GroupConfiguration: Sendable {
   /// The write quorum of the first membership: how many members must have a command on disk before
   /// it is decided; `nil` for a majority. Identical on all nodes. See `Membership.acceptances`.
   public var acceptances: Int?
+  /// Of a group that is added while the cluster runs: its founding voters with their data folders. A
+  /// node that has lost its folder can then not found the group a second time.
+  private(set) var founders: [Member]?
 
   /// Slots that may be proposed beyond the last decided one. A membership change takes effect this
   /// many slots after it is decided. Identical on all nodes and never changed.
@@ -20,7 +23,7 @@ public struct GroupConfiguration: Sendable {
   var schedule: MembershipSchedule {
     MembershipSchedule(
       current: Membership(
-        number: 0, members: members.map { Member(id: $0) }, acceptances: acceptances))
+        number: 0, members: founders ?? members.map { Member(id: $0) }, acceptances: acceptances))
   }
 
   /// Makes a group of `members`.
@@ -28,6 +31,12 @@ public struct GroupConfiguration: Sendable {
     self.id = id
     self.members = members
     self.acceptances = acceptances
+  }
+
+  /// Makes a group for `ReplicaHost.add`.
+  package init(id: UInt32, founders: [Member]) {
+    self.init(id: id, members: founders.map(\.id))
+    self.founders = founders
   }
 }
 
@@ -82,6 +91,8 @@ public struct HostConfiguration: Sendable {
   public var directory: String
   /// Every group of the cluster; this node keeps a replica of those it is a member of.
   public var groups: [GroupConfiguration]
+  /// Whether groups may be added later, so that peers may know some that this host does not.
+  package var mayAddGroups = false
   /// Application data sent to peers in the handshake; at most 1 KiB.
   public var announcement: [UInt8] = []
   /// Election and heartbeat times.

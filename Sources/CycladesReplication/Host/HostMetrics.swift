@@ -26,7 +26,7 @@ package struct HostMetrics: Sendable {
   package init(_ host: ReplicaHost) {
     let reachable = Set(host.connected + [host.node])
     var peers: [NodeID: Bool] = [:]
-    members = host.groups.compactMap { status in
+    members = host.heldGroups.compactMap { status in
       guard let core = host.member(Int(status.id))?.core, let membership = status.membership,
         status.members.contains(host.node)
       else { return nil }

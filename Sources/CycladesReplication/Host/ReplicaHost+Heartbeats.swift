@@ -4,6 +4,8 @@ import Logging
 
 // Node heartbeats (`pulse` on the wire). They feed the failure detector that all quiet groups
 // share, and carry the sender's wall clock and folder generation.
+//
+// In a large cluster, only nodes that share a group exchange fast ones.
 
 extension ReplicaHost {
   /// The cluster's time in milliseconds since 1970, by the clocks of the majority.
@@ -17,19 +19,41 @@ extension ReplicaHost {
   func exchangeHeartbeats() {
     if let due = peerDirectory.heartbeatsDue(now: now, interval: configuration.timing.heartbeat) {
       clock.hear(reactor.wallClockMilliseconds, from: node, at: reactor.clock)
-      for peer in due { sendHeartbeat(to: peer) }
+      sendHeartbeats(to: due)
       updateWatchdog()
       if configuration.share.index == 0 { logPeerAndClockProblems() }
     }
     while let peer = peerDirectory.nextTimedOut(now: now) {
       lost(peer)
-      for index in replicas.indices { member(index)?.step(.silent(peer, now: now)) }
+      for index in held { member(index)?.step(.silent(peer, now: now)) }
     }
   }
 
-  func sendHeartbeat(to peer: NodeID) {
+  /// Of so many heartbeats, a peer that shares no group gets one.
+  private static let slowFactor: UInt64 = 40
+
+  private func sendHeartbeats(to peers: [NodeID]) {
+    guard hasSparseHeartbeats else { return peers.forEach { sendHeartbeat(to: $0) } }
+    var neighbours: Set<NodeID> = []
+    for group in held {
+      guard let schedule = replicas[group]?.core.schedule else { continue }
+      for member in schedule.current.members { neighbours.insert(member.id) }
+      for member in schedule.next?.members ?? [] { neighbours.insert(member.id) }
+    }
+    for peer in peers {
+      let isSlow = !neighbours.contains(peer)
+      // A peer that expects a fast one must be told of the change at once.
+      let isDue = (peerDirectory.heartbeatCount + UInt64(peer.rawValue)) % Self.slowFactor == 0
+      if !isSlow || isDue || !peerDirectory.slowPeers.contains(peer) {
+        sendHeartbeat(to: peer, isSlow: isSlow)
+      }
+    }
+  }
+
+  func sendHeartbeat(to peer: NodeID, isSlow: Bool = false) {
+    if isSlow { peerDirectory.slowPeers.insert(peer) } else { peerDirectory.slowPeers.remove(peer) }
     var heartbeat = header(.pulse, group: 0, bodyByteCount: 0)
-    heartbeat.flags = Frames.acceptsWatchdog
+    heartbeat.flags = Frames.acceptsWatchdog | (isSlow ? Frames.isSlowHeartbeat : 0)
     heartbeat.token = folderGeneration
     heartbeat.time = reactor.wallClockMilliseconds
     peerDirectory.link(to: peer)?.send(&heartbeat, RawSpan())
@@ -41,6 +65,9 @@ extension ReplicaHost {
     clock.hear(heartbeat.time, from: peer, at: reactor.clock)
     peerDirectory.noteHeartbeat(from: peer, now: now)
     noteSignOfLife(of: peer)
+    if heartbeat.flags & Frames.isSlowHeartbeat != 0 {
+      peerDirectory.expect(peer, at: now + 2 * Self.slowFactor * configuration.timing.heartbeat)
+    }
     noteStalls(in: heartbeat, of: peer)
   }
 
@@ -52,7 +79,7 @@ extension ReplicaHost {
     if wasReportedMissing, configuration.share.index == 0 {
       logger.notice("peer is reachable again", metadata: ["peer": "\(peer)"])
     }
-    for index in replicas.indices { member(index)?.wake() }
+    for index in held { member(index)?.wake() }
   }
 
   private func logPeerAndClockProblems() {

@@ -42,6 +42,14 @@ extension ReplicaHost {
     forwarders[group].retryLater()
   }
 
+  /// Tries another member if a presumed leader does not answer. Its slow heartbeats would take longer
+  /// to time out than the request.
+  func doubtSilentLeader(of group: Int) {
+    guard follower(group) == nil, let hint = leaderHints[group], forwarders[group].isSlow(at: hint)
+    else { return }
+    redirected(group, by: hint, node)
+  }
+
   /// The next peer to try after one that knew no leader: round-robin, members first.
   private func peer(after asked: NodeID, _ group: Int) -> NodeID? {
     let members = members(group)
@@ -50,9 +58,11 @@ extension ReplicaHost {
     return (all[position...] + all[..<position]).first(where: peerDirectory.canServeRequests)
   }
 
-  /// The members of the newest membership; without a local replica, the founding members.
+  /// The members of the newest membership; without a local replica, the expected or founding ones.
   func members(_ group: Int) -> [NodeID] {
-    replicas[group]?.core.schedule.newest.members.map(\.id) ?? configuration.groups[group].members
+    if let replica = replicas[group] { return replica.core.schedule.newest.members.map(\.id) }
+    let expected = expectedMembers?(UInt32(group)) ?? []
+    return expected.isEmpty ? groupConfigurations[group].members : expected
   }
 
   /// The leader to name in a redirect. A node without a replica has only a hint and does not pass

@@ -29,7 +29,7 @@ extension ReplicaHost {
   /// shutdown, to avoid elections. Gives up on a group after one election timeout.
   package func handOver(_ done: @escaping () -> Void) {
     handOver(
-      Array(replicas.indices), until: now + configuration.effectiveTiming.electionTimeout, done)
+      held, until: now + configuration.effectiveTiming.electionTimeout, done)
   }
 
   /// A group that comes back from another stopping node is not transferred again.
@@ -99,25 +99,32 @@ extension ReplicaHost {
       header.kind == .canvass && header.flags != Frames.forNonMember && forgotten > 0
       && header.commit >= forgotten
     guard header.kind == .heartbeat || header.kind == .accept || isNeeded, replicas[group] == nil,
-      !storage.isDropping(group)
+      !storage.isDropping(group), group < folder.superblock.durable.groups.count
     else { return nil }
     if forgotten == 0, header.commit > 0,
-      configuration.groups[group].members.contains(node)
+      groupConfigurations[group].members.contains(node)
     {
       // A founding member whose folder was lost. It must not vote until it has everything that the
       // leader has now, and it joins on the leader's next message.
       storage.append(dropOf: group, through: header.commit)
       return nil
     }
+    return addReplica(group)
+  }
+
+  /// Starts an empty replica.
+  @discardableResult
+  func addReplica(_ group: Int) -> Group? {
     var found = RecoveredGroup(index: SlotIndex())
     found.promised = storage.promised[group]
-    found.forgotten = forgotten
+    found.forgotten = storage.forgotten[group]
     do {
       replicas[group] = try makeReplica(group, nil, found, segments: [])
     } catch {
       logger.error("cannot create a replica", metadata: ["group": "\(group)", "error": "\(error)"])
       return nil
     }
+    held.insert(group, at: held.firstIndex { $0 > group } ?? held.count)
     logger.info("joining a group", metadata: ["group": "\(group)"])
     startReplica(group)
     return replicas[group]
@@ -196,7 +203,7 @@ extension ReplicaHost {
   /// Re-adds peers that lost their data folder as learners, in the groups that this node leads.
   func replaceLostFolders() {
     guard folderReplacements.startCheck(now: now) else { return }
-    for group in replicas.indices {
+    for group in held {
       guard let replica = member(group), replica.leads else { continue }
       var members = replica.core.schedule.newest.members
       if let index = members.firstIndex(where: hasLostUndecidedFolder) {

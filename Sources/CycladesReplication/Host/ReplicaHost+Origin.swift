@@ -86,7 +86,7 @@ extension ReplicaHost {
   /// Leaves the groups that this node was about to found, because they exist already. A replica
   /// that it gets back later counts as having forgotten state.
   private func joinRunningCluster() {
-    let founded = replicas.indices.filter { index in
+    let founded = configuration.groups.indices.filter { index in
       guard let replica = member(index), storage.forgotten[index] == 0 else { return false }
       return configuration.groups[index].members.contains(node)
         && replica.core.commit == 0 && replica.core.last == 0

@@ -46,7 +46,7 @@ extension ReplicaHost: PeerHost {
     if origin != nil && peerDirectory.origin(of: peer) != nil || compatibility.requiredVersion > 1 {
       resendHello(to: peer)
     }
-    for index in replicas.indices {
+    for index in held {
       guard let replica = member(index), mayCount(peer, replica) else { continue }
       replica.step(.connected(peer, incarnation: peerDirectory.incarnation(of: peer)))
     }
@@ -56,13 +56,13 @@ extension ReplicaHost: PeerHost {
     // It may come back with an older build.
     stalls.listeningPeers.remove(peer)
     for group in leaderHints.indices where leaderHints[group] == peer { leaderHints[group] = nil }
-    for forwarder in forwarders { forwarder.lost(peer) }
+    for group in busy.groups { forwarders[group].lost(peer) }
   }
 
   func ended(_ peer: NodeID) {
     // Its last frames may still be in flight, and would count as a sign of life.
     peerDirectory.dropInbound(from: peer)
-    for index in replicas.indices { member(index)?.step(.ended(peer, now: now)) }
+    for index in held { member(index)?.step(.ended(peer, now: now)) }
   }
 
   /// Whether a peer's messages may reach the Paxos core. They may if the peer still has the folder
@@ -84,7 +84,7 @@ extension ReplicaHost: PeerHost {
   func received(_ frame: Bytes, from peer: NodeID) -> Bool {
     if isStopping || passOn(frame, from: peer) { return true }
     guard let header = try? WireHeader(verifying: frame.span, cluster: cluster),
-      header.group < UInt32(replicas.count)
+      header.group < UInt32(replicas.count) || configuration.mayAddGroups
     else {
       logger.warning(
         "corrupt frame from a peer; closing the connection", metadata: ["peer": "\(peer)"])
@@ -94,6 +94,12 @@ extension ReplicaHost: PeerHost {
       return true
     }
     let group = Int(header.group)
+    guard group < replicas.count else {
+      if header.kind == .request || header.kind == .query {
+        complete(.notLeader(leader: nil), to: peer, group: group)
+      }
+      return true
+    }
     switch header.kind {
     case .hello:
       guard case .success = acceptHello(frame) else { return false }

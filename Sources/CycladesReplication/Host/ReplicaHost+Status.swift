@@ -4,6 +4,9 @@ extension ReplicaHost {
   /// All groups as this node sees them.
   public var groups: [GroupStatus] { replicas.indices.map { status(of: UInt32($0)) } }
 
+  /// Those of ``groups`` that have a replica here.
+  package var heldGroups: [GroupStatus] { held.map { status(of: UInt32($0)) } }
+
   /// One element of ``groups``.
   package func status(of group: UInt32) -> GroupStatus {
     let index = Int(group)

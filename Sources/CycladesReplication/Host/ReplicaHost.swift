@@ -1,4 +1,4 @@
-import CycladesPaxos
+package import CycladesPaxos
 public import CycladesTransport
 public import Logging
 
@@ -39,8 +39,16 @@ public final class ReplicaHost {
   var storage: Log!
   var snapshots: Snapshots!
   private let newMachine: (UInt32) -> any StateMachine
+  /// Those of the configuration, then the added ones.
+  var groupConfigurations: [GroupConfiguration]
   var replicas: [Group?] = []
-  private(set) var forwarders: [RequestForwarder] = []
+  /// The groups with a replica here, in ascending order.
+  package internal(set) var held: [Int] = []
+  /// Where the application expects a group, if it has no replica here; empty if it does not know.
+  package var expectedMembers: ((UInt32) -> [NodeID])?
+  /// Whether peers that share no group with this node get only slow heartbeats.
+  package var hasSparseHeartbeats = false
+  var forwarders: [RequestForwarder] = []
   private(set) var peerDirectory: PeerDirectory!
   var clock: ClusterClock
   var batching = AdaptiveBatching()
@@ -62,7 +70,7 @@ public final class ReplicaHost {
     _modify { yield &guardedBusy.value }
   }
   /// The groups whose replicas need ticks.
-  private(set) var awake: WorkList
+  var awake: WorkList
   let stalls: StallTracker
   let retired: RetiredMachines
   var counters = HostCounters()
@@ -94,12 +102,14 @@ public final class ReplicaHost {
     stalls = StallTracker(configuration.timing)
     announcement = configuration.announcement
     clock = ClusterClock(of: configuration.node)
-    awake = WorkList(groupCount: configuration.groups.count)
-    guardedBusy = Guarded(awake)
     cluster = configuration.clusterHash
-    leaderHints = Array(repeating: nil, count: configuration.groups.count)
     newMachine = makeMachine
     folder = try DataFolder(configuration) { max(1, reactor.random()) }
+    let groups = configuration.groups + folder.superblock.content.addedGroups
+    groupConfigurations = groups
+    awake = WorkList(groupCount: groups.count)
+    guardedBusy = Guarded(awake)
+    leaderHints = Array(repeating: nil, count: groups.count)
     if folder.identity.isCopy { throw BootID.refusal(of: configuration.node) }
     let byteCount = try folder.byteCount()
     if byteCount > Self.quickBytes {
@@ -109,7 +119,7 @@ public final class ReplicaHost {
     }
     var files = try SnapshotRecovery(folder, cluster: cluster, logger: logger)
     var loaded: [LoadedSnapshot?] = []
-    for group in configuration.groups {
+    for group in groups {
       loaded.append(try files.load(group.id) { makeMachine(group.id) })
     }
     counters.recovery[.superblockCopy] += UInt64(folder.superblock.repairedCopies)
@@ -121,11 +131,11 @@ public final class ReplicaHost {
       recovered, folder: folder, reactor: reactor, segmentBytes: configuration.limits.segmentBytes,
       owner: self)
     peerDirectory = PeerDirectory(timing: configuration.effectiveTiming, host: self)
-    forwarders = configuration.groups.indices.map {
+    forwarders = groups.indices.map {
       RequestForwarder(
         group: $0, node: configuration.node, limits: configuration.limits, host: self)
     }
-    for (index, group) in configuration.groups.enumerated() {
+    for (index, group) in groups.enumerated() {
       let found = recovered.groups[index]
       if found.isStateLost {
         // It was the only founder, and the lost state may have named the current members.
@@ -139,15 +149,14 @@ public final class ReplicaHost {
         storage.append(dropOf: index, through: found.forgotten)
       }
       if found.isDropped { loaded[index] = nil }
-      let isFirstMember =
-        group.members.contains(configuration.node) && !found.isDropped
-        && configuration.share.has(group.id)
+      let isFirstMember = isFounder(of: group) && !found.isDropped
+      let isJoining = configuration.isJoining && group.founders == nil
       let isUnknown = loaded[index] == nil && found.index.isEmpty && found.promised == .zero
       // Logged, because the next start may not have `isJoining` set.
-      if isFirstMember && isUnknown && configuration.isJoining {
+      if isFirstMember && isUnknown && isJoining {
         storage.append(dropOf: index, through: 0)
       }
-      let isMember = isFirstMember && !(isUnknown && configuration.isJoining)
+      let isMember = isFirstMember && !(isUnknown && isJoining)
       guard isMember || loaded[index] != nil || !found.index.isEmpty else {
         replicas.append(nil)
         continue
@@ -155,6 +164,7 @@ public final class ReplicaHost {
       replicas.append(
         try makeReplica(index, loaded[index]?.state, found, segments: recovered.segments))
     }
+    held = replicas.indices.filter { replicas[$0] != nil }
     snapshots = Snapshots(loaded.map { $0?.stored }, host: self)
     snapshots.replace(segmentsThrough: recovered.unalignedThrough)
     try files.removeAll(keeping: loaded.map { $0?.stored.slot })
@@ -209,7 +219,7 @@ public final class ReplicaHost {
   func makeReplica(
     _ index: Int, _ start: SnapshotAssembly.State?, _ found: RecoveredGroup, segments: [LogSegment]
   ) throws(ReplicationError) -> Group {
-    let group = configuration.groups[index]
+    let group = groupConfigurations[index]
     let start =
       start ?? SnapshotAssembly.State(machine: newMachine(group.id), head: SnapshotHead())
     let state = try RecoveredState(
@@ -250,6 +260,7 @@ public final class ReplicaHost {
     storage.stop()
     delegate = nil
     siblings = nil
+    expectedMembers = nil
   }
 
   /// Stops like a killed process, writing nothing more. For the simulator.
@@ -280,14 +291,17 @@ public final class ReplicaHost {
     }
     if now >= sweep.dueAt {
       sweep.dueAt = now + Self.sweepInterval
-      for index in replicas.indices { member(index)?.expireIfDue() }
+      for index in held { member(index)?.expireIfDue() }
       if !sweep.isReclaiming { reclaimMemory(from: 0) }
     }
     awake.keep { replicas[$0]?.core.isQuiet == false }
     replaceLostFolders()
     storage.tick(now)
     scrub()
-    for group in busy.groups { forwarders[group].timeOutRequests() }
+    for group in busy.groups {
+      forwarders[group].timeOutRequests()
+      if hasSparseHeartbeats { doubtSilentLeader(of: group) }
+    }
     busy.keep { !forwarders[$0].isIdle || replicas[$0]?.hasWork == true }
     snapshots.tick(now)
     reactor.schedule(after: Self.tickInterval) { self.tick() }
@@ -296,7 +310,7 @@ public final class ReplicaHost {
   /// Frees the memory of removed data, a part per loop iteration. Commands do this as they run, so
   /// it matters for idle groups.
   private func reclaimMemory(from group: Int) {
-    for index in group..<replicas.count {
+    for index in held where index >= group {
       guard !isStopping, let machine = replicas[index]?.machine as? any SweepingMachine,
         machine.sweep()
       else { continue }
@@ -377,6 +391,7 @@ extension ReplicaHost: LogOwner {
   func dropped(group: Int) {
     if let replica = replicas[group] { retired.add(replica.machine) }
     replicas[group] = nil
+    held.removeAll { $0 == group }
     do {
       try snapshots.forget(group)
       try OutvotedMarker(group: group, in: folder).remove()

@@ -8,6 +8,8 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
   var folder: DataFolder { get }
   var log: Log { get }
   var configuration: HostConfiguration { get }
+  /// The groups with a replica here.
+  var held: [Int] { get }
   func replica(_ group: Int) -> Group?
   func makeMachine(_ group: Int) -> any StateMachine
   /// See `SiblingHosts`.
@@ -40,7 +42,9 @@ final class Snapshots: SnapshotWriterOwner {
   private let provider: SnapshotProvider
   private(set) var counters = Counters()
   /// By group: the snapshot that a restart would begin with.
-  private var stored: [StoredSnapshot?]
+  private var stored: [StoredSnapshot?] {
+    didSet { byteCount = stored.reduce(0) { $0 + ($1?.byteCount ?? 0) } }
+  }
   /// Superseded snapshots, kept until the peers that are pulling them have finished.
   private var retiring: [StoredSnapshot] = []
   private var pulledAt: [SnapshotID: UInt64] = [:]
@@ -70,11 +74,14 @@ final class Snapshots: SnapshotWriterOwner {
 
   init(_ stored: [StoredSnapshot?], host: any SnapshotsHost) {
     self.stored = stored
+    byteCount = stored.reduce(0) { $0 + ($1?.byteCount ?? 0) }
     self.host = host
     space = DiskSpace(segmentBytes: host.configuration.limits.segmentBytes)
     measureDisk = { [folder = host.folder.path] in Files.space(in: folder) }
     provider = SnapshotProvider(host: host)
   }
+
+  func addGroup() { stored.append(nil) }
 
   /// The slot up to which a durable snapshot covers a group's entries; 0 without one. All entries
   /// of a group without a local replica count as covered.
@@ -104,7 +111,7 @@ final class Snapshots: SnapshotWriterOwner {
   }
 
   /// Bytes in all snapshots.
-  var byteCount: Int { stored.reduce(0) { $0 + ($1?.byteCount ?? 0) } }
+  private(set) var byteCount: Int
 
   func stop() {
     writer?.cancel()
@@ -147,7 +154,7 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// Log bytes that no snapshot can cover, and that stay in the log however often it is compacted.
   private var undecidedBytes: Int {
-    stored.indices.reduce(0) { $0 + (host.replica($1)?.core.undecidedBytes ?? 0) }
+    host.held.reduce(0) { $0 + (host.replica($1)?.core.undecidedBytes ?? 0) }
   }
 
   /// The size of a group's next snapshot, or the remainder of the one being written.
@@ -165,7 +172,7 @@ final class Snapshots: SnapshotWriterOwner {
     (space.free, space.total) = disk
     // The node's other reactors may write their snapshots at the same time.
     (space.snapshotBytes, space.logBytes) = host.totals(
-      snapshotBytes: stored.indices.map(bytesToWrite).max() ?? 0, logBytes: host.log.byteCount)
+      snapshotBytes: host.held.map(bytesToWrite).max() ?? 0, logBytes: host.log.byteCount)
   }
 
   /// Whether something in the oldest segment is damaged.

@@ -6,6 +6,8 @@ struct WorkList {
 
   init(groupCount: Int) { isListed = Array(repeating: false, count: groupCount) }
 
+  mutating func addGroup() { isListed.append(false) }
+
   mutating func insert(_ group: Int) {
     guard !isListed[group] else { return }
     isListed[group] = true

@@ -410,6 +410,20 @@ extension Log {
     storeSuperblock {}
   }
 
+  /// Adds groups, and calls back when records of them may be appended.
+  func addGroups(foundedBy founders: [[Member]], _ done: @escaping () -> Void) {
+    for _ in founders {
+      index.append(SlotIndex())
+      promised.append(.zero)
+      forgotten.append(0)
+      isGone.append(false)
+      for position in segments.indices { segments[position].addGroup() }
+      folder.superblock.content.groups.append(GroupMark())
+    }
+    folder.superblock.content.added += founders
+    if !isStopping, !failed { storeSuperblock(done) }
+  }
+
   /// Stores the cluster's origin.
   func remember(origin: UInt64) {
     if isStopping || failed { return }

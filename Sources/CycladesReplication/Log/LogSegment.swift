@@ -15,6 +15,8 @@ struct LogSegment {
   /// By group: the last slot of any record in the segment, 0 for none.
   private(set) var lastSlots: [Slot]
 
+  mutating func addGroup() { lastSlots.append(0) }
+
   mutating func note(_ slot: Slot, group: Int) {
     lastSlots[group] = max(lastSlots[group], slot)
   }

@@ -6,6 +6,15 @@ extension HostConfiguration {
   package static func stored(in directory: String) -> (founders: [NodeID]?, initialState: UInt64)? {
     Superblock.peek(in: directory).map { ($0.identity.founders, $0.identity.initialState) }
   }
+
+  /// The number of groups with which a data folder was created, and its `initialState`.
+  package static func storedGroups(in directory: String, reactors: Int) -> (
+    count: Int, initialState: UInt64
+  )? {
+    Superblock.peek(in: SharedFolder.path(HostShare(count: reactors), in: directory)).map {
+      ($0.groups.count - $0.added.count, $0.identity.initialState)
+    }
+  }
 }
 
 extension ReplicaConfiguration {

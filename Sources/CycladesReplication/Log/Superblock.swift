@@ -36,8 +36,9 @@ struct LogPosition: Equatable {
 /// ```
 ///   u64 magic  u128 checksum of the rest  u32 which copy  u32 bytes of the rest
 ///   rest: u64 sequence  u64 checksum of the one before  u32 segment  u32 offset  u64 generation
-///         u32 groups  u32 bytes of identity  group ...  identity
+///         u32 groups  u32 bytes of identity  group ...  identity  added ...
 ///   group: u64 round  u32 node  u32 damaged span  u64 forgotten  u64 last  u64 commit
+///   added: u8 count  count x { u32 node  u64 incarnation }      the founders of the last groups
 /// ```
 ///
 /// The two pairs of copies are written alternately, each with one fsync. So one pair is always
@@ -55,6 +56,14 @@ final class Superblock: FileCompletion {
     var identity: Identity
     var position = LogPosition()
     var groups: [GroupMark]
+    /// The founders of the groups that were added after the folder was created.
+    var added: [[Member]] = []
+
+    var addedGroups: [GroupConfiguration] {
+      added.enumerated().map {
+        GroupConfiguration(id: UInt32(groups.count - added.count + $0), founders: $1)
+      }
+    }
 
     /// Whether the node has never met a peer or promised a ballot, so that nothing depends on the
     /// groups that the folder was created for.
@@ -76,7 +85,8 @@ final class Superblock: FileCompletion {
   private static let magic: UInt64 = 0x6b6c_6275_7370_7963
   private static let headBytes = 32
   private static let pageBytes = 4096
-  private static let identityBytesMax = 64 << 10
+  /// Room for the identity and for added groups. The file is enlarged when that is used up.
+  private static let spareBytes = 64 << 10
 
   let path: String
   /// The content of the next write.
@@ -84,7 +94,7 @@ final class Superblock: FileCompletion {
   /// Copies that were damaged, or older than their twin, when the file was opened.
   private(set) var repairedCopies = 0
   private(set) var descriptor: Int32 = -1
-  private let stride: Int
+  private var stride: Int
   /// The content that is durable in at least one pair.
   private(set) var durable: Content
   /// The pair that holds `durable`; the other one is written next.
@@ -106,7 +116,7 @@ final class Superblock: FileCompletion {
   }
 
   private static func stride(_ groups: Int) -> Int {
-    LogEncoding.align(headBytes + 40 + 40 * groups + identityBytesMax, pageBytes)
+    LogEncoding.align(headBytes + 40 + 40 * groups + spareBytes, pageBytes)
   }
 
   /// Creates the file durably in a folder that has none.
@@ -117,15 +127,28 @@ final class Superblock: FileCompletion {
     let content = Content(
       identity: identity, groups: Array(repeating: GroupMark(), count: groups))
     let superblock = Superblock(path, content)
-    var file: [UInt8] = []
-    for copy in 0..<copies {
-      var image = superblock.image(content)
-      image[24] = UInt8(copy)
-      file += image + Array(repeating: 0, count: superblock.stride - image.count)
-    }
-    try Files.replace(path, in: folder, with: file)
-    superblock.descriptor = try Files.open(path, O_RDWR)
+    try superblock.replaceFile()
     return superblock
+  }
+
+  /// Atomically replaces the file by four copies of the durable content.
+  private func replaceFile() throws(ReplicationError) {
+    var (file, image) = ([UInt8](), image(durable))
+    for copy in 0..<Self.copies {
+      image[24] = UInt8(copy)
+      file += image + Array(repeating: 0, count: stride - image.count)
+    }
+    try Files.replace(path, in: String(path.dropLast(Self.name.count + 1)), with: file)
+    close()
+    descriptor = try Files.open(path, O_RDWR)
+    isEven = true
+  }
+
+  /// Enlarges the file if a copy no longer fits. That blocks the thread, once in hundreds of groups.
+  private func makeRoom(for byteCount: Int) throws(ReplicationError) {
+    guard byteCount > stride else { return }
+    stride = 2 * byteCount
+    try replaceFile()
   }
 
   /// The newest content in a folder, without locking or changing it; `nil` if none is readable.
@@ -149,7 +172,7 @@ final class Superblock: FileCompletion {
       // be on the disk before the other pair is overwritten.
       try Files.sync(descriptor, path)
       Files.evictPages(descriptor)
-      let size = stride(groups)
+      let size = max(stride(groups), Files.size(of: path) / copies)
       var found: [(content: Content, checksum: UInt64)?] = []
       for copy in 0..<copies {
         found.append(
@@ -173,14 +196,14 @@ final class Superblock: FileCompletion {
           "\(path) has a forked history: the folder was copied and both copies were used. If "
             + "other replicas have the data, start the node with an empty folder")
       }
-      guard newest.content.groups.count == groups else {
+      guard newest.content.groups.count - newest.content.added.count == groups else {
         throw ReplicationError(
           .foreignFolder,
           "\(path) was created with different shards or founding members: start the node with "
             + "its original shards and peers")
       }
       let superblock = Superblock(path, newest.content)
-      superblock.descriptor = descriptor
+      (superblock.descriptor, superblock.stride) = (descriptor, size)
       for pair in 0..<2 {
         let twins = found[2 * pair...2 * pair + 1].map { $0?.content.sequence }
         let newer = twins.count { $0 == newest.content.sequence }
@@ -213,7 +236,6 @@ final class Superblock: FileCompletion {
     rest.append(littleEndian: content.position.offset)
     rest.append(littleEndian: content.position.generation)
     let identity = Array(content.identity.text.utf8)
-    precondition(identity.count <= Superblock.identityBytesMax, "an identity has at most 64 KiB")
     rest.append(littleEndian: UInt32(content.groups.count))
     rest.append(littleEndian: UInt32(identity.count))
     for group in content.groups {
@@ -225,6 +247,13 @@ final class Superblock: FileCompletion {
       rest.append(littleEndian: group.commit)
     }
     rest.append(contentsOf: identity)
+    for founders in content.added {
+      rest.append(UInt8(founders.count))
+      for founder in founders {
+        rest.append(littleEndian: founder.id.rawValue)
+        rest.append(littleEndian: founder.incarnation)
+      }
+    }
     let checksum = WireHeader.checksum(ofBody: rest.bytes.rawSpan, cluster: Superblock.magic)
     var image = Reply()
     image.append(littleEndian: Superblock.magic)
@@ -269,11 +298,21 @@ final class Superblock: FileCompletion {
     guard let text = input.read(byteCount: Int(identityBytes)),
       let identity = Identity(text: String(decoding: text, as: UTF8.self))
     else { return nil }
+    var added: [[Member]] = []
+    while let count = input.read(UInt8.self) {
+      added.append([])
+      for _ in 0..<count {
+        guard let node = input.read(UInt32.self), let incarnation = input.read(UInt64.self) else {
+          return nil
+        }
+        added[added.count - 1].append(Member(id: NodeID(rawValue: node), incarnation: incarnation))
+      }
+    }
     return (
       Content(
         sequence: sequence, parent: parent, identity: identity,
         position: LogPosition(segment: segment, offset: offset, generation: generation),
-        groups: groups),
+        groups: groups, added: added),
       low
     )
   }
@@ -295,6 +334,7 @@ final class Superblock: FileCompletion {
     precondition(!isBusy, "two writes of one superblock")
     for _ in 0..<2 {
       var image = next()
+      try makeRoom(for: image.count)
       let pair = 1 - newerPair
       for copy in [2 * pair, 2 * pair + 1] {
         image[24] = UInt8(copy)
@@ -325,6 +365,7 @@ final class Superblock: FileCompletion {
     called = waiting
     waiting = []
     var image = next()
+    do { try makeRoom(for: image.count) } catch { return finish(error) }
     let first = 2 * (1 - newerPair)
     writing = Writing(content: content, byteCount: image.count)
     for copy in [first, first + 1] {

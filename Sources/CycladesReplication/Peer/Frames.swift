@@ -12,6 +12,8 @@ enum Frames {
   /// Flag of a node heartbeat from a `Watchdog`. Its `slot` is the stall since the last one, in
   /// nanoseconds; `extra` and `count` are the sender's incarnation and boot number.
   static let fromWatchdog: UInt16 = 2
+  /// On a heartbeat: the next one follows only after the slow interval.
+  static let isSlowHeartbeat: UInt16 = 4
 
   /// The kind of a `reply` frame, stored in its flags.
   enum ReplyKind: UInt16 {

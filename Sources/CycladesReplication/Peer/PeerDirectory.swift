@@ -24,7 +24,9 @@ final class PeerDirectory {
 
   private unowned let host: any PeerHost
   private let listener: PeerListener
-  private var links: [NodeID: PeerLink] = [:]
+  private var links: [NodeID: PeerLink] = [:] {
+    didSet { ids = links.keys.sorted() }
+  }
   private var details: [NodeID: Details] = [:]
   private var handshakes = PeerHandshakes()
   private var origins: [NodeID: UInt64] = [:]
@@ -35,6 +37,9 @@ final class PeerDirectory {
   private var silent: Set<NodeID> = []
   private var missing = MissingPeers()
   private var heartbeatAt: UInt64 = 0
+  private(set) var heartbeatCount: UInt64 = 0
+  /// The peers whose last heartbeat from this host was a slow one.
+  var slowPeers: Set<NodeID> = []
 
   init(timing: Timing, host: any PeerHost) {
     self.host = host
@@ -54,7 +59,7 @@ final class PeerDirectory {
   func link(to peer: NodeID) -> PeerLink? { links[peer] }
 
   /// The peers that have a link, in the order of their IDs.
-  var ids: [NodeID] { links.keys.sorted() }
+  private(set) var ids: [NodeID] = []
 
   var count: Int { links.count }
 
@@ -183,6 +188,7 @@ final class PeerDirectory {
   func heartbeatsDue(now: UInt64, interval: UInt64) -> [NodeID]? {
     guard now >= heartbeatAt else { return nil }
     heartbeatAt = now + interval
+    heartbeatCount += 1
     return ids
   }
 
@@ -203,6 +209,9 @@ final class PeerDirectory {
     silent.remove(peer)
     return .returned(wasReportedMissing: missing.remove(peer))
   }
+
+  /// Starts a peer's timeout only at a later time.
+  func expect(_ peer: NodeID, at time: UInt64) { _ = presence.hear(peer, now: time) }
 
   /// Excludes time in which a peer could not be heard from its timeout.
   func discount(_ duration: UInt64, of peer: NodeID, now: UInt64) {

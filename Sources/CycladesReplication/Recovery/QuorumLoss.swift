@@ -92,7 +92,8 @@ public struct QuorumLoss {
     folder = try DataFolder(configuration)
     var files = try SnapshotRecovery(folder, cluster: cluster, logger: logger)
     var loaded: [LoadedSnapshot?] = []
-    for group in configuration.groups {
+    let groups = configuration.groups + folder.superblock.content.addedGroups
+    for group in groups {
       loaded.append(try files.load(group.id) { makeMachine(group.id) })
     }
     let log = try LogRecovery.run(
@@ -101,7 +102,7 @@ public struct QuorumLoss {
     promised = log.groups.map(\.promised)
     forgotten = log.groups.map { max($0.forgotten, $0.isDropped ? 1 : $0.index.last) }
     segments = log.segments.map(\.path)
-    for (index, group) in configuration.groups.enumerated() {
+    for (index, group) in groups.enumerated() {
       var found = log.groups[index]
       let commit = min(found.commit, found.index.last)
       // Treat every accepted entry as decided, as far as the log is readable.

@@ -86,7 +86,7 @@ package struct SizedItems {
   }
 
   /// The offset of an item; all earlier items must be present.
-  static func offset(of index: Int, in bytes: RawSpan) -> Int {
+  package static func offset(of index: Int, in bytes: RawSpan) -> Int {
     (0..<index).reduce(0) { offset, _ in end(of: bytes, at: offset)! }
   }
 

@@ -385,6 +385,14 @@ extension RequestForwarder {
     for read in reads { read.noteLost() }
   }
 
+  /// Whether the oldest request to a peer has waited for half its retransmission timeout.
+  func isSlow(at peer: NodeID) -> Bool {
+    let sent =
+      inFlight.first.map { ($0.sentTo, $0.timer) } ?? reads.first.map { ($0.sentTo, $0.timer) }
+    guard let (route, timer) = sent, route == .peer(peer) else { return false }
+    return timer.sinceSent(host.now) > Self.resendAfter(pendingBytes) / 2
+  }
+
   /// Ends the backoff, because the local replica has learned of a leader.
   func leaderFound() {
     recheckAt = 0

@@ -23,8 +23,21 @@ final class ClusterView {
   private(set) var table: SlotTable
   /// Whether the first shard has all slots, and is not being split.
   private(set) var isUnsharded: Bool
-  /// Called after the slot table has changed, with the splits that have just completed.
+  /// Called after the slot table has changed, with the slots that have just moved.
   var onSlotsChanged: (([SlotTable.Split]) -> Void)?
+  /// Whether the cluster is known to have version 5.
+  private(set) var hasTransactions = false
+  /// Whether the plain port treats all shards as one server. That holds from the start, unless the
+  /// cluster turns out to be older: commands across shards wait for the version.
+  private(set) var isOneKeyspace = false
+  private(set) lazy var coordinator = TransactionCoordinator(
+    self, id: reactor.random(), timeout: configuration.timeout, plantedBug: configuration.plantedBug
+  )
+  /// The highest epoch of the map that this reactor has heard of, and that from which `table` comes.
+  var latestEpoch: UInt64 = 0
+  private var tableEpoch: UInt64?
+  /// Whether the cluster has so many nodes that periodic messages to all must be rare.
+  private(set) var isLarge: Bool
   private var requests = InternalRequests()
 
   /// How often to check whether the local copy of the map has caught up.
@@ -42,6 +55,8 @@ final class ClusterView {
     self.logger = logger
     table = SlotTable(foundingCount: configuration.shards)
     isUnsharded = configuration.shards == 1
+    isLarge = configuration.founders.count > ClusterMap.membersMax
+    (host as? any RebalancerHost)?.replicaHost?.hasSparseHeartbeats = isLarge
     directory = NodeDirectory(own: configuration.node, host)
     rebalancer = (host as? any RebalancerHost).map {
       Rebalancer(configuration, $0, reactor: reactor, reactorIndex: share.index, logger: logger)
@@ -52,6 +67,7 @@ final class ClusterView {
   func release() {
     requests = InternalRequests()
     onSlotsChanged = nil
+    coordinator.release()
   }
 
   // MARK: - Nodes and shards
@@ -60,11 +76,26 @@ final class ClusterView {
 
   /// The replicas of shards on this reactor.
   var localShards: some Sequence<StoreShard> {
-    (0..<UInt32(configuration.shardGroups)).lazy.compactMap { [host] in host.shard($0) }
+    host.held.lazy.compactMap { [host] in host.shard(UInt32($0)) }
+  }
+
+  /// Those of them that this node leads.
+  var ledShards: [(number: Int, store: StoreShard)] {
+    host.held.map(UInt32.init).compactMap { group in
+      host.shard(group).flatMap { host.leader(of: group) == id ? (Int(group), $0) : nil }
+    }
   }
 
   /// Whether this node knows a leader for every shard.
-  var isServing: Bool { table.shards.allSatisfy { host.leader(of: UInt32($0)) != nil } }
+  var isServing: Bool {
+    // Without a replica, the leader is only a guess, which is not worth thousands of lookups.
+    (isLarge ? host.held.filter { !table.isSpare($0) } : table.shards).allSatisfy {
+      host.leader(of: UInt32($0)) != nil
+    }
+  }
+
+  /// The host of this reactor's replicas; `nil` when a test supplies another.
+  var replicaHost: ReplicaHost? { (host as? any RebalancerHost)?.replicaHost }
 
   /// The least number of nodes on which an acknowledged write is durable.
   var quorum: Int { configuration.replicas / 2 + 1 }
@@ -91,6 +122,9 @@ final class ClusterView {
   func write(
     _ command: [UInt8], to group: UInt32, _ completion: @escaping InternalRequests.Completion
   ) {
+    if group == .severalShards {
+      return coordinator.run(command) { completion($0.completion.outcome, $0.completion.reply) }
+    }
     let context = requests.register(completion)
     host.write(group, context, command.rawSpan)
   }
@@ -104,13 +138,19 @@ final class ClusterView {
   }
 
   /// The context for an internal request that the caller submits itself.
-  func register(_ completion: @escaping InternalRequests.Completion) -> RequestContext {
-    requests.register(completion)
+  func register(
+    late: (([UInt8]) -> Void)? = nil, _ completion: @escaping InternalRequests.Completion
+  ) -> RequestContext {
+    requests.register(late: late, completion)
   }
 
   /// Completes an internal request.
   func complete(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    requests.remove(context)?(outcome, [UInt8](copying: reply))
+    requests.remove(context, outcome)?(outcome, [UInt8](copying: reply))
+  }
+
+  func completeLate(_ context: RequestContext, _ reply: RawSpan) {
+    requests.removeLate(context)?([UInt8](copying: reply))
   }
 
   // MARK: - Cluster map
@@ -121,10 +161,26 @@ final class ClusterView {
   /// Whether all replicas of a shard know the entries of a cluster version. Until this node has a
   /// map, its replica tells.
   func hasReached(_ version: ClusterVersion, in group: UInt32) -> Bool {
-    map?.version ?? host.shard(group)?.clusterVersion ?? .v1 >= version
+    hasTransactions && version <= .v5
+      || map?.version ?? host.shard(group == .severalShards ? 0 : group)?.clusterVersion ?? .v1
+        >= version
   }
 
-  /// The Paxos group of the cluster map, which follows those of the shards.
+  /// Records the cluster version, and whether version 5 may already be in force elsewhere.
+  func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
+    hasTransactions = hasTransactions || version >= .v5
+    isOneKeyspace = hasTransactions || mayHaveTransactions
+    table.shardsAdaptCursors = isOneKeyspace
+  }
+
+  /// Adds patterns of `--keep-together` that a shard has committed.
+  func keep(_ patterns: [[UInt8]]) {
+    for pattern in patterns where !table.keptPatterns.contains(pattern) {
+      table.keptPatterns.append(pattern)
+    }
+  }
+
+  /// The Paxos group of the cluster map, which follows those of the first shards.
   var mapGroup: UInt32 { UInt32(configuration.shardGroups) }
 
   /// Changes the cluster map. When `completion` runs, the local copy includes the change.
@@ -151,18 +207,30 @@ final class ClusterView {
   }
 
   private func awaitMap(_ epoch: Int64, _ done: @escaping () -> Void) {
+    latestEpoch = max(latestEpoch, UInt64(clamping: epoch))
     if let map, map.epoch >= epoch { return done() }
     reactor.schedule(after: Self.mapPollInterval) { [weak self] in self?.awaitMap(epoch, done) }
   }
 
   // MARK: - Splits
 
-  /// Updates the slot table from the cluster map.
+  /// Updates the groups and the slot table from the cluster map.
   func refreshSplits() {
-    guard var splits = map?.splits, splits != table.splits else { return }
+    // A replica of the map that is being rebuilt goes through earlier epochs.
+    guard let map, tableEpoch.map({ map.epoch > $0 }) ?? true, let host = replicaHost else {
+      return
+    }
+    tableEpoch = map.epoch
+    (isLarge, host.hasSparseHeartbeats) = (map.isLarge, map.isLarge)
+    host.add(map.layout?.groups(from: host.groupCount) ?? [])
+    host.expectedMembers = { [mapGroup, plan = map.plan, voters = map.voters()] group in
+      group == mapGroup
+        ? voters.map { NodeID($0) } : plan.members(of: Int(group)).map(NodeID.init(member:))
+    }
     // A notice may have been faster than the map.
+    var splits = map.splits
     for index in splits.indices where isDone(splits[index]) { splits[index].isDone = true }
-    if splits != table.splits { adopt(splits) }
+    adopt(map.table.with(splits: splits))
   }
 
   /// Whether this node knows that the target of a split owns its slots.
@@ -184,7 +252,7 @@ final class ClusterView {
     var splits = table.splits
     if let index = splits.firstIndex(where: { !$0.isDone && Self.notice(of: $0) == notice }) {
       splits[index].isDone = true
-      adopt(splits)
+      adopt(table.with(splits: splits))
     }
   }
 
@@ -197,11 +265,12 @@ final class ClusterView {
     return notice.bytes
   }
 
-  private func adopt(_ splits: [SlotTable.Split]) {
-    let known = table.splits.filter(\.isDone).map(\.target)
-    table = SlotTable(foundingCount: table.foundingCount, splits: splits)
-    isUnsharded = table.foundingCount == 1 && splits.isEmpty
-    onSlotsChanged?(splits.filter { $0.isDone && !known.contains($0.target) })
+  private func adopt(_ new: SlotTable) {
+    let old = table
+    table = new
+    (table.keptPatterns, table.shardsAdaptCursors) = (old.keptPatterns, isOneKeyspace)
+    isUnsharded = table.isUnsharded
+    if table != old { onSlotsChanged?(table.moves(since: old)) }
   }
 
   /// Wraps a command for a whole shard with the end of the shard's slots, if a split has cut them.

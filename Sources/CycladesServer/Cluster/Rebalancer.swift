@@ -15,9 +15,12 @@ protocol RebalancerHost: ShardHost {
   var origin: UInt64? { get }
   func canAgreeOnOrigin(with nodes: [NodeID]) -> Bool
   func keep(origin: UInt64)
+  var replicaHost: ReplicaHost? { get }
 }
 
-extension ReplicaHost: RebalancerHost {}
+extension ReplicaHost: RebalancerHost {
+  var replicaHost: ReplicaHost? { self }
+}
 
 /// Moves the shards that this node leads to the nodes that the cluster map assigns them to.
 ///
@@ -25,7 +28,7 @@ extension ReplicaHost: RebalancerHost {}
 /// compares the plan with the shard's members and takes the next step. After a failover the new
 /// leader sees the same plan and continues.
 final class Rebalancer {
-  /// The Paxos group of the cluster map, which follows those of the shards.
+  /// The Paxos group of the cluster map, which follows those of the first shards.
   let group: UInt32
   private let configuration: StoreServerConfiguration
   private unowned let host: any RebalancerHost
@@ -84,7 +87,19 @@ final class Rebalancer {
   }
 
   /// This node's copy of the map; `nil` until it has received one.
-  var map: ClusterMap? { host.machine(of: group) as? ClusterMap }
+  var map: ClusterMap? {
+    let own = host.machine(of: group) as? ClusterMap
+    guard let fetchedMap else { return own }
+    return own?.epoch ?? 0 > fetchedMap.epoch ? own : fetchedMap
+  }
+
+  /// The map that ``MapFollower`` has last fetched.
+  var fetchedMap: ClusterMap?
+
+  var leadsMap: Bool {
+    host.leader(of: group) == configuration.node
+      && host.heldGroups.contains { $0.id == group && $0.role == .leader }
+  }
 
   /// Submits a change of the map. The result is not reported: callers observe the map.
   func submit(_ change: String) {
@@ -153,7 +168,7 @@ final class Rebalancer {
   /// On the map's leader: marks nodes as away after the grace period, and as back when they return.
   private func detectDeadNodes(_ map: ClusterMap) {
     guard let grace = configuration.evictionGrace,
-      host.groups.last?.role == .leader
+      leadsMap
     else {
       deadNodes = DeadNodeDetector()
       return
@@ -172,7 +187,7 @@ final class Rebalancer {
   /// it.
   private func agreeOnOrigin(_ map: ClusterMap) {
     if let origin = map.origin { return host.keep(origin: origin) }
-    guard host.groups.last?.role == .leader,
+    guard leadsMap,
       host.canAgreeOnOrigin(with: map.nodes.map { NodeID(rawValue: $0.id) })
     else {
       allConnectedSince = nil
@@ -191,11 +206,11 @@ final class Rebalancer {
   /// The map in a copied data folder still lists the nodes of the original cluster. So until the
   /// map has this node's own address, its addresses are not tried for peers that are already known.
   private func connectToNodes(_ map: ClusterMap) {
-    let peers = host.peers
+    let peers = Dictionary(uniqueKeysWithValues: host.peers.map { ($0.node, $0.isConnected) })
     let hasOwnAddress = map.node(configuration.node.rawValue)?.address == address
     for node in map.nodes where node.id != configuration.node.rawValue && !node.address.isEmpty {
       let id = NodeID(rawValue: node.id)
-      if let peer = peers.first(where: { $0.node == id }), peer.isConnected || !hasOwnAddress {
+      if let isConnected = peers[id], isConnected || !hasOwnAddress {
         continue
       }
       // The node itself announced the address in this form, so it parses.
@@ -218,7 +233,7 @@ final class Rebalancer {
 
   /// Takes the next step of the first led group that has one; false if none has.
   private func takeStep(_ map: ClusterMap) -> Bool {
-    let led = host.groups.filter { $0.leader == configuration.node && $0.role == .leader }
+    let led = host.heldGroups.filter { $0.leader == configuration.node && $0.role == .leader }
     let connected = Set(host.peers.filter(\.isConnected).map(\.node))
     // A disconnected learner does not count: it receives nothing, and may never return.
     var moving = led.count { status in
@@ -228,6 +243,8 @@ final class Rebalancer {
         } == true
     }
     for status in led {
+      // After a restart, the map may be older than the group.
+      if status.id > group, status.id >= map.layout?.groupCount ?? 0 { continue }
       guard status.nextMembership == nil, let members = status.membership?.members,
         let move = ShardMove.next(
           members, wanted: wanted(status.id, map), leader: configuration.node,
@@ -245,12 +262,12 @@ final class Rebalancer {
 
   /// Sets the preferred leader on every replica, including followers, which may lead later.
   private func setPreferredLeaders(_ map: ClusterMap) {
-    if !configuration.leadsNearClients, shardLoad != nil, map.splits.contains(where: \.isDone) {
+    if !configuration.leadsNearClients, shardLoad != nil, map.table.shards.count > 1 {
       // A single shard follows its clients because there is nothing to balance. After a split there
       // is.
       shardLoad = nil
     }
-    for status in host.groups where status.role != nil {
+    for status in host.heldGroups where status.role != nil {
       host.favour(preferredLeader(of: status.id, map), for: status.id)
     }
   }
@@ -273,7 +290,7 @@ final class Rebalancer {
     }
     let voters = map.voters()
     return voters.map { ShardMove.WantedMember(node: NodeID(rawValue: $0), votes: true) }
-      + map.nodes.filter { !voters.contains($0.id) }.map {
+      + map.nodes.filter { !voters.contains($0.id) && !map.isLarge }.map {
         ShardMove.WantedMember(node: NodeID(rawValue: $0.id), votes: false)
       }
   }

@@ -66,6 +66,10 @@ protocol ShardHost: AnyObject {
   /// The replicas of this node, by group.
   var groups: [GroupStatus] { get }
 
+  /// The groups with a replica on this reactor, in ascending order, and their states.
+  var held: [Int] { get }
+  var heldGroups: [GroupStatus] { get }
+
   /// The other nodes.
   var peers: [PeerStatus] { get }
 
@@ -89,26 +93,58 @@ extension ReplicaHost: ShardHost {
 extension ShardHost {
   func isHeld(_ group: UInt32) -> Bool { shard(group) != nil }
 
+  var held: [Int] { groups.map { Int($0.id) } }
+  var heldGroups: [GroupStatus] { groups }
+
   /// Submits a parsed request. It is packed directly into its batch, or around a large argument.
   func submit(
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
-    to group: UInt32, isWrite: Bool, _ context: RequestContext
+    to group: UInt32, isWrite: Bool, tag: ConnectionTag? = nil, _ context: RequestContext
   ) {
     let size = PackedCommand.byteCount(arguments)
+    if isWrite, let large = largeArgument(of: arguments, size),
+      let body = keep(arguments[large], for: group)
+    {
+      let (head, tail) = PackedCommand.around(large, command, arguments, version)
+      var prefix = Reply()
+      tag?.encode(into: &prefix)
+      return write(group, context, KeptCommand(head: prefix.bytes + head, body: body, tail: tail))
+    }
+    unsafe submit(byteCount: size, to: group, isWrite: isWrite, tag: tag, context) {
+      unsafe PackedCommand.encode(command, arguments, version, into: $0)
+    }
+  }
+
+  /// Submits a command that is packed already.
+  func submit(
+    _ packed: [UInt8], to group: UInt32, isWrite: Bool, tag: ConnectionTag?,
+    _ context: RequestContext
+  ) {
+    if tag == nil {
+      return isWrite ? write(group, context, packed.rawSpan) : read(group, context, packed.rawSpan)
+    }
+    unsafe submit(byteCount: packed.count, to: group, isWrite: isWrite, tag: tag, context) {
+      unsafe $0.copyMemory(from: packed, byteCount: packed.count)
+    }
+  }
+
+  @inline(__always)
+  private func submit(
+    byteCount: Int, to group: UInt32, isWrite: Bool, tag: ConnectionTag?, _ context: RequestContext,
+    _ encode: (UnsafeMutableRawPointer) -> Void
+  ) {
+    let offset = tag == nil ? 0 : ConnectionTag.byteCount
+    func encodeAll(_ start: UnsafeMutableRawPointer) {
+      if let tag {
+        unsafe start.storeBytes(of: tag.code.littleEndian, as: UInt16.self)
+        unsafe start.storeBytes(of: tag.connection.littleEndian, toByteOffset: 2, as: UInt64.self)
+      }
+      unsafe encode(start + offset)
+    }
     if isWrite {
-      if let large = largeArgument(of: arguments, size),
-        let body = keep(arguments[large], for: group)
-      {
-        let (head, tail) = PackedCommand.around(large, command, arguments, version)
-        return write(group, context, KeptCommand(head: head, body: body, tail: tail))
-      }
-      unsafe write(group, context, byteCount: size) {
-        unsafe PackedCommand.encode(command, arguments, version, into: $0)
-      }
+      unsafe write(group, context, byteCount: offset + byteCount, encodeAll)
     } else {
-      unsafe read(group, context, byteCount: size) {
-        unsafe PackedCommand.encode(command, arguments, version, into: $0)
-      }
+      unsafe read(group, context, byteCount: offset + byteCount, encodeAll)
     }
   }
 

@@ -35,7 +35,7 @@ final class ShardSplitter {
   private var isStepInFlight = false
   /// The shard from which moved keys are being deleted, and its scan cursor; the cursor is `nil`
   /// once all were found.
-  private var cleanup: (shard: Int, position: UInt64?)?
+  private var cleanup: (shard: Int, end: Int, round: UInt32, position: UInt64?)?
   /// Whether a call of `advance` is scheduled.
   private var isScheduled = false
   private var isStopped = false
@@ -90,6 +90,7 @@ final class ShardSplitter {
   /// Takes the next step, unless one is in flight.
   private func advance() {
     guard !isStepInFlight else { return }
+    cluster.refreshSplits()
     if let run, !leads(run.split.source) || wanted(run.split) == nil { self.run = nil }
     // Delete the leftovers of an earlier split first, or they would move with this one.
     if run?.move.isBeginning ?? true, deleteMovedKeys() { return }
@@ -121,13 +122,15 @@ final class ShardSplitter {
     for split in cluster.map?.splits ?? [] where !split.isDone && leads(split.source) {
       if cluster.isDone(split) {
         // The split is committed, but the map does not record that yet.
-        cluster.rebalancer?.submit("moved \(split.target)")
+        recordInMap(split)
         continue
       }
       run = Run(
         split: split, end: cluster.table.cut(of: split.source) ?? KeySlot.count,
         startedAt: cluster.reactor.now,
-        move: SlotMove(from: split.slot, round: split.round))
+        move: SlotMove(
+          from: split.slot, to: cluster.table.slots(of: split.source).upperBound, round: split.round
+        ))
       logger.info(
         split.isCancelled ? "rolling back a shard split" : "splitting a shard",
         metadata: ["shard": "\(split.source)", "into": "\(split.target)", "slot": "\(split.slot)"])
@@ -140,7 +143,7 @@ final class ShardSplitter {
     guard let run else { return }
     self.run = nil
     cluster.announce(run.split)
-    cluster.rebalancer?.submit("moved \(run.split.target)")
+    recordInMap(run.split)
     let frozen = run.frozenAt.map { "\(cluster.reactor.now - $0)" } ?? "by another leader"
     logger.info(
       "a shard was split",
@@ -148,6 +151,11 @@ final class ShardSplitter {
         "shard": "\(run.split.source)", "into": "\(run.split.target)", "frozen": "\(frozen)",
       ])
     advance(after: .zero)
+  }
+
+  private func recordInMap(_ split: SlotTable.Split) {
+    cluster.rebalancer?.submit(
+      "moved \(split.target)" + (cluster.map?.layout == nil ? "" : " \(split.round)"))
   }
 
   /// Ends a cancelled split. If the map misses this change, the rollback is repeated.
@@ -159,12 +167,19 @@ final class ShardSplitter {
 
   /// Takes one step of deleting moved keys; false if there are none.
   private func deleteMovedKeys() -> Bool {
-    for shard in cluster.table.shards where cluster.table.isCut(shard) && leads(shard) {
+    for shard in cluster.host.held where cluster.table.isCut(shard) && leads(shard) {
       // If the shard's slots end earlier than the table says, another split is in progress.
       guard let store = cluster.host.shard(UInt32(shard)), let end = store.endWithLeftoverKeys,
         end == cluster.table.cut(of: shard)
       else { continue }
-      if cleanup?.shard != shard { cleanup = (shard, 0) }
+      // So is one if the map lags behind a merge and a split at the same slot.
+      let round = store.departureRound
+      guard let map = cluster.map, round <= map.round,
+        map.layout?.merge(of: shard)?.round ?? round >= round
+      else { continue }
+      if cleanup?.shard != shard || cleanup?.end != end || cleanup?.round != round {
+        cleanup = (shard, end, round, 0)
+      }
       var keys: [[UInt8]] = []
       if let position = cleanup?.position {
         let found = store.leftoverKeys(from: position, count: Self.keysPerScan)
@@ -175,7 +190,9 @@ final class ShardSplitter {
           return true
         }
       }
-      submit(PackedCommand.move(.forget(end: end, keys)), to: shard, from: shard, isMoveStep: false)
+      submit(
+        PackedCommand.move(.forget(end: end, keys), round: round), to: shard, from: shard,
+        isMoveStep: false)
       return true
     }
     cleanup = nil
@@ -210,6 +227,7 @@ final class ShardSplitter {
     later(after: delay) { splitter in
       splitter.isStepInFlight = false
       if outcome == .done || isTooLarge {
+        if !step.isMoveStep, numbers == nil { splitter.cleanup = nil }
         if step.isMoveStep { splitter.run?.move.answered(isTooLarge ? nil : numbers) }
       } else if splitter.leads(step.source) {
         // Steps are idempotent, so this is safe whatever the outcome was.

@@ -59,7 +59,7 @@ final class VersionUpgrader {
     // hold, its first commands would be applied by the old rules.
     let configuration = cluster.configuration
     if !configuration.isJoining, configuration.founders.contains(cluster.id),
-      configuration.supportedVersion > .v1, host.groups.allSatisfy({ $0.last == 0 })
+      configuration.supportedVersion > .v1, host.heldGroups.allSatisfy({ $0.last == 0 })
     {
       foundedAt = cluster.reactor.now
       gate.hold(for: Self.holdID, atMost: Self.founderTimeout + Self.versionTimeout)
@@ -69,11 +69,22 @@ final class VersionUpgrader {
 
   func stop() { isStopped = true }
 
+  /// Once this node requires version 5, clients of others may use it before the next tick.
+  func iterationEnding() {
+    guard !cluster.isOneKeyspace, host.compatibility.requiredVersion >= ClusterVersion.v5.rawValue
+    else { return }
+    cluster.note(.v1, mayHaveTransactions: true)
+  }
+
   private func tick() {
     if isStopped { return }
     if let foundedAt { awaitFounders(since: foundedAt) }
     let isHoldingWrites = gate.isHolding(for: Self.holdID)
     var isBusy = foundedAt != nil || isHoldingWrites
+    if !cluster.hasTransactions {
+      cluster.note(cluster.map?.version ?? .v1, mayHaveTransactions: mayHaveTransactions)
+      isBusy = isBusy || cluster.isOneKeyspace
+    }
     if let map = cluster.map {
       let leadsMap = cluster.share.has(mapGroup) && host.leader(of: mapGroup) == cluster.id
       if leadsMap, raiseVersion(of: map) { isBusy = true }
@@ -85,7 +96,7 @@ final class VersionUpgrader {
       }
       mapVersion = map.version
       upgradeShards(
-        to: map.version, includingOthers: hasRisen && (leadsMap || isHoldingWrites))
+        to: map.version, includingOthers: hasRisen && (leadsMap || isHoldingWrites && !map.isLarge))
       // A node's writes to a shard are applied in order, so those that waited come after the
       // upgrade.
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
@@ -94,6 +105,18 @@ final class VersionUpgrader {
     cluster.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in
       self?.tick()
     }
+  }
+
+  /// Whether the cluster may have version 5, although this node's copy of the map does not. All nodes
+  /// require a version before it is used, so any peer that does not proves the opposite.
+  private var mayHaveTransactions: Bool {
+    guard cluster.configuration.supportedVersion >= .v5 else { return false }
+    let peers = host.peers.compactMap { host.compatibility(of: $0.node) }
+    return peers.isEmpty
+      || (peers + [host.compatibility]).contains {
+        $0.requiredVersion >= ClusterVersion.v5.rawValue
+      }
+      || gate.isHolding(for: Self.holdID) && foundedAt == nil
   }
 
   /// Holds writes back for as long as the version is about to rise, but not for a missing founder.
@@ -122,7 +145,8 @@ final class VersionUpgrader {
       version > map.version.rawValue
     else { return false }
     // A new leader's copy of the map may lack a node until it has applied all of its log.
-    guard let log = host.groups.last, log.role == .leader, log.applied == log.last else {
+    let log = host.status(of: mapGroup)
+    guard log.role == .leader, log.applied == log.last else {
       return true
     }
     host.require(version: version)
@@ -135,7 +159,8 @@ final class VersionUpgrader {
   /// Takes step 3 for the shards that this reactor leads, or for all of them at once.
   private func upgradeShards(to version: ClusterVersion, includingOthers: Bool) {
     guard version > .v1 else { return }
-    for group in 0..<mapGroup {
+    let groups = includingOthers ? Array(0..<host.groupCount) : host.held
+    for group in groups.map(UInt32.init) where group != mapGroup {
       let isBehind =
         host.leader(of: group) == cluster.id
         && host.shard(group)?.clusterVersion ?? version < version

@@ -7,11 +7,13 @@ import CycladesTransport
 struct ClusterStatus {
   private let store: StoreNode
   private let cluster: ClusterView
+  private let map: ClusterMap?
   private let parts: [ReactorReport]
 
   init(_ node: StoreNode, parts: [ReactorReport]? = nil) {
     store = node
     cluster = node.cluster
+    map = node.cluster.map
     self.parts = parts ?? node.commands.reports(of: node)
   }
 
@@ -22,7 +24,12 @@ struct ClusterStatus {
   }
 
   /// The voters of the cluster map, including its learners.
-  private func mapVoters() -> [NodeID] { mapGroup()?.voters ?? [] }
+  private func mapVoters() -> [NodeID] {
+    if mapGroup()?.membership == nil, let map, map.isLarge {
+      return map.voters().map { NodeID($0) }
+    }
+    return mapGroup()?.voters ?? []
+  }
 
   private func mapGroup() -> GroupStatus? {
     parts.flatMap(\.groups).first { $0.id == UInt32(cluster.configuration.shardGroups) }
@@ -30,13 +37,13 @@ struct ClusterStatus {
 
   /// The groups of all shards, including spare ones, each as its reactor reports it.
   private func shardGroups() -> [GroupStatus] {
-    parts.flatMap(\.groups).filter { $0.id < UInt32(cluster.configuration.shardGroups) }
+    parts.flatMap(\.groups).filter { $0.id != cluster.mapGroup }
       .sorted { $0.id < $1.id }
   }
 
   /// The nodes that should hold a shard; `nil` while this node has no map.
   private func planned(_ shard: UInt32) -> [UInt32]? {
-    cluster.map?.plan.members(of: Int(shard)).compactMap { UInt32($0) }
+    map?.plan.members(of: Int(shard)).compactMap { UInt32($0) }
   }
 
   private func status(
@@ -55,7 +62,26 @@ struct ClusterStatus {
       commit: group.commit, applied: group.applied, lag: group.commit - group.applied,
       keys: keyCounts[group.id] ?? 0, splitsAt: split?.slot,
       splitsInto: split.map { UInt32($0.target) },
-      secondsAhead: group.secondsAhead > 0 ? group.secondsAhead : nil)
+      secondsAhead: group.secondsAhead > 0 ? group.secondsAhead : nil,
+      mergesInto: map?.layout?.merges.first { $0.source == group.id }.map { UInt32($0.target) },
+      reason: reason(of: group, split)?.rawValue)
+  }
+
+  private func reason(of group: GroupStatus, _ split: SlotTable.Split?) -> StatusReport.Shard
+    .Reason?
+  {
+    guard let map else { return nil }
+    if let split {
+      return map.layout?.reasons[split.target].flatMap { .init(rawValue: $0.rawValue) } ?? .request
+    }
+    if map.layout?.merge(of: Int(group.id))?.source == Int(group.id) { return .small }
+    let holders = Set(group.holders.map(\.rawValue))
+    guard group.membership != nil, let planned = planned(group.id), holders != Set(planned) else {
+      return nil
+    }
+    let leaving = holders.subtracting(planned).compactMap(map.node)
+    return leaving.contains(where: \.isAway)
+      ? .unreachable : leaving.contains(where: \.isDraining) ? .drain : .balance
   }
 
   /// What this node knows about the cluster.
@@ -66,20 +92,20 @@ struct ClusterStatus {
     let clockErrors = cluster.host.clockErrors
     return StatusReport(
       cluster: cluster.configuration.cluster,
-      origin: cluster.map?.origin.map { String($0, radix: 16) }, epoch: cluster.map?.epoch,
-      ring: cluster.map?.ringDigest,
+      origin: map?.origin.map { String($0, radix: 16) }, epoch: map?.epoch,
+      ring: map?.ringDigest,
       node: cluster.id.rawValue,
-      version: ServerVersion.cyclades, clusterVersion: cluster.map?.version.rawValue,
+      version: ServerVersion.cyclades, clusterVersion: map?.version.rawValue,
       uptimeSeconds: store.statistics.startedAt.seconds(until: cluster.reactor.now),
       clients: parts.total(\.clientCount),
       founders: cluster.configuration.founders.map(\.rawValue).sorted(),
       nodes: cluster.knownNodes.map { node in
         StatusReport.Node(
           id: node.rawValue, peerAddress: cluster.peerAddress(of: node)?.description ?? "",
-          weight: cluster.map?.node(node.rawValue)?.weight ?? 100,
-          isDraining: cluster.map?.node(node.rawValue)?.isDraining ?? false,
-          isAway: cluster.map?.node(node.rawValue)?.isAway,
-          zone: cluster.map?.node(node.rawValue)?.zone,
+          weight: map?.node(node.rawValue)?.weight ?? 100,
+          isDraining: map?.node(node.rawValue)?.isDraining ?? false,
+          isAway: map?.node(node.rawValue)?.isAway,
+          zone: map?.node(node.rawValue)?.zone,
           clusterAddress: cluster.directory.address(of: node, for: .cluster)?.description,
           plainAddress: cluster.directory.address(of: node, for: .plain)?.description,
           isConnected: cluster.directory.isConnected(to: node),
@@ -88,6 +114,8 @@ struct ClusterStatus {
           supportedVersion: store.replicaHost?.compatibility(of: node)?.supportedVersion)
       },
       foundingShards: cluster.configuration.shards,
+      foundingSpares: cluster.configuration.shardGroups - cluster.configuration.shards,
+      hasAutomaticShards: map?.layout?.isAutomatic,
       shards: groups.filter { used.contains($0.id) }.map { status(of: $0, keyCounts) },
       spares: groups.filter { !used.contains($0.id) }.map { status(of: $0, keyCounts) },
       mapVoters: mapVoters().map(\.rawValue),

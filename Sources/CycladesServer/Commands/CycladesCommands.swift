@@ -58,7 +58,7 @@ extension ServerCommands {
   /// CYCLADES STATUS returns this node's view of the cluster as one line of JSON.
   ///
   /// CYCLADES NODES (DRAIN|UP|REMOVE id, WEIGHT id hundredths, REPLACE id successor, SPLIT|CANCEL
-  /// shard) submits a change of the cluster map and replies at once; the status shows when it is
+  /// shard, AUTO ON|OFF) submits a change of the cluster map and replies at once; the status shows when it is
   /// applied.
   ///
   /// CYCLADES NODES PLAN change ... returns the status with the plan that these `ClusterMap`

@@ -27,12 +27,23 @@ struct MapChanges {
       return reply.appendError("ERR syntax error")
     }
     guard
-      !["join", "away", "back", "moved", "kept", "origin", "version", "users"].contains(words[0])
+      ![
+        "join", "away", "back", "moved", "kept", "origin", "version", "users", "divide", "merge",
+        "merged", "unmerged",
+      ].contains(words[0])
     else {
       return reply.appendError("ERR '\(words[0])' is an internal change that only nodes submit")
     }
     var change = words.joined(separator: " ")
-    if words[0] == "split" {
+    if words[0] == "auto", map.version < .v5 {
+      return reply.appendError(
+        "ERR automatic shards need cluster version 5; finish the upgrade of all nodes")
+    }
+    if change == "auto on" {
+      change += " \(cluster.mapGroup)"
+    } else if words[0] == "auto", change != "auto off" {
+      return reply.appendError("ERR CYCLADES NODES AUTO takes ON or OFF")
+    } else if words[0] == "split" {
       do {
         change = try split(words, map)
       } catch {
@@ -71,9 +82,17 @@ struct MapChanges {
 
   /// The map change that splits a shard's slots in half.
   private func split(_ words: [String], _ map: ClusterMap) throws(StoreError) -> String {
-    let table = SlotTable(foundingCount: cluster.table.foundingCount, splits: map.splits)
-    let spares = cluster.configuration.shards..<cluster.configuration.shardGroups
-    let split = try table.halving(words.count == 2 ? Int(words[1]) ?? -1 : -1, spares: spares)
-    return "split \(split.source) \(split.target) \(split.slot)"
+    let configuration = cluster.configuration
+    let spares =
+      map.layout.map { $0.groupCount..<$0.groupCount + 1 } ?? configuration
+      .shards..<configuration.shardGroups
+    let split = try map.table.halving(words.count == 2 ? Int(words[1]) ?? -1 : -1, spares: spares)
+    if map.layout == nil { return "split \(split.source) \(split.target) \(split.slot)" }
+    guard let change = cluster.division(of: split.source, at: split.slot, .request) else {
+      throw StoreError(
+        .badPlacement,
+        "a new shard is created on the nodes of shard \(split.source), and one of them is down")
+    }
+    return change
   }
 }

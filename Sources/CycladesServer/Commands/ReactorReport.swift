@@ -11,6 +11,8 @@ struct ReactorReport: Sendable {
   /// Key counts of this reactor's replicas, by shard.
   var keyCounts: [UInt32: Int] = [:]
   var usedBytes = 0
+  var transactions = TransactionCoordinator.Counters()
+  var openTransactions = 0
   var allocatedBytes = 0
   /// The highest `usedBytes` of the whole node that this reactor has seen.
   var peakBytes = 0
@@ -57,6 +59,8 @@ extension ReactorReport {
       usedBytes += shard.usedBytes
       allocatedBytes += shard.allocatedBytes
     }
+    transactions = cluster.coordinator.counters
+    openTransactions = cluster.ledShards.reduce(0) { $0 + $1.store.openTransactionCount }
     peakBytes = node.memory.peakBytes
     traffic = node.statistics.traffic.totals
     trafficPerSecond = node.statistics.traffic.rates(at: cluster.reactor.now)

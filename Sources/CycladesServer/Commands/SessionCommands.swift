@@ -9,7 +9,8 @@ import CycladesStore
 ///     CYCLADES ONCE session sequence floor EXEC count (words command [argument ...]) ...
 ///
 /// SESSION opens a session in the shard of a slot or slot range, and returns its ID. After a split
-/// both shards know the session. A range that spans shards is refused with CROSSSLOT.
+/// both shards know the session. A range that spans shards is refused with CROSSSLOT. A command with keys
+/// of several shards uses a session of the shard that has the hash slot of its first key.
 ///
 /// ONCE returns the command's reply, and the same reply to a retry with the same sequence. `floor`
 /// is the lowest sequence whose reply the client still awaits. EXEC takes whole commands, each
@@ -93,11 +94,15 @@ struct Sessions {
       let request = arguments.slice(start + 1, count: Int(words))
       guard let command = sessionCommand(request) else { return true }
       guard let own = self.group(of: command, request) else { return true }
-      guard group == nil || group == own else {
+      guard
+        group == nil || group == own
+          || node.cluster.isOneKeyspace
+            && (client.port == .plain || !node.cluster.table.keptPatterns.isEmpty)
+      else {
         client.respond { Refusals.crossShard(&$0) }
         return true
       }
-      group = own
+      group = group == nil || group == own ? own : .severalShards
       transaction.append(command, request, client.session.version)
       add(command, request, to: &scripts)
       start += 1 + Int(words)
@@ -142,13 +147,11 @@ struct Sessions {
 
   /// The shard of a command's keys. Returns `nil` after responding with an error or a redirect.
   private func group(of command: Command, _ arguments: borrowing Arguments) -> UInt32? {
-    if client.port == .cluster { return node.router.clusterGroup(command, arguments, for: client) }
-    guard
-      case .shard(let shard) = node.cluster.table.route(command, arguments, client.session.version)
-    else {
-      client.respond { Refusals.crossShard(&$0) }
-      return nil
-    }
-    return UInt32(shard)
+    guard let group = node.router.group(of: command, arguments, for: client) else { return nil }
+    // A key that is kept together with others is not in the shard of its session.
+    let isApart =
+      !node.cluster.table.keptPatterns.isEmpty
+      && node.cluster.table.shard(of: command.slot(of: arguments)) != group
+    return isApart ? .severalShards : group
   }
 }

@@ -9,7 +9,7 @@ import DequeModule
 /// ```
 ///  bytes -> parse -> server command -> respond -------------------------+
 ///                 -> one shard      -> host -> complete -> ReplyQueue --+-> send queue
-///                 -> several shards -> host -> Gather   -> ReplyQueue --+
+///                 -> several shards -> CommandSequencer -> ReplyQueue --+
 /// ```
 ///
 /// While it has a ``ReadPause``, it leaves unparsed input with the transport. It lives on the
@@ -53,11 +53,16 @@ final class ClientConnection {
     _read { yield guardedReplies.value }
     _modify { yield &guardedReplies.value }
   }
-  private let guardedOrder: Guarded<ProgramOrder>
+  private let guardedOrder = Guarded(ProgramOrder())
   var order: ProgramOrder {
     _read { yield guardedOrder.value }
     _modify { yield &guardedOrder.value }
   }
+  private let wantsStrictOrder: Bool
+  /// Whether another request follows the current one in the input.
+  private(set) var isPipelining = false
+  /// Whether its last pipeline had keys of several shards, as the next one then probably has.
+  var pipelinesAcrossShards = false
   var window: ReplyWindow
   var slowReader = SlowReader()
   /// Commands and parts of commands that were submitted to shards and have not completed.
@@ -99,7 +104,10 @@ final class ClientConnection {
     connectedAt = reactor.now
     lastRequestAt = connectedAt
     window = ReplyWindow(clients.windowLimits)
-    guardedOrder = Guarded(ProgramOrder(groups: clients.cluster.configuration.shardGroups))
+    let configuration = clients.cluster.configuration
+    wantsStrictOrder =
+      port == .plain && configuration.pipelineOrder == .connection
+      && configuration.plantedBug != .unorderedPipeline
   }
 
   /// The number of commands whose replies have not been sent.
@@ -107,6 +115,9 @@ final class ClientConnection {
 
   /// The database of the current command.
   var database: Int { queuedDatabase ?? session.database }
+
+  /// Whether its commands keep their order across shards.
+  var hasStrictOrder: Bool { wantsStrictOrder && clients.cluster.isOneKeyspace }
 
   /// Whether the connection has not been reported closed.
   var isRegistered: Bool { clients[connection] === self }
@@ -148,6 +159,7 @@ final class ClientConnection {
         let arguments = parser.arguments(of: rest)
         let pendingBefore = replies.count
         let request = rest.extracting(0..<byteCount)
+        isPipelining = byteCount < rest.byteCount
         guard arguments.count == 0 || execute(arguments, request) else {
           return Progress(consumed: consumed)
         }
@@ -328,7 +340,7 @@ final class ClientConnection {
         !budget.holds(back: self)
       else { return watchSlowReader() }
     case .order(let group, let kind):
-      guard order.path(for: group, kind) != .hold else { return }
+      guard order.path(for: group, kind, isStrict: hasStrictOrder) != .hold else { return }
     case .pendingReplies:
       guard replies.isEmpty else { return }
     case .lookup:
@@ -400,11 +412,30 @@ final class ClientConnection {
     submittedCount += 1
   }
 
-  private func ended(_ pending: PendingCommand) {
-    order.ended(pending)
+  private func ended(_ pending: PendingCommand, _ sequence: UInt64) {
+    order.ended(pending, sequence: sequence)
+    if order.sequencedCount > 0, order.directCount == 0, pending.group != .severalShards {
+      node.router.sequencer.wake(self)
+    }
     window.ended(pending)
     clients.replyBudget.ended()
     submittedCount -= 1
+  }
+
+  /// Accounts for a command that its shard has deferred, and that the sequencer takes over.
+  func resequence(_ id: RequestID) {
+    func move(_ pending: inout PendingCommand) {
+      order.ended(pending)
+      pending.group = .severalShards
+      order.began(pending)
+    }
+    switch replies.expectation(of: id.sequence) {
+    case .nothing: preconditionFailure("a command is deferred before it is completed")
+    case .parts(let gather): move(&gather.parts[id.part].pending)
+    case .one(var pending):
+      move(&pending)
+      replies.redirect(id.sequence, pending)
+    }
   }
 
   /// Completes a submitted command, or one part of it. Call `resumeOrClose` after a batch of these.
@@ -412,7 +443,7 @@ final class ClientConnection {
     switch replies.expectation(of: id.sequence) {
     case .nothing: preconditionFailure("a command is completed once")
     case .one(let pending):
-      ended(pending)
+      ended(pending, id.sequence)
       if case .blocked(id.sequence, let handler) = barrier {
         handler.completeAttempt(of: self, outcome, reply)
         break
@@ -430,7 +461,7 @@ final class ClientConnection {
       }
     case .parts(let gather):
       let pending = gather.parts[id.part].pending
-      ended(pending)
+      ended(pending, id.sequence)
       guard gather.complete(part: id.part, outcome, reply) else { break }
       recordLatency(of: pending)
       clients.statistics.counters.note(gather.outcome)

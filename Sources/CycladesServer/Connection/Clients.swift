@@ -44,7 +44,7 @@ final class Clients {
   /// A node that restarts continues from the clock, because other nodes' clients may still know
   /// its earlier IDs.
   func start() {
-    let isRestart = cluster.host.groups.contains { $0.last > 0 }
+    let isRestart = cluster.host.heldGroups.contains { $0.last > 0 }
     nextID = ClientID.first(
       of: cluster.id, cluster.share, from: isRestart ? cluster.reactor.wallClockMilliseconds : 0)
   }

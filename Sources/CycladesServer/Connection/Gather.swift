@@ -1,7 +1,8 @@
 import CycladesReplication
 import CycladesStore
 
-/// Collects the partial replies of a command that spans shards, such as MGET.
+/// Collects the partial replies of a command that spans shards, on the cluster port or below cluster
+/// version 5.
 ///
 /// Each part is linearizable, but the command as a whole is not atomic.
 final class Gather {
@@ -12,7 +13,7 @@ final class Gather {
     var keys: [Int]
   }
 
-  let parts: [Part]
+  var parts: [Part]
   private var join: ReplyJoin
   private var outstanding: Int
   private var done = 0
@@ -65,7 +66,7 @@ final class Gather {
 
 extension RawSpan {
   /// Whether a reply is TRYAGAIN: the command was not executed and may be retried.
-  fileprivate var isRetry: Bool {
+  var isRetry: Bool {
     let mark = "-TRYAGAIN".utf8
     return byteCount > mark.count && byte(at: 0) == mark.first
       && [UInt8](copying: extracting(first: mark.count)).elementsEqual(mark)

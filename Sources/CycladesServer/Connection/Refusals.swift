@@ -77,14 +77,14 @@ enum Refusals {
 
   static func everyShard(_ command: Command, _ reply: inout Reply) {
     reply.appendError(
-      "ERR '\(command.name)' needs all shards, so a transaction can include it only in a cluster "
-        + "with one shard")
+      "ERR '\(command.name)' needs all shards, so a transaction can include it only on the plain "
+        + "port, and after the upgrade of all nodes")
   }
 
   static func crossShard(_ reply: inout Reply) {
     reply.appendError(
       "CROSSSLOT Keys in request are in different shards; give them the same {tag}, or "
-        + "use a cluster with one shard")
+        + "finish the upgrade of all nodes")
   }
 
   static let withoutScripts = "ERR this node was built without the Scripts trait"

@@ -28,6 +28,8 @@ package struct ClusterOverview: Encodable, Sendable {
     let firstSlot, lastSlot, keys: Int
     let leader, splitsInto: UInt32?
     let members, learners, planned: [UInt32]
+    var mergesInto: UInt32?
+    var reason: String?
   }
 
   struct SlowCommand: Encodable, Sendable {
@@ -136,7 +138,7 @@ private struct Groups {
   }
 
   /// The group of the cluster map.
-  var map: UInt32 { UInt32(report.shards.count + (report.spares?.count ?? 0)) }
+  var map: UInt32 { UInt32((report.foundingShards ?? 0) + (report.foundingSpares ?? 0)) }
 
   /// Whether a node runs a release that sends no samples.
   func isOlder(_ id: UInt32) -> Bool {
@@ -165,7 +167,8 @@ private struct Groups {
     return ClusterOverview.Shard(
       id: shard.id, firstSlot: shard.firstSlot, lastSlot: shard.lastSlot, keys: view?.keys ?? 0,
       leader: leader(of: shard.id, presumed: shard.leader), splitsInto: shard.splitsInto,
-      members: members, learners: view?.learners ?? [], planned: shard.planned ?? members)
+      members: members, learners: view?.learners ?? [], planned: shard.planned ?? members,
+      mergesInto: shard.mergesInto, reason: shard.explanation)
   }
 
   /// A node that lost its data folder takes itself for a voter, so only leaders can tell.
@@ -178,8 +181,13 @@ private struct Groups {
     }
     let ownMap = replicas[own]?.first { $0.group == map }
     // An outdated map has an outdated plan.
-    guard isMember(of: map, presumed: report.mapLeader),
-      ownMap?.applied ?? -1 >= best[map]?.view.commit ?? 0, lag(of: own) <= ClusterOverview.lagMax
+    let isCurrent =
+      isMember(of: map, presumed: report.mapLeader)
+      && ownMap?.applied ?? -1 >= best[map]?.view.commit ?? 0
+    let fetchesMap =
+      report.nodes.count > ClusterMap.membersMax && report.epoch != nil
+      && report.mapVoters?.contains(own) == false
+    guard isCurrent || fetchesMap, lag(of: own) <= ClusterOverview.lagMax
     else { return false }
     return (report.shards + (report.spares ?? [])).allSatisfy {
       $0.planned?.contains(own) == false || isMember(of: $0.id, presumed: $0.leader)

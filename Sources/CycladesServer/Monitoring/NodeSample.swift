@@ -49,8 +49,28 @@ package struct NodeSample: Sendable {
     set.gauge("cluster_version", "The cluster version.", Int(report.clusterVersion ?? 0))
     set.gauge("store_shards_led", "Shards that this node leads.", led.count)
     set.gauge(
-      "store_shards_moving", "Led shards that are moving or splitting.",
+      "store_shards_moving", "Led shards that are moving, splitting or merging.",
       led.count(where: \.isMoving))
+    for reason in StatusReport.Shard.Reason.allCases.map(\.rawValue) {
+      set.gauge(
+        "store_shard_changes", "Led shards that are moving, splitting or merging, by the reason.",
+        led.count { $0.reason == reason }, [("reason", reason)])
+    }
+    set.gauge(
+      "transactions_open", "Transactions with locks or a pending decision in led shards.",
+      parts.total(\.openTransactions))
+    set.counter(
+      "transactions_committed_total", "Transactions across shards that this node has committed.",
+      parts.total(\.transactions.committed))
+    set.counter(
+      "transactions_conflicts_total", "Attempts that have met a lock.",
+      parts.total(\.transactions.conflicts))
+    set.counter(
+      "transactions_timeouts_total", "Commands that gave up waiting for a lock or a shard.",
+      parts.total(\.transactions.timeouts))
+    set.counter(
+      "transactions_recovered_total", "Transactions finished without their coordinator.",
+      parts.total(\.transactions.recovered))
     set.gauge("store_keys", "Keys in the led shards.", led.reduce(0) { $0 + $1.keys })
     set.counter(
       "store_evicted_keys_total", "Keys evicted from led shards.",
@@ -101,6 +121,7 @@ package struct NodeSample: Sendable {
 
 extension StatusReport.Shard {
   fileprivate var isMoving: Bool {
-    splitsAt != nil || learners != nil || Set(planned ?? members) != Set(members)
+    splitsAt != nil || mergesInto != nil || learners != nil
+      || Set(planned ?? members) != Set(members)
   }
 }

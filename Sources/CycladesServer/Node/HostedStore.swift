@@ -26,8 +26,20 @@ package final class HostedStore {
   /// Why the node stopped by itself, if it did.
   package var failure: ReplicationError? { node.failure }
 
-  /// This node's view of all shards, followed by the group of the cluster map.
+  /// This node's view of all groups.
   package var groups: [GroupStatus] { node.cluster.host.groups }
+
+  /// The groups with a replica on this node.
+  package var heldGroups: [GroupStatus] { node.cluster.host.heldGroups }
+
+  package var mapGroup: Int { Int(node.cluster.mapGroup) }
+
+  package var map: ClusterMap? { node.cluster.map }
+
+  /// The locks and pending decisions of this node's replicas.
+  package var openTransactionCount: Int {
+    node.cluster.localShards.reduce(0) { $0 + $1.openTransactionCount }
+  }
 
   /// The reply that `CYCLADES STATUS` would give.
   package var status: StatusReport { ClusterStatus(node).report }
@@ -49,7 +61,8 @@ package final class HostedStore {
   /// leftover keys.
   package var areSplitsOver: Bool {
     let table = node.cluster.table
-    return table.splits == splits && splits.allSatisfy(\.isDone)
+    return table.splits == splits && table.shards == map?.table.shards
+      && groups.count == map?.layout?.groupCount ?? mapGroup + 1 && splits.allSatisfy(\.isDone)
       && table.shards.allSatisfy { number in
         guard let shard = node.cluster.host.shard(UInt32(number)) else { return true }
         return shard.endWithLeftoverKeys == nil

@@ -124,7 +124,8 @@ final class StoreNode {
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
       tracking, directory, scripts.window, transactions, router, blocking, exports, saves,
-      dumpTransfers,
+      dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
+      ShardScaler(cluster),
     ]
     noticeReceivers = Dictionary(
       uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }
@@ -160,7 +161,7 @@ final class StoreNode {
   }
 
   /// The host of this reactor's replicas; `nil` when a test supplies another.
-  var replicaHost: ReplicaHost? { siblings?.host ?? cluster.host as? ReplicaHost }
+  var replicaHost: ReplicaHost? { cluster.replicaHost }
 
   /// The version of Redis that is reported to clients. After a restart the data folder knows the
   /// cluster version before the map does.
@@ -276,6 +277,7 @@ final class StoreNode {
   func shardsMayHaveChanged() { blocking.scheduleWakeUp() }
 
   fileprivate func iterationEnding() {
+    upgrader?.iterationEnding()
     for feature in features { feature.iterationEnding() }
   }
 
@@ -367,7 +369,9 @@ private final class HostDelegate: BatchDelegate, TurnObserver {
   }
 
   func completeLate(_ context: RequestContext, _ reply: RawSpan) {
-    node?.blocking.completeOrphan(context, .done, reply)
+    if context.isInternal { return node?.cluster.completeLate(context, reply) ?? () }
+    let isExecuted = reply.byteCount > 0 && reply.byte(at: 0) > 1
+    node?.blocking.completeOrphan(context, .done, reply.extracting(first: isExecuted ? .max : 0))
   }
 
   func turnEnding() { node?.iterationEnding() }

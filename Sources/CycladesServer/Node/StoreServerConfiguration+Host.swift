@@ -21,6 +21,16 @@ extension StoreServerConfiguration {
       nodes: founders.sorted().map { CycladesRing.Member(id: String($0.rawValue)) })
   }
 
+  /// Takes the initial numbers of shards from the data folder, if that exists.
+  package mutating func adoptShardsOfFolder() {
+    guard reactors > 0,
+      let stored = HostConfiguration.storedGroups(in: directory, reactors: reactors),
+      stored.initialState > 0
+    else { return }
+    shards = Int(clamping: stored.initialState)
+    spareShards = stored.count - 1 - shards
+  }
+
   /// An empty shard. Its log begins with a hash seed; the log of a build before the first release
   /// may have none, and falls back to the cluster's name, which is not secret.
   func makeShard(_ shard: Int) -> StoreShard {
@@ -40,13 +50,18 @@ extension StoreServerConfiguration {
   func makeHostConfiguration(
     _ shards: ShardMap, _ share: HostShare = HostShare()
   ) -> HostConfiguration {
+    let voterCount = founders.count > ClusterMap.membersMax ? ClusterMap.votersMax : founders.count
     var host = HostConfiguration(
       cluster: cluster, node: node, peers: peers, peerListen: peerListen ?? peers[node]!,
       directory: SharedFolder.path(share, in: directory),
       groups: (0..<shardGroups).map { shard in
         GroupConfiguration(
           id: UInt32(shard), members: shards.members(of: shard).map(NodeID.init(member:)))
-      } + [GroupConfiguration(id: UInt32(shardGroups), members: founders.sorted())])
+      } + [
+        GroupConfiguration(
+          id: UInt32(shardGroups), members: Array(founders.sorted().prefix(voterCount)))
+      ])
+    host.mayAddGroups = true
     host.share = share
     host.limits = hostLimits
     // Divided, so that the log to replay at a restart does not grow with the number of reactors.
@@ -70,7 +85,7 @@ extension StoreServerConfiguration {
 
   /// The initial state of a group.
   func makeMachine(_ group: UInt32) -> any StateMachine {
-    group < UInt32(shardGroups)
+    group != UInt32(shardGroups)
       ? makeShard(Int(group))
       : ClusterMap(founders: founders.map(\.rawValue), shardCount: shards)
   }
@@ -86,6 +101,7 @@ extension StoreServerConfiguration {
     return try ReplicaHost(host, reactor: reactor, logger: logger) { group in
       let machine = makeMachine(group)
       (machine as? StoreShard)?.slowLog = slowLog
+      (machine as? StoreShard)?.plantedBug = plantedBug
       return machine
     }
   }

@@ -42,7 +42,7 @@ final class SharedHost {
   }
 
   /// By group: the state last received for other reactors' groups, and last sent for this one's.
-  private var states: [ShardState]
+  private var states: [ShardState] = []
   /// A copy of the cluster map, whose group lives on one of the reactors.
   private var map: ClusterMap?
   private var publishedAt: Instant?
@@ -57,7 +57,6 @@ final class SharedHost {
     share = host.configuration.share
     mailboxes = Array(repeating: nil, count: reactors.count)
     outgoing = Array(repeating: CrossReactorBatch(), count: reactors.count)
-    states = Array(repeating: ShardState(), count: host.configuration.groups.count)
     host.delegate = self
     host.siblings = self
   }
@@ -72,7 +71,7 @@ final class SharedHost {
 
   /// Whether any reactor of this node has a replica of a shard.
   func isHeld(_ group: UInt32) -> Bool {
-    share.has(group) ? host.machine(of: group) != nil : states[Int(group)].isHeld
+    share.has(group) ? host.machine(of: group) != nil : self[group].isHeld
   }
 
   // MARK: - The other reactors
@@ -142,10 +141,10 @@ final class SharedHost {
   /// Sends the other reactors the changes of this one's shards and of the map.
   private func publishStates() {
     var changes: [(group: UInt32, state: ShardState)] = []
-    for group in states.indices.map(UInt32.init) where share.has(group) {
+    for group in 0..<UInt32(host.groupCount) where share.has(group) {
       let now = ShardState(leader: host.leader(of: group), isHeld: isHeld(group))
-      if now == states[Int(group)] { continue }
-      states[Int(group)] = now
+      if now == self[group] { continue }
+      self[group] = now
       changes.append((group, now))
     }
     if !changes.isEmpty { tellOthers { [changes] in $0.siblings?.adopt(changes) } }
@@ -154,11 +153,19 @@ final class SharedHost {
     tellOthers { $0.siblings?.map = map }
   }
 
-  private var mapGroup: UInt32 { UInt32(states.count - 1) }
+  private var mapGroup: UInt32 { UInt32(host.configuration.groups.count - 1) }
+
+  private subscript(group: UInt32) -> ShardState {
+    get { group < states.count ? states[Int(group)] : ShardState() }
+    set {
+      while states.count <= group { states.append(ShardState()) }
+      states[Int(group)] = newValue
+    }
+  }
 
   private func adopt(_ changes: [(group: UInt32, state: ShardState)]) {
     for (group, state) in changes {
-      states[Int(group)] = state
+      self[group] = state
       delegate?.leadershipChanged(group)
     }
   }
@@ -222,11 +229,17 @@ extension SharedHost: RebalancerHost {
   }
 
   func leader(of group: UInt32) -> NodeID? {
-    share.has(group) ? host.leader(of: group) : states[Int(group)].leader
+    share.has(group) ? host.leader(of: group) : self[group].leader
   }
 
   /// For other reactors' groups this has only the initial configuration.
   var groups: [GroupStatus] { host.groups }
+
+  var held: [Int] { host.held }
+
+  var heldGroups: [GroupStatus] { host.heldGroups }
+
+  var replicaHost: ReplicaHost? { host }
 
   var peers: [PeerStatus] { host.peers }
 

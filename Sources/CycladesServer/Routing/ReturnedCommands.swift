@@ -2,7 +2,8 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-/// Redirects commands that a shard returned because a split has moved their keys away.
+/// Redirects commands that a shard returned because a split has moved their keys away. From cluster
+/// version 5, shards defer commands instead, and the ``CommandSequencer`` takes them.
 ///
 /// The client does not notice. A returned command waits, typically a few milliseconds, until the
 /// new owner is known, and is then resubmitted in its original order. A connection's later commands
@@ -16,13 +17,15 @@ final class ReturnedCommands {
 
   private let cluster: ClusterView
   private let statistics: Statistics
+  private let sequencer: CommandSequencer
   /// In the order in which they were submitted.
   private var waiting: [Waiting] = []
   private var isPollScheduled = false
 
   private static let pollInterval = Duration.milliseconds(1)
 
-  init(_ cluster: ClusterView, statistics: Statistics) {
+  init(_ cluster: ClusterView, statistics: Statistics, sequencer: CommandSequencer) {
+    self.sequencer = sequencer
     self.cluster = cluster
     self.statistics = statistics
   }
@@ -30,12 +33,16 @@ final class ReturnedCommands {
   /// Takes over a command if `reply` says that its shard returned it; false for an ordinary reply.
   @inline(__always)
   func intercepts(_ context: RequestContext, _ reply: RawSpan) -> Bool {
-    reply.byteCount > 0 && reply.byte(at: 0) == 0 && redirect(context, reply)
+    reply.byteCount > 0 && reply.byte(at: 0) <= 1 && redirect(context, reply)
   }
 
   private func redirect(_ context: RequestContext, _ reply: RawSpan) -> Bool {
-    guard let command = ReturnedCommand(reply) else { return false }
     statistics.counters.returnedCommands += 1
+    if let command = DeferredCommand(reply) {
+      sequencer.resubmit(command, context)
+      return true
+    }
+    guard let command = ReturnedCommand(reply) else { return false }
     if !resubmit(command, context) {
       waiting.append(Waiting(context: context, command: command, since: cluster.reactor.now))
       schedulePoll()

@@ -10,6 +10,7 @@ import CycladesTransport
 /// offers it again.
 final class Router {
   let returned: ReturnedCommands
+  let sequencer: CommandSequencer
   private let cluster: ClusterView
   private let host: any ShardHost
   private let clients: Clients
@@ -17,14 +18,22 @@ final class Router {
   private var handovers = Handovers()
   private(set) var leadership = LeadershipHistory()
   private var probes = LeaderProbes()
+  /// Makes the IDs of this reactor's connections unique in the cluster.
+  private let tagBase: UInt64
 
   init(_ clients: Clients, admission: Admission) {
     self.clients = clients
     self.admission = admission
     cluster = clients.cluster
     host = cluster.host
-    returned = ReturnedCommands(cluster, statistics: clients.statistics)
+    tagBase = cluster.reactor.random()
+    sequencer = CommandSequencer(clients)
+    returned = ReturnedCommands(cluster, statistics: clients.statistics, sequencer: sequencer)
   }
+
+  func connectionClosed(_ client: ClientConnection) { sequencer.connectionClosed(client) }
+
+  func iterationEnding() { sequencer.startQueues() }
 
   func leadershipChanged(_ group: UInt32) {
     let leader = host.leader(of: group)
@@ -66,6 +75,14 @@ final class Router {
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection,
     toAllShards: Bool
   ) -> Bool {
+    if toAllShards, cluster.isOneKeyspace, command.scope != .scan {
+      guard let group = plainGroup(command, arguments, for: client) else { return true }
+      if command.hasKeySpec { return submit(command, arguments, to: group, for: client) }
+      return submit(.write, to: .severalShards, for: client) {
+        Databases.marking(
+          PackedCommand.pack(command, arguments, client.session.version), client.database)
+      } != nil
+    }
     let version = client.session.version
     let route =
       command.scope == .scan && !toAllShards
@@ -97,6 +114,26 @@ final class Router {
     }
   }
 
+  /// The group of a command's keys, which may be `severalShards`; `nil` after an error or a redirect.
+  func group(of command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
+    -> UInt32?
+  {
+    client.port == .cluster
+      ? clusterGroup(command, arguments, for: client) : plainGroup(command, arguments, for: client)
+  }
+
+  private func plainGroup(
+    _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  ) -> UInt32? {
+    if cluster.isUnsharded { return 0 }
+    let shard = command.hasKeySpec ? cluster.table.commonShard(command, arguments) : nil
+    if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
+      return .severalShards
+    }
+    if shard == nil { client.reject { Refusals.crossShard(&$0) } }
+    return shard.map { UInt32($0) }
+  }
+
   /// The group to which this node may submit a cluster client's command; `nil` after CROSSSLOT or a
   /// redirect.
   func clusterGroup(
@@ -108,8 +145,12 @@ final class Router {
     }
     let group = UInt32(cluster.table.shard(of: slot))
     // After READONLY any node serves reads; they are still linearizable.
-    if client.session.isReadOnly, command.isReadOnly { return group }
-    return redirects(client, group, slot) ? nil : group
+    guard client.session.isReadOnly && command.isReadOnly || !redirects(client, group, slot) else {
+      return nil
+    }
+    // Clients cannot know which keys are kept together, so this node forwards those.
+    if cluster.table.keptPatterns.isEmpty || !command.hasKeys { return group }
+    return cluster.table.commonShard(command, arguments).map { UInt32($0) } ?? .severalShards
   }
 
   /// Rejects a cluster client's command with MOVED or CLUSTERDOWN unless this node leads the group.
@@ -167,6 +208,8 @@ final class Router {
         return packed
       } != nil
     }
+    let group =
+      !cluster.isUnsharded && isSequenced(command, to: group, for: client) ? .severalShards : group
     guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
     // Count the value that the command creates too, or a whole pipeline would run before memory is
     // checked.
@@ -174,14 +217,35 @@ final class Router {
       for: group, isWrite: isWrite,
       byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
     let id = RequestID(sequence: client.replies.expect(pending))
-    if client.flags.contains(.noLoop), kind == .write {
+    if group == .severalShards || client.flags.contains(.noLoop) && kind == .write {
       submit(PackedCommand.pack(command, arguments, version), pending, id, for: client)
       return true
     }
     client.began(pending)
     let context = id.context(of: client.connection)
-    host.submit(command, arguments, version, to: group, isWrite: isWrite, context)
+    host.submit(
+      command, arguments, version, to: group, isWrite: isWrite, tag: tag(for: client, in: group),
+      context)
     return true
+  }
+
+  /// Whether a command of one shard joins a pipeline across shards, instead of waiting for it.
+  private func isSequenced(_ command: Command, to group: UInt32, for client: ClientConnection)
+    -> Bool
+  {
+    let follows =
+      client.order.sequencedCount > 0
+      || client.order.directCount > client.order.pendingCount(in: group)
+      || client.isPipelining && client.pipelinesAcrossShards
+    return follows && client.hasStrictOrder && command.isPipelinable
+  }
+
+  /// The tag of a command that has just begun. A single shard has no locks, and needs none.
+  @inline(__always)
+  private func tag(for client: ClientConnection, in group: UInt32) -> ConnectionTag? {
+    guard !cluster.isUnsharded, cluster.hasTransactions else { return nil }
+    return ConnectionTag(
+      connection: tagBase &+ client.id, isFirst: client.order.pendingCount(in: group) == 1)
   }
 
   /// Submits a packed command. Returns its sequence, or `nil` if it must wait.
@@ -197,23 +261,24 @@ final class Router {
     return sequence
   }
 
-  private func submit(
+  /// Submits a command whose reply the connection already expects.
+  func submit(
     _ bytes: [UInt8], _ pending: PendingCommand, _ id: RequestID, for client: ClientConnection
   ) {
     client.began(pending)
-    if pending.isWrite {
-      let authored = client.authored(bytes, for: pending.group)
-      host.write(pending.group, id.context(of: client.connection), authored.rawSpan)
-    } else {
-      host.read(pending.group, id.context(of: client.connection), bytes.rawSpan)
-    }
+    let (group, context) = (pending.group, id.context(of: client.connection))
+    let bytes = pending.isWrite ? client.authored(bytes, for: group) : bytes
+    if group == .severalShards { return sequencer.append(bytes, context, of: client) }
+    host.submit(
+      bytes, to: group, isWrite: pending.isWrite, tag: tag(for: client, in: group), context)
   }
 
   /// Whether a command goes through the log; `nil` after pausing the connection to keep its program
   /// order.
   @inline(__always)
   func usesLog(_ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection) -> Bool? {
-    let path = client.order.path(for: group, kind)
+    let path = client.order.path(
+      for: group, kind, isStrict: !cluster.isUnsharded && client.hasStrictOrder)
     guard path == .hold else { return path == .write }
     client.pauseReading(.order(group: group, kind))
     return nil

@@ -68,6 +68,29 @@ public struct StatusReport: Codable, Sendable, Equatable {
     public var splitsInto: UInt32?
     /// How many seconds its log time is ahead of the majority's clocks; `nil` if it is not ahead.
     public var secondsAhead: Int?
+    /// The shard into which it is being merged.
+    public var mergesInto: UInt32?
+    /// Why it is being split (`size`, `load`, `request`), merged (`small`) or moved (`balance`, `drain`,
+    /// `unreachable`).
+    public var reason: String?
+
+    package enum Reason: String, CaseIterable {
+      case size, load, request, small, balance, drain, unreachable
+    }
+
+    /// The reason in words.
+    package var explanation: String? {
+      switch reason.flatMap(Reason.init) {
+      case nil: reason
+      case .size: "it has more than its share of the data"
+      case .load: "it keeps a thread busy"
+      case .request: "an operator asked for it"
+      case .small: "both are small and cold"
+      case .balance: "other nodes hold less than their share"
+      case .drain: "one of its nodes is draining"
+      case .unreachable: "one of its nodes is unreachable"
+      }
+    }
   }
 
   /// The reporting node's memory.
@@ -118,6 +141,10 @@ public struct StatusReport: Codable, Sendable, Equatable {
   /// The number of shards at founding. `nil` from a build before the first release, where it equals
   /// the current number.
   public var foundingShards: Int?
+  /// The number of spare shards that it began with; `nil` from builds without automatic shards.
+  public var foundingSpares: Int?
+  /// Whether shards are split and merged automatically; `nil` if they never were.
+  public var hasAutomaticShards: Bool?
   /// All shards that own slots, sorted by ID.
   public var shards: [Shard]
   /// The spare shards, which own no slots and are the targets of splits; `nil` if there are none.

@@ -37,7 +37,7 @@ extension StatusReport {
         return shard
       }
       (shard.members, shard.learners, shard.leader) = (best.members, best.learners, best.leader)
-      shard.secondsAhead = best.secondsAhead
+      (shard.secondsAhead, shard.reason) = (best.secondsAhead, best.reason)
       return shard
     }
     shards = shards.map(corrected)

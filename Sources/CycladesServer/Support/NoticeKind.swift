@@ -32,6 +32,10 @@ enum NoticeKind: UInt8 {
   case monitor = 0x6f
   /// The turn of blocked clients has come.
   case turn = 0x69
+  /// The cluster map has a new epoch.
+  case mapEpoch = 0x70
+  /// A reactor is too busy to take more load.
+  case busy = 0x71
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

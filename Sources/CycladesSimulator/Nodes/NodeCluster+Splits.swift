@@ -6,7 +6,10 @@ import CycladesTransport
 extension NodeCluster {
   /// The initial number of shards, each of which may be split once. With a single shard, its leader
   /// follows the clients.
-  var shardCount: Int { seed % 2 == 0 ? 1 : 2 }
+  var shardCount: Int { seed % 2 == 0 ? 1 : seed % 8 == 7 ? 4 : 2 }
+
+  /// Whether shards are automatic: splits then create groups, and merges follow.
+  var mergesShards: Bool { options.splitsShards && seed % 5 < 2 }
 
   /// Asks a random node to split a random shard, at random intervals. The cluster refuses once it
   /// has no spare shards left.
@@ -17,6 +20,12 @@ extension NodeCluster {
       if options.hasFaults, random.chance(500) { cancelSplit(of: shard) }
       scheduleSplit()
     }
+  }
+
+  /// Counts the merges that begin under faults.
+  func watchMerges() {
+    for node in nodes { mergeRounds.formUnion(node.store?.map?.layout?.merges.map(\.round) ?? []) }
+    schedule(after: .milliseconds(50)) { [unowned self] in watchMerges() }
   }
 
   /// Asks a node for a change of the cluster map, which it may refuse.
@@ -55,8 +64,15 @@ extension NodeCluster {
   func areSplitsOver() -> Bool {
     let stores = nodes.compactMap(\.store)
     guard stores.count == nodes.count(where: \.exists),
-      stores.allSatisfy({ $0.areSplitsOver && $0.splits == stores[0].splits })
+      stores.allSatisfy({ $0.areSplitsOver && $0.map?.epoch == stores[0].map?.epoch })
     else { return false }
+    if mergesShards {
+      guard let map = stores[0].map, map.table.isUnsharded else { return false }
+      (statistics.merges, statistics.createdShards) = (
+        mergeRounds.count, stores[0].groups.count - 1 - shardCount
+      )
+      return true
+    }
     statistics.splits = stores[0].splits.count
     statistics.thawed = frozenSplits.count { !stores[0].splits.contains(where: $0.isSame) }
     return true

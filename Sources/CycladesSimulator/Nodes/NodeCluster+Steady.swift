@@ -1,6 +1,7 @@
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer
+import CycladesStore
 import CycladesTransport
 
 /// What a healed cluster must do while its clients never pause.
@@ -41,8 +42,9 @@ extension NodeCluster {
   private func plantDivergence() {
     let before = commits
     drive(until: world.now + .milliseconds(200))
-    let progress = zip(commits, before).map { $0 - $1 }.dropLast()
-    guard failure == nil, let shard = progress.indices.max(by: { progress[$0] < progress[$1] })
+    let progress = zip(commits, before).map { $0 - $1 }
+    guard failure == nil,
+      let shard = stores.first?.map?.table.shards.max(by: { progress[$0] < progress[$1] })
     else { return }
     let holders = nodes.indices.filter { nodes[$0].store?.groups[shard].role != nil }
     guard holders.count >= 3, let index = holders.randomElement(using: &random),

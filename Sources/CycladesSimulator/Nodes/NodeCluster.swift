@@ -44,17 +44,25 @@ final class NodeCluster {
   private(set) var isHealed = false
   /// Until this time clients start no operations, so that shards quiesce.
   var clientsIdleUntil: Instant
+  /// Slows the clients while a healed cluster only finishes its moves, which can take long.
+  private var extraPause = Duration.zero
+  /// How much longer than usual a client waits before its next operation.
+  var clientPause: Duration { max(extraPause, clientsIdleUntil - world.now) }
   /// The node whose clock jumps.
   var badClock: Int?
   /// Splits that were cancelled when their slots were frozen.
   var frozenSplits: [SlotTable.Split] = []
+  /// The rounds of the merges that were seen.
+  var mergeRounds: Set<UInt32> = []
   /// The node on which a divergence was planted.
   var corrupted: Int?
   private var clients: [RegisterClient] = []
+  let workload: TransactionWorkload
+  var transactionClients: [PipelineClient] = []
   let admin: AdminClient
   /// Adds and removes nodes; `nil` in runs with a fixed set of nodes.
   private(set) var simulatedOperator: SimulatedOperator?
-  private let clientReactor: Reactor
+  let clientReactor: Reactor
   private let start: Instant
   private let folder: String
   private var actions: [ScheduledAction] = []
@@ -66,6 +74,7 @@ final class NodeCluster {
   private var brokenKey: Int?
 
   static let logBytesTarget = 1 << 20
+  private static let observeInterval = Duration.milliseconds(5)
   private static let turnsMax = 100_000
   private static let clusterPort: UInt16 = 7000
   private static let plainPort: UInt16 = 7100
@@ -75,6 +84,7 @@ final class NodeCluster {
     self.seed = seed
     self.options = options
     random = SplitMix(seed: seed)
+    workload = TransactionWorkload(keys: options.keys, seed: ~seed)
     // Every third run has only the founders, because faults overlap more often in a small cluster.
     let nodeCount = options.nodes + (seed % 3 == 0 ? 0 : options.newcomers)
     var worldOptions = World.Options(seed: seed, hosts: nodeCount + 1)
@@ -98,7 +108,7 @@ final class NodeCluster {
     for index in 0..<options.clients { clients.append(RegisterClient(index, self, clientReactor)) }
   }
 
-  private static let silentLogger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
+  static let silentLogger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
 
   /// A node's logger, which writes into the trace if tracing is on.
   private func logger(of node: NodeID) -> Logger {
@@ -106,7 +116,7 @@ final class NodeCluster {
     return Logger(label: "node \(node)") { [lines] in TraceLog(label: $0, lines: lines) }
   }
 
-  private static func limits(_ world: World, host: Int) -> ReactorConfiguration {
+  static func limits(_ world: World, host: Int) -> ReactorConfiguration {
     var limits = ReactorConfiguration()
     limits.poolBudgetBytes = 256 << 20
     limits.receiveBlocks = 64
@@ -159,6 +169,15 @@ final class NodeCluster {
     configuration.plainListen = plainAddress(index)
     configuration.shards = shardCount
     configuration.spareShards = options.splitsShards ? shardCount : 0
+    configuration.plantedBug = options.plantedBug
+    if mergesShards {
+      // Every shard is small and cold, so each split is soon undone.
+      configuration.hasAutomaticShards = true
+      configuration.spareShards = 0
+      configuration.scaling.interval = .milliseconds(150)
+      configuration.scaling.coldIntervals = 6
+      configuration.scaling.busyTimeShare = .infinity
+    }
     configuration.maximumValueBytes = 1 << 20
     configuration.hostLimits.segmentBytes = 512 << 10
     configuration.hostLimits.logBytesTarget = Self.logBytesTarget
@@ -192,6 +211,7 @@ final class NodeCluster {
       releaseCrashed(index)
     }
     for client in clients { client.stop() }
+    workload.trace = nil
     clientReactor.end()
     FolderRemoval.remove(folder)
   }
@@ -214,39 +234,28 @@ final class NodeCluster {
     for line in lines.take() { note(line) }
   }
 
-  /// Runs all reactors until none has work at the current instant.
-  private func runUntilIdle() {
-    var turns = 0
-    var isIdle = false
-    while !isIdle {
-      isIdle = true
-      for node in nodes where !node.isPaused {
-        guard let reactor = node.reactor, reactor.isDue else { continue }
-        runIteration(reactor)
-        isIdle = false
-      }
-      if clientReactor.isDue {
-        runIteration(clientReactor)
-        isIdle = false
-      }
-      turns += 1
-      if turns == Self.turnsMax {
-        return fail(.liveness, "livelock: nodes stay busy while virtual time stands still")
-      }
+  /// Runs some reactors until none has work at the current instant.
+  private func runUntilIdle(_ reactors: [Reactor]) {
+    for _ in 0..<Self.turnsMax {
+      let before = statistics.turns
+      for reactor in reactors where reactor.isDue { runIteration(reactor) }
+      if statistics.turns == before { return }
     }
+    fail(.liveness, "livelock: nodes stay busy while virtual time stands still")
   }
 
   /// Runs the simulation until `end`, a violated invariant, or `isDone` returns true.
   func drive(until end: Instant, _ isDone: () -> Bool = { false }) {
     while failure == nil, world.now < end, !isDone() {
-      runUntilIdle()
-      var next = end
-      for node in nodes where !node.isPaused {
-        if let timer = node.reactor?.nextTimer { next = min(next, timer) }
-      }
-      if let timer = clientReactor.nextTimer { next = min(next, timer) }
-      for action in actions { next = min(next, action.at) }
-      if world.advance(until: next) { statistics.events += 1 }
+      // Only actions and `observe` start, pause or stop a node.
+      let reactors = nodes.compactMap { $0.isPaused ? nil : $0.reactor } + [clientReactor]
+      let next = actions.reduce(min(end, world.now + Self.observeInterval)) { min($0, $1.at) }
+      repeat {
+        runUntilIdle(reactors)
+        if world.advance(until: reactors.reduce(next) { min($0, $1.nextTimer ?? next) }) {
+          statistics.events += 1
+        }
+      } while world.now < next && failure == nil
       runDueActions()
       observe()
     }
@@ -265,8 +274,9 @@ final class NodeCluster {
   private func observe() {
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
-      if store.audits.undecided > 0 || store.audits.begunAnew > (index == corrupted ? 1 : 0) {
-        return fail(.agreement, "node \(index + 1) detected diverged states: \(store.audits)")
+      let audits = store.audits
+      if audits.undecided > 0 || audits.begunAnew > (index == corrupted ? 1 : 0) {
+        return fail(.agreement, "node \(index + 1) detected diverged states: \(audits)")
       }
       guard let error = store.failure else { continue }
       statistics.stopped += 1
@@ -279,6 +289,8 @@ final class NodeCluster {
 
   func run() -> NodeSimulationReport {
     for client in clients { client.start() }
+    startTransactions()
+    if mergesShards { watchMerges() }
     if options.hasFaults { scheduleFault() }
     if options.splitsShards { scheduleSplit() }
     simulatedOperator?.start()
@@ -293,6 +305,7 @@ final class NodeCluster {
     clientsIdleUntil = start
     actions = []
     healAll()
+    startTransactions()
     note("all faults are healed")
     let healedAt = world.now
     simulatedOperator?.finish()
@@ -304,10 +317,13 @@ final class NodeCluster {
     for (index, goal) in goals.enumerated() where clients[index].answered < goal {
       return fail(.liveness, "client \(index) gets no replies: \(state())")
     }
+    if !options.isSteady { extraPause = .milliseconds(100) }
     expectEventually("a node does not join or leave in time") { simulatedOperator?.isDone ?? true }
     expectEventually("a shard is not split in time", areSplitsOver)
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
+    extraPause = .zero
+    endTransactions()
     expectEventually("the replicas do not reach their planned nodes and converge", hasConverged)
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
   }
@@ -315,9 +331,11 @@ final class NodeCluster {
   /// Runs until a condition holds, and fails the run if the timeout expires first.
   func expectEventually(_ message: String, _ isDone: () -> Bool) {
     let deadline = world.now + options.timeout
+    var interval = Duration.milliseconds(10)
     while failure == nil, !isDone() {
       if world.now >= deadline { return fail(.liveness, "\(message): \(state())") }
-      drive(until: world.now + .milliseconds(10))
+      drive(until: world.now + interval)
+      interval = min(interval * 2, .milliseconds(options.isSteady ? 10 : 160))
     }
   }
 
@@ -328,7 +346,7 @@ final class NodeCluster {
     let reports = stores.map(\.status)
     for (store, report) in zip(stores, reports) {
       guard report.voteless.isEmpty, report.nodes.map(\.id) == reports.map(\.node),
-        store.groups.last?.members.map(\.rawValue).sorted() == reports.map(\.node)
+        store.groups[store.mapGroup].members.map(\.rawValue).sorted() == reports.map(\.node)
       else { return false }
       for shard in report.shards + (report.spares ?? []) {
         guard shard.planned == shard.members,

@@ -1,3 +1,5 @@
+package import CycladesStore
+
 /// A deterministic simulation of a cluster of whole nodes: network, disks, log, replication, store
 /// and Redis protocol, in one thread under virtual time, with faults. The seed determines the whole
 /// run.
@@ -5,11 +7,11 @@
 /// `Simulation` tests the Paxos core alone, thousands of times faster than real time. This one also
 /// tests everything around it: the same code that `cyclades serve` runs, from a client's bytes to a
 /// disk's sectors. Clients speak RESP over simulated connections and record a history, which must
-/// be linearizable.
+/// be linearizable. Others run transactions and pipelines, which must be strictly serializable.
 ///
 /// A run has two phases. The first injects random faults: crashes of processes and machines with
 /// torn writes, pauses, partitions and one-way links, connection resets, slow, stalled and failing
-/// disks, and a clock that jumps by hours. Meanwhile shards are split, and nodes join, leave,
+/// disks, and a clock that jumps by hours. Meanwhile shards split and merge, and nodes join, leave,
 /// change weight or lose their disks. The second phase heals everything. Within the timeout, the
 /// cluster must then answer every client, place each shard according to the plan, and have equal
 /// replicas.
@@ -45,6 +47,7 @@ public struct NodeSimulation {
     public var isTracing = false
     /// A planted bug: disks report writes as durable that are not. The run should fail.
     package var disksLie = false
+    package var plantedBug: TransactionBug?
     /// Where the nodes' data folders are made, and removed again; a folder in memory is fastest.
     public var folder: String
 
@@ -102,6 +105,10 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var crashes = 0, pauses = 0, partitions = 0, resets = 0, diskFaults = 0, clockFaults = 0
     /// Completed splits, and splits that were cancelled after their slots were seen frozen.
     public var splits = 0, thawed = 0
+    /// Merges that began under faults, and groups that were created for splits.
+    public var merges = 0, createdShards = 0
+    /// Transactions and pipelined commands that succeeded.
+    public var transactions = 0
     /// Nodes that joined, that were switched off after draining, and that lost their data.
     public var joins = 0, leaves = 0, losses = 0
     /// Shard replicas that were seen to move to another node.
@@ -127,7 +134,8 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
       + "\(s.acknowledged) acknowledged, \(s.refused) refused, \(s.unknown) unknown, "
       + "\(s.crashes) crashes, \(s.pauses) pauses, \(s.partitions) partitions, \(s.resets) resets, "
       + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
-      + "\(s.splits) splits, \(s.thawed) cancelled splits, "
+      + "\(s.splits) splits, \(s.thawed) cancelled splits, \(s.merges) merges, "
+      + "\(s.transactions) transactions, "
       + "\(s.diskFaults) disk and \(s.clockFaults) clock faults, "
       + "\(s.tornWrites) torn writes, "
       + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"

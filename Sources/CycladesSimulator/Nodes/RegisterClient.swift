@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesClient
 import CycladesTransport
 
 /// A client with one connection and one operation at a time: `GET`, or `SET ... GET`, which answers
@@ -11,6 +11,7 @@ final class RegisterClient: Endpoint {
   private unowned let cluster: NodeCluster
   private let reactor: Reactor
   private var connection: ConnectionID?
+  private var parser = ReplyParser()
   private var node = 0
   private var operation: Int?
   private var key = 0
@@ -35,15 +36,14 @@ final class RegisterClient: Endpoint {
   func stop() { isStopped = true }
 
   private func connect() {
-    node = cluster.someNode()
+    (node, parser) = (cluster.someNode(), ReplyParser())
     connection = reactor.connect(
       to: cluster.plainAddress(node), timeout: .seconds(1), endpoint: self)
   }
 
   private func later(_ body: @escaping (RegisterClient) -> Void) {
     let delay = Duration.microseconds(Int64(cluster.random.uniform(100...4_000)))
-    let idleTime = max(.zero, cluster.clientsIdleUntil - cluster.world.now)
-    reactor.schedule(after: delay + idleTime) { [weak self] in
+    reactor.schedule(after: delay + cluster.clientPause) { [weak self] in
       if let self { body(self) }
     }
   }
@@ -57,7 +57,7 @@ final class RegisterClient: Endpoint {
     let action: Action = cluster.random.chance(500) ? .read : .write(value)
     operation = cluster.history.begin(action, key: key)
     operationCount += 1
-    note("asks node \(node + 1) to \(action)")
+    note("asks node \(node + 1) to \(action == .read ? "read" : "write \(value)")")
     let words =
       switch action {
       case .read: ["GET", "key:\(key)"]
@@ -77,23 +77,20 @@ final class RegisterClient: Endpoint {
   /// values.
   private static func digits(_ value: Int) -> String {
     let digits = String(value)
-    return value % 16 == 0 ? String(repeating: "0", count: 40_000) + digits : digits
+    return value % 16 == 0 ? padding + digits : digits
   }
 
+  private static let padding = String(repeating: "0", count: 40_000)
+
   func received(_ connection: ConnectionID, _ bytes: RawSpan) -> Progress {
-    let text = String(decoding: [UInt8](copying: bytes), as: UTF8.self)
-    guard text.hasSuffix("\r\n"), let current = operation else { return Progress(consumed: 0) }
-    let lines = text.split(separator: "\r\n", omittingEmptySubsequences: false).dropLast()
-    let first = lines[0]
-    switch first.first {
-    case "$":
-      // `$-1`, or `$length` and the value in a line of its own.
-      let isNull = first == "$-1"
-      guard isNull || lines.count > 1 else { return Progress(consumed: 0) }
-      finish(current, found: isNull ? 0 : Int(lines[1]) ?? -1)
-    case "_": finish(current, found: 0)
-    case "-": refuse(current, String(first.dropFirst()))
-    default: cluster.fail(.order, "a client got an unexpected reply: \(text.debugDescription)")
+    guard let current = operation else { return Progress(consumed: 0) }
+    switch ((try? parser.take(bytes)) ?? [.push(.null)]).first {
+    case nil: break
+    case .reply(.null): finish(current, found: 0)
+    case .reply(.bytes(let digits)):
+      finish(current, found: Int(String(decoding: digits, as: UTF8.self)) ?? -1)
+    case .failure(let error): refuse(current, error.description)
+    case let other?: cluster.fail(.order, "a client got an unexpected reply: \(other)")
     }
     return Progress(consumed: bytes.byteCount)
   }

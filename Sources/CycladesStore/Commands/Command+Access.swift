@@ -45,6 +45,15 @@ extension Command {
     return false
   }
 
+  /// Whether a request is a SORT with BY or GET, which a shard runs only as the home of a transaction
+  /// unless it has all slots.
+  package func hasPatterns(_ arguments: borrowing Arguments) -> Bool {
+    guard arguments.count > 3, group == .generic, name.hasPrefix("sort") else { return false }
+    for index in 2..<arguments.count
+    where arguments.equals(index, "BY") || arguments.equals(index, "GET") { return true }
+    return false
+  }
+
   /// How each key is used. The last element also applies to further keys.
   package var keyUses: [KeyUse] {
     guard let keys else { return [] }

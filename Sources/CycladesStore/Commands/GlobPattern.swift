@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// A pattern of Redis' glob language: `*`, `?`, `[abc]`, `[^a]`, `[a-z]`, and `\` before a literal
 /// byte. Matches bytes, not characters.
 public struct GlobPattern: Sendable {
@@ -31,13 +33,17 @@ public struct GlobPattern: Sendable {
   /// - Parameter backtrackBudget: the bytes that backtracking may re-examine. It is negative
   ///   afterwards if matching was abandoned.
   func matches(_ text: [UInt8], backtrackBudget: inout Int) -> Bool {
+    matches(text.rawSpan, backtrackBudget: &backtrackBudget)
+  }
+
+  func matches(_ text: RawSpan, backtrackBudget: inout Int) -> Bool {
     var (p, t) = (0, 0)
     var star: (pattern: Int, text: Int)?
-    while t < text.count {
+    while t < text.byteCount {
       if p < pattern.count, pattern[p] == UInt8(ascii: "*") {
         star = (p + 1, t)
         p += 1
-      } else if let next = matchOne(text[t], at: p) {
+      } else if let next = matchOne(text.byte(t), at: p) {
         p = next
         t += 1
       } else if let last = star {

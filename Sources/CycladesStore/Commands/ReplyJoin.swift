@@ -2,8 +2,7 @@ public import CycladesReplication
 
 /// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
 ///
-/// Parts may be added in any order. If a part failed, the first error added is the reply. The other
-/// parts were executed nonetheless, because there are no transactions across shards.
+/// Parts may be added in any order. If a part failed, the first error added is the reply.
 public struct ReplyJoin {
   private let join: Command.Join
   private let version: RESPVersion

@@ -95,7 +95,7 @@ private final class SnapshotKeys {
     var names: [[UInt8]] = []
     _ = shard.table.scan(from: 0, count: .max) { name, _ in names.append(name.array) }
     for name in names where name != restorer.openKey {
-      if slots.contains(Int(KeySlot(name.rawSpan).rawValue)),
+      if slots.contains(Int(shard.ownership.slot(of: name.rawSpan).rawValue)),
         let entry = shard.table.find(name.rawSpan)
       {
         visit(name, entry)

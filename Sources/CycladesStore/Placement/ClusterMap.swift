@@ -2,7 +2,7 @@ public import CycladesReplication
 public import CycladesRing
 
 /// The cluster's membership and desired placement: the state machine of one small group, beside
-/// those of the shards, that every node replicates.
+/// those of the shards, that every node replicates or follows.
 ///
 /// Each change of the nodes recomputes where the shards should be (``plan``), starting from the
 /// previous plan so that little moves. The map does not say where the shards actually are: each
@@ -69,14 +69,18 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// so snapshots omit it.
   public private(set) var ring: Ring?
   /// Where the shards should be. While no node may hold any, they stay where they are.
-  public private(set) var plan: ShardMap
+  public internal(set) var plan: ShardMap
   /// The plan for the original shards alone. `plan` is derived from it, so snapshots store only
   /// this.
   private var founding: ShardMap
   /// The splits that are done or in progress.
-  public private(set) var splits: [SlotTable.Split] = []
-  /// The round of the next split: the number of splits whose cancellation is complete.
-  private var round: UInt32 = 0
+  public internal(set) var splits: [SlotTable.Split] = []
+  /// Which shard owns which slots.
+  package internal(set) var table: SlotTable
+  /// `nil` unless shards are, or have been, automatic.
+  package internal(set) var layout: ShardLayout?
+  /// The round of the next split: the number of splits whose cancellation is complete, and of merges.
+  package internal(set) var round: UInt32 = 0
   /// The function libraries for FCALL.
   package private(set) var functions = FunctionLibraries()
   /// The users that ACL commands have defined, changed or deleted.
@@ -89,8 +93,11 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   /// How many changes led to this map.
   public private(set) var epoch: UInt64 = 0
 
-  /// The most nodes a cluster may have: all of them are members of the map's group.
-  public static let nodesMax = 32
+  /// The most nodes a cluster may have; 32 below cluster version 5.
+  public static let nodesMax = 1000
+  /// Up to this many nodes, all are members of the map's group. Beyond it only the voters are.
+  package static let membersMax = 32
+  package static let votersMax = 5
   /// The replication factor of a shard, given enough nodes.
   public static let replicas = 3
 
@@ -103,6 +110,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     nodes = Set(founders).sorted().map { Node(id: $0) }
     founding = ShardMap(members: Array(repeating: [], count: shardCount))
     plan = founding
+    table = SlotTable(foundingCount: shardCount)
     replan()
   }
 
@@ -116,6 +124,12 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   private mutating func replan() {
     ring = makeRing()
+    if let layout {
+      guard let ring else { return }
+      return plan = ShardMap(
+        table, spares: layout.shards.filter(table.isSpare), replicas: Self.replicas, ring: ring,
+        after: plan)
+    }
     founding = planned(splits: []) ?? founding
     place()
   }
@@ -156,11 +170,26 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   }
 
   /// The voting members of the map's group: the first few nodes that are neither draining nor away.
-  /// The others are learners.
+  /// From cluster version 5 they are taken from the zones in turn.
   public func voters(atMost count: Int = 5) -> [UInt32] {
     let staying = nodes.filter { !$0.isDraining && !$0.isAway }
-    return (staying.isEmpty ? nodes : staying).prefix(count).map(\.id)
+    let candidates = staying.isEmpty ? nodes : staying
+    guard version >= .v5, candidates.count > count else {
+      return candidates.prefix(count).map(\.id)
+    }
+    var taken: [String: Int] = [:]
+    let ranked = candidates.map { node in
+      defer { if !node.zone.isEmpty { taken[node.zone, default: 0] += 1 } }
+      return (taken[node.zone] ?? 0, node.id)
+    }
+    return ranked.sorted(by: <).prefix(count).map(\.1).sorted()
   }
+
+  /// Whether the nodes that do not vote on the map fetch it, instead of replicating it.
+  package var isLarge: Bool { nodes.count > Self.membersMax }
+
+  /// The number of nodes that may hold shards.
+  package var eligibleCount: Int { nodes.count(where: \.isEligible) }
 
   // MARK: The state machine
 
@@ -174,10 +203,13 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
         try changed.changeFunctions(words, libraries)
       } else if words.first == "users", version >= .v3 {
         try changed.users.apply(words.dropFirst())
+      } else if Self.layoutCommands.contains(words.first ?? ""), version >= .v5 {
+        try changed.changeLayout(words)
       } else {
         try changed.perform(words)
       }
       if changed != self {
+        if changed.splits != splits || changed.layout != layout { changed.updateTable() }
         changed.replan()
         changed.epoch += 1
         self = changed
@@ -281,10 +313,16 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   private mutating func changeSplits(_ words: [Substring]) throws(StoreError) {
     let numbers = words.dropFirst().compactMap { UInt32($0).map(Int.init) }
     switch (words[0], numbers.count == words.count - 1 ? numbers.count : 0) {
-    case ("split", 3):
+    case ("split", 3) where layout == nil:
       try begin(
         SlotTable.Split(source: numbers[0], target: numbers[1], slot: numbers[2], round: round))
-    case ("moved", 1):
+    // With a layout, targets are used again, so a late command must name its round.
+    case ("moved", 2) where layout != nil:
+      guard
+        let index = splits.firstIndex(where: { $0.target == numbers[0] && $0.round == numbers[1] })
+      else { return }
+      splits[index].isDone = true
+    case ("moved", 1) where layout == nil:
       guard let index = splits.firstIndex(where: { $0.target == numbers[0] }) else {
         throw StoreError(.badPlacement, "no shard is being split into shard \(numbers[0])")
       }
@@ -314,7 +352,6 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     guard !splits.contains(where: { $0.target == new.target }),
       !splits.contains(where: { $0.source == new.source && !$0.isDone })
     else { throw StoreError(.badPlacement, "shard \(new.source) is being split already") }
-    let table = SlotTable(foundingCount: plan.shardCount, splits: splits)
     guard table.slots(of: new.source).dropFirst().contains(new.slot), new.target >= plan.shardCount,
       table.slots(of: new.target).isEmpty
     else {
@@ -334,16 +371,18 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       nodes[index].zone = zone
       return
     }
-    guard nodes.count < ClusterMap.nodesMax else {
-      throw StoreError(.badPlacement, "a cluster has at most \(ClusterMap.nodesMax) nodes")
+    let limit = version >= .v5 ? Self.nodesMax : Self.membersMax
+    guard nodes.count < limit else {
+      throw StoreError(.badPlacement, "a cluster has at most \(limit) nodes")
     }
     nodes.append(Node(id: id, address: address, zone: zone))
     nodes.sort { $0.id < $1.id }
   }
 
   /// Replies with the epoch. A node reads its own copy of the map, and can wait until that has
-  /// reached this epoch.
+  /// reached this epoch. A query that is an earlier epoch, in decimal, gets a snapshot as a bulk string.
   public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    if let known = query.unsigned, known < epoch { return reply.appendBulk(encoded) }
     reply.appendInteger(Int64(epoch))
   }
 
@@ -351,7 +390,10 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
 
   /// The map as lines of text, in one part: the nodes, then the members of each shard. Function
   /// libraries, if any, follow after a zero byte.
-  public func snapshot() -> any SnapshotSource {
+  public func snapshot() -> any SnapshotSource { WholeSnapshot(encoded) }
+
+  /// The one part of a snapshot.
+  package var encoded: [UInt8] {
     var lines = ["map \(epoch)" + (origin.map { " \($0)" } ?? "")]
     for node in nodes {
       let flags = (node.isDraining ? 1 : 0) | (node.isAway ? 2 : 0)
@@ -369,8 +411,9 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     if round > 0 { lines.append("round \(round)") }
     if version > .v1 { lines.append("version \(version.rawValue)") }
     if let line = users.line { lines.append(line) }
+    if let layout { lines.append(layout.line(with: plan)) }
     let text = Array(lines.joined(separator: "\n").utf8)
-    return WholeSnapshot(functions.all.isEmpty ? text : text + [0] + functions.dump)
+    return functions.all.isEmpty ? text : text + [0] + functions.dump
   }
 
   /// Restores the map from a snapshot.
@@ -385,6 +428,10 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       else { return nil }
       lines.removeLast()
       return number
+    }
+    var (layout, storedPlan) = (ShardLayout?.none, plan)
+    if lines.count > 1, lines[lines.count - 1].hasPrefix(ShardLayout.linePrefix) {
+      layout = try ShardLayout(line: lines.removeLast(), plan: &storedPlan)
     }
     var users = StoredUsers()
     if lines.count > 1, lines[lines.count - 1].hasPrefix(StoredUsers.linePrefix) {
@@ -444,10 +491,12 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
     self.splits = splits
     self.round = round ?? 0
     self.version = clusterVersion
+    self.layout = layout
+    updateTable()
     // Builds before the first release stored no plan, and derived it from the nodes.
     if members.isEmpty { return replan() }
     ring = makeRing()
     founding = ShardMap(members: members)
-    place()
+    if layout == nil { place() } else { plan = storedPlan }
   }
 }

@@ -19,8 +19,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   public static let v3 = Self(rawValue: 3)
   /// Shards store scripts, and their calls are logged by digest.
   public static let v4 = Self(rawValue: 4)
+  /// Transactions across shards, merges, shards made on demand, and more than 32 nodes.
+  public static let v5 = Self(rawValue: 5)
   /// The highest version that this build supports.
-  public static let latest = v4
+  public static let latest = v5
 
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { self >= .v3 ? "7.4.0" : "7.0.15" }

@@ -44,7 +44,7 @@ enum LeaderPlan {
         let (loadA, loadB) = (Double(loads[a]) * weights[b], Double(loads[b]) * weights[a])
         return loadA == loadB ? a < b : loadA > loadB
       }
-      for start in nodes {
+      for start in nodes where loads.indices.contains(where: { gains(from: start, to: $0) }) {
         let cameBy = reach(from: start)
         let goals = loads.indices.filter { cameBy[$0] != nil && gains(from: start, to: $0) }
         // The least loaded goal, were it to take one more.
@@ -82,7 +82,9 @@ enum LeaderPlan {
       var frontier = [start]
       while !frontier.isEmpty {
         var next: [Int] = []
-        for shard in leaders.indices where frontier.contains(leaders[shard]) {
+        var isInFrontier = [Bool](repeating: false, count: loads.count)
+        for node in frontier { isInFrontier[node] = true }
+        for shard in leaders.indices where isInFrontier[leaders[shard]] {
           for node in preferences[shard] where node != start && cameBy[node] == nil {
             cameBy[node] = shard
             next.append(node)

@@ -22,6 +22,26 @@ import CycladesRing
 ///
 /// It is a pure function: nodes that agree on where shards are and on the nodes agree on the plan.
 struct ReplicaPlan {
+  /// Per shard, all nodes from the nearest on the ring to the farthest. A list is computed when it is
+  /// needed, which in a large cluster few are.
+  final class Preferences {
+    private let ring: Ring
+    private let firstSlots: [Int]
+    private var lists: [[Int]]
+
+    init(_ ring: Ring, firstSlots: [Int]) {
+      (self.ring, self.firstSlots, lists) = (ring, firstSlots, firstSlots.map { _ in [] })
+    }
+
+    subscript(shard: Int) -> [Int] {
+      if lists[shard].isEmpty {
+        lists[shard] = ring.preferenceIndices(
+          ofPosition: UInt64(firstSlots[shard]) << 50, count: ring.members.count, spread: .ignored)
+      }
+      return lists[shard]
+    }
+  }
+
   /// Per shard, the nodes that hold it, as indices.
   private(set) var holders: [[Int]]
 
@@ -30,11 +50,12 @@ struct ReplicaPlan {
   private let weights: [Double]
   /// Equal for nodes of one zone.
   private let zones: [Int]
-  /// Per shard, all nodes from the nearest on the ring to the farthest.
-  private let preferences: [[Int]]
+  private let preferences: Preferences
   /// The most replicas of a shard in one zone.
   private let zoneMax: Int
   private var loads: [Int]
+  /// Per node, its shards.
+  private var held: [[Int]]
 
   /// Makes the plan.
   ///
@@ -42,7 +63,7 @@ struct ReplicaPlan {
   ///   - current: per shard, the nodes that hold it now and may go on to, as indices into `nodes`.
   ///   - preferences: per shard, all nodes that may hold it, from the nearest to the farthest.
   ///   - replicas: how many nodes hold a shard, at most as many as may.
-  init(from current: [[Int]], _ preferences: [[Int]], nodes: [Member], replicas: Int) {
+  init(from current: [[Int]], _ preferences: Preferences, nodes: [Member], replicas: Int) {
     self.current = current
     weights = nodes.map(\.weight)
     // A node without a zone is a zone of its own.
@@ -53,6 +74,7 @@ struct ReplicaPlan {
     zoneMax = Self.zoneMax(preferences[0].map { [zones] in zones[$0] }, replicas: replicas)
     holders = Array(repeating: [], count: current.count)
     loads = Array(repeating: 0, count: nodes.count)
+    held = Array(repeating: [], count: nodes.count)
     for (shard, list) in current.enumerated() {
       for node in list where holders[shard].count < replicas && hasRoom(shard, for: node) {
         add(node, to: shard)
@@ -77,14 +99,18 @@ struct ReplicaPlan {
 
   /// Whether a shard may get a replica on a node, optionally replacing the one on `leaver`.
   private func hasRoom(_ shard: Int, for node: Int, inPlaceOf leaver: Int? = nil) -> Bool {
-    let others = holders[shard].filter { $0 != leaver }
-    return !others.contains(node)
-      && others.count { zones[$0] == zones[node] } < zoneMax
+    var inZone = 0
+    for other in holders[shard] where other != leaver {
+      if other == node { return false }
+      if zones[other] == zones[node] { inZone += 1 }
+    }
+    return inZone < zoneMax
   }
 
   private mutating func add(_ node: Int, to shard: Int) {
     holders[shard].append(node)
     loads[node] += 1
+    held[node].append(shard)
   }
 
   private func load(_ node: Int) -> Double { Double(loads[node]) / weights[node] }
@@ -96,31 +122,32 @@ struct ReplicaPlan {
   /// Moves replicas from fuller nodes to emptier ones, the widest gap first.
   private mutating func level() {
     // Pairs that have no shard to hand over, most often because of zones.
-    var stuck: Set<[Int]> = []
-    while let pair = widestGap(besides: stuck) {
-      if !move(from: pair[0], to: pair[1]) { stuck.insert(pair) }
-    }
+    var stuck: Set<Int> = []
+    while closeWidestGap(besides: &stuck) {}
   }
 
-  /// A node and one that would carry less than it even with one more, the fullest and the emptiest
-  /// first.
-  private func widestGap(besides stuck: Set<[Int]>) -> [Int]? {
+  /// Moves a replica from a node to one that would carry less than it even with one more, trying the
+  /// fullest and the emptiest first; false if there is none to move.
+  private mutating func closeWidestGap(besides stuck: inout Set<Int>) -> Bool {
     let nodes = preferences[0].sorted()
     let takers = nodes.sorted { (loadWithOneMore($0), $0) < (loadWithOneMore($1), $1) }
     for giver in nodes.sorted(by: { (load($1), $0) < (load($0), $1) }) {
       for taker in takers {
         guard loadWithOneMore(taker) < load(giver) else { break }
-        if !stuck.contains([giver, taker]) { return [giver, taker] }
+        let pair = giver * weights.count + taker
+        if stuck.contains(pair) { continue }
+        if move(from: giver, to: taker) { return true }
+        stuck.insert(pair)
       }
     }
-    return nil
+    return false
   }
 
   /// Moves the shard that is nearest to the taker; returns false if none may move. A shard that the
   /// giver was only planned to get goes first, because no data has to be copied.
   private mutating func move(from giver: Int, to taker: Int) -> Bool {
-    let shards = holders.indices.filter {
-      holders[$0].contains(giver) && hasRoom($0, for: taker, inPlaceOf: giver)
+    let shards = held[giver].sorted().filter {
+      hasRoom($0, for: taker, inPlaceOf: giver)
     }
     func cost(_ shard: Int) -> (Int, Int) {
       (current[shard].contains(giver) ? 1 : 0, preferences[shard].firstIndex(of: taker)!)
@@ -128,6 +155,7 @@ struct ReplicaPlan {
     guard let shard = shards.min(by: { cost($0) < cost($1) }) else { return false }
     holders[shard].removeAll { $0 == giver }
     loads[giver] -= 1
+    held[giver].removeAll { $0 == shard }
     add(taker, to: shard)
     return true
   }

@@ -77,10 +77,12 @@ extension SlotTable {
     var following = shard(after: current, isVisited).map(slots(of:))
     // The scan skipped slots that were frozen. Whichever shard ends up with them must scan them
     // from the start.
-    if let split = split(of: current), given?.isOfLowerPart(of: range) == true {
+    if !shardsAdaptCursors, let split = split(of: current), given?.isOfLowerPart(of: range) == true
+    {
       (range, following) = (range.lowerBound..<split.slot, split.slot..<range.upperBound)
     }
-    let cursor = given?.adapted(to: range).rawValue
+    let isPassed = shardsAdaptCursors && range.contains(given?.slot ?? 0)
+    let cursor = isPassed ? nil : given?.adapted(to: range).rawValue
     let next = following.map { ScanCursor(slots: $0, position: 0).rawValue } ?? 0
     return .packed(
       current, PackedCommand.scan(command, arguments, from: cursor, next: next, version))
@@ -113,13 +115,13 @@ extension SlotTable {
 
   /// The shard that owns all keys of a command; `nil` if there is none. With `whenSplit`, also
   /// `nil` if a running split will separate them.
-  private func commonShard(
+  package func commonShard(
     _ command: Command, _ arguments: borrowing Arguments, whenSplit: Bool = false
   ) -> Int? {
-    if foundingCount == 1, splits.isEmpty { return 0 }
+    if isUnsharded { return 0 }
     var common: (shard: Int, futureOwner: Int)?
     for position in command.keyPositions(of: arguments) {
-      let slot = KeySlot(arguments[position])
+      let slot = KeySlot(arguments[position], keepingTogether: keptPatterns)
       let shard = shard(of: slot)
       let futureOwner = whenSplit ? futureOwner(of: slot) : shard
       if let common, common.futureOwner != futureOwner { return nil }

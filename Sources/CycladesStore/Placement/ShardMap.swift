@@ -9,7 +9,7 @@ public struct ShardMap: Sendable, Equatable {
   /// The number of shards that the cluster began with.
   public let shardCount: Int
   /// The nodes of each original shard, and of each later one that has slots.
-  private let members: [Int: [String]]
+  var members: [Int: [String]]
 
   /// Makes the map.
   ///
@@ -36,25 +36,49 @@ public struct ShardMap: Sendable, Equatable {
     let shards = Array(0..<shardCount) + later.map(\.target)
     let firstSlots =
       (0..<shardCount).map { SlotTable.firstSlot(of: $0, of: shardCount) } + later.map(\.slot)
-    let preferences = firstSlots.map { slot in
-      ring.preferenceIndices(
-        ofPosition: UInt64(slot) << 50, count: ring.members.count, spread: .ignored)
-    }
+    let preferences = ReplicaPlan.Preferences(ring, firstSlots: firstSlots)
+    let eligible = Self.indices(of: ring)
     let current = shards.enumerated().map { index, shard in
       // The placement of split-off shards is not stored. It is recomputed from the ring, which
       // changes little when the nodes do.
       shard >= shardCount
         ? Array(preferences[index].prefix(replicas))
-        : (earlier?.members(of: shard) ?? []).compactMap { id in
-          ring.members.firstIndex { $0.id == id && $0.weight > 0 }
-        }
+        : (earlier?.members(of: shard) ?? []).compactMap { eligible[$0] }
     }
+    members = Self.place(shards, from: current, preferences, on: ring, replicas: replicas)
+  }
+
+  /// The map of a cluster whose shards are automatic. It stores the nodes of all shards, and keeps as
+  /// many as it can. The target of a split is placed before it has data, so that data is copied once.
+  init(_ table: SlotTable, spares: [Int], replicas: Int, ring: Ring, after earlier: ShardMap) {
+    let shards = table.shards + table.splits.map(\.target)
+    let firstSlots = table.ownedRanges.map(\.start) + table.splits.map(\.slot)
+    let eligible = Self.indices(of: ring)
+    let current = shards.map { earlier.members[$0]?.compactMap { eligible[$0] } ?? [] }
+    shardCount = earlier.shardCount
+    members = Self.place(
+      shards, from: current, .init(ring, firstSlots: firstSlots), on: ring, replicas: replicas)
+    for spare in spares {
+      let (own, model) = (earlier.members[spare] ?? [], members[shards[spare % shards.count]]!)
+      members[spare] =
+        own.count == model.count && own.allSatisfy { eligible[$0] != nil } ? own : model
+    }
+  }
+
+  private static func indices(of ring: Ring) -> [String: Int] {
+    Dictionary(
+      uniqueKeysWithValues: ring.members.enumerated().filter { $1.weight > 0 }.map { ($1.id, $0) })
+  }
+
+  private static func place(
+    _ shards: [Int], from current: [[Int]], _ preferences: ReplicaPlan.Preferences, on ring: Ring,
+    replicas: Int
+  ) -> [Int: [String]] {
+    let nodes = ring.members
     let plan = ReplicaPlan(
-      from: current, preferences, nodes: ring.members,
-      replicas: min(replicas, preferences[0].count))
-    let lists = LeaderPlan.balanced(plan.holders, weights: ring.members.map(\.weight))
-    members = Dictionary(
-      uniqueKeysWithValues: zip(shards, lists.map { list in list.map { ring.members[$0].id } }))
+      from: current, preferences, nodes: nodes, replicas: min(replicas, preferences[0].count))
+    let lists = LeaderPlan.balanced(plan.holders, weights: nodes.map(\.weight))
+    return Dictionary(uniqueKeysWithValues: zip(shards, lists.map { $0.map { nodes[$0].id } }))
   }
 
   /// The map that has these members.

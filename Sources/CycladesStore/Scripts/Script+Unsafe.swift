@@ -139,7 +139,9 @@ internal import CycladesReplication
       guard stated >= 0 else { return reply.appendError("ERR Number of keys can't be negative") }
       let keyCount = Int(stated)
       var slots: Set<KeySlot> = []
-      for index in 2..<2 + keyCount where !hasAllSlots { slots.insert(KeySlot(call[index])) }
+      for index in 2..<2 + keyCount where !hasAllSlots || meter != nil {
+        slots.insert(ownership.slot(of: call[index]))
+      }
       let given = onlyWithKeysGiven ? Set((2..<2 + keyCount).map { call[$0].array }) : nil
       var random = table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15
       if clusterVersion >= .v3 {

@@ -206,8 +206,12 @@
         return unsafe reply.append(.keyTooLong, shard.pointee.clusterVersion)
       }
       guard unsafe admits(command, arguments) else {
-        return unsafe reply.appendError(
-          "ERR Script attempted to access a non local key in a cluster node")
+        let error = "ERR Script attempted to access a non local key in a cluster node"
+        unsafe reply.appendError(error)
+        guard unsafe shard.pointee.deferral != nil else { return }
+        return unsafe cyc_script_stop(
+          answer, error + ": declare it in KEYS, or start the servers with --keep-together PATTERN."
+        )
       }
       let call = unsafe Invocation(
         command: command, arguments: arguments.dropFirst(1), time: time, slot: slot,
@@ -315,20 +319,50 @@
       return !command.looksAtOtherKeys(arguments)
     }
 
-    /// Checks the keys of a command; returns false if the shard may not own one of them.
+    /// Checks the keys of a command; returns false if one is locked, or the shard may not own it.
+    ///
+    /// From cluster version 5 the script is then undone and deferred: the client's node knows whose the
+    /// key is. On the cluster port, a key outside the declared slots is only an error, as in Redis.
     private mutating func admits(_ command: Command, _ arguments: borrowing Arguments) -> Bool {
+      let shard = unsafe shard
       let hasAllSlots = unsafe shard.pointee.hasAllSlots
-      if hasAllSlots, unsafe shard.pointee.changes?.firstSlot == nil { return true }
-      let keys = command.keyPositions(of: arguments)
-      for position in keys {
-        let slot = KeySlot(arguments[position])
-        guard unsafe hasAllSlots || slots.contains(slot) else { return false }
-        // The migration has only recorded the script's declared keys.
-        if !command.isReadOnly, let first = unsafe shard.pointee.changes?.firstSlot,
-          slot.rawValue >= first
-        {
-          unsafe shard.pointee.changes?.note(arguments[position])
+      if let meter = unsafe shard.pointee.meter {
+        for position in command.keyPositions(of: arguments) {
+          let slot = unsafe shard.pointee.ownership.slot(of: arguments[position])
+          if unsafe !slots.contains(slot) && (slot.rawValue > 0 || !slots.isEmpty) {
+            meter.hasSeenUndeclaredKeys = true
+          }
         }
+      }
+      if hasAllSlots, unsafe shard.pointee.changes?.firstSlot == nil { return true }
+      let isOneKeyspace =
+        unsafe shard.pointee.clusterVersion >= .v5
+        && shard.pointee.scripts.context?.isClusterPort == false
+        || !shard.pointee.scope.borrowed.isEmpty
+      // Only a transaction can fetch the keys that the patterns of SORT name.
+      if isOneKeyspace, !hasAllSlots, unsafe shard.pointee.scope.slots == nil,
+        command.looksAtOtherKeys(arguments)
+      {
+        unsafe shard.pointee.deferral = .needsKeys
+        return false
+      }
+      for position in command.keyPositions(of: arguments) {
+        let (key, isWrite) = (arguments[position], !command.isReadOnly)
+        guard
+          unsafe isOneKeyspace || hasAllSlots
+            || slots.contains(shard.pointee.ownership.slot(of: key))
+        else { return false }
+        // A borrowed key cannot be returned under the name of another database.
+        let isStranded =
+          unsafe command.crossesDatabases && command.name == "move"
+          && shard.pointee.scope.borrowed.contains(key.array)
+        guard !isStranded, unsafe shard.pointee.mayUse(key, isWrite: isWrite, declared: slots)
+        else {
+          unsafe shard.pointee.deferral = .needsKeys
+          return false
+        }
+        // The migration has only recorded the script's declared keys.
+        if isWrite { unsafe shard.pointee.noteChange(of: key) }
       }
       return true
     }

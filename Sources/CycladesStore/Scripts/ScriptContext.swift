@@ -175,16 +175,30 @@ extension StoreShard {
   func performInContext(
     _ parts: Arguments, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
   ) {
+    guard enterContext(parts, &reply) else { return }
+    perform(parts[1], context, mayWrite: mayWrite, &reply)
+    leaveContext()
+  }
+
+  /// Makes a wrapper's context the current one; false after replying with an error.
+  func enterContext(_ parts: Arguments, _ reply: inout Reply) -> Bool {
     guard parts.count >= 2, shard.scripts.context == nil, var given = try? ScriptContext(parts)
-    else { return reply.appendError("ERR malformed command") }
+    else {
+      reply.appendError("ERR malformed command")
+      return false
+    }
     if let digest = given.digest {
       guard let source = given.sources.first ?? shard.scripts.stored[digest] else {
-        return reply.appendError("TRYAGAIN the shard no longer stores this script; not executed")
+        reply.appendError("TRYAGAIN the shard no longer stores this script; not executed")
+        return false
       }
       given.stored = source
     }
     shard.scripts.context = given
-    perform(parts[1], context, mayWrite: mayWrite, &reply)
+    return true
+  }
+
+  func leaveContext() {
     shard.scripts.context = nil
     if !shard.scripts.compiled.isEmpty { shard.scripts.compiled.removeAll(keepingCapacity: true) }
   }

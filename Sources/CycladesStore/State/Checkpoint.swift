@@ -31,6 +31,12 @@ extension Shard {
     return true
   }
 
+  /// Undoes the commands since ``beginCheckpoint()``.
+  mutating func rollBack() {
+    checkpoint?.isStopped = true
+    endCheckpoint()
+  }
+
   /// Keeps the effects of the commands since ``beginCheckpoint()``, unless a limit was reached.
   mutating func endCheckpoint() {
     guard let checkpoint = checkpoint.take() else { preconditionFailure("no checkpoint was begun") }

@@ -46,6 +46,8 @@ struct ClientSessions: Equatable {
   /// The most unacknowledged commands that a session may have.
   static let windowMax: UInt64 = 1024
   static let bytesMax = 16 << 20
+  /// Not set in the IDs before cluster version 5, which two shards may both have assigned.
+  private static let uniqueBit: UInt64 = 1 << 47
 
   enum Verdict: Equatable {
     case perform
@@ -87,7 +89,9 @@ struct ClientSessions: Equatable {
   var count: Int { sessions.count }
 
   /// Opens a session and returns its ID.
-  mutating func open(slot: UInt64) -> UInt64 {
+  ///
+  /// - Parameter shard: makes the ID unique in the cluster, so that the session survives a merge.
+  mutating func open(slot: UInt64, in shard: UInt32? = nil) -> UInt64 {
     if sessions.count == Self.sessionsMax {
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       let gone = sessions.remove(at: oldest)
@@ -96,9 +100,38 @@ struct ClientSessions: Equatable {
     }
     // Log slots only grow, but one entry may open several sessions.
     lastID = max(lastID + 1, slot << 10)
+    if let shard { lastID = (lastID >> 14 + 1) << 14 | Self.uniqueBit | UInt64(shard & 0x3fff) }
     sessions.append(Session(id: lastID, lastSlot: slot))
     byteCount += Self.sessionBytes
     return lastID
+  }
+
+  /// Adds the sessions of a shard that is merged into this one. Both have a session that was opened
+  /// before they were split. If one of them may have evicted it, its replies are incomplete, so it ends.
+  mutating func formUnion(_ other: ClientSessions) {
+    var united: [UInt64: Session] = [:]
+    for (one, rest) in [(self, other), (other, self)] {
+      for session in one.sessions where session.id & Self.uniqueBit != 0 {
+        guard rest.count < Self.sessionsMax || rest.index(of: session.id) != nil else { continue }
+        var both = united[session.id] ?? session
+        both.floor = max(both.floor, session.floor)
+        let replies = Dictionary((both.replies + session.replies).map { ($0.sequence, $0.bytes) }) {
+          $0 ?? $1
+        }
+        both.replies = replies.keys.filter { $0 >= both.floor }.sorted().map { ($0, replies[$0]!) }
+        united[session.id] = both
+      }
+    }
+    sessions = united.values.sorted { $0.id < $1.id }.suffix(Self.sessionsMax)
+    (lastID, byteCount, keptBytes) = (max(lastID, other.lastID), count * Self.sessionBytes, 0)
+    for reply in sessions.flatMap(\.replies) { account(reply.bytes, 1) }
+  }
+
+  /// Drops all sessions. From cluster version 5, their IDs are never assigned again.
+  mutating func removeAll(lastID new: UInt64 = 0, _ version: ClusterVersion) {
+    let floor = version >= .v5 ? lastID : 0
+    self = ClientSessions()
+    lastID = max(floor, new)
   }
 
   /// Decides whether to execute a command, and drops the cached replies below its floor.

@@ -25,7 +25,8 @@ extension Shard {
   /// A random generator for a command. For a logged command it is the same on all replicas: its
   /// seed depends on the log position, the log time and the state.
   mutating func makeRandom(for call: borrowing Invocation) -> DeterministicRandom {
-    DeterministicRandom(
+    if let seed = scope.seed { return DeterministicRandom(seed: seed) }
+    return DeterministicRandom(
       seed: table.digest ^ call.slot &* 0x9e37_79b9_7f4a_7c15 ^ UInt64(bitPattern: call.time) << 20
         ^ draws.next(call) &* 0xbf58_476d_1ce4_e5b9)
   }

@@ -107,6 +107,11 @@ package final class KeyEvents {
   var missingKeys: Set<[UInt8]> = []
   /// The keys on which clients are blocked: those of this node, and those in the shard's queues.
   var watches: (local: KeyWatch?, queued: KeyWatch?)
+  /// The patterns of `--keep-together`.
+  var patterns: [[UInt8]] = []
+  /// The keys that other shards have lent to this one, and whether each was written.
+  var borrowed: [[UInt8]: Bool] = [:]
+  var recentWrites: RecentWrites?
 
   private var kinds: Kinds = []
   private var signal = Signal()
@@ -117,7 +122,10 @@ package final class KeyEvents {
   private static let replacements: Set = ["rename_to", "move_to", "copy_to", "restore"]
 
   /// Whether anyone is interested in events.
-  var isNeeded: Bool { !kinds.isEmpty || watches.local != nil || watches.queued != nil }
+  var isNeeded: Bool {
+    !kinds.isEmpty || watches.local != nil || watches.queued != nil || recentWrites != nil
+      || !borrowed.isEmpty
+  }
 
   /// Whether commands must look up their keys before they run.
   var needsLookups: Bool { isAnnouncing && !kinds.isDisjoint(with: .lookups) }
@@ -134,7 +142,10 @@ package final class KeyEvents {
   /// - Parameter isExpiry: whether time caused the event, and not the current command.
   func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan, isExpiry: Bool = false) {
     let isChange = kind.isDisjoint(with: .lookups)
+    let isBorrowed = !borrowed.isEmpty && borrowed[key.array] != nil
     if isChange {
+      if isBorrowed { borrowed[key.array] = true }
+      if let recentWrites { kind == .changes ? recentWrites.noteAll() : recentWrites.note(key) }
       watches.local?.note(key)
       watches.queued?.note(key)
       if kinds.contains(.newKey), !isExpiry,
@@ -145,8 +156,9 @@ package final class KeyEvents {
     }
     let isAnnounced =
       kinds.contains(kind) && isAnnouncing && !(hasInheritedBacklog && isExpiry)
-      && (ownedSlotsEnd == KeySlot.count || KeySlot(key).rawValue < ownedSlotsEnd)
-    guard isAnnounced || isChange && kinds.contains(.changes) else { return }
+      && (ownedSlotsEnd == KeySlot.count || isBorrowed
+        || KeySlot(key, keepingTogether: patterns).rawValue < ownedSlotsEnd)
+    guard isAnnounced || isChange && !isBorrowed && kinds.contains(.changes) else { return }
     if events.isEmpty { signal.raise(shard) }
     events.append(
       Event(

@@ -27,6 +27,7 @@ extension Shard {
   /// Whether keys and values may grow by so many bytes.
   func hasRoom(for growth: Int) -> Bool {
     growth <= 0 || growth <= room + (growth <= Self.smallBytes ? Self.spareBytes : 0)
+      || scope.isCommitting
   }
 
   /// Whether a value of this size may replace the key's current one; replies with an error if not.

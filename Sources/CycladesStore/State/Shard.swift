@@ -14,7 +14,22 @@ struct Shard: ~Copyable {
   /// Whether this was the only shard with slots when it was created.
   let isAlone: Bool
   /// Whether this shard owns the whole keyspace.
-  var hasAllSlots: Bool { isAlone && !ownership.wasSplit }
+  var hasAllSlots: Bool {
+    !ownership.wasSplit && ownership.assignment.slots.map { $0.count == KeySlot.count } ?? isAlone
+  }
+  var transactions = TransactionState()
+  /// Reads are not logged, so their fences are this replica's own.
+  var readFences = Fences()
+  var recentWrites: RecentWrites? {
+    didSet {
+      events.recentWrites = recentWrites
+      updateEventRecording()
+    }
+  }
+  var meter: ShardMeter?
+  var scope = CommandScope()
+  /// Why the current command goes back to its sender, if it does.
+  var deferral: StepResult.Status?
   /// The blocked clients of all nodes, from cluster version 3.
   var waiters = WaitQueues()
   /// The keys that blocked clients of this node watch.
@@ -35,10 +50,13 @@ struct Shard: ~Copyable {
   /// The hash slots that this shard owns.
   var ownership = SlotOwnership() {
     didSet {
-      isMoving = !ownership.isOwner || ownership.wasSplit || ownership.migratingFrom != nil
+      isMoving =
+        !ownership.isOwner || ownership.wasSplit || ownership.migratingFrom != nil
+        || ownership.assignment.slots.map { $0.count < KeySlot.count } == true
+      events.patterns = ownership.assignment.patterns
       events.ownedSlotsEnd = ownership.isOwner ? ownership.end : 0
-      if ownership.departing != oldValue.departing {
-        table.countDeparting(from: ownership.departing)
+      if ownership.departing != oldValue.departing || ownership.assignment != oldValue.assignment {
+        table.countDeparting(from: ownership.departing, keeping: ownership.assignment.patterns)
       }
     }
   }

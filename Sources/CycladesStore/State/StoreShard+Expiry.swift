@@ -1,12 +1,15 @@
 internal import CycladesReplication
 
 extension StoreShard: ExpiringMachine {
-  package var hasExpiryBacklog: Bool { shard.table.hasExpiredKeys }
+  package var hasExpiryBacklog: Bool {
+    shard.table.hasExpiredKeys && !shard.transactions.holdsExpiredKey(at: logTime)
+  }
 }
 
 extension StoreShard: TimedMachine {
   /// Whether a query reads a key or hash field that has expired by `time`, or may read any key.
   package func isDue(_ query: RawSpan, by time: UInt64) -> Bool {
+    let query = ConnectionTag.removed(from: query)
     // Scripts and SORT can read keys that are not among their arguments.
     guard let header = PackedCommand.decode(query, into: arguments),
       let command = Command.coded(header.code), command.hasKeySpec,
@@ -14,18 +17,18 @@ extension StoreShard: TimedMachine {
     else { return true }
     let given = Arguments(query, arguments)
     for position in command.keyPositions(ofPacked: given) {
-      if shard.isDue(given[position], by: time) { return true }
+      if shard.nextExpiry(of: given[position]) <= time { return true }
     }
     return false
   }
 }
 
 extension Shard {
-  fileprivate func isDue(_ key: RawSpan, by time: UInt64) -> Bool {
-    guard let entry = table.find(key) else { return false }
-    if let deadline = entry.deadline, deadline <= time { return true }
-    guard entry.hasFieldTTLs, let next = HashFields(entry, at: table.sums.time).earliestDeadline
-    else { return false }
-    return next <= time
+  /// When a key, or the first of its hash fields, expires; `UInt64.max` if none does.
+  func nextExpiry(of key: RawSpan) -> UInt64 {
+    guard let entry = table.find(key) else { return .max }
+    let own = entry.deadline ?? .max
+    guard entry.hasFieldTTLs else { return own }
+    return min(own, HashFields(entry, at: table.sums.time).earliestDeadline ?? .max)
   }
 }

@@ -7,7 +7,8 @@ internal import CycladesReplication
 extension StoreShard {
   static let getCode = Command.named(Array("get".utf8).rawSpan)!.code
   static let getManyCode = Command.named(Array("mget".utf8).rawSpan)!.code
-  private static let setCode = Command.named(Array("set".utf8).rawSpan)!.code
+  static let setManyCode = Command.named(Array("mset".utf8).rawSpan)!.code
+  static let setCode = Command.named(Array("set".utf8).rawSpan)!.code
 
   /// Executes a GET, or a SET without options, as the handlers would, but without building an
   /// argument list. Returns false, with no effect, for any other command and for one that must be
@@ -48,7 +49,8 @@ extension StoreShard: WarmingMachine {
     unsafe withUnsafeTemporaryAllocation(of: cyc_table_key.self, capacity: Self.keysPerCall) {
       keys in
       var count = 0
-      _ = SizedItems.forEach(commands) { command in
+      _ = SizedItems.forEach(commands) { tagged in
+        let command = ConnectionTag.removed(from: tagged)
         let isScript = PackedCommand.code(of: command) == PackedCommand.scriptContextCode
         unsafe command.withUnsafeBytes { raw in
           guard let base = unsafe raw.baseAddress?.assumingMemoryBound(to: UInt8.self) else {

@@ -14,7 +14,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     _modify { yield &guardedShard.value }
   }
   /// The number of replies that exceeded their size limit.
-  private var refusedReplies = 0
+  private(set) var refusedReplies = 0
   let arguments = ArgumentList()
   /// The arguments of a command inside a transaction.
   let inner = ArgumentList()
@@ -38,6 +38,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   weak var current: ShardSnapshot?
   /// The copy that another node is reading, if any.
   var download: ShardDownload?
+  var replay: LogReplay?
+  package var plantedBug: TransactionBug?
 
   /// Makes an empty shard.
   ///
@@ -103,7 +105,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   public var digest: UInt64 { shard.table.digest }
 
   /// The digest, by which replicas are compared.
-  public var stateDigest: UInt64? { digest }
+  public var stateDigest: UInt64? { digest ^ shard.transactions.digest }
 
   /// The earliest expiry time of a key, or the next millisecond of log time while expired keys wait
   /// to be removed.
@@ -120,6 +122,12 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   ///
   /// - Complexity: O(log *n*) for *n* keys with a TTL.
   public func advance(to time: UInt64) {
+    shard.recentWrites?.slot += 1
+    shard.expireTransactionState(at: time)
+    // A commit needs its keys as they were at prepare, so expired keys are hidden but not removed.
+    if shard.transactions.holdsExpiredKey(at: max(time, logTime)), plantedBug != .expiryUnderLock {
+      return shard.table.takeOver(at: max(time, logTime))
+    }
     let count = shard.table.advance(to: time)
     if shard.events.hasInheritedBacklog { shard.events.hasInheritedBacklog = hasExpiryBacklog }
     if shard.outbox != nil { shard.keyspaceStats.recordExpired(count) }
@@ -137,20 +145,15 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
 
   /// Applies a packed command and appends its RESP reply.
   public func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    if replay?.admits(context.slot) == false { return }
     shard.waiters.beginCommand()
-    switch PackedCommand.code(of: command) {
-    case PackedCommand.waitCode: performWait(command, context, mayWrite: true, &reply)
-    case PackedCommand.authorCode: performAuthored(command, context, &reply)
-    default: perform(command, context, mayWrite: true, &reply)
-    }
+    shard.recentWrites?.slot = context.slot
+    execute(command, context, mayWrite: true, &reply)
   }
 
   /// Executes a packed read-only command, and rejects any other.
   public func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    if PackedCommand.code(of: query) == PackedCommand.waitCode {
-      return performWait(query, context, mayWrite: false, &reply)
-    }
-    perform(query, context, mayWrite: false, &reply)
+    execute(query, context, mayWrite: false, &reply)
   }
 
   func perform(
@@ -159,7 +162,11 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     // `reply` also holds the replies to earlier commands of the batch, which may be other clients'.
     let isFilled = reply.byteCount > replyBytesMax && !isStep(bytes)
     shard.keyspaceStats.isCounting = !mayWrite || shard.outbox != nil
-    if shard.isMoving, !admits(bytes, context, mayWrite: mayWrite, &reply) { return }
+    if shard.isMoving || !shard.transactions.locks.isEmpty,
+      !admits(bytes, context, mayWrite: mayWrite, &reply)
+    {
+      return
+    }
     if !isFilled, performPlain(bytes, mayWrite: mayWrite, isFull: isFull, &reply) { return }
     guard let header = PackedCommand.decode(bytes, into: arguments) else {
       return reply.appendError("ERR malformed command")
@@ -172,7 +179,8 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     switch header.code {
     case PackedCommand.sessionCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
-      reply.appendInteger(Int64(clamping: sessions.open(slot: context.slot)))
+      let id = sessions.open(slot: context.slot, in: clusterVersion >= .v5 ? context.group : nil)
+      reply.appendInteger(Int64(clamping: id))
     case PackedCommand.onceCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
       performOnce(given, context, &reply)
@@ -233,7 +241,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private static let lastReplyBytesMax = 4096
 
   /// Executes one data command, whose reply may take at most `room` bytes.
-  private func perform(
+  func perform(
     _ header: PackedCommand.Header, _ arguments: Arguments, _ context: ApplyContext,
     mayWrite: Bool, room: Int = .max, _ reply: inout Reply
   ) {
@@ -293,7 +301,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// The reply limit of one command or a whole transaction: the largest value and a margin. A batch
   /// shares one reply buffer; once that holds this much, later commands get only
   /// `lastReplyBytesMax`, or are rejected.
-  private var replyBytesMax: Int { shard.valueBytesMax + (1 << 20) }
+  var replyBytesMax: Int { shard.valueBytesMax + (1 << 20) }
 
   /// The reply space that each command of a transaction is guaranteed: enough for an integer.
   private static let leastReplyBytesMax = 64
@@ -305,7 +313,9 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     reply.append(.replyTooLong, clusterVersion)
   }
 
-  private var isFull: Bool { memoryBytesMax < .max && usedBytes > memoryBytesMax }
+  var isFull: Bool {
+    memoryBytesMax < .max && usedBytes > memoryBytesMax && !shard.scope.isCommitting
+  }
 
   /// Executes a session's command unless it is a duplicate; see ``ClientSessions``.
   private func performOnce(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {
@@ -321,7 +331,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       } else {
         perform(header, given, context, mayWrite: true, &reply)
       }
-      sessions.record(number, reply: Array(reply.bytes[start...]))
+      if shard.deferral == nil { sessions.record(number, reply: Array(reply.bytes[start...])) }
     case .replay(let earlier):
       reply.append(contentsOf: earlier)
     case .refuse(let error):
@@ -403,7 +413,7 @@ extension StoreShard {
   }
 
   /// The bytes that a command may have to scan or zero-fill; see `CommandCost`.
-  private func cost(of command: Command, _ arguments: Arguments, in database: Int) -> Int {
+  func cost(of command: Command, _ arguments: Arguments, in database: Int) -> Int {
     guard Shard.mayBeCostly(command) || command.growth != nil else { return 0 }
     let call = Invocation(
       command: command, arguments: arguments, time: 0, slot: 0, version: .v2, isLogged: true,
@@ -414,7 +424,7 @@ extension StoreShard {
 
 /// Limits the bytes of keys and values that the commands of one transaction may scan. A transaction
 /// blocks its shard on every replica, and again whenever the log is replayed.
-private struct WorkBudget {
+struct WorkBudget {
   private var left = 1 << 30
 
   /// Charges a command's cost; returns false if the budget was already spent. So one command may

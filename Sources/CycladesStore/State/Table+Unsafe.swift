@@ -11,6 +11,8 @@ internal import CCycladesTable
   private(set) var randomSeed: UInt64?
   /// Tracks the changes of keys for WATCH.
   var watched = WatchedKeys()
+  /// Which keys are counted separately.
+  private var departure: Departure?
   /// Collects keyspace events, if enabled. Commands report their own; the table reports expiries.
   var events: KeyEvents? {
     didSet {
@@ -227,8 +229,7 @@ internal import CCycladesTable
     return unsafe RawSpan(_unsafeStart: item.key, byteCount: Int(item.key_length)).array
   }
 
-  /// Sets the time of a table that was restored from another. Expired keys stay, as they did there,
-  /// until `advance` removes them.
+  /// Sets the time, also back. Expired keys stay until `advance` removes them.
   mutating func takeOver(at time: UInt64) { unsafe cyc_table_take_over(raw, time) }
 
   /// Expires the keys and hash fields that are due at or before `time`, removes a bounded number of
@@ -288,10 +289,25 @@ internal import CCycladesTable
 
   /// Starts a separate count of the keys from a slot on, which `countDeparting(_:)` advances; `nil`
   /// stops it.
-  mutating func countDeparting(from slot: Int?) {
-    guard let slot else { return unsafe cyc_table_begin_part(raw, nil, 0) }
+  mutating func countDeparting(from slot: Int?, keeping patterns: [[UInt8]] = []) {
+    departure = slot.map { Departure(firstSlot: $0, patterns: patterns) }
+    guard let departure else { return unsafe cyc_table_begin_part(raw, nil, nil) }
     unsafe cyc_table_begin_part(
-      raw, { unsafe cyc_slot_of($0, Int($1)) >= $2 }, UInt32(slot))
+      raw,
+      { bytes, length, context in
+        let departure = unsafe Unmanaged<Departure>.fromOpaque(context!).takeUnretainedValue()
+        let key = unsafe RawSpan(_unsafeStart: bytes!, byteCount: Int(length))
+        return KeySlot(key, keepingTogether: departure.patterns).rawValue >= departure.firstSlot
+      }, Unmanaged.passUnretained(departure).toOpaque())
+  }
+
+  private final class Departure {
+    let firstSlot: Int
+    let patterns: [[UInt8]]
+
+    init(firstSlot: Int, patterns: [[UInt8]]) {
+      (self.firstSlot, self.patterns) = (firstSlot, patterns)
+    }
   }
 
   /// Counts some more keys; returns false when all are counted.

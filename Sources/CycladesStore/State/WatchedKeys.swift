@@ -100,6 +100,15 @@ struct WatchedKeys {
     return watch.change
   }
 
+  /// Ends the watches of some keys, so that transactions that depend on them fail.
+  mutating func remove(where isRemoved: (RawSpan) -> Bool) {
+    for key in Array(keys.keys) where isRemoved(key.rawSpan) {
+      keys[key] = nil
+      byteCount -= key.count + Self.overhead
+    }
+    fullAt = nil
+  }
+
   private mutating func forget(until last: UInt64, at time: UInt64) {
     sweptAt = time
     keys = keys.filter { $0.value.until > last }

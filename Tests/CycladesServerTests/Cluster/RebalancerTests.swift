@@ -13,6 +13,7 @@ private final class LeadingHost: FakeHost, RebalancerHost {
   var map: ClusterMap?
   private(set) var steps: [ShardMove] = []
   private(set) var preferredLeader: NodeID?
+  let replicaHost: ReplicaHost? = nil
   var role = Role.leader
   private(set) var origin: UInt64?
   var members = (1...4).map { Member(id: NodeID($0), kind: .voter) }

@@ -44,10 +44,10 @@ extension ServerTests {
         try first.send(
           pipeline: [
             ["WATCH", "k3"], ["MULTI"], ["INCR", "k3"], ["SELECT", "14"], ["INCR", "k3"],
-            ["DBSIZE"], ["EXEC"], ["GET", "k3"], ["SELECT", "7"], ["GET", "k3"],
+            ["GET"], ["EXEC"], ["GET", "k3"], ["SELECT", "7"], ["GET", "k3"],
           ])
         for _ in 0..<6 { _ = try first.read() }
-        #expect(try first.read().isError("EXECABORT"), "several shards have DBSIZE")
+        #expect(try first.read().isError("EXECABORT"), "GET lacks its key")
         #expect(try first.read() == .bulk("1"))
         #expect(try first.read() == .ok)
         #expect(try first.read() == .bulk("1"))

@@ -40,7 +40,7 @@ extension ServerTests {
           #expect(try client.ask("EVALSHA", name, "1", "a", "1").isError("NOSCRIPT"))
         }
         let client = try cluster.client(of: NodeID(1))
-        #expect(try client.ask("EVAL", "return 1", "2", "a", "b").isError("CROSSSLOT"))
+        #expect(try client.ask("EVAL", "return 1", "2", "a", "b") == .integer(1))
         #expect(try client.ask("SCRIPT", "LOAD", "return (").isError("ERR Error compiling script"))
         #expect(try client.ask("SCRIPT", "KILL").isError("NOTBUSY"))
       } catch {

@@ -12,14 +12,14 @@ struct ProgramOrderTests {
 
   @Test("reads and writes of an idle group go their own ways")
   func idle() {
-    let order = ProgramOrder(groups: 2)
+    let order = ProgramOrder()
     #expect(order.path(for: 1, .read) == .read)
     #expect(order.path(for: 1, .write) == .write)
   }
 
   @Test("a read behind an unfinished write is sent as a write")
   func readBehindWrite() {
-    var order = ProgramOrder(groups: 2)
+    var order = ProgramOrder()
     order.began(pending(0, true))
     #expect(order.path(for: 0, .read) == .write)
     #expect(order.path(for: 1, .read) == .read)
@@ -29,7 +29,7 @@ struct ProgramOrderTests {
 
   @Test("a read that replicas may answer differently is never sent as a write")
   func unloggedRead() {
-    var order = ProgramOrder(groups: 1)
+    var order = ProgramOrder()
     #expect(order.path(for: 0, .unloggedRead) == .read)
     order.began(pending(0, true))
     #expect(order.path(for: 0, .unloggedRead) == .hold)
@@ -42,7 +42,7 @@ struct ProgramOrderTests {
 
   @Test("a write behind unfinished reads waits for all of them")
   func writeBehindReads() {
-    var order = ProgramOrder(groups: 2)
+    var order = ProgramOrder()
     order.began(pending(0, false))
     order.began(pending(0, false))
     #expect(order.path(for: 0, .write) == .hold)

@@ -51,7 +51,7 @@ extension ServerTests {
         (["ONCE", "1", "1", "1", "PING"], "ERR the command 'ping' cannot"),
         (["ONCE", "1", "1", "1", "BLPOP", "a", "0"], "ERR the command 'blpop' cannot"),
         (["ONCE", "1", "1", "1", "DBSIZE"], "ERR the command 'dbsize' cannot"),
-        (["ONCE", "1", "1", "1", "MSET", "a", "1", "b", "2", "c", "3"], "CROSSSLOT"),
+        (["ONCE", "1", "1", "1", "MSET", "a", "1", "b", "2", "c", "3"], "NOSESSION"),
         (["ONCE", "1", "1", "1", "INCR", "n"], "NOSESSION"),
         (["ONCE", "1", "1", "1", "EXEC"], "ERR syntax"),
         (["ONCE", "1", "1", "1", "EXEC", "0"], "ERR syntax"),
@@ -61,7 +61,7 @@ extension ServerTests {
         (["ONCE", "1", "1", "1", "EXEC", "9223372036854775807", "2", "GET", "a"], "ERR syntax"),
         (
           ["ONCE", "1", "1", "1", "EXEC", "3", "2", "GET", "a", "2", "GET", "b", "2", "GET", "c"],
-          "CROSSSLOT"
+          "NOSESSION"
         ),
       ] {
         guard case .error(let answer) = try client.ask(all: ["CYCLADES"] + words) else {

@@ -43,7 +43,7 @@ extension ServerTests {
       }
     }
 
-    @Test("with several shards, MSET and DEL are split, and other commands need one shard")
+    @Test("commands may use keys of several shards")
     func severalShards() async throws {
       // Of two shards, the first has b and c, and the second a and d.
       try await SingleNode.with(shards: 2) { _, client in
@@ -51,9 +51,9 @@ extension ServerTests {
           client,
           [
             "MSET a 1 b 2 c 3 d 4": "OK", "MGET d c b a": "4 3 2 1", "EXISTS a b x": "2",
-            "MSET a 5 b": "server notDone", "RENAME a b": "crossSlot notDone",
-            "BLPOP a b 0": "crossSlot notDone", "RENAME b c": "OK", "MGET a c": "1 2",
-            "DEL a b c d": "3",
+            "MSET a 5 b": "server notDone", "RENAME a b": "OK", "RENAME b c": "OK",
+            "MGET a c": "nil 1",
+            "RPUSH b x": "1", "BLPOP a b 0": "b x", "DEL a b c d": "2",
           ])
         let results = await client.sendAll([
           StoreCommand("MSET", "a", 1, "b", 2), StoreCommand("BLPOP", "list", 0),

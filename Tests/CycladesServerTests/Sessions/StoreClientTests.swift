@@ -139,14 +139,14 @@ extension ServerTests {
       #expect(wrong?.serverError?.kind == "ERR")
       #expect(await failure(StoreCommand("NOSUCH", "a"))?.code == .server)
       #expect(await failure(StoreCommand("CYCLADES", "ALL"))?.code == .server)
-      #expect(await failure(StoreCommand("RENAME", "a", "b"))?.code == .crossSlot)
+      #expect(await failure(StoreCommand("RENAME", "{a}none", "b"))?.serverError?.kind == "ERR")
       for name in ["MULTI", "SUBSCRIBE", "WATCH", "select"] {
         #expect(await failure(StoreCommand(name, "a", "0"))?.code == .unsupported, "\(name)")
       }
-      do throws(StoreClientError) {
-        _ = try await client.transaction([StoreCommand("GET", "a"), StoreCommand("GET", "b")])
-        Issue.record("a transaction over two slots")
-      } catch { #expect(error.code == .crossSlot) }
+      let counts = try await client.transaction([
+        StoreCommand("INCR", "{a}n"), StoreCommand("DECR", "{b}n"),
+      ])
+      #expect(counts.map(\.integer) == [1, -1])
       await client.close()
       #expect(await failure(StoreCommand("GET", "a"))?.code == .closed)
       await client.close()

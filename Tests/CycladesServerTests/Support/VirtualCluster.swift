@@ -7,7 +7,7 @@ import Logging
 
 @testable import CycladesServer
 
-/// Three nodes and their clients in a simulated world. Time passes only in `run`, so tests of order,
+/// Nodes and their clients in a simulated world. Time passes only in `run`, so tests of order,
 /// timeouts and failovers do not depend on the machine. Nodes are numbered from 0.
 final class VirtualCluster {
   /// A connection that sends inline commands.
@@ -20,11 +20,16 @@ final class VirtualCluster {
 
     /// Sends commands in one write, and lets a few milliseconds pass.
     func send(_ lines: String...) {
-      let reactor = cluster.reactors[3]!
+      write(lines)
+      cluster.run(for: .milliseconds(10))
+    }
+
+    /// Sends commands when time next passes.
+    func write(_ lines: [String]) {
+      let reactor = cluster.clientReactor
       reactor.schedule(after: .zero) { [connection] in
         reactor.send(connection!, copying: lines.map { $0 + "\r\n" }.joined())
       }
-      cluster.run(for: .milliseconds(10))
     }
 
     /// The scalars that have arrived since the last call, separated by blanks.
@@ -43,8 +48,24 @@ final class VirtualCluster {
       return take()
     }
 
+    /// Sends commands that are separated by semicolons, and waits for all replies.
+    @discardableResult
+    func call(_ commands: String) -> String {
+      write(commands.split(separator: "; ").map(String.init))
+      return awaitReplies()
+    }
+
+    /// Waits for the replies to all that was sent.
+    func awaitReplies() -> String {
+      let mark = Array("+PONG\r\n".utf8)
+      write(["PING"])
+      guard cluster.run(until: { input.suffix(mark.count) == mark[...] }) else { return "timeout" }
+      input.removeLast(mark.count)
+      return take()
+    }
+
     func close() {
-      let reactor = cluster.reactors[3]!
+      let reactor = cluster.clientReactor
       reactor.schedule(after: .zero) { [connection] in reactor.close(connection!, flush: false) }
       cluster.run(for: .milliseconds(10))
     }
@@ -61,32 +82,41 @@ final class VirtualCluster {
 
   /// Nodes that do not run, like stopped processes.
   var paused: Set<Int> = []
+  /// Changes the configuration of nodes that start from now on.
+  var adjust: (inout StoreServerConfiguration) -> Void
 
-  private let world = World(World.Options(seed: 1, hosts: 4))
+  private let world: World
   private let folder = FileManager.default.temporaryDirectory.path + "/cyclades-test-\(UUID())"
   private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
   private let version: ClusterVersion
   /// Those of the nodes, and that of the clients.
-  private var reactors: [Reactor?] = [nil, nil, nil, nil]
-  private var stores: [HostedStore?] = [nil, nil, nil]
+  private var reactors: [Reactor?]
+  private(set) var stores: [HostedStore?]
+  private var clientReactor: Reactor { reactors[stores.count]! }
   private var clients: [Client] = []
 
-  /// Founds a cluster with one shard and one spare.
-  init(version: ClusterVersion = .latest) throws {
-    self.version = version
+  /// Founds a cluster, by default with one shard and one spare.
+  init(
+    version: ClusterVersion = .latest, nodes: Int = 3,
+    _ adjust: @escaping (inout StoreServerConfiguration) -> Void = { _ in }
+  ) throws {
+    (self.version, self.adjust) = (version, adjust)
+    world = World(World.Options(seed: 1, hosts: nodes + 1))
+    reactors = Array(repeating: nil, count: nodes + 1)
+    stores = Array(repeating: nil, count: nodes)
     try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-    reactors[3] = try makeReactor(3)
-    for node in 0..<3 { try start(node) }
+    reactors[nodes] = try makeReactor(nodes)
+    for node in stores.indices { try start(node) }
     run(for: .seconds(2))
   }
 
   /// The node that leads the first shard.
   var leader: Int {
-    (0..<3).first { !paused.contains($0) && stores[$0]?.groups[0].role == .leader } ?? -1
+    stores.indices.first { !paused.contains($0) && stores[$0]?.groups[0].role == .leader } ?? -1
   }
 
   func client(of node: Int) -> Client {
-    let (client, reactor) = (Client(self), reactors[3]!)
+    let (client, reactor) = (Client(self), clientReactor)
     clients.append(client)
     reactor.schedule(after: .zero) {
       client.connection = reactor.connect(
@@ -111,9 +141,22 @@ final class VirtualCluster {
     }
   }
 
+  /// Runs until a condition holds; false if it does not within 30 seconds.
+  func run(until isDone: () -> Bool) -> Bool {
+    let end = world.now + .seconds(30)
+    while world.now < end {
+      if isDone() { return true }
+      run(for: .milliseconds(5))
+    }
+    return false
+  }
+
+  /// The current virtual time.
+  var now: CycladesTransport.Instant { world.now }
+
   /// Starts a node with the contents of its folder.
   func start(_ node: Int) throws {
-    let peers = (0..<3).map { (NodeID(UInt32($0 + 1)), World.address(of: $0, port: 7200)) }
+    let peers = stores.indices.map { (NodeID(UInt32($0 + 1)), World.address(of: $0, port: 7200)) }
     var configuration = StoreServerConfiguration(
       node: peers[node].0, peers: .init(uniqueKeysWithValues: peers),
       directory: "\(folder)/\(node)")
@@ -123,6 +166,7 @@ final class VirtualCluster {
     configuration.supportedVersion = version
     configuration.maximumValueBytes = 1 << 20
     configuration.hostLimits.segmentBytes = 512 << 10
+    adjust(&configuration)
     world.revive(node)
     let reactor = try makeReactor(node)
     reactors[node] = reactor
@@ -140,8 +184,8 @@ final class VirtualCluster {
   }
 
   func stop() {
-    for node in 0..<3 { kill(node) }
-    reactors[3]?.end()
+    for node in stores.indices { kill(node) }
+    clientReactor.end()
     try? FileManager.default.removeItem(atPath: folder)
   }
 

@@ -37,6 +37,8 @@ struct BackupFolder {
       var round: UInt64
       var leader: UInt32
       var applied: UInt64
+      /// The round of its last split or merge, if it has acquired slots at cluster version 5.
+      var slotsRound: UInt32?
     }
 
     var format = 1

@@ -49,16 +49,20 @@ struct BackupSet {
         + "all be exports of one cluster, made with 'cyclades recover --export'")
   }
 
-  /// A split always moves slots to a shard with a higher number. Visiting shards in descending
-  /// order therefore takes each slot from its latest owner.
+  /// Takes each slot from its latest owner: that of the latest round, and within a round the target of
+  /// a split, which has the higher first slot.
   private static func best(of all: [Copy]) -> ([Copy], [ClosedRange<Int>]) {
     var isFree = [Bool](repeating: true, count: KeySlot.count)
     var chosen: [Copy] = []
     let byShard = Dictionary(grouping: all, by: \.shard.shard)
-    for (_, copies) in byShard.sorted(by: { $0.key > $1.key }) {
-      guard var copy = copies.max(by: { $0.shard.remains!.isBehind($1.shard.remains!) }),
-        let remains = copy.shard.remains
-      else { continue }
+    let newest = byShard.values.compactMap {
+      $0.max { $0.shard.remains!.isBehind($1.shard.remains!) }
+    }
+    func rank(_ copy: Copy) -> (UInt32, Int) {
+      (copy.shard.remains?.slotsRound ?? 0, copy.shard.remains?.firstSlot ?? 0)
+    }
+    for var copy in newest.sorted(by: { rank($0) > rank($1) }) {
+      guard let remains = copy.shard.remains else { continue }
       var takes = [Bool](repeating: false, count: KeySlot.count)
       for slot in remains.firstSlot...remains.lastSlot where isFree[slot] {
         (takes[slot], isFree[slot]) = (true, false)
@@ -108,9 +112,10 @@ extension BackupSet.Copy {
 
   /// Visits the commands that recreate each key; see `StoreShard.forEachKey`.
   func forEachKey(_ cluster: String, _ visit: ([[[UInt8]]]) throws -> Void) throws {
-    try load(cluster).forEachKey { commands in
+    let shard = try load(cluster)
+    try shard.forEachKey { commands in
       let key = commands[0][1]
-      if let takes, !takes[Int(KeySlot(key.rawSpan).rawValue)] { return }
+      if let takes, !takes[Int(shard.slot(of: key.rawSpan).rawValue)] { return }
       try visit(commands)
     }
   }

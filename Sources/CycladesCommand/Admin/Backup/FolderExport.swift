@@ -38,7 +38,10 @@ struct FolderExport {
         "cannot export \(configuration.directory): it has no replica of the cluster map, "
           + "which assigns keys to shards. Export another node's folder")
     }
-    let copies = (0..<UInt32(shards)).compactMap { id in copy(of: id).map { (id, $0) } }
+    SurvivingShards(folders).commitDecided()
+    let copies = folders.flatMap(\.groups).map(\.id).sorted().compactMap { id in
+      copy(of: id).map { (id, $0) }
+    }
     let ranges = ranges(map, copies.filter { ($0.1.machine as? StoreShard)?.hasSlots == true })
     var manifest = BackupFolder.Manifest(
       cluster: configuration.cluster, version: RootCommand.version,
@@ -54,7 +57,8 @@ struct FolderExport {
       var entry = try write(shard, Int(id), to: folder)
       entry.remains = BackupFolder.Manifest.ReplicaPosition(
         firstSlot: range.lowerBound, lastSlot: range.upperBound - 1, round: copy.ballot.round,
-        leader: copy.ballot.node.rawValue, applied: copy.applied)
+        leader: copy.ballot.node.rawValue, applied: copy.applied,
+        slotsRound: shard.assignedSlots == nil ? nil : shard.slotsRound)
       manifest.shards.append(entry)
     }
     return manifest
@@ -78,10 +82,11 @@ struct FolderExport {
         }
       return split
     }
-    let table = SlotTable(foundingCount: configuration.shards, splits: splits)
+    let table = map.table.with(splits: splits)
     return owners.reduce(into: [:]) { ranges, owner in
       let end = (owner.copy.machine as? StoreShard)?.endOfSlots ?? KeySlot.count
-      ranges[owner.id] = table.slots(of: Int(owner.id)).clamped(to: 0..<end)
+      let assigned = (owner.copy.machine as? StoreShard)?.assignedSlots
+      ranges[owner.id] = (assigned ?? table.slots(of: Int(owner.id))).clamped(to: 0..<end)
     }
   }
 

@@ -22,6 +22,9 @@ struct HistoriesCommand: AsyncParsableCommand {
       Every operation is recorded with its start and end time, and each key's history must be \
       linearizable. Increments are retried after every failure, so one that was applied twice \
       fails the check.
+
+      As many transactions, pipelined commands and scans run on the plain ports. Their history \
+      must be strictly serializable.
       """,
     shouldDisplay: false)
 
@@ -90,22 +93,30 @@ struct HistoriesCommand: AsyncParsableCommand {
       let client = clients[number % clients.count]
       return Task(executorPreference: client.executor) { await workload.run(number, client) }
     }
+    let transactions = TransactionHistory(
+      ports: cluster.plainPorts, connections: tasks, keys: keys, seed: seed, logger: logger)
     var random = SplitMix(seed: seed)
+    func replyCount() -> Int {
+      workload.answered.load(ordering: .relaxed) + transactions.doneCount.load(ordering: .relaxed)
+    }
     var counts: [String: Int] = [:]
     do {
       // Inject every kind once before repeating any.
       var left: [HistoryFault] = []
-      while !workload.isOver {
+      while !transactions.hasEnded,
+        !workload.isOver || transactions.doneCount.load(ordering: .relaxed) < operations
+      {
         if left.isEmpty { left = faults.shuffled(using: &random) }
         let fault = left.removeLast()
-        let before = workload.answered.load(ordering: .relaxed)
+        let before = replyCount()
         let time = Stopwatch()
         try await fault.inject(into: cluster, proxies, &random)
         counts[fault.rawValue, default: 0] += 1
-        let answered = workload.answered.load(ordering: .relaxed)
+        let answered = replyCount()
         terminal.line("\(fault.rawValue): \((answered - before).grouped) replies in \(time.text)")
         try await Task.sleep(for: .milliseconds(Int.random(in: 50...800, using: &random)))
       }
+      terminal.line("✓ \(try await transactions.end())")
     } catch {
       workload.stop()
       throw error

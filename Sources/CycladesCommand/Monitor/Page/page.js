@@ -6,7 +6,7 @@
  *   lag: number, latency: number[]}} Figures
  * @typedef {{id: number, address: string, zone: string, state: string, figures?: Figures}} Member
  * @typedef {{id: number, firstSlot: number, lastSlot: number, keys: number, leader?: number, splitsInto?: number,
- *   members: number[], learners: number[], planned: number[]}} Shard
+ *   mergesInto?: number, reason?: string, members: number[], learners: number[], planned: number[]}} Shard
  * @typedef {{kind: "store", cluster: string, node: number, version: string, time: number, problems: Problem[],
  *   latencyBounds: number[], nodes: Member[], shards: Shard[], clients?: {name: string, connections: number}[],
  *   slowCommands?: {node: number, time: number, microseconds: number, command: string}[]}} Store
@@ -257,13 +257,14 @@ const showNodes = ({ nodes, shards }, rates) =>
 function showShards(shards) {
   const moves = shards.flatMap((shard) => {
     const { from, to } = moveOf(shard);
-    const isSplit = shard.splitsInto !== undefined;
-    if (!isSplit && from.length + to.length === 0) return [];
+    const change = shard.splitsInto !== undefined ? `splitting into shard ${shard.splitsInto}`
+      : shard.mergesInto !== undefined ? `merging into shard ${shard.mergesInto}` : "";
+    if (!change && from.length + to.length === 0) return [];
     const step = shard.learners.length ? "copying" : to.length ? "queued" : "removing the old replica";
-    return [[shard.id, badges(from), badges(to), isSplit ? `splitting into shard ${shard.splitsInto}` : step, count(shard.keys)]];
+    return [[shard.id, badges(from), badges(to), change || step, shard.reason || "", count(shard.keys)]];
   });
   byID("moving").hidden = moves.length === 0;
-  showTable("moves", ["Shard", "From", "To", "Step", "#Keys"], moves);
+  showTable("moves", ["Shard", "From", "To", "Step", "Why", "#Keys"], moves);
   showTable("shards", ["Shard", "Slots", "Leader", "Replicas", "#Keys"], shards.map((shard) => [
     shard.id, `${shard.firstSlot}–${shard.lastSlot}`, shard.leader ? badge(shard.leader) : "none",
     badges(shard.members), count(shard.keys),

@@ -59,7 +59,7 @@ struct ConfigurationFile {
         let name = ServeSettings.aliases[word.lowercased()] ?? word.lowercased()
         let rest = line[word.endIndex...]
         guard names.contains(name) else { throw Self.unknown(word, among: names) }
-        guard !settings.contains(where: { $0.name == name }) else {
+        guard name == "keep-together" || !settings.contains(where: { $0.name == name }) else {
           throw CommandFailure("'\(name)' is set twice")
         }
         let value =

@@ -87,10 +87,18 @@ struct MembershipOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      The initial number of shards, a power of two; the same at every start. A transaction or \
-      script can use keys of only one shard. (default: 1, which allows any keys)
+      The initial number of shards, a power of two; the same at every start. With 'auto', \
+      shards are split and merged by size and load, also in an existing cluster. (default: 1)
       """, valueName: "count"))
-  var shards: Int?
+  var shards: ShardCount?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      Keep the keys that match a glob pattern in one shard, for scripts that use keys which they do \
+      not declare. Repeatable. The cluster remembers every pattern.
+      """, valueName: "pattern"))
+  var keepTogether: [String] = []
 
   @Option(
     help: ArgumentHelp(
@@ -240,6 +248,14 @@ struct TuningOptions: ParsableArguments {
       the latter. (default: spread)
       """, valueName: "policy"))
   var leaders: String?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      With 'connection', pipelined commands of the plain port take effect in their order. With \
+      'shard', they do only within each shard, which is faster. (default: connection)
+      """, valueName: "scope"))
+  var pipelineOrder: String?
 
   @Option(
     help: ArgumentHelp(

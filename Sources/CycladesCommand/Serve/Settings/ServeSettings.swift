@@ -20,13 +20,13 @@ struct ServeSettings: ParsableArguments {
   /// The names of the settings, as a configuration file has them.
   static let names = TLSSettings.names.union([
     "id", "data", "plain", "listen", "sentinel", "peer-listen", "zone", "log-level",
-    "peers", "join", "cluster", "shards", "spare-shards", "evict-after",
+    "peers", "join", "cluster", "shards", "spare-shards", "keep-together", "evict-after",
     "announce-host", "announce-port", "announce-plain-port", "max-clients", "request-timeout",
     "announce-sentinel-port", "plain-mode", "notify-keyspace-events",
     "max-memory", "max-memory-policy", "max-value",
     "password-file", "users-file",
     "http", "log-format",
-    "reactors", "lease", "leaders", "io",
+    "reactors", "lease", "leaders", "pipeline-order", "io",
   ])
 
   /// Other accepted names of settings, and the names that they stand for.
@@ -74,11 +74,13 @@ struct ServeSettings: ParsableArguments {
     take(\.tuning.reactors)
     take(\.tuning.lease)
     take(\.tuning.leaders)
+    take(\.tuning.pipelineOrder)
     take(\.tuning.io)
     take(\.node.logLevel)
     take(\.monitoring.http)
     take(\.monitoring.logFormat)
-    return isChanged
+    membership.keepTogether += file.membership.keepTogether
+    return isChanged || !file.membership.keepTogether.isEmpty
   }
 
   /// Applies the defaults of a standalone node, one without `--id`, `--peers` and `--join`. It
@@ -99,7 +101,9 @@ struct ServeSettings: ParsableArguments {
   /// answer.
   func joinedCluster(_ logger: Logger) async throws -> JoinedCluster? {
     guard let join = membership.join else { return nil }
-    guard membership.cluster == nil, membership.shards == nil, membership.spareShards == nil else {
+    guard membership.cluster == nil, membership.shards ?? .auto == .auto,
+      membership.spareShards == nil
+    else {
       throw ValidationError(
         "--join cannot be combined with --cluster, --shards or --spare-shards, which it gets "
           + "from the cluster")
@@ -155,11 +159,12 @@ struct ServeSettings: ParsableArguments {
     }
     var settings = self
     settings.membership.cluster = joined.name
-    settings.membership.shards = joined.shards
+    settings.membership.shards = .fixed(joined.shards)
     settings.membership.spareShards = joined.spareShards
     settings.membership.peers = (joined.peers + [own]).joined(separator: ",")
     var configuration = try settings.serverConfiguration()
     configuration.founders = joined.founders.map { NodeID(rawValue: $0) }
+    configuration.hasAutomaticShards = membership.shards == .auto
     configuration.isJoining = true
     return configuration
   }
@@ -203,8 +208,14 @@ struct ServeSettings: ParsableArguments {
     configuration.announcedPort = clients.announcePort
     configuration.announcedPlainPort = clients.announcePlainPort
     configuration.announcedSentinelPort = clients.announceSentinelPort
-    if let shards = membership.shards { configuration.shards = shards }
+    if case .fixed(let count) = membership.shards { configuration.shards = count }
     configuration.spareShards = membership.spareShards
+    configuration.keepTogether = membership.keepTogether
+    guard let order = PipelineOrder(rawValue: tuning.pipelineOrder?.lowercased() ?? "connection")
+    else {
+      throw ValidationError("--pipeline-order must be 'connection' or 'shard'")
+    }
+    configuration.pipelineOrder = order
     if let cluster = membership.cluster { configuration.cluster = cluster }
     configuration.usersFile = access.usersFile
     if let notifyKeyspaceEvents = clients.notifyKeyspaceEvents {
@@ -252,6 +263,10 @@ struct ServeSettings: ParsableArguments {
       configuration.patience = .seconds(requestTimeout)
     }
     if let reactors = tuning.reactors { configuration.reactors = reactors }
+    if membership.shards == .auto {
+      configuration.hasAutomaticShards = true
+      configuration.adoptShardsOfFolder()
+    }
     let leaders = tuning.leaders?.lowercased()
     guard [nil, "spread", "clients"].contains(leaders) else {
       throw ValidationError("--leaders must be 'spread' or 'clients'")

@@ -99,7 +99,11 @@ final class StoredUsersWatcher: Feature {
     if isStopped { return }
     if required == nil { learnRequiredRevision() }
     check()
-    if let broadcastAt, cluster.reactor.now - broadcastAt >= Self.broadcastInterval { broadcast() }
+    if let broadcastAt,
+      cluster.reactor.now - broadcastAt >= Self.broadcastInterval * (cluster.isLarge ? 40 : 1)
+    {
+      broadcast()
+    }
     cluster.reactor.schedule(after: Self.interval) { [weak self] in self?.tick() }
   }
 

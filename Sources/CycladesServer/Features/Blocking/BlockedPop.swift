@@ -27,7 +27,11 @@ final class BlockedPop {
   let sequence: UInt64
   private(set) var pending: PendingCommand
   let command: Command
+  /// The keys that it waits for, and the destination of BLMOVE.
   let keys: [[UInt8]]
+  var destination: [UInt8]?
+  /// The group of each of its keys when it began to wait.
+  var groups: [UInt32]
   /// The packed command that each attempt submits.
   private(set) var packed: [UInt8]
   /// The query that resolves `$` before the first attempt.
@@ -65,6 +69,7 @@ final class BlockedPop {
     self.pending = pending
     self.command = command
     self.keys = keys
+    groups = keys.map { _ in pending.group }
     self.packed = packed
     self.isFromLeft = isFromLeft
     self.version = version

@@ -5,8 +5,8 @@ import CycladesTransport
 /// The blocked commands of a reactor's clients that watch this node's replicas, in FIFO queues by
 /// key.
 ///
-/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: below
-/// cluster version 3, or when its queues are full. Their order holds only within one reactor.
+/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: those
+/// with keys of several shards, and all below cluster version 3 or when its queues are full. Their order holds only within one reactor.
 struct BlockedPops {
   private struct Key: Hashable {
     var group: UInt32
@@ -54,9 +54,8 @@ struct BlockedPops {
     count += 1
     lastNumber += 1
     pop.number = lastNumber
-    groups[pop.pending.group, default: 0] += 1
-    for key in Set(pop.keys) {
-      let key = Key(group: pop.pending.group, bytes: key)
+    for key in Set(zip(pop.groups, pop.keys).map(Key.init)) {
+      groups[key.group, default: 0] += 1
       queues[Queue(key: key, kind: pop.command.group), default: WaitQueue()].append(pop)
     }
   }
@@ -64,9 +63,8 @@ struct BlockedPops {
   /// Takes a pop off its queues.
   mutating func remove(_ pop: BlockedPop) {
     count -= 1
-    leave(pop.pending.group)
-    for bytes in Set(pop.keys) {
-      let key = Key(group: pop.pending.group, bytes: bytes)
+    for key in Set(zip(pop.groups, pop.keys).map(Key.init)) {
+      leave(key.group)
       let queue = Queue(key: key, kind: pop.command.group)
       queues[queue]?.remove(pop)
       guard queues[queue]?.count == 0 else { continue }

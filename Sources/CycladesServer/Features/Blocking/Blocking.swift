@@ -63,7 +63,7 @@ final class Blocking: Feature, BlockingHandler {
       client.end()
       return true
     }
-    guard let group = group(of: command, arguments, for: client) else { return true }
+    guard let group = router.group(of: command, arguments, for: client) else { return true }
     guard router.usesLog(.write, to: group, for: client) != nil else { return false }
     let version = client.session.version
     let packed = PackedCommand.pack(command, arguments, version)
@@ -73,14 +73,18 @@ final class Blocking: Feature, BlockingHandler {
       keys.append([UInt8](copying: arguments[position]))
     }
     // BLMOVE waits only for its source.
-    if command.name == "blmove" || command.name == "brpoplpush" { keys = Array(keys.prefix(1)) }
+    let destination =
+      command.name == "blmove" || command.name == "brpoplpush" ? keys.popLast() : nil
     let pop = BlockedPop(
       connection: client.connection, sequence: client.replies.expect(pending), pending: pending,
       command: command, keys: keys, packed: packed, isFromLeft: command.isFromLeft(arguments),
       version: version)
+    pop.destination = destination
+    pop.groups = owners(of: pop)
     if command.group == .stream { pop.endsQuery = StreamEnds(arguments, keys) }
     let timeout = command.timeout(arguments)
-    pop.isQueued = command.name != "xread" && cluster.hasReached(.v3, in: group)
+    pop.isQueued =
+      command.name != "xread" && group != .severalShards && cluster.hasReached(.v3, in: group)
     let mustQueue = !pop.isQueued && timeout != nil && isBehindOthers(pop)
     pop.hasWaited = mustQueue
     // The keys are watched before the first attempt, so that no push after its outcome is missed.
@@ -98,26 +102,14 @@ final class Blocking: Feature, BlockingHandler {
     return true
   }
 
-  private func group(
-    of command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
-  ) -> UInt32? {
-    if client.port == .cluster { return router.clusterGroup(command, arguments, for: client) }
-    guard case .shard(let shard) = cluster.table.route(command, arguments, client.session.version)
-    else {
-      client.reject { Refusals.crossShard(&$0) }
-      return nil
-    }
-    return UInt32(shard)
-  }
-
   /// Whether earlier clients wait for all keys of a pop, so that it need not be attempted yet.
   private func isBehindOthers(_ pop: BlockedPop) -> Bool {
-    let (group, command) = (pop.pending.group, pop.command)
+    let (keys, command) = (zip(pop.groups, pop.keys), pop.command)
     return !pop.keys.isEmpty && command.group != .stream
-      && pop.keys.allSatisfy { queues.hasWaiters(group, $0, like: command) }
+      && keys.allSatisfy { queues.hasWaiters($0, $1, like: command) }
       // A first attempt must still report WRONGTYPE, which a waiting client ignores.
-      && !pop.keys.contains {
-        cluster.host.shard(group)?.holdsOther(than: command.group, under: $0) ?? false
+      && !keys.contains {
+        cluster.host.shard($0)?.holdsOther(than: command.group, under: $1) ?? false
       }
   }
 
@@ -140,8 +132,9 @@ final class Blocking: Feature, BlockingHandler {
   func completeAttempt(of client: ClientConnection, _ outcome: Outcome, _ reply: RawSpan) {
     let pop = current[client.connection]!
     pop.isInFlight = false
-    let isInQueues = pop.isQueued && outcome == .done && queued.record(reply, of: pop)
-    if Self.isRetryable(outcome) {
+    let isInQueues =
+      pop.isQueued && outcome == .done && !reply.isRetry && queued.record(reply, of: pop)
+    if Self.isRetryable(outcome) || reply.isRetry && cluster.hasTransactions {
       if let ending = pop.ending { return conclude(pop, ending, for: client) }
       reactor.schedule(after: Self.retryDelay) { [weak self] in
         if let self, current[pop.connection] === pop { attempt(pop) }
@@ -220,7 +213,7 @@ final class Blocking: Feature, BlockingHandler {
   var noticeKinds: [NoticeKind] { [.turn] }
 
   func start() {
-    for group in 0..<cluster.mapGroup { turns.leadershipChanged(group) }
+    for group in cluster.host.held { turns.leadershipChanged(UInt32(group)) }
   }
 
   func leadershipChanged(_ group: UInt32) { turns.leadershipChanged(group) }
@@ -294,7 +287,7 @@ final class Blocking: Feature, BlockingHandler {
   private func enqueue(_ pop: BlockedPop) {
     if pop.isQueued { return queued.add(pop) }
     queues.add(pop)
-    watch(pop.keys, of: pop.pending.group)
+    for (group, key) in zip(pop.groups, pop.keys) { watch([key], of: group) }
     schedulePoll(pop)
   }
 
@@ -314,12 +307,31 @@ final class Blocking: Feature, BlockingHandler {
   }
 
   private func schedulePoll(_ pop: BlockedPop) {
-    let interval = cluster.host.isHeld(pop.pending.group) ? Self.checkInterval : Self.pollInterval
+    let interval =
+      pop.groups.allSatisfy(cluster.host.isHeld) ? Self.checkInterval : Self.pollInterval
     let (connection, sequence) = (pop.connection, pop.sequence)
     reactor.schedule(after: interval) { [weak self] in
       guard let self, let pop = current[connection], pop.sequence == sequence else { return }
-      if !cluster.host.isHeld(pop.pending.group) { attempt(pop) }
+      if pop.groups != owners(of: pop) {
+        attempt(pop)
+      } else if !pop.groups.allSatisfy(cluster.host.isHeld) {
+        poll(pop)
+      }
       schedulePoll(pop)
+    }
+  }
+
+  /// An attempt across shards takes locks, so a read first checks that it could succeed.
+  private func poll(_ pop: BlockedPop) {
+    guard pop.pending.group == .severalShards, pop.command.group != .stream else {
+      return attempt(pop)
+    }
+    let exists = PackedCommand.pack(Command.named(Array("exists".utf8).rawSpan)!, pop.keys, .v2)
+    cluster.coordinator.run(exists, mayWait: false) { [weak self] result in
+      guard let self, current[pop.connection] === pop, case .executed(let reply) = result else {
+        return
+      }
+      if RESPReader.integer(reply.rawSpan) != 0 { attempt(pop) }
     }
   }
 
@@ -360,42 +372,54 @@ final class Blocking: Feature, BlockingHandler {
   /// write, and queued pops by their shard's leader.
   private func wakeSuccessors(of pop: BlockedPop) {
     if pop.isQueued || pop.command.group == .stream { return }
-    for key in pop.keys { wake(pop.pending.group, key) }
+    for (group, key) in zip(pop.groups, pop.keys) { wake(group, key) }
   }
 
   private func attempt(_ pop: BlockedPop) {
     guard !pop.isInFlight, let client = clients[pop.connection] else { return }
-    if pop.pending.group != owner(of: pop) {
+    if hasMoved(pop) {
       // Moving inspects shards, which is not allowed during a completion.
       reactor.schedule(after: .zero) { [weak self] in self?.move(pop) }
       return
     }
     pop.isInFlight = true
     pop.isStale = false
-    client.began(pop.pending)
+    // The last attempt may have been deferred.
+    client.replies.redirect(pop.sequence, pop.pending)
     let command = pop.isQueued ? queued.attempt(pop) : pop.endsQuery?.packed ?? pop.packed
-    let packed = client.authored(command, for: pop.pending.group)
-    cluster.host.write(pop.pending.group, pop.context, packed.rawSpan)
+    router.submit(command, pop.pending, RequestID(sequence: pop.sequence), for: client)
   }
 
   /// The shard that owns a pop's keys now.
   private func owner(of pop: BlockedPop) -> UInt32 {
     // A command without keys is malformed, which its shard will report.
     guard let key = pop.keys.first else { return pop.pending.group }
-    return UInt32(cluster.table.shard(of: key.rawSpan))
+    let shard = cluster.table.shard(of: key.rawSpan)
+    let isApart = { (other: [UInt8]) in self.cluster.table.shard(of: other.rawSpan) != shard }
+    let isSpread =
+      pop.keys.dropFirst().contains(where: isApart) || pop.destination.map(isApart) == true
+    return isSpread && cluster.isOneKeyspace ? .severalShards : UInt32(shard)
+  }
+
+  private func owners(of pop: BlockedPop) -> [UInt32] {
+    pop.keys.map { UInt32(cluster.table.shard(of: $0.rawSpan)) }
+  }
+
+  private func hasMoved(_ pop: BlockedPop) -> Bool {
+    pop.pending.group != owner(of: pop) || pop.groups != owners(of: pop)
   }
 
   /// Has a pop follow its keys to another shard. One that `wasRefused` by the queues of the right
   /// shard watches this node's replica instead.
   private func move(_ pop: BlockedPop, wasRefused: Bool = false) {
-    let hasMoved = pop.pending.group != owner(of: pop)
-    guard !pop.isInFlight, let client = clients[pop.connection], current[pop.connection] === pop,
+    let hasMoved = hasMoved(pop)
+    guard !pop.isInFlight, clients[pop.connection] != nil, current[pop.connection] === pop,
       hasMoved || wasRefused
     else { return }
     remove(pop)
-    if !hasMoved { pop.isQueued = false }
+    if !hasMoved || owner(of: pop) == .severalShards { pop.isQueued = false }
+    pop.groups = owners(of: pop)
     pop.move(to: owner(of: pop))
-    client.replies.redirect(pop.sequence, pop.pending)
     enqueue(pop)
     attempt(pop)
   }
@@ -430,9 +454,11 @@ final class Blocking: Feature, BlockingHandler {
       onRestored?()
       return
     }
-    cluster.write(request, to: pop.pending.group) { [weak self] outcome, _ in
+    cluster.write(request, to: pop.pending.group) { [weak self] outcome, reply in
       guard let self else { return }
-      guard Self.isRetryable(outcome) else { return submit(requests.dropFirst(), restoring: pop) }
+      guard Self.isRetryable(outcome) || reply.starts(with: "-TRYAGAIN".utf8) else {
+        return submit(requests.dropFirst(), restoring: pop)
+      }
       reactor.schedule(after: Self.retryDelay) { [weak self] in
         self?.submit(requests, restoring: pop)
       }

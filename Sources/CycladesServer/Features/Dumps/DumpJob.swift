@@ -30,6 +30,7 @@ final class DumpJob {
   private let waitsUntil: Instant
   /// The unfinished shards. They take turns, so that none of them seems abandoned.
   private var downloads: Deque<Download> = []
+  private var cut: ConsistentCut?
 
   private static let snapshotWaitMax = Duration.seconds(600)
 
@@ -48,6 +49,7 @@ final class DumpJob {
 
   /// Frees the snapshots at the shards.
   func cancel() {
+    cut.take()?.end()
     for download in downloads {
       let query = PackedCommand.download(attemptID, part: nil)
       cluster.host.read(UInt32(download.shard), .ignored, query.rawSpan)
@@ -72,6 +74,13 @@ final class DumpJob {
 
   private func takeSnapshots() {
     cluster.refreshSplits()
+    guard cluster.table.shards.count(where: includes) > 1 else { return fetchHeads() }
+    cut = ConsistentCut(cluster, atMost: .seconds(1)) { [weak self, attemptID] in
+      if let self, attemptID == self.attemptID { fetchHeads() }
+    }
+  }
+
+  private func fetchHeads() {
     let shards = cluster.table.shards.filter(includes)
     downloads = Deque(shards.map { Download(shard: $0, slots: cluster.table.slots(of: $0)) })
     if shards.isEmpty { return downloadNext() }
@@ -81,7 +90,10 @@ final class DumpJob {
         heads.append((download, part ?? []))
         guard heads.count == shards.count else { return }
         for index in job.downloads.indices { job.downloads[index].nextPart = 1 }
-        job.append(heads)
+        guard let cut = job.cut.take() else { return job.append(heads) }
+        cut.end { [weak job] in
+          $0 ? job?.append(heads) : job?.retry("writes could not be paused in all shards")
+        }
       }
     }
   }

@@ -7,7 +7,7 @@ import CycladesTransport
 ///
 ///     CYCLADES EXPORT shard     the number of keys; only at the shard's leader
 ///     CYCLADES EXPORT NEXT      the next part of the shard's snapshot, or null after the last
-///     CYCLADES EXPORT HOLD      holds back this node's writes, for half a second at most
+///     CYCLADES EXPORT HOLD      holds back writes and transactions, for half a second at most
 ///     CYCLADES EXPORT RELEASE   ends the hold; 1 if it had not timed out
 ///
 /// A linearizable read first confirms the leadership, so the copy has every write acknowledged
@@ -28,6 +28,7 @@ final class ShardExports: Feature {
   private let siblings: Siblings<ShardExports>?
   /// The shard that each of this reactor's connections exports.
   private var groups = ConnectionTable<UInt32>()
+  private var cuts = ConnectionTable<ConsistentCut>()
   /// The exports of this reactor's shards, also for connections of other reactors.
   private var exports: [ConnectionID: Export] = [:]
 
@@ -50,12 +51,20 @@ final class ShardExports: Feature {
     if isWellFormed, arguments.equals(2, "NEXT") {
       sendNextPart(to: client)
     } else if isWellFormed, arguments.equals(2, "HOLD") {
-      onAllReactors(for: client) {
-        $0.admission.hold(for: id, atMost: Self.holdTimeout)
-        return true
+      let sequence = client.waitForTask()
+      let cut = ConsistentCut(cluster, atMost: Self.holdTimeout) { [weak self, weak client] in
+        self?.onAllReactors(sequence, for: client) {
+          $0.admission.hold(for: id, atMost: Self.holdTimeout)
+          return true
+        }
       }
+      cuts.insert(cut, for: client.connection)
     } else if isWellFormed, arguments.equals(2, "RELEASE") {
-      onAllReactors(for: client) { $0.admission.endHold(for: id) }
+      let sequence = client.waitForTask()
+      let release: (Bool) -> Void = { [weak self, weak client] hasLasted in
+        self?.onAllReactors(sequence, for: client) { $0.admission.endHold(for: id) && hasLasted }
+      }
+      if let cut = cuts.remove(client.connection) { cut.end(release) } else { release(false) }
     } else if isWellFormed, let shard = arguments.integer(2),
       cluster.table.shards.contains(Int(shard))
     {
@@ -70,7 +79,10 @@ final class ShardExports: Feature {
 
   func release() { exports = [:] }
 
-  func connectionClosed(_ client: ClientConnection) { endExport(of: client) }
+  func connectionClosed(_ client: ClientConnection) {
+    cuts.remove(client.connection)?.end()
+    endExport(of: client)
+  }
 
   // MARK: - On the client's reactor
 
@@ -120,9 +132,9 @@ final class ShardExports: Feature {
 
   /// Runs `body` on all reactors, and replies 1 if it returned true on each.
   private func onAllReactors(
-    for client: ClientConnection, _ body: @escaping @Sendable (ShardExports) -> Bool
+    _ sequence: UInt64, for client: ClientConnection?,
+    _ body: @escaping @Sendable (ShardExports) -> Bool
   ) {
-    let sequence = client.waitForTask()
     let finish: ([Bool]) -> Void = { [self, weak client] others in
       let isDone = body(self) && !others.contains(false)
       client?.completeBarrier(sequence) { $1.appendInteger(isDone ? 1 : 0) }
@@ -163,8 +175,7 @@ final class ShardExports: Feature {
     clients.compose { reply in
       guard cluster.host.leader(of: group) == cluster.id, let shard = cluster.host.shard(group)
       else { return appendNotLeader(group, &reply) }
-      let end = cluster.table.slots(of: Int(group)).upperBound
-      guard shard.endOfSlots ?? end == end else {
+      guard shard.mayOwn(exactly: cluster.table.slots(of: Int(group))) else {
         return reply.appendError("TRYAGAIN the shard is being split")
       }
       guard let copy = shard.copy() else {

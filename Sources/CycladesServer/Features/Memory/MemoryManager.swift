@@ -17,6 +17,8 @@ final class MemoryManager: Feature {
   /// When the shards were last given their growth bounds.
   private var boundedAt = Instant(nanoseconds: 0)
   /// Shards with an eviction in flight.
+  /// The shards whose departing keys are being counted.
+  private var splitting: [Int] = []
   private var evicting: Set<UInt32> = []
 
   /// How often growth bounds are renewed when there is no limit.
@@ -86,6 +88,9 @@ final class MemoryManager: Feature {
     if let policy = state.value.eviction { evict(policy, used: used) }
     let growth = state.value.growth(ofEachOf: cluster.table.shards.count, used: used)
     for shard in cluster.localShards { shard.bound(growth: growth) }
+    splitting = cluster.host.held.filter {
+      cluster.host.shard(UInt32($0))?.endWithLeftoverKeys != nil
+    }
     boundedAt = now
   }
 
@@ -97,10 +102,12 @@ final class MemoryManager: Feature {
   /// Counts some of the keys that leave a splitting shard, and asks for another iteration if more
   /// remain.
   private func countDepartingKeys() {
-    for split in cluster.table.splits
-    where cluster.host.shard(UInt32(split.source))?.countDeparting() == true {
-      cluster.reactor.schedule(after: .zero) {}
+    for split in cluster.table.splits where !split.isDone && !splitting.contains(split.source) {
+      splitting.append(split.source)
     }
+    if splitting.isEmpty { return }
+    splitting.removeAll { cluster.host.shard(UInt32($0))?.countDeparting() != true }
+    if !splitting.isEmpty { cluster.reactor.schedule(after: .zero) {} }
   }
 
   private func checkDisk(_ now: Instant) {
@@ -123,8 +130,8 @@ final class MemoryManager: Feature {
 
   private var diskReport: MemoryLimit.DiskReport {
     let map = cluster.map
-    let nodes = cluster.knownNodes.filter { map?.node($0.rawValue)?.isAway != true }
-    let voters = cluster.host.groups.compactMap {
+    let nodes = map?.nodes.filter { !$0.isAway }.map { NodeID($0.id) } ?? cluster.knownNodes
+    let voters = cluster.host.heldGroups.compactMap {
       $0.membership?.members.count(where: \.kind.votes)
     }
     let replicas = voters.reduce(min(ClusterMap.replicas, nodes.count), min)
@@ -139,7 +146,7 @@ final class MemoryManager: Feature {
     // A thousandth of the limit more than needed, so that not every write is followed by an
     // eviction.
     let excess = Double(state.value.excess + (limit ?? 0) / 1024 + 1)
-    for group in 0..<UInt32(cluster.configuration.shardGroups)
+    for group in cluster.host.held.map(UInt32.init)
     where cluster.host.leader(of: group) == cluster.id && !evicting.contains(group) {
       guard let shard = cluster.host.shard(group) else { continue }
       let share = excess * Double(shard.ownBytes) / Double(max(used, 1))

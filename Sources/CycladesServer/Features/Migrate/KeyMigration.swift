@@ -44,8 +44,9 @@ final class KeyMigration {
         if command == nil { return }
       }
     }
-    let shards = Set(request.keys.map { cluster.table.shard(of: KeySlot($0.rawSpan)) })
-    guard shards.count == 1 else {
+    let shards = Set(request.keys.map { cluster.table.shard(of: $0.rawSpan) })
+    guard shards.count == 1 || !shards.isEmpty && cluster.isOneKeyspace && client.port == .plain
+    else {
       return client.respond { shards.isEmpty ? $0.appendSimple("NOKEY") : Refusals.crossShard(&$0) }
     }
     KeyMigration(request, parser, for: client).watch()
@@ -129,7 +130,8 @@ final class KeyMigration {
     _ command: [UInt8], isLast: Bool = false, _ next: @escaping ([UInt8]) -> Void
   ) {
     let name = names[0]
-    let shard = UInt32(cluster.table.shard(of: KeySlot(name.rawSpan)))
+    let shard =
+      cluster.isOneKeyspace ? .severalShards : UInt32(cluster.table.shard(of: name.rawSpan))
     cluster.write(command, to: shard) { [self] outcome, reply in
       if outcome == .done, !RESPReader.isError(reply.rawSpan) { return next(reply) }
       finish {

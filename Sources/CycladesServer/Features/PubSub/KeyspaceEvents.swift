@@ -54,7 +54,7 @@ final class KeyspaceEvents: Feature {
   /// Has the replicas record every change from now on, without waiting for the next sweep.
   func recordChanges() {
     isRecording = true
-    for shard in 0..<UInt32(cluster.configuration.shardGroups) {
+    for shard in cluster.host.held.map(UInt32.init) {
       cluster.host.shard(shard)?.noteEvents(config.kinds.union(.changes), signal, of: shard)
     }
   }
@@ -82,7 +82,7 @@ final class KeyspaceEvents: Feature {
     guard kinds.areNoted || isRecording else { return }
     isRecording = kinds.areNoted
     var changed: [KeyChange]? = []
-    for group in isSweep ? Array(0..<UInt32(cluster.configuration.shardGroups)) : signalled {
+    for group in isSweep ? host.held.map(UInt32.init) : signalled {
       guard let shard = host.shard(group) else { continue }
       if isSweep, let leader = host.leader(of: group), leader == cluster.id || isObserved,
         let deadline = shard.nextDeadline, deadline <= host.time

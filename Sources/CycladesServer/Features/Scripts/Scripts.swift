@@ -89,22 +89,13 @@ final class Scripts {
     _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
     let (command, version) = (call.command, client.session.version)
-    let group: UInt32
-    if client.port == .cluster {
-      guard let own = router.clusterGroup(command, arguments, for: client) else { return true }
-      group = own
-    } else if case .shard(let shard) = cluster.table.route(command, arguments, version) {
-      group = UInt32(shard)
-    } else {
-      client.reject { Refusals.crossShard(&$0) }
-      return true
-    }
+    guard let group = router.group(of: command, arguments, for: client) else { return true }
     let needs = call.source.needs.union(ScriptNeeds(arguments: arguments))
     // Only the log orders a read after the shard's other calls of TIME, and after the counts.
     let isRead = command.isReadOnly && needs.isDisjoint(with: [.clock, .subscribers])
     let kind: ProgramOrder.Kind = isRead ? .read : .write
     let admission = client.node.admission
-    if !admission.isRestricted,
+    if !admission.isRestricted, group != .severalShards,
       call.source.uploads.isStored(call.source.bytes, in: group, of: cluster)
     {
       return router.submit(kind, to: group, for: client) {
@@ -152,7 +143,10 @@ final class Scripts {
     for client: ClientConnection, _ kind: ProgramOrder.Kind, _ needs: ScriptNeeds, to group: UInt32
   ) -> ScriptContext {
     if kind == .write, !needs.isDisjoint(with: [.publishing, .subscribers]) {
-      subscribers.send(before: group)
+      // Any shard may become the home.
+      for shard in group == .severalShards ? cluster.table.shards : [Int(group)] {
+        subscribers.send(before: UInt32(shard))
+      }
     }
     var context = ScriptContext()
     context.sentAt = UInt64(clamping: microsecondsSinceEpoch())

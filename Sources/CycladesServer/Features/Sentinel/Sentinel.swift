@@ -42,6 +42,7 @@ final class Sentinel: Feature {
   private var tickedAt: Instant?
   /// Until then `state` may predate a start or a stall of this node.
   private var settlesAt: Instant?
+  private var isStepDue = false
   private var isStopped = false
 
   private static let interval = Duration.milliseconds(100)
@@ -119,7 +120,9 @@ final class Sentinel: Feature {
   func receive(_ notice: RawSpan, from peer: NodeID) {
     guard cluster.share.index == 0, let hello = SentinelHello(notice) else { return }
     ports[peer] = hello.port
-    if election.receive(hello.vote, from: peer) { cluster.reactor.schedule(after: .zero, step) }
+    guard election.receive(hello.vote, from: peer), !isStepDue else { return }
+    isStepDue = true
+    cluster.reactor.schedule(after: .zero, step)
   }
 
   func connectionReset(_ client: ClientConnection) { events.connectionReset(client) }
@@ -154,6 +157,7 @@ final class Sentinel: Feature {
 
   private func step() {
     if isStopped { return }
+    isStepDue = false
     let view = view
     let lost = election.step(view)
     sendHello(to: view.connected)
@@ -171,7 +175,7 @@ final class Sentinel: Feature {
     let port = cluster.directory.address(of: cluster.id, for: .sentinel)?.port
     let (hello, now) = (SentinelHello(port: port, vote: election.vote), cluster.reactor.now)
     if let last = lastHello, last.hello == hello, last.peers == peers,
-      now - last.at < Self.helloInterval
+      now - last.at < Self.helloInterval * (cluster.isLarge ? 10 : 1)
     {
       return
     }

@@ -173,9 +173,10 @@ final class Tracking: Feature, KeyChangeObserver {
 
   private func observeChanges() {
     if events.isRecording, !sources.isEmpty { return }
-    sources = (0..<UInt32(cluster.configuration.shardGroups)).map {
-      Source(replica: cluster.host.shard($0).map { ObjectIdentifier($0) }, ledAt: now)
-    }
+    sources = (0..<UInt32(max(cluster.configuration.shardGroups, cluster.table.shards.max()! + 1)))
+      .map {
+        Source(replica: cluster.host.shard($0).map { ObjectIdentifier($0) }, ledAt: now)
+      }
     events.recordChanges()
   }
 
@@ -190,7 +191,10 @@ final class Tracking: Feature, KeyChangeObserver {
   /// Invalidates everything if a replica was replaced or a shard has lost its leader.
   private func checkSources() {
     var mayHaveMissed = false
-    for shard in sources.indices {
+    for shard in cluster.host.held where shard > cluster.mapGroup && !sources.isEmpty {
+      while sources.count <= shard { sources.append(Source(replica: nil, ledAt: now)) }
+    }
+    for shard in sources.indices where shard != cluster.mapGroup {
       var source = sources[shard]
       let replica = cluster.host.shard(UInt32(shard)).map { ObjectIdentifier($0) }
       if cluster.host.leader(of: UInt32(shard)) != nil { source.ledAt = now }

@@ -4,9 +4,8 @@ import CycladesStore
 /// A connection's watched keys and queued commands, from the first WATCH or MULTI to EXEC or
 /// DISCARD.
 ///
-/// All keys must be in one shard: EXEC submits one log entry, which is applied atomically. Watched
-/// keys travel with their versions, which are compared when the entry is applied. So nothing is
-/// locked, and a failed node leaves no lock behind.
+/// EXEC submits one log entry if all keys are in one shard, and otherwise goes to the transaction
+/// coordinator. Watched keys travel with their versions, so nothing is locked before EXEC.
 final class ClientTransaction {
   /// One queued command.
   enum Step {
@@ -24,6 +23,8 @@ final class ClientTransaction {
   /// in its shard at a split, and a shard that has lost some of the keys refuses the whole
   /// transaction.
   private(set) var slot: KeySlot?
+  /// Whether it goes to the coordinator, whatever `slot` says.
+  var crossesShards = false
   /// On the cluster port: the slot of the first command that has keys, and whether a later one has
   /// another.
   private var firstSlot: KeySlot?
@@ -62,17 +63,17 @@ final class ClientTransaction {
     (steps, builder, reads, otherBytes) = ([], TransactionBuilder(), [], 0)
   }
 
-  func watch(_ key: [UInt8], version: Int64) {
-    slot = KeySlot(key.rawSpan)
+  func watch(_ key: [UInt8], in slot: KeySlot, version: Int64) {
+    self.slot = slot
     watchedCount += 1
     otherBytes += key.count + Self.itemBytes
     builder.watch(key, version: version)
   }
 
   func queue(
-    _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int
+    _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, database: Int,
+    slot own: KeySlot
   ) {
-    let own = command.slot(of: arguments)
     slot = min(slot ?? own, own)
     if isAborted { return }
     builder.append(command, arguments, version, database: database)

@@ -100,7 +100,21 @@ final class Transactions: Feature {
 
   /// The shard of a transaction's keys so far. A split can change it.
   private func group(of transaction: ClientTransaction) -> UInt32? {
-    transaction.slot.map { UInt32(cluster.table.shard(of: $0)) }
+    transaction.slot.map {
+      transaction.crossesShards ? .severalShards : UInt32(cluster.table.shard(of: $0))
+    }
+  }
+
+  /// Adds the group of more keys to a transaction; false if it may not have several.
+  private func include(
+    _ own: UInt32, in transaction: ClientTransaction, of client: ClientConnection
+  ) -> Bool {
+    if own != .severalShards, own == group(of: transaction) ?? own { return true }
+    guard cluster.isOneKeyspace, client.port == .plain || !cluster.table.keptPatterns.isEmpty else {
+      return false
+    }
+    transaction.crossesShards = true
+    return true
   }
 
   // MARK: - Queueing
@@ -130,7 +144,9 @@ final class Transactions: Feature {
     } else {
       guard isInShard(command, arguments, for: client) else { return true }
       update(client) {
-        $0.queue(command, arguments, client.session.version, database: client.database)
+        $0.queue(
+          command, arguments, client.session.version, database: client.database,
+          slot: cluster.table.slot(of: command, arguments))
       }
     }
     let transaction = transaction(of: client)
@@ -232,27 +248,18 @@ final class Transactions: Feature {
     return true
   }
 
-  /// Whether a command's keys are in the transaction's shard; if not, rejects it.
+  /// Whether a command's keys can be part of the transaction; if not, rejects it.
   private func isInShard(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
     let transaction = transaction(of: client)
-    var own: UInt32?
-    if client.port == .cluster, command.hasKeySpec {
-      own = router.clusterGroup(command, arguments, for: client)
-      if own == nil { return false }
-      if command.hasKeys { transaction.note(command.slot(of: arguments)) }
-      if transaction.crossesSlots { return true }
-    } else if command.isTransactional {
-      let shards = cluster.table.shards
-      switch cluster.table.route(command, arguments, client.session.version) {
-      case .shard(let shard): own = UInt32(shard)
-      case .everyShard where shards.count == 1: own = UInt32(shards[0])
-      case .packed(let shard, _) where shards.count == 1: own = UInt32(shard)
-      default: break
-      }
+    var own: UInt32 = cluster.table.shards.count == 1 ? 0 : .severalShards
+    if command.hasKeySpec {
+      guard let group = router.group(of: command, arguments, for: client) else { return false }
+      own = group
+      if client.port == .cluster, command.hasKeys { transaction.note(command.slot(of: arguments)) }
     }
-    if let own, own == group(of: transaction) ?? own { return true }
+    if transaction.crossesSlots || include(own, in: transaction, of: client) { return true }
     return client.reject {
       !command.hasKeySpec ? Refusals.everyShard(command, &$0) : Refusals.crossShard(&$0)
     }
@@ -268,20 +275,19 @@ final class Transactions: Feature {
     }
     let command = Command.named(arguments[0])!
     let transaction = transaction(of: client)
-    let own = UInt32(cluster.table.shard(of: arguments[1]))
-    if client.port == .cluster, router.clusterGroup(command, arguments, for: client) == nil {
+    guard let own = router.group(of: command, arguments, for: client) else {
       // After MOVED the client repeats its WATCH at the other node.
-      if cluster.host.leader(of: own) == nil { transaction.missWatch() }
+      if cluster.host.leader(of: UInt32(cluster.table.shard(of: KeySlot(arguments[1])))) == nil {
+        transaction.missWatch()
+      }
+      return true
+    }
+    guard include(own, in: transaction, of: client) else {
+      client.reject { Refusals.crossShard(&$0) }
       return true
     }
     var keys: [[UInt8]] = []
     for position in command.keyPositions(of: arguments) {
-      guard cluster.table.shard(of: arguments[position]) == Int(own),
-        own == group(of: transaction) ?? own
-      else {
-        client.reject { Refusals.crossShard(&$0) }
-        return true
-      }
       keys.append([UInt8](copying: arguments[position]))
     }
     let byteCount = keys.reduce(0) { $0 + $1.count + ClientTransaction.itemBytes }
@@ -305,7 +311,9 @@ final class Transactions: Feature {
       return client.complete(sequence, reply)
     }
     update(client) {
-      for (key, version) in zip(keys, versions) { $0.watch(key, version: version) }
+      for (key, version) in zip(keys, versions) {
+        $0.watch(key, in: cluster.table.slot(of: key.rawSpan), version: version)
+      }
     }
     let ok = clients.compose { $0.appendOK() }
     client.complete(sequence, ok.rawSpan)

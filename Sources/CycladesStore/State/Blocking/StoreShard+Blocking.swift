@@ -95,6 +95,7 @@ extension StoreShard {
     let start = reply.byteCount
     perform(packed, context, mayWrite: true, &reply)
     shard.waiters.withheld = []
+    if shard.deferral == .conflict { return }
     for key in waiter.keys where shard.supply(of: waiter.resource, at: key) == 0 {
       shard.waiters.noteEmpty(key)
     }

@@ -14,6 +14,7 @@ extension Shard {
     var left = 4 * table.sums.usedBytes + (64 << 20)
     for index in keys {
       let size = table.usedBytes(of: call[index])
+      if scope.isCommitting { break }
       guard size <= left else {
         reply.append(.repeatedKeys, clusterVersion)
         return false
@@ -37,7 +38,11 @@ extension Shard {
   ) {
     prefetch(keys)
     var removed: Int64 = 0
-    for index in 0..<keys.count where table.remove(keys[index]) {
+    for index in 0..<keys.count {
+      if kind == .evicted, transactions.locks.blocks(Footprint.hash(keys[index]), isWrite: true) {
+        continue
+      }
+      guard table.remove(keys[index]) else { continue }
       removed += 1
       notify(kind, event, keys[index])
     }
@@ -143,9 +148,7 @@ extension Shard {
     }
     _ = table.remove(call[0])
     // The migration has only recorded the source name.
-    if let first = changes?.firstSlot, KeySlot(call[0]).rawValue >= first {
-      changes?.note(target.rawSpan)
-    }
+    noteChange(of: target.rawSpan)
     notify(.generic, "move_from", call[0])
     notify(.generic, "move_to", target.rawSpan)
     signalReady(target.rawSpan)

@@ -8,6 +8,9 @@
 /// source may start over. Some keys are then returned twice, but no key that existed throughout is
 /// missed.
 ///
+/// From cluster version 5, splits are uneven and shards merge. The 4 bits are then the shard's
+/// generation (`SlotAssignment`), and the shard starts over if that has changed.
+///
 /// It has 52 bits, so that clients that store numbers as doubles lose none.
 struct ScanCursor {
   private static let positionBits: UInt64 = 34
@@ -42,6 +45,15 @@ struct ScanCursor {
     let goesOn = slot == slots.lowerBound && !isOfLowerPart(of: slots)
     return ScanCursor(slots: slots, position: goesOn ? position : 0)
   }
+
+  /// The cursor at which a shard of this generation continues.
+  func adapted(toGeneration generation: UInt8) -> ScanCursor {
+    if size == generation { return self }
+    return ScanCursor(
+      rawValue: (UInt64(slot) << Self.sizeBits | UInt64(generation & 15)) << Self.positionBits)
+  }
+
+  private init(rawValue: UInt64) { self.rawValue = rawValue }
 
   /// Whether the cursor was made for the first half of these slots, or less.
   func isOfLowerPart(of slots: Range<Int>) -> Bool {

@@ -21,7 +21,7 @@ private struct NameFilter {
   mutating func admits(_ name: RawSpan) -> Bool {
     if backtrackBudget < 0 { return false }
     backtrackBudget += Self.backtrackBytesPerByte * name.byteCount
-    return pattern.matches(name.array, backtrackBudget: &backtrackBudget)
+    return pattern.matches(name, backtrackBudget: &backtrackBudget)
   }
 
   /// Whether the budget sufficed for all names; replies with an error if not.
@@ -116,7 +116,12 @@ extension Shard {
       return reply.appendError("ERR invalid cursor")
     }
     // The sender may not know that another shard owns the rest.
-    if ownership.wasSplit {
+    if clusterVersion >= .v5, !isWhole {
+      cursor = cursor.adapted(toGeneration: ownership.assignment.generation)
+      if let own = ownership.knownEnd {
+        end = own < KeySlot.count ? ScanCursor(slots: own..<KeySlot.count, position: 0).rawValue : 0
+      }
+    } else if ownership.wasSplit {
       end = ScanCursor(slots: ownership.end..<KeySlot.count, position: 0).rawValue
       // The rest may also come back, so the cursor records that it was skipped.
       if cursor.slot < ownership.end {
@@ -134,10 +139,12 @@ extension Shard {
     var (sought, passed) = (isWhole && !isExact ? Int.max : options.count, 0)
     if table.count(of: call.database) == 0 { (position, sought) = (0, 0) }
     let database = call.database
+    // A transaction across shards asks each for all its keys.
+    let isComplete = clusterVersion >= .v5 && options.count == .max
     func visit(_ key: RawSpan, _ kind: UInt8) -> Bool {
       guard KeyName.database(of: key) == database else {
         passed += 1
-        return passed < Self.passedMax
+        return passed < Self.passedMax || isComplete
       }
       sought -= 1
       if ownership.owns(key),

@@ -94,7 +94,7 @@ extension Shard {
   mutating func sort(_ call: borrowing Invocation, onlyReads: Bool, _ reply: inout Reply) {
     guard
       let options = SortOptions(
-        call, onlyReads: onlyReads, mayUseOtherKeys: hasAllSlots, &reply)
+        call, onlyReads: onlyReads, mayUseOtherKeys: hasAllSlots || scope.slots != nil, &reply)
     else { return }
     guard sortCost(call) <= Self.sortCostMax else {
       return reply.append(.sortTooCostly, clusterVersion)
@@ -230,8 +230,10 @@ extension Shard {
       field = Array(rest[arrow.upperBound...])
       rest = rest[..<arrow.lowerBound]
     }
-    let key = pattern[..<star] + element + rest
-    guard let entry = table.find(Array(key).rawSpan) else { return nil }
+    let key = Array(pattern[..<star] + element + rest)
+    guard scope.slots == nil || mayUse(key.rawSpan, isWrite: false),
+      let entry = table.find(key.rawSpan)
+    else { return nil }
     let kind = ValueKind(stored: entry.kind)
     guard let field else { return kind == .string ? entry.value.array : nil }
     guard kind == .hash else { return nil }

@@ -12,6 +12,7 @@ internal import CycladesReplication
 ///  watched  | 4 | as in a snapshot |                         after all keys
 ///  fields   | 5 | u8 is first | u64 deadline | u32 key bytes | u32 piece bytes | key |
 ///           |   | { u64 deadline | u32 field bytes | u32 value bytes | field | value } ... |
+///  place    | 6 | `SlotAssignment` |                         from cluster version 5
 /// ```
 ///
 /// Little-endian. A piece holds a key and some of its value: bytes of a string, or whole items of a
@@ -19,7 +20,7 @@ internal import CycladesReplication
 /// belongs, so the target keeps no state between parts. From cluster version 3, `fields` records
 /// take the place of pieces for a hash with field TTLs.
 enum KeyTransfer {
-  enum Record: UInt8 { case gone, piece, sessions, client, watched, fields }
+  enum Record: UInt8 { case gone, piece, sessions, client, watched, fields, assignment }
 
   /// Where the next piece of a value begins.
   enum Position: Equatable {
@@ -46,12 +47,29 @@ enum KeyTransfer {
       case .piece: try takePiece(&reader, &shard)
       case .fields: try takeFields(&reader, &shard)
       case .sessions:
-        sessions = ClientSessions()
-        sessions.lastID = try reader.integer()
+        sessions.removeAll(lastID: try reader.integer(), shard.clusterVersion)
+      case .assignment:
+        shard.clusterVersion = max(shard.clusterVersion, .v5)
+        shard.ownership.assignment = try SlotAssignment(from: &reader)
       case .client: try sessions.decode(&reader)
       case .watched: shard.table.watched = try WatchedKeys(&reader)
       }
     }
+  }
+
+  /// Appends a `piece` record.
+  static func append(
+    _ piece: RawSpan, of key: RawSpan, kind: UInt8, deadline: UInt64?, at offset: Int,
+    to part: inout Reply
+  ) {
+    part.append(Record.piece.rawValue)
+    part.append(kind)
+    part.append(littleEndian: deadline ?? SnapshotFormat.noDeadline)
+    part.append(littleEndian: UInt64(offset))
+    part.append(littleEndian: UInt32(key.byteCount))
+    part.append(littleEndian: UInt32(piece.byteCount))
+    part.append(key)
+    part.append(piece)
   }
 
   private static func takePiece(
@@ -118,14 +136,8 @@ extension Shard {
         .map { .field($0) }
     }
     func append(_ piece: RawSpan) {
-      part.append(KeyTransfer.Record.piece.rawValue)
-      part.append(entry.kind)
-      part.append(littleEndian: entry.deadline ?? SnapshotFormat.noDeadline)
-      part.append(littleEndian: UInt64(offset))
-      part.append(littleEndian: UInt32(key.byteCount))
-      part.append(littleEndian: UInt32(piece.byteCount))
-      part.append(key)
-      part.append(piece)
+      KeyTransfer.append(
+        piece, of: key, kind: entry.kind, deadline: entry.deadline, at: offset, to: &part)
     }
     let next: Int
     let total: Int
@@ -215,9 +227,9 @@ package struct DepartingKeys {
   }
 
   /// The next part once the slots are frozen: the remaining keys, then the client sessions.
-  /// `isLast` is true if nothing follows.
+  /// `isLast` is true if nothing follows. `end` is the end of the migrating slots.
   package mutating func nextOfLast(
-    of store: StoreShard, byteCountTarget: Int
+    of store: StoreShard, byteCountTarget: Int, end: Int? = nil
   ) -> (part: [UInt8], isLast: Bool) {
     var part = Reply()
     if departing == nil {
@@ -225,6 +237,12 @@ package struct DepartingKeys {
       // Watched keys may take 8 MiB, which would not fit after a long element.
       guard isNearEnd(of: store, count: 0), part.byteCount <= byteCountTarget else {
         return (part.bytes, false)
+      }
+      if let end, store.clusterVersion >= .v5 {
+        var assignment = store.shard.ownership.assignment
+        assignment.slots = firstSlot..<end
+        part.append(KeyTransfer.Record.assignment.rawValue)
+        assignment.encode(to: &part)
       }
       part.append(KeyTransfer.Record.watched.rawValue)
       store.shard.table.watched.encode(from: firstSlot, into: &part)
@@ -250,8 +268,9 @@ package struct DepartingKeys {
       return true
     }
     var found: [[UInt8]] = []
+    let ownership = store.shard.ownership
     let next = store.shard.table.scan(from: start, count: Self.keysPerScan) { key, _ in
-      if KeySlot(key).rawValue >= firstSlot { found.append(key.array) }
+      if ownership.slot(of: key).rawValue >= firstSlot { found.append(key.array) }
     }
     position = next == 0 ? nil : next
     queue = found[...]
@@ -273,11 +292,22 @@ extension StoreShard {
   /// The end of the shard's slots if it has given some away; otherwise `nil`.
   package var endOfSlots: Int? { shard.ownership.wasSplit ? shard.ownership.end : nil }
 
+  /// False if the shard knows that its slots are others.
+  package func mayOwn(exactly slots: Range<Int>) -> Bool { shard.ownership.mayBe(slots) }
+
   /// Whether the shard owns any slots. A spare shard does not.
   package var hasSlots: Bool { shard.ownership.isOwner }
 
   /// The round of the split that brought its slots, if one did.
   package var arrivalRound: UInt32 { shard.ownership.arrivalRound }
+
+  /// The round from which its slots may next be split or merged.
+  package var departureRound: UInt32 { shard.ownership.departureRound }
+
+  package var slotsRound: UInt32 { max(arrivalRound, departureRound) }
+
+  /// The slots that it last acquired, from cluster version 5.
+  package var assignedSlots: Range<Int>? { shard.ownership.assignment.slots }
 
   /// The random hash seed from this shard's log, or inherited from the shard it was split from.
   var randomSeed: UInt64? { shard.table.randomSeed }

@@ -20,6 +20,8 @@ package struct SlotMove {
 
   private enum Step: Equatable {
     case leave, receive, copy, freeze, finish, done
+    /// Transactions hold locks, so the freeze must wait.
+    case drain
     /// `end` is where the source's slots ended before the move.
     case refuse(end: Int), resume(end: Int)
     case undone
@@ -27,6 +29,8 @@ package struct SlotMove {
 
   /// The first slot that moves.
   private let firstSlot: Int
+  /// The end of the slots that move.
+  private let endSlot: Int?
   private let round: UInt32
   private var step = Step.leave
   /// Whether the copy must start over, discarding whatever the target has.
@@ -46,7 +50,8 @@ package struct SlotMove {
   /// every four passes, in case clients change more than that during each.
   private var lastKeysMax: Int { 256 << (keys.passCount / 4) }
 
-  package init(from firstSlot: Int, round: UInt32) {
+  package init(from firstSlot: Int, to endSlot: Int? = nil, round: UInt32) {
+    self.endSlot = endSlot
     self.firstSlot = firstSlot
     self.round = round
     keys = DepartingKeys(firstSlot: firstSlot, isWhole: true)
@@ -64,7 +69,7 @@ package struct SlotMove {
   /// - Parameter end: the end of the source's slots after an earlier move, or the number of slots.
   package mutating func cancel(end: Int) {
     switch step {
-    case .leave, .receive, .copy, .freeze, .finish: step = .refuse(end: end)
+    case .leave, .receive, .copy, .freeze, .drain, .finish: step = .refuse(end: end)
     case .done, .refuse, .resume, .undone: break
     }
   }
@@ -95,11 +100,15 @@ package struct SlotMove {
       return bytes.isEmpty
         ? .goOn
         : .target(packed(.take(stream: stream, part: part, bytes, time: nil)))
+    case .drain:
+      step = .copy
+      return .wait
     case .freeze:
       return .source(packed(.freeze(firstSlot: firstSlot, attempt: attempt)))
     case .finish:
       guard store.isFrozen(from: firstSlot) else { return .wait }
-      let (bytes, isLast) = keys.nextOfLast(of: store, byteCountTarget: Self.lastPartBytes)
+      let (bytes, isLast) = keys.nextOfLast(
+        of: store, byteCountTarget: Self.lastPartBytes, end: endSlot)
       isLastPart = isLast
       let time = isLast ? store.logTime : nil
       return .target(packed(.take(stream: stream, part: part, bytes, time: time)))
@@ -132,15 +141,15 @@ package struct SlotMove {
     case .copy, .finish:
       part += 1
       if first == 0 || isLastPart { step = .done }
-    case .freeze: step = .finish
+    case .freeze: step = first == 0 ? .drain : .finish
     case .refuse(let end): step = first == 0 ? .done : .resume(end: end)
     case .resume: step = .undone
-    case .done, .undone: break
+    case .drain, .done, .undone: break
     }
   }
 
   private mutating func restart() -> Action {
-    self = SlotMove(from: firstSlot, round: round)
+    self = SlotMove(from: firstSlot, to: endSlot, round: round)
     isWhole = true
     return .wait
   }

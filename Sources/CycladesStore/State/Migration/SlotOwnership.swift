@@ -53,6 +53,7 @@ struct SlotOwnership: Equatable {
   /// slots, `arrivalRound` stays at the round that brought them.
   var arrivalRound: UInt32 = 0
   var departureRound: UInt32 = 0
+  var assignment = SlotAssignment()
 
   /// Whether the shard has given slots away.
   var wasSplit: Bool { end < KeySlot.count }
@@ -61,7 +62,24 @@ struct SlotOwnership: Equatable {
   var departing: Int? { hasLeftoverKeys ? end : migratingFrom }
 
   /// Whether a key in the table belongs to this shard's slots.
-  func owns(_ key: RawSpan) -> Bool { !hasLeftoverKeys || KeySlot(key).rawValue < end }
+  func owns(_ key: RawSpan) -> Bool { !hasLeftoverKeys || slot(of: key).rawValue < end }
+
+  /// The slot that decides a key's shard.
+  func slot(of key: RawSpan) -> KeySlot { KeySlot(key, keepingTogether: assignment.patterns) }
+
+  /// Whether commands for a slot may run here.
+  func serves(_ slot: KeySlot) -> Bool {
+    isOwner && slot.rawValue < end && assignment.slots?.contains(Int(slot.rawValue)) != false
+  }
+
+  /// The end of its slots, if it knows it.
+  var knownEnd: Int? { wasSplit ? end : assignment.slots?.upperBound }
+
+  /// Whether these may be exactly its slots.
+  func mayBe(_ slots: Range<Int>) -> Bool {
+    isOwner && slots.upperBound == knownEnd ?? slots.upperBound
+      && slots.lowerBound == assignment.slots?.lowerBound ?? slots.lowerBound
+  }
 }
 
 /// The keys of migrating slots that were written since the attempt began. Every replica records

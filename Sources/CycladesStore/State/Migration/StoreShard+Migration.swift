@@ -8,7 +8,7 @@ extension PackedCommand {
     /// To the source. Replies with the attempt, and 1 if the slots are frozen already; with
     /// `isWhole` it starts a new attempt even then.
     case leave(firstSlot: Int, isWhole: Bool)
-    /// To the source.
+    /// To the source. Replies with 1, or with 0 while transactions hold locks.
     case freeze(firstSlot: Int, attempt: UInt64)
     /// To the source, whose slots now end at `end`: deletes leftover keys. An empty list says that
     /// none remain.
@@ -25,7 +25,7 @@ extension PackedCommand {
     case resume(firstSlot: Int, end: Int)
   }
 
-  /// Packs a step, to be submitted as a write. `forget` is valid in any round.
+  /// Packs a step, to be submitted as a write. Below cluster version 5, `forget` is valid in any round.
   package static func move(_ step: Move, round: UInt32 = 0) -> [UInt8] {
     func digits(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
     var words: [[UInt8]] =
@@ -57,7 +57,14 @@ extension StoreShard {
       let round = UInt32(exactly: parts[0].extracting(1..<parts[0].byteCount).unsigned ?? 0),
       round < .max
     else { return reply.appendError("ERR malformed command") }
+    replay?.floor = context.slot
+    let mayBeReused = clusterVersion >= .v5
     switch (parts[0].byte(0), parts.count) {
+    case (2, _) where mayBeReused && round < shard.ownership.departureRound: rejectStale(&reply)
+    // A merged shard may be the next target before it has given up its slots.
+    case (3...5, _)
+    where mayBeReused && shard.ownership.isOwner && round > shard.ownership.arrivalRound:
+      rejectStale(&reply)
     case (0...1, _) where round < shard.ownership.departureRound: rejectStale(&reply)
     case (3...4, _) where round < shard.ownership.arrivalRound: rejectStale(&reply)
     case (0, 3): leave(Int(parts.integer(1) ?? 0), isWhole: parts.integer(2) == 1, round, &reply)
@@ -94,6 +101,11 @@ extension StoreShard {
       return rejectStale(&reply)
     }
     if shard.ownership.end > slot {
+      guard shard.transactions.locks.isEmpty || plantedBug == .splitIgnoresLocks else {
+        shard.transactions.claim(Footprint(whole: .write), Ticket(), at: logTime)
+        return reply.append([0])
+      }
+      shard.transactions.dropClaim(Ticket())
       shard.ownership.end = slot
       shard.ownership.hasLeftoverKeys = true
       shard.ownership.migratingFrom = nil
@@ -172,6 +184,7 @@ extension StoreShard {
     shard.ownership.departureRound = round + 1
     if shard.ownership.end == slot {
       shard.ownership.end = end
+      if clusterVersion >= .v5 { shard.ownership.assignment.renew() }
       shard.ownership.hasLeftoverKeys = false
     }
     shard.ownership.migratingFrom = nil
@@ -180,9 +193,10 @@ extension StoreShard {
   }
 
   /// Discards the keys and sessions received so far.
-  private func discardReceived() {
+  func discardReceived() {
     shard.table.removeAll()
-    sessions = ClientSessions()
+    shard.recentWrites = nil
+    sessions.removeAll(clusterVersion)
   }
 
   private func rejectStale(_ reply: inout Reply) {

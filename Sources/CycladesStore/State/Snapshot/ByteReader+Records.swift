@@ -11,6 +11,7 @@ struct RecordError: Error, Equatable {
     case invalidSession = "a client session is invalid"
     case invalidWatch = "a watched key is invalid"
     case invalidWaiter = "a blocked client is invalid"
+    case invalidTransaction = "an open transaction is invalid"
     case invalidOwnership = "the slot ownership is invalid"
     case misplacedHead = "the header is missing or repeated"
     case unknownFormat = "unknown format version; it may come from a newer release"

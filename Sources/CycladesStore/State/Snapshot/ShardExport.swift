@@ -22,6 +22,9 @@ extension StoreShard: LendingMachine {
   /// Whether ``restore(_:)`` has received a complete snapshot.
   public var isRestored: Bool { restorer?.hasEnded == true }
 
+  /// The slot that decides a key's shard: its hash slot, unless it is kept together with others.
+  package func slot(of key: RawSpan) -> KeySlot { shard.ownership.slot(of: key) }
+
   /// Visits, key by key, the commands that recreate each key in another store.
   ///
   /// The first command creates the key, and the others add to it, in order. Each has at most

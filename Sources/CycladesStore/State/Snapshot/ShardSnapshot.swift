@@ -21,6 +21,8 @@ public import CycladesReplication
 ///  ttls   |11 | u32 piece bytes | piece |                    of the hash begun before
 ///  scripts|12 | see `ScriptState.encode` |
 ///  stored |13 | see `StoredScripts.encode` |
+///  place  |14 | `SlotAssignment` |
+///  locks  |15 | u32 piece bytes | piece |                    of the `TransactionState`
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -41,6 +43,8 @@ public import CycladesReplication
 /// - `scripts` is present once scripts have used TIME or subscriber counts at cluster version 3,
 ///   except in those copies.
 /// - `stored` follows it if the shard stores scripts (cluster version 4), except in those copies.
+/// - `place` and `locks` are of cluster version 5. Those copies have no `locks`, and `place` only with
+///   patterns of `--keep-together`.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -50,7 +54,7 @@ enum SnapshotFormat {
 
   enum Record: UInt8 {
     case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs,
-      scripts, storedScripts
+      scripts, storedScripts, assignment, transactions
   }
 }
 
@@ -100,6 +104,8 @@ final class ShardSnapshot: SnapshotSource {
   /// Encoded at once, because waiters change in place.
   private var waiters = Reply()
   private let scripts: ScriptState
+  /// What is left to write of the encoded transactions.
+  private var transactions: ArraySlice<UInt8> = []
   private let seed: UInt64?
   private let clusterVersion: ClusterVersion
   private var sessionsWritten = 0
@@ -120,6 +126,11 @@ final class ShardSnapshot: SnapshotSource {
     watched = owner.shard.table.watched
     if owner.shard.waiters.hasCounted { owner.shard.waiters.encode(into: &waiters) }
     scripts = owner.shard.scripts
+    if !owner.shard.transactions.isEmpty, owner.plantedBug != .snapshotOmitsLocks {
+      var encoded = Reply()
+      owner.shard.transactions.encode(to: &encoded)
+      transactions = encoded.bytes[...]
+    }
     seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
@@ -162,6 +173,11 @@ final class ShardSnapshot: SnapshotSource {
         scripts.stored.encode(into: &part)
       }
       if ownership != SlotOwnership() { ownership.encode(into: &part) }
+      if isLent ? !ownership.assignment.patterns.isEmpty : ownership.assignment != SlotAssignment()
+      {
+        part.append(SnapshotFormat.Record.assignment.rawValue)
+        ownership.assignment.encode(to: &part)
+      }
       if watched.hasCounted {
         part.append(SnapshotFormat.Record.watched.rawValue)
         watched.encode(into: &part)
@@ -173,6 +189,11 @@ final class ShardSnapshot: SnapshotSource {
     }
     let pieceBytes = max(1, min(byteCountTarget, SnapshotFormat.pieceBytesMax))
     let start = part.byteCount
+    while !isLent, !transactions.isEmpty, part.byteCount - start < byteCountTarget {
+      part.append(SnapshotFormat.Record.transactions.rawValue)
+      part.append(sized: Array(transactions.prefix(pieceBytes)))
+      transactions = transactions.dropFirst(pieceBytes)
+    }
     while sessionsWritten < sessions.count, part.byteCount - start < byteCountTarget {
       part.append(SnapshotFormat.Record.client.rawValue)
       sessions.encode(sessionsWritten, into: &part)

@@ -10,6 +10,7 @@ struct SnapshotRestorer {
   private(set) var hasEnded = false
   /// Installed in the table only at the end, so that restoring a key does not count as a change.
   private var watched = WatchedKeys()
+  private var transactions: [UInt8] = []
 
   mutating func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
@@ -42,6 +43,10 @@ struct SnapshotRestorer {
       case .rounds:
         shard.ownership.arrivalRound = try reader.integer()
         shard.ownership.departureRound = try reader.integer()
+      case .assignment:
+        shard.ownership.assignment = try SlotAssignment(from: &reader)
+      case .transactions:
+        transactions += try reader.sizedBytes()
       case .rules:
         shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
       case .scripts:
@@ -63,6 +68,12 @@ struct SnapshotRestorer {
         // Set the time last: the snapshot may hold expired keys that were waiting to be removed.
         shard.table.takeOver(at: head.time)
         shard.table.watched = watched
+        if !transactions.isEmpty {
+          guard let state = TransactionState(decoding: transactions.rawSpan) else {
+            throw reader.damage(.invalidTransaction)
+          }
+          (shard.transactions, transactions) = (state, [])
+        }
         hasEnded = true
       }
     }

@@ -1,3 +1,4 @@
+import CycladesServer
 import CycladesStore
 import Testing
 
@@ -106,7 +107,8 @@ extension ServerTests {
       writer.send("CYCLADES NODES SPLIT 0")
       cluster.run(for: .seconds(2))
       writer = cluster.client(of: one)
-      #expect(writer.ask("RENAME q b").hasPrefix("-CROSSSLOT"))
+      #expect(cluster.stores[one]?.status.shards.count == 2)
+      #expect(writer.call("RENAME q b") == "-ERR no such key")
       writer.ask("RPUSH q f g h")
       check(waiters, ["q f", "q g", "q h"])
     }

@@ -1,0 +1,64 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesStore
+import CycladesTransport
+import Logging
+
+/// The periodic work of transactions across shards: finishes those whose coordinator is gone, and
+/// commits this node's patterns of `--keep-together`.
+final class TransactionUpkeep: Feature {
+  private let cluster: ClusterView
+  private let gate: any WriteGate
+  private let recovery: TransactionRecovery
+  private let patterns: [[UInt8]]
+  private var isStopped = false
+
+  /// The key of its hold among those of clients, whose IDs are lower.
+  private static let holdID = UInt64.max - 1
+  private static let holdMax = Duration.seconds(5)
+
+  init(_ cluster: ClusterView, gate: any WriteGate) {
+    (self.cluster, self.gate) = (cluster, gate)
+    recovery = TransactionRecovery(cluster.coordinator)
+    patterns = cluster.configuration.keepTogether.map { Array($0.utf8) }
+  }
+
+  func start() {
+    tick()
+    if patterns.isEmpty { return }
+    // The first scripts would otherwise miss their keys.
+    gate.hold(for: Self.holdID, atMost: Self.holdMax)
+    keepTogether()
+  }
+
+  func release() { isStopped = true }
+
+  private func tick() {
+    if isStopped { return }
+    recovery.check(cluster.ledShards)
+    cluster.reactor.schedule(after: TransactionRecovery.interval) { [weak self] in self?.tick() }
+  }
+
+  private func keepTogether() {
+    if isStopped { return }
+    for shard in cluster.localShards { cluster.keep(shard.keptPatterns) }
+    if patterns.allSatisfy(cluster.table.keptPatterns.contains) {
+      return _ = gate.endHold(for: Self.holdID)
+    }
+    cluster.coordinator.keepTogether(patterns) { [self] result in
+      var delay = Duration.milliseconds(100)
+      if case .executed = result {
+        cluster.keep(patterns)
+        delay = .zero
+      } else if case .rejected = result {
+        cluster.logger.error(
+          """
+          --keep-together is not in effect: more than 32 MiB of matching keys are outside the first shard. \
+          Delete some, or back up and restore into a new cluster that has the option
+          """)
+        delay = .seconds(600)
+      }
+      cluster.reactor.schedule(after: delay) { [weak self] in self?.keepTogether() }
+    }
+  }
+}

@@ -1,0 +1,29 @@
+/// Bugs that the simulator plants in transactions, to show that its checks find them.
+package enum TransactionBug: String, CaseIterable, Sendable {
+  /// A connection's later commands overtake one that has met a lock.
+  case overtaking
+  /// A pipeline keeps its order only within each shard.
+  case unorderedPipeline
+  /// Reads of several shards are not validated.
+  case unvalidatedRead
+  /// A scan does not wait for committed transactions to be applied.
+  case scanIgnoresLocks
+  /// A locked key expires between prepare and commit.
+  case expiryUnderLock
+  /// A commit is refused as if memory were full.
+  case fallibleCommit
+  /// A participant unlocks after a timeout, without asking the home.
+  case unlockOnTimeout
+  /// The home drops a decision before all participants have applied it.
+  case forgetsEarly
+  /// A split freezes slots that have locks.
+  case splitIgnoresLocks
+  /// Snapshots omit prepared transactions.
+  case snapshotOmitsLocks
+  /// Copies for a backup begin while transactions are open.
+  case cutIgnoresLocks
+  /// Borrowed keys stay in the home shard.
+  case keepsBorrowedKeys
+  /// The home does not record a numbered transaction in its session.
+  case unrecordedSession
+}
