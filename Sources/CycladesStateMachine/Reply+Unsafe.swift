@@ -12,7 +12,7 @@ public struct Reply {
   public init() {}
 
   /// The number of bytes appended so far.
-  public var byteCount: Int { bytes.count }
+  @inlinable public var byteCount: Int { bytes.count }
 
   /// Appends one byte.
   public mutating func append(_ byte: UInt8) { bytes.append(byte) }

@@ -108,9 +108,12 @@ static uint32_t host_at(const cyc_world *w, const cyc_address *address) {
 }
 
 static world_socket *listener_at(cyc_world *w, uint32_t host, uint16_t port) {
-  for (uint32_t i = 0; i < w->socket_count; i++) {
-    world_socket *s = &w->sockets[i];
-    if (s->state == SOCKET_LISTENING && s->host == host && s->local.port == port) return s;
+  if (host == UINT32_MAX) return NULL;
+  for (uint32_t i = 0; i <= w->socket_count && w->socket_count > 0; i++) {
+    world_socket *s = &w->sockets[i == 0 ? w->hosts[host].last_listener : i - 1];
+    if (s->state != SOCKET_LISTENING || s->host != host || s->local.port != port) continue;
+    w->hosts[host].last_listener = slot_of(w, s);
+    return s;
   }
   return NULL;
 }

@@ -110,6 +110,7 @@ typedef struct world_host {
   int32_t drift_ppm;
   cyc_file_operation *stalled;
   durable_write last_durable;
+  uint32_t last_listener;  // the socket that was connected to last, and is looked at first
 } world_host;
 
 struct cyc_world {

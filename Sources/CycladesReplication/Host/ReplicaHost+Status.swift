@@ -36,7 +36,12 @@ extension ReplicaHost {
   var connected: [NodeID] { peerDirectory.ids.filter(peerDirectory.isConnected) }
 
   /// All peers as this node sees them, in order of their ids.
-  public var peers: [PeerStatus] { peerDirectory.statuses }
+  public var peers: [PeerStatus] { peerDirectory.ids.compactMap(peer) }
+
+  package func peer(_ node: NodeID) -> PeerStatus? { peerDirectory.status(of: node) }
+
+  /// The IDs of the connected ``peers``, in ascending order.
+  package var connectedPeers: [NodeID] { peerDirectory.connected }
 
   /// The current state of the log and the snapshots.
   public var logStatus: LogStatus {

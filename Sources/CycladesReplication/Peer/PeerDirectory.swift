@@ -95,14 +95,15 @@ final class PeerDirectory {
     for peer in ids { links[peer]?.stop(flush: flush) }
   }
 
-  var statuses: [PeerStatus] {
-    ids.map { peer in
+  func status(of peer: NodeID) -> PeerStatus? {
+    links[peer].map {
       PeerStatus(
-        node: peer, address: links[peer]!.address,
-        isConnected: isConnected(peer) && !silent.contains(peer),
+        node: peer, address: $0.address, isConnected: $0.isReady && !silent.contains(peer),
         announcement: details[peer]?.announcement)
     }
   }
+
+  var connected: [NodeID] { ids.filter { isConnected($0) && !silent.contains($0) } }
 
   // MARK: Addresses and handshakes
 

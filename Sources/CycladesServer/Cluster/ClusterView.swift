@@ -20,7 +20,9 @@ final class ClusterView {
   /// The placement with which the cluster was founded.
   private let foundingPlan: ShardMap
   /// Which shard owns which hash slots.
-  private(set) var table: SlotTable
+  private(set) var table: SlotTable { didSet { routingTable.value = table } }
+  /// The same table for the path of every command, which can call it without copying it.
+  let routingTable: Guarded<SlotTable>
   /// Whether the first shard has all slots, and is not being split.
   private(set) var isUnsharded: Bool
   /// Called after the slot table has changed, with the slots that have just moved.
@@ -54,6 +56,7 @@ final class ClusterView {
     self.reactor = reactor
     self.logger = logger
     table = SlotTable(foundingCount: configuration.shards)
+    routingTable = Guarded(table)
     isUnsharded = configuration.shards == 1
     isLarge = configuration.founders.count > ClusterMap.membersMax
     (host as? any RebalancerHost)?.replicaHost?.hasSparseHeartbeats = isLarge
@@ -108,7 +111,7 @@ final class ClusterView {
 
   /// The address at which a node listens for its peers, if known.
   func peerAddress(of node: NodeID) -> SocketAddress? {
-    host.peers.first { $0.node == node }?.address ?? configuration.peers[node]
+    host.peer(node)?.address ?? configuration.peers[node]
   }
 
   /// The nodes that should hold a shard.

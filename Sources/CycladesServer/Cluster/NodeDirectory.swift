@@ -84,13 +84,13 @@ final class NodeDirectory {
   /// listening.
   func address(of node: NodeID, for port: ClientPort) -> ClientAddress? {
     if node == own { return ownAnnouncement?.address(for: port) }
-    let announced = host.peers.first { $0.node == node }?.announcement
+    let announced = host.peer(node)?.announcement
     return announced.flatMap(NodeAnnouncement.init)?.address(for: port)
   }
 
   /// Whether a node is this one or is connected to it.
   func isConnected(to node: NodeID) -> Bool {
-    node == own || host.peers.contains { $0.node == node && $0.isConnected }
+    node == own || host.peer(node)?.isConnected == true
   }
 
   /// The Redis Cluster node ID: 40 hexadecimal digits, the same on every node.

@@ -47,7 +47,7 @@ final class PeerResolver {
   }
 
   private var unreachable: [NodeID: String] {
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node))
+    let connected = Set(host.connectedPeers)
     return names.filter { !connected.contains($0.key) }
   }
 

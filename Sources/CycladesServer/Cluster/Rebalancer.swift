@@ -173,7 +173,7 @@ final class Rebalancer {
       deadNodes = DeadNodeDetector()
       return
     }
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node.rawValue))
+    let connected = Set(host.connectedPeers.map(\.rawValue))
     let change = deadNodes.dueChange(
       map, own: configuration.node.rawValue, connected: connected, now: reactor.now, grace: grace)
     guard let change else { return }
@@ -206,13 +206,11 @@ final class Rebalancer {
   /// The map in a copied data folder still lists the nodes of the original cluster. So until the
   /// map has this node's own address, its addresses are not tried for peers that are already known.
   private func connectToNodes(_ map: ClusterMap) {
-    let peers = Dictionary(uniqueKeysWithValues: host.peers.map { ($0.node, $0.isConnected) })
+    let connected = Set(host.connectedPeers)
     let hasOwnAddress = map.node(configuration.node.rawValue)?.address == address
     for node in map.nodes where node.id != configuration.node.rawValue && !node.address.isEmpty {
       let id = NodeID(rawValue: node.id)
-      if let isConnected = peers[id], isConnected || !hasOwnAddress {
-        continue
-      }
+      if connected.contains(id) || !hasOwnAddress && host.peer(id) != nil { continue }
       // The node itself announced the address in this form, so it parses.
       if let address = try? SocketAddress(parsing: node.address) { host.suggest(address, for: id) }
     }
@@ -234,7 +232,7 @@ final class Rebalancer {
   /// Takes the next step of the first led group that has one; false if none has.
   private func takeStep(_ map: ClusterMap) -> Bool {
     let led = host.heldGroups.filter { $0.leader == configuration.node && $0.role == .leader }
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node))
+    let connected = Set(host.connectedPeers)
     // A disconnected learner does not count: it receives nothing, and may never return.
     var moving = led.count { status in
       status.nextMembership != nil

@@ -73,6 +73,10 @@ protocol ShardHost: AnyObject {
   /// The other nodes.
   var peers: [PeerStatus] { get }
 
+  /// Parts of `peers`, which are cheaper to get in a large cluster.
+  func peer(_ node: NodeID) -> PeerStatus?
+  var connectedPeers: [NodeID] { get }
+
   /// Whether a node, which may be this one, is in a long command, so that its notices are late.
   func isStalled(_ node: NodeID) -> Bool
 
@@ -95,6 +99,9 @@ extension ShardHost {
 
   var held: [Int] { groups.map { Int($0.id) } }
   var heldGroups: [GroupStatus] { groups }
+
+  func peer(_ node: NodeID) -> PeerStatus? { peers.first { $0.node == node } }
+  var connectedPeers: [NodeID] { peers.filter(\.isConnected).map(\.node) }
 
   /// Submits a parsed request. It is packed directly into its batch, or around a large argument.
   func submit(

@@ -111,17 +111,18 @@ final class VersionUpgrader {
   /// require a version before it is used, so any peer that does not proves the opposite.
   private var mayHaveTransactions: Bool {
     guard cluster.configuration.supportedVersion >= .v5 else { return false }
+    if host.compatibility.requiredVersion >= ClusterVersion.v5.rawValue { return true }
+    if gate.isHolding(for: Self.holdID), foundedAt == nil { return true }
     let peers = host.peers.compactMap { host.compatibility(of: $0.node) }
     return peers.isEmpty
-      || (peers + [host.compatibility]).contains {
+      || peers.contains {
         $0.requiredVersion >= ClusterVersion.v5.rawValue
       }
-      || gate.isHolding(for: Self.holdID) && foundedAt == nil
   }
 
   /// Holds writes back for as long as the version is about to rise, but not for a missing founder.
   private func awaitFounders(since start: Instant) {
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node) + [cluster.id])
+    let connected = Set(host.connectedPeers + [cluster.id])
     let isRising = cluster.configuration.founders.allSatisfy {
       connected.contains($0) && host.compatibility(of: $0)?.supportedVersion ?? 1 > 1
     }
@@ -138,7 +139,7 @@ final class VersionUpgrader {
   private func raiseVersion(of map: ClusterMap) -> Bool {
     guard map.version < cluster.configuration.supportedVersion else { return false }
     // A node that is joining counts, too: it would be refused before it is in the map.
-    let connected = Set(host.peers.filter(\.isConnected).map(\.node) + [cluster.id])
+    let connected = Set(host.connectedPeers + [cluster.id])
     let nodes = connected.compactMap(host.compatibility(of:))
     guard map.nodes.allSatisfy({ connected.contains(NodeID(rawValue: $0.id)) }),
       nodes.count == connected.count, let version = nodes.map(\.supportedVersion).min(),

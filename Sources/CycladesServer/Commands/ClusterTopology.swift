@@ -116,7 +116,7 @@ struct ClusterTopology {
 
   /// The reply to CLUSTER LINKS, without Redis' times and buffer sizes.
   func appendLinks(_ version: RESPVersion, _ reply: inout Reply) {
-    let peers = cluster.host.peers.filter(\.isConnected).map(\.node).sorted()
+    let peers = cluster.host.connectedPeers.sorted()
     reply.appendArray(2 * peers.count)
     for peer in peers {
       for direction in ["to", "from"] {

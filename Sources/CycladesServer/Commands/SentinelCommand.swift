@@ -121,7 +121,7 @@ struct SentinelView {
 
   /// The connected nodes that have a port of the same kind.
   var others: [(node: NodeID, address: ClientAddress)] {
-    cluster.host.peers.filter(\.isConnected).map(\.node).sorted().compactMap { node in
+    cluster.host.connectedPeers.sorted().compactMap { node in
       let address =
         isPlain ? cluster.directory.address(of: node, for: .plain) : sentinel.address(of: node)
       return address.map { (node, $0) }

@@ -242,6 +242,8 @@ extension SharedHost: RebalancerHost {
   var replicaHost: ReplicaHost? { host }
 
   var peers: [PeerStatus] { host.peers }
+  func peer(_ node: NodeID) -> PeerStatus? { host.peer(node) }
+  var connectedPeers: [NodeID] { host.connectedPeers }
 
   func isStalled(_ node: NodeID) -> Bool { host.isStalled(node) }
 

@@ -126,7 +126,8 @@ final class Router {
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> UInt32? {
     if cluster.isUnsharded { return 0 }
-    let shard = command.hasKeySpec ? cluster.table.commonShard(command, arguments) : nil
+    let shard =
+      command.hasKeySpec ? cluster.routingTable.value.commonShard(command, arguments) : nil
     if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
       return .severalShards
     }
@@ -143,7 +144,7 @@ final class Router {
       client.reject { Refusals.crossSlot(&$0) }
       return nil
     }
-    let group = UInt32(cluster.table.shard(of: slot))
+    let group = UInt32(cluster.routingTable.value.shard(of: slot))
     // After READONLY any node serves reads; they are still linearizable.
     guard client.session.isReadOnly && command.isReadOnly || !redirects(client, group, slot) else {
       return nil
@@ -209,7 +210,8 @@ final class Router {
       } != nil
     }
     let group =
-      !cluster.isUnsharded && isSequenced(command, to: group, for: client) ? .severalShards : group
+      !cluster.isUnsharded && client.hasStrictOrder && isSequenced(command, to: group, for: client)
+      ? .severalShards : group
     guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
     // Count the value that the command creates too, or a whole pipeline would run before memory is
     // checked.
@@ -237,7 +239,7 @@ final class Router {
       client.order.sequencedCount > 0
       || client.order.directCount > client.order.pendingCount(in: group)
       || client.isPipelining && client.pipelinesAcrossShards
-    return follows && client.hasStrictOrder && command.isPipelinable
+    return follows && command.isPipelinable
   }
 
   /// The tag of a command that has just begun. A single shard has no locks, and needs none.

@@ -42,21 +42,24 @@ extension TransactionWorkload {
     }
   }
 
-  /// Increments counters that expire within milliseconds. None may lose its TTL.
+  /// Increments counters while they expire. Each must go on, or start again at 1.
   func checkExpiry(_ client: PipelineClient) {
-    let keys = (0..<3).map { "counter:\($0)" }.shuffled(using: &random)
-    let lifetime = "\(1 + random.index(below: 80))"
-    let commands = keys.flatMap {
-      [["SET", $0, "0", "NX", "PX", lifetime], ["INCR", $0], ["PTTL", $0]]
-    }
-    for _ in 0..<2 {
-      client.send([["MULTI"]] + commands + [["EXEC"]]) { [self] replies in
-        guard outcome(of: replies?.last) == .done, let results = replies?.last?.array else {
-          return
+    let keys = (0..<3).map { _ in "counter:\(nextNumber())" }
+    let lifetimes = keys.map { _ in "\(1 + random.index(below: 4 << random.index(below: 4)))" }
+    var last: [Int]?
+    for round in 0..<4 {
+      let start = round == 0 ? zip(keys, lifetimes).map { ["SET", $0, "100", "PX", $1] } : []
+      let end = round == 3 ? [["DEL"] + keys] : []
+      client.send([["MULTI"]] + start + keys.map { ["INCR", $0] } + end + [["EXEC"]]) {
+        [self] replies in
+        guard outcome(of: replies?.last) == .done, round == 0 || last != nil else {
+          return last = nil
         }
-        if results.contains(where: { $0.integer ?? 0 < 0 }) {
-          fail("a counter has expired within a transaction")
+        let counts = (replies?.last?.array ?? []).compactMap(\.integer).prefix(keys.count)
+        if zip(counts, last ?? []).contains(where: { $0 != $1 + 1 && $0 != 1 }) {
+          fail("a counter has expired between prepare and commit")
         }
+        last = Array(counts)
       }
     }
   }

@@ -10,6 +10,7 @@ package final class ShardMeter {
   private var time = Duration.zero
   /// The latest sampled commands.
   fileprivate var samples: [[UInt8]] = []
+  private var sampledAt = ContinuousClock.now
 
   private static let sampleInterval = 61
   private static let samplesMax = 256
@@ -23,19 +24,25 @@ package final class ShardMeter {
     return (count, time * Self.sampleInterval)
   }
 
-  /// Counts a command. For a sampled one, returns the argument of `end`.
+  /// Counts a command, and returns whether it is sampled and needs a call of `end`.
   @inline(__always)
-  func begin(_ command: RawSpan) -> ContinuousClock.Instant? {
+  func begin(_ command: RawSpan) -> Bool {
     count &+= 1
-    return count % Self.sampleInterval == 0 ? sample(command) : nil
+    guard count % Self.sampleInterval == 0 else { return false }
+    sample(command)
+    return true
   }
 
-  func end(_ started: ContinuousClock.Instant) { time += .now - started }
+  // The size of an instant is known only at run time. A caller that held one on its stack could not
+  // inline its accessors, and would allocate for each of them.
+  @inline(never)
+  func end() { time += .now - sampledAt }
 
-  private func sample(_ command: RawSpan) -> ContinuousClock.Instant {
+  @inline(never)
+  private func sample(_ command: RawSpan) {
     if samples.count == Self.samplesMax { samples.removeFirst(Self.samplesMax / 2) }
     if command.byteCount <= Self.sampleBytesMax { samples.append(command.array) }
-    return .now
+    sampledAt = .now
   }
 }
 

@@ -23,13 +23,19 @@ struct HistoriesCommand: AsyncParsableCommand {
       linearizable. Increments are retried after every failure, so one that was applied twice \
       fails the check.
 
-      As many transactions, pipelined commands and scans run on the plain ports. Their history \
+      Transactions, pipelined commands and scans run on the plain ports. Their history \
       must be strictly serializable.
       """,
     shouldDisplay: false)
 
   @Option(name: .long, help: ArgumentHelp("The total number of operations.", valueName: "count"))
   var operations = 1_000_000
+
+  @Option(
+    name: .customLong("transactions"),
+    help: ArgumentHelp(
+      "Transactions and pipelined commands. (default: --operations)", valueName: "count"))
+  var transactionCount: Int?
 
   @Option(name: .long, help: ArgumentHelp("The number of keys.", valueName: "count"))
   var keys = 500
@@ -104,7 +110,8 @@ struct HistoriesCommand: AsyncParsableCommand {
       // Inject every kind once before repeating any.
       var left: [HistoryFault] = []
       while !transactions.hasEnded,
-        !workload.isOver || transactions.doneCount.load(ordering: .relaxed) < operations
+        !workload.isOver
+          || transactions.doneCount.load(ordering: .relaxed) < transactionCount ?? operations
       {
         if left.isEmpty { left = faults.shuffled(using: &random) }
         let fault = left.removeLast()

@@ -46,8 +46,8 @@ final class TransactionHistory: Sendable {
       guard workload.failure == nil, !workload.isOver || !clients.allSatisfy(\.isIdle) else {
         return reactor.stop()
       }
-      // A scan takes longer as keys accumulate, so only every tenth stretch has any.
-      workload.scanRate = workload.doneCount / 10_000 % 10 == 0 ? 2 : 0
+      // A scan takes longer as keys accumulate, so scans become rarer.
+      workload.scanRate = workload.doneCount / 1000 % (1 + workload.doneCount / 20_000) == 0 ? 2 : 0
       doneCount.store(workload.doneCount, ordering: .relaxed)
       if isEnding.load(ordering: .relaxed) { workload.end() }
       reactor.schedule(after: .milliseconds(10), poll)

@@ -57,7 +57,7 @@ final class StoredUsersWatcher: Feature {
   }
 
   private func poll(_ revision: UInt64, until deadline: Instant, _ done: @escaping () -> Void) {
-    let nodes = cluster.host.peers.filter(\.isConnected).map(\.node) + [cluster.id]
+    let nodes = cluster.host.connectedPeers + [cluster.id]
     let behind = nodes.filter { revisions[$0] ?? 0 < revision }
     // A node in a long command is connected, and serves its clients as soon as that ends.
     let isLate = cluster.reactor.now >= deadline && !behind.contains(where: cluster.host.isStalled)

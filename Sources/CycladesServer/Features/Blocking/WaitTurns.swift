@@ -120,7 +120,7 @@ final class WaitTurns {
 
   private func tick() {
     isTickScheduled = false
-    let connected = cluster.host.peers.filter(\.isConnected).map(\.node) + [cluster.id]
+    let connected = cluster.host.connectedPeers + [cluster.id]
     for group in pending.keys.sorted() {
       let shard = cluster.host.shard(group)
       let turns = pending[group]!.filter { shard?.isPending($0.key) == true }.mapValues { $0 + 1 }

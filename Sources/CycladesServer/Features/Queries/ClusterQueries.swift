@@ -80,7 +80,7 @@ final class ClusterQueries: Feature {
   /// The other nodes that are connected and take queries.
   var peers: [NodeID] {
     guard let host else { return [] }
-    return host.peers.filter(\.isConnected).map(\.node).filter {
+    return host.connectedPeers.filter {
       host.compatibility(of: $0)?.supportedVersion ?? 0 >= ClusterVersion.v3.rawValue
     }
   }

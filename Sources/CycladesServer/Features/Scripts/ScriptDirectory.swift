@@ -85,7 +85,7 @@ final class ScriptDirectory: Feature {
   func lookUp(_ digests: [String], _ done: @escaping () -> Void) {
     lastNumber += 1
     let number = lastNumber
-    let peers = Set(cluster.host.peers.filter(\.isConnected).map(\.node))
+    let peers = Set(cluster.host.connectedPeers)
     lookups[number] = Lookup(waitingFor: peers, done: done)
     var notice = Self.notice(.lookup)
     notice.append(reactorIndex)

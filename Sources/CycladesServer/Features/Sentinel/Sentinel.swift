@@ -151,7 +151,7 @@ final class Sentinel: Feature {
     let nodes = cluster.knownNodes.reversed()
     return MasterElection.View(
       nodes: nodes.filter { !leaving.contains($0) } + nodes.filter(leaving.contains),
-      connected: Set(cluster.host.peers.filter(\.isConnected).map(\.node)),
+      connected: Set(cluster.host.connectedPeers),
       isServing: cluster.isServing, now: cluster.reactor.now, time: cluster.host.time)
   }
 
@@ -161,11 +161,11 @@ final class Sentinel: Feature {
     let view = view
     let lost = election.step(view)
     sendHello(to: view.connected)
-    let vote = election.vote
+    let (vote, nodes) = (election.vote, Set(view.nodes))
     let new = State(
       term: vote.term, hasQuorum: vote.hasQuorum,
       isMasterDown: election.master.map(vote.suspects.contains) ?? false,
-      ports: ports.filter { view.nodes.contains($0.key) })
+      ports: ports.filter { nodes.contains($0.key) })
     guard new != state || !lost.isEmpty else { return }
     adopt(new, lost: lost)
     siblings?.tellOthers { $0.adopt(new, lost: lost) }

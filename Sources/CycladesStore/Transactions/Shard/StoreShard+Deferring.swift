@@ -9,11 +9,11 @@ extension StoreShard {
     if let tag, mayWrite ? shard.transactions.fences.defers(tag) : shard.readFences.defers(tag) {
       shard.deferral = .conflict
     } else if PackedCommand.code(of: command) == TransactionStep.code {
-      return performStep(command, context, mayWrite: mayWrite).encode(to: &reply)
+      return performStep(command, context, mayWrite: mayWrite, &reply)
     } else {
-      let started = shard.meter?.begin(command)
+      let isSampled = shard.meter?.begin(command) == true
       performUnwrapping(command, context, mayWrite: mayWrite, &reply)
-      if let started { shard.meter?.end(started) }
+      if isSampled { shard.meter?.end() }
     }
     if shard.deferral == nil { return }
     reply.keepFirst(start)
@@ -31,6 +31,7 @@ extension StoreShard {
     }
   }
 
+  @inline(never)
   private func sendBack(
     _ command: RawSpan, _ tag: ConnectionTag?, _ context: ApplyContext, mayWrite: Bool,
     _ reply: inout Reply
@@ -60,12 +61,14 @@ extension StoreShard {
       ?? command.array
   }
 
-  private func performStep(_ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool) -> StepResult
-  {
+  @inline(never)
+  private func performStep(
+    _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
+  ) {
     let offset = TransactionStep.headerBytes
     guard bytes.byteCount >= offset, let step = TransactionStep(rawValue: bytes.byte(offset - 1)),
       step == .retry || mayWrite == (step != .read && step != .measure)
-    else { return .malformed }
+    else { return StepResult.malformed.encode(to: &reply) }
     // The cluster map reaches a version a moment before its shards do.
     if mayWrite { shard.clusterVersion = max(shard.clusterVersion, .v5) }
     shard.keyspaceStats.isCounting = !mayWrite || shard.outbox != nil
@@ -84,7 +87,7 @@ extension StoreShard {
       case .read: ShareRead(decoding: bytes, at: offset).map { read($0, context) }
       }
     result?.slot = context.slot
-    return result ?? .malformed
+    (result ?? .malformed).encode(to: &reply)
   }
 
   private func retry(_ retry: Retry, _ context: ApplyContext, mayWrite: Bool) -> StepResult {
