@@ -8,6 +8,13 @@ import Logging
 /// The cluster as one reactor sees it: its nodes, the cluster map, the slot table and the way to
 /// the shards.
 final class ClusterView {
+  /// The slot table for the path of every command. A variable would be copied for each call.
+  final class FrozenTable {
+    let table: SlotTable
+
+    init(_ table: SlotTable) { self.table = table }
+  }
+
   let configuration: StoreServerConfiguration
   let reactor: Reactor
   let logger: Logger
@@ -20,9 +27,8 @@ final class ClusterView {
   /// The placement with which the cluster was founded.
   private let foundingPlan: ShardMap
   /// Which shard owns which hash slots.
-  private(set) var table: SlotTable { didSet { routingTable.value = table } }
-  /// The same table for the path of every command, which can call it without copying it.
-  let routingTable: Guarded<SlotTable>
+  private(set) var table: SlotTable { didSet { frozen = FrozenTable(table) } }
+  private(set) var frozen: FrozenTable
   /// Whether the first shard has all slots, and is not being split.
   private(set) var isUnsharded: Bool
   /// Called after the slot table has changed, with the slots that have just moved.
@@ -56,7 +62,7 @@ final class ClusterView {
     self.reactor = reactor
     self.logger = logger
     table = SlotTable(foundingCount: configuration.shards)
-    routingTable = Guarded(table)
+    frozen = FrozenTable(table)
     isUnsharded = configuration.shards == 1
     isLarge = configuration.founders.count > ClusterMap.membersMax
     (host as? any RebalancerHost)?.replicaHost?.hasSparseHeartbeats = isLarge

@@ -127,7 +127,7 @@ final class Router {
   ) -> UInt32? {
     if cluster.isUnsharded { return 0 }
     let shard =
-      command.hasKeySpec ? cluster.routingTable.value.commonShard(command, arguments) : nil
+      command.hasKeySpec ? cluster.frozen.table.commonShard(command, arguments) : nil
     if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
       return .severalShards
     }
@@ -144,7 +144,7 @@ final class Router {
       client.reject { Refusals.crossSlot(&$0) }
       return nil
     }
-    let group = UInt32(cluster.routingTable.value.shard(of: slot))
+    let group = UInt32(cluster.frozen.table.shard(of: slot))
     // After READONLY any node serves reads; they are still linearizable.
     guard client.session.isReadOnly && command.isReadOnly || !redirects(client, group, slot) else {
       return nil

@@ -170,11 +170,12 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   }
 
   /// The voting members of the map's group: the first few nodes that are neither draining nor away.
-  /// From cluster version 5 they are taken from the zones in turn.
+  /// From cluster version 5 they are taken from the zones in turn, once all have announced theirs.
   public func voters(atMost count: Int = 5) -> [UInt32] {
     let staying = nodes.filter { !$0.isDraining && !$0.isAway }
     let candidates = staying.isEmpty ? nodes : staying
-    guard version >= .v5, candidates.count > count else {
+    guard version >= .v5, candidates.count > count, !candidates.contains(where: \.address.isEmpty)
+    else {
       return candidates.prefix(count).map(\.id)
     }
     var taken: [String: Int] = [:]

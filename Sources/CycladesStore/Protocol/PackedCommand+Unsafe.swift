@@ -86,6 +86,7 @@ public enum PackedCommand {
     _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion
   ) -> [UInt8] {
     var places: [cyc_resp_argument] = []
+    places.reserveCapacity(arguments.count)
     for index in 1..<arguments.count { places.append(arguments.place(index)) }
     return pack(command, arguments, places, version)
   }

@@ -33,8 +33,7 @@ package final class ShardMeter {
     return true
   }
 
-  // The size of an instant is known only at run time. A caller that held one on its stack could not
-  // inline its accessors, and would allocate for each of them.
+  // Out of line, because the size of an instant is known only at run time.
   @inline(never)
   func end() { time += .now - sampledAt }
 

@@ -9,6 +9,7 @@ internal import CycladesTransport
 /// follow Redis 7, error messages included. Not thread-safe.
 public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private let guardedShard: Guarded<Shard>
+  /// An optional chain through it, as in `shard.meter?.end()`, is not inlined and allocates.
   var shard: Shard {
     _read { yield guardedShard.value }
     _modify { yield &guardedShard.value }
@@ -122,7 +123,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   ///
   /// - Complexity: O(log *n*) for *n* keys with a TTL.
   public func advance(to time: UInt64) {
-    shard.recentWrites?.slot += 1
+    if let recent = shard.recentWrites { recent.slot += 1 }
     shard.expireTransactionState(at: time)
     // A commit needs its keys as they were at prepare, so expired keys are hidden but not removed.
     if shard.transactions.holdsExpiredKey(at: max(time, logTime)), plantedBug != .expiryUnderLock {
@@ -147,7 +148,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   public func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
     if replay?.admits(context.slot) == false { return }
     shard.waiters.beginCommand()
-    shard.recentWrites?.slot = context.slot
+    if let recent = shard.recentWrites { recent.slot = context.slot }
     execute(command, context, mayWrite: true, &reply)
   }
 

@@ -11,9 +11,10 @@ extension StoreShard {
     } else if PackedCommand.code(of: command) == TransactionStep.code {
       return performStep(command, context, mayWrite: mayWrite, &reply)
     } else {
-      let isSampled = shard.meter?.begin(command) == true
+      let meter = shard.meter
+      let isSampled = meter?.begin(command) == true
       performUnwrapping(command, context, mayWrite: mayWrite, &reply)
-      if isSampled { shard.meter?.end() }
+      if isSampled { meter?.end() }
     }
     if shard.deferral == nil { return }
     reply.keepFirst(start)

@@ -96,6 +96,7 @@ extension StoreShard {
     var (run, budget, reply) = (ShareRun(), WorkBudget(), Reply())
     let limit = share.form == .pipeline ? Self.pipelineReplyBytesMax : replyBytesMax
     let commands = share.commands
+    warm(commands.rawSpan)
     _ = SizedItems.forEach(commands.rawSpan) { bytes in
       guard run.failure == nil else { return }
       guard let header = PackedCommand.decode(bytes, into: inner),
@@ -113,11 +114,11 @@ extension StoreShard {
         shard.scope.seed = command.isReadOnly ? nil : seed &+ UInt64(run.redo.byteCount)
       }
       shard.table.releaseViews()
-      if seed == nil { _ = shard.meter?.begin(bytes) }
+      if seed == nil, let meter = shard.meter { _ = meter.begin(bytes) }
       perform(
         header, arguments, context, mayWrite: mayWrite, room: max(0, limit - run.replies.byteCount),
         &reply)
-      guard refusedReplies == refusedBefore, shard.checkpoint?.isStopped != true else {
+      guard refusedReplies == refusedBefore, !shard.isScriptStopped else {
         return run.failure = share.failure(reply.bytes)
       }
       run.replies.append(sized: reply.bytes)
@@ -134,10 +135,11 @@ extension StoreShard {
   /// Applies the writes of a committed transaction.
   func redo(_ commands: [UInt8], _ context: ApplyContext, seed: UInt64) {
     var (offset, reply) = (0, Reply())
+    warm(commands.rawSpan)
     _ = SizedItems.forEach(commands.rawSpan) { bytes in
       defer { offset += 4 + bytes.byteCount }
       reply.removeAll()
-      _ = shard.meter?.begin(bytes)
+      if let meter = shard.meter { _ = meter.begin(bytes) }
       if shard.changes == nil, performPlain(bytes, mayWrite: true, isFull: false, &reply) { return }
       guard let header = PackedCommand.decode(bytes, into: inner),
         let command = Command.coded(header.code)
@@ -151,4 +153,8 @@ extension StoreShard {
       perform(header, arguments, context, mayWrite: true, &reply)
     }
   }
+}
+
+extension Shard {
+  fileprivate var isScriptStopped: Bool { checkpoint?.isStopped == true }
 }
