@@ -121,7 +121,12 @@ struct ServeSettingsTests {
     #expect(configuration.lease == Lease(duration: 200_000_000))
     #expect(configuration.reactor.io == .epoll)
     #expect(configuration.peerListen == nil && configuration.password == nil)
+    #expect(
+      try ServeSettings.parse(base + ["--keep-together", #"a\,*"#]).serverConfiguration()
+        .keepTogether == [#"a\,*"#])
     let wrong = [
+      (["--keep-together", "a:*,b:*"], "--keep-together"),
+      (["--keep-together", "a:* b:*"], "--keep-together"),
       (["--plain", "nowhere"], "--plain"), (["--peers", "1"], "--peers"),
       (["--peers", "1=127.0.0.1:1,1=127.0.0.1:2"], "listed twice"),
       (["--max-value", "much"], "--max-value"), (["--io", "smoke"], "not valid"),

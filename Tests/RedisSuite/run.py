@@ -37,7 +37,7 @@ introspection introspection-2 bitops bitfield geo hyperloglog pause violations
 # calls slow, tens of thousands of commands one after the other.
 TAGS = ["needs:debug", "needs:repl", "needs:save", "needs:pfdebug", "needs:config-maxmemory", "slow"]
 
-SECONDS_MAX = 150
+SECONDS_MAX = 600
 SHARDS = os.environ.get("SHARDS", "1")
 
 

@@ -1,4 +1,4 @@
-"""A cluster with --shards auto grows from three nodes to six under load, and merges its shards again."""
+"""Clusters grow under load: with --shards auto from three nodes to six, and past 32 nodes."""
 
 import json
 import random
@@ -15,6 +15,10 @@ KEPT = KEYS // 20
 
 def value(key):
     return b"%010d" % key * 100
+
+
+def report(node):
+    return json.loads(connect(node).execute_command("CYCLADES", "STATUS"))
 
 
 def batches(start, end):
@@ -34,7 +38,7 @@ class GrowthTest(NodeTest):
     def shares(self, nodes):
         """The share of all keys on each node, once all are within bounds and nothing moves."""
         time.sleep(0.5)
-        views = [json.loads(connect(node).execute_command("CYCLADES", "STATUS"))["shards"] for node in nodes]
+        views = [report(node)["shards"] for node in nodes]
         reasons = {shard["reason"] for view in views for shard in view if shard.get("reason")}
         self.reasons |= reasons
         shares = [sum(shard["keys"] for shard in view if shard["role"] != "none") / KEYS for view in views]
@@ -71,6 +75,25 @@ class GrowthTest(NodeTest):
         self.assertEqual(client.dbsize(), KEPT + len(ACCOUNTS))
         self.assertEqual(total(client.mget(ACCOUNTS)), 0)
         print(f"No client saw an error in {sum(counts):,} transfers and pipelines through the founders.")
+
+    def test_past_32_nodes(self):
+        nodes = self.nodes(30, "--shards=16")
+        wait_for(lambda: nodes[0].status()["clusterVersion"] >= 5)
+        joined = [Node(self, number) for number in range(31, 36)]
+        with load(nodes[-2:]):
+            for node in joined:
+                node.start(f"--join=127.0.0.1:{nodes[0].plain}", "--request-timeout=60")
+                node.text("/readyz")
+            wait_for(lambda: all(len(report(node)["nodes"]) == 35 for node in nodes + joined))
+            wait_for(lambda: not report(nodes[0]).get("mapLearners"))
+        # A node without a replica of the map restarts while one of its voters is down.
+        for node in (nodes[0], joined[-1]):
+            node.kill()
+        joined[-1].start()
+        joined[-1].text("/readyz")
+        with load(joined[-1:]):
+            self.assertEqual(total(connect(joined[-1]).mget(ACCOUNTS)), 0)
+        self.assertEqual(len(joined[-1].status()["nodes"]), 35)
 
 
 if __name__ == "__main__":

@@ -210,6 +210,15 @@ struct ServeSettings: ParsableArguments {
     configuration.announcedSentinelPort = clients.announceSentinelPort
     if case .fixed(let count) = membership.shards { configuration.shards = count }
     configuration.spareShards = membership.spareShards
+    // A list would be stored for good as one pattern that matches nothing.
+    for pattern in membership.keepTogether
+    where zip(" " + pattern, pattern).contains(where: {
+      $0 != "\\" && ($1.isWhitespace || ",;".contains($1))
+    }) {
+      throw ValidationError(
+        "--keep-together takes one pattern, not the list '\(pattern)'. Repeat it for each pattern, or put a backslash before a comma, semicolon or space of the keys"
+      )
+    }
     configuration.keepTogether = membership.keepTogether
     guard let order = PipelineOrder(rawValue: tuning.pipelineOrder?.lowercased() ?? "connection")
     else {
