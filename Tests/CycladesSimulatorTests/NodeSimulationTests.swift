@@ -23,7 +23,8 @@ struct NodeSimulationTests {
     #expect(report.statistics.splits > 0)
   }
 
-  @Test("with faults every promise holds", arguments: 1...4)
+  // In seed 1638, a read across shards runs between two entries that were decided together.
+  @Test("with faults every promise holds", arguments: [1, 2, 3, 1638])
   func faults(seed: UInt64) throws {
     let report = try NodeSimulation(seed: seed, options: options()).run()
     #expect(report.failure == nil, "\(report)")

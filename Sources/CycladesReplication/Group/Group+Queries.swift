@@ -167,7 +167,7 @@ extension Group {
   private static let replyBytesTarget = 16 << 20
 
   private func complete(_ queries: [Queries.Query], at time: UInt64) {
-    let context = ApplyContext(group: id, slot: core.applied, time: time)
+    let context = ApplyContext(group: id, slot: appliedSlot, time: time)
     // Held here because a property is checked and retained anew for every query.
     let machine = machine
     var reply = Reply()
@@ -188,7 +188,7 @@ extension Group {
   func readStale(_ query: RawSpan) -> [UInt8] {
     let time = latest(time, machine.nextDeadline)
     var reply = Reply()
-    machine.read(query, ApplyContext(group: id, slot: core.applied, time: time), reply: &reply)
+    machine.read(query, ApplyContext(group: id, slot: appliedSlot, time: time), reply: &reply)
     return reply.bytes
   }
 

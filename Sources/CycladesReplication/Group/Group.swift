@@ -36,6 +36,8 @@ final class Group {
   private var sessions = SessionTable()
   /// The hash chain over all replies so far.
   private var chain: UInt64
+  /// The last slot that the machine has applied. `core.applied` is ahead while effects are queued.
+  private(set) var appliedSlot: Slot = 0
   /// Log time of the last applied entry, in milliseconds since 1970.
   private(set) var logTime: UInt64 = 0 {
     didSet { logClock.note(logTime, at: host.reactor.now) }
@@ -141,6 +143,7 @@ final class Group {
   func start(now: UInt64, isOutvoted: Bool) {
     heardAt = now
     ledAt = now
+    appliedSlot = core.applied
     core.start(now: now, into: &effects)
     if isOutvoted { core.restoreOutvoted(into: &effects) }
     runEffects()
@@ -532,6 +535,7 @@ extension Group {
   }
 
   private func noteState(after slot: Slot) {
+    appliedSlot = slot
     logClock.note(machine.timeElsewhere, at: host.reactor.now)
     core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
   }
