@@ -1,5 +1,6 @@
 import CycladesReplication
 import CycladesStore
+import CycladesTransport
 
 /// Starts EVAL, EVALSHA and FCALL. Shards see only EVAL.
 ///
@@ -149,7 +150,9 @@ final class Scripts {
       }
     }
     var context = ScriptContext()
-    context.sentAt = UInt64(clamping: microsecondsSinceEpoch())
+    context.sentAt =
+      cluster.reactor.isSimulated
+      ? cluster.reactor.wallClockMilliseconds * 1000 : UInt64(clamping: microsecondsSinceEpoch())
     context.subscribers = subscribers.sender
     context.isClusterPort = client.port == .cluster
     context.permissions = access.scriptPermissions(of: client)
