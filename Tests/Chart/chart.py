@@ -60,6 +60,7 @@ class ChartTest(NodeTest):
         ]:
             self.assertIn(words, self.run_program("helm", "template", CHART, "--set", values, code=1))
         self.run_program("helm", "template", CHART, "--values", self.write("empty.yaml", "settings:\n"))
+        self.assertIn('value: "auto"', self.run_program("helm", "template", CHART, "--set", "shards=auto"))
         values = self.write("values.yaml", "settings: {max-memory: 4000000000}\nimage: {tag: 2}")
         self.assertIn("--max-memory=4000000000", self.run_program("helm", "template", CHART, "--values", values))
 
