@@ -14,7 +14,7 @@ struct NodeSimulationTests {
     options.hasFaults = false
     options.newcomers = 0
     options.duration = .seconds(3)
-    let report = try NodeSimulation(seed: 1, options: options).run()
+    let report = try NodeSimulation(seed: 3, options: options).run()
     #expect(report.failure == nil, "\(report)")
     #expect(report.statistics.acknowledged > 100)
     #expect(report.statistics.refused == 0)
