@@ -24,7 +24,8 @@ struct NodeSimulationTests {
   }
 
   // In seed 1638, a read across shards runs between two entries that were decided together.
-  @Test("with faults every promise holds", arguments: [1, 2, 3, 1638])
+  // In 4741, the cluster version rises while a joining node is cut off.
+  @Test("with faults every promise holds", arguments: [1, 2, 1638, 4741])
   func faults(seed: UInt64) throws {
     let report = try NodeSimulation(seed: seed, options: options()).run()
     #expect(report.failure == nil, "\(report)")

@@ -114,6 +114,10 @@ final class VersionUpgrader {
     if host.compatibility.requiredVersion >= ClusterVersion.v5.rawValue { return true }
     if gate.isHolding(for: Self.holdID), foundedAt == nil { return true }
     let peers = host.peers.compactMap { host.compatibility(of: $0.node) }
+    // The version rises without a node that is cut off before it is in the map.
+    if cluster.configuration.isJoining, cluster.map?.node(cluster.id.rawValue) == nil {
+      return peers.allSatisfy { $0.supportedVersion >= ClusterVersion.v5.rawValue }
+    }
     return peers.isEmpty
       || peers.contains {
         $0.requiredVersion >= ClusterVersion.v5.rawValue
