@@ -42,6 +42,11 @@ extension NodeCluster {
   private func plantDivergence() {
     let before = commits
     drive(until: world.now + .milliseconds(200))
+    // All clients may be waiting for a machine that was switched off, and audits need entries.
+    expectEventually("the load does not resume") {
+      let after = commits
+      return stores.first?.map?.table.shards.contains { after[$0] > before[$0] } ?? false
+    }
     let progress = zip(commits, before).map { $0 - $1 }
     guard failure == nil,
       let shard = stores.first?.map?.table.shards.max(by: { progress[$0] < progress[$1] })
