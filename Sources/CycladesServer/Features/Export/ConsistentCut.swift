@@ -33,7 +33,7 @@ final class ConsistentCut {
     }
   }
 
-  /// Lets transactions go on, and tells whether they were kept out until now.
+  /// Lets transactions go on, and tells whether the hold has lasted.
   func end(_ done: @escaping (Bool) -> Void = { _ in }) {
     if let hasLasted { return done(hasLasted) }
     onEnd = done
