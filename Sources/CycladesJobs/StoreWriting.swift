@@ -10,8 +10,9 @@ internal import CycladesStore
 /// workers can therefore write the same part at any time: a batch is never applied twice, even if a
 /// client has changed its keys since. Using the highest number ends the session and fences the job.
 ///
-/// When a shard is split, its sessions move with the keys. Each successor then executes a number
-/// for its own keys, and knows whether it was executed before the split.
+/// After a split, a batch is a transaction across shards, decided where the session's first slot is.
+/// Below cluster version 5 it is refused instead. Each successor has a copy of the session, and
+/// executes the number for its own keys.
 ///
 ///   1         heartbeat; a shard evicts its least recently used sessions
 ///   2, 3      the driver sets the job marker

@@ -190,6 +190,29 @@ struct StoreOutputTests {
     }
   }
 
+  @Test("a job is ended in all the shards into which its own were split", arguments: [true, false])
+  func takenOverAfterSplit(usesPlainPort: Bool) async throws {
+    try await withStore(spareShards: 2) { client, server, _ in
+      try await withReactors(logger: quiet) { reactors in
+        let report = try await StatusReport.fetch(from: try SocketAddress(parsing: server))
+        let address = usesPlainPort ? try #require(report.nodes[0].plainAddress) : server
+        let place = StorePlace(servers: [address], prefix: "out:")
+        let old = try await StoreOutput.begin(at: place, overwrites: false, on: reactors.next())
+        for _ in 0..<2 { try await split(0...0, client, server) }
+        let new = try await StoreOutput.begin(at: place, overwrites: true, on: reactors.next())
+        let late = try StoreParts(old.description)
+        // Their first keys are in different shards.
+        for first in stride(from: 0, to: 1000, by: 50) {
+          try await write(part(first..<first + 50, of: 0, late), 0, late)
+        }
+        #expect(
+          try await client.sendAll((0..<1000).map { StoreCommand("EXISTS", "out:k\($0)") })
+            .allSatisfy { try $0.get().integer == 0 })
+        try await new.complete(job: "new")
+      }
+    }
+  }
+
   @Test("jobs begin, and end those before them, also in the middle of a split")
   func takenOverWhileSplit() async throws {
     try await withStore(spareShards: 6) { client, server, _ in

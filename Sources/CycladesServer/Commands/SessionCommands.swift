@@ -10,7 +10,8 @@ import CycladesStore
 ///
 /// SESSION opens a session in the shard of a slot or slot range, and returns its ID. After a split
 /// both shards know the session. A range that spans shards is refused with CROSSSLOT. A command with keys
-/// of several shards uses a session of the shard that has the hash slot of its first key.
+/// of several shards uses a session of the shard that has the hash slot of its first key. The session of
+/// a range is anchored at its first slot instead; see `SessionID`.
 ///
 /// ONCE returns the command's reply, and the same reply to a retry with the same sequence. `floor`
 /// is the lowest sequence whose reply the client still awaits. EXEC takes whole commands, each
@@ -64,9 +65,10 @@ struct Sessions {
     }
     let inner = arguments.dropFirst(Self.commandStart)
     let version = client.session.version
-    if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers) }
+    let anchor = SessionID.anchor(of: arguments.integer(Self.numbersStart) ?? 0)
+    if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers, anchor) }
     guard let command = sessionCommand(inner) else { return true }
-    guard let group = group(of: command, inner) else { return true }
+    guard let group = group(of: command, inner, anchor) else { return true }
     var scripts = ScriptBatch()
     add(command, inner, to: &scripts)
     return node.scripts.submit(scripts, .write, to: group, for: client) {
@@ -75,7 +77,9 @@ struct Sessions {
   }
 
   /// Runs a transaction that arrived as one request.
-  private func runTransactionOnce(_ arguments: borrowing Arguments, _ numbers: [[UInt8]]) -> Bool {
+  private func runTransactionOnce(
+    _ arguments: borrowing Arguments, _ numbers: [[UInt8]], _ anchor: KeySlot?
+  ) -> Bool {
     var transaction = TransactionBuilder()
     var scripts = ScriptBatch()
     var group: UInt32?
@@ -93,9 +97,9 @@ struct Sessions {
       }
       let request = arguments.slice(start + 1, count: Int(words))
       guard let command = sessionCommand(request) else { return true }
-      guard let own = self.group(of: command, request) else { return true }
+      guard let own = self.group(of: command, request, anchor) else { return true }
       guard
-        group == nil || group == own
+        group == nil || group == own || anchor != nil
           || node.cluster.isOneKeyspace
             && (client.port == .plain || !node.cluster.table.keptPatterns.isEmpty)
       else {
@@ -146,8 +150,11 @@ struct Sessions {
   }
 
   /// The shard of a command's keys. Returns `nil` after responding with an error or a redirect.
-  private func group(of command: Command, _ arguments: borrowing Arguments) -> UInt32? {
+  private func group(of command: Command, _ arguments: borrowing Arguments, _ anchor: KeySlot?)
+    -> UInt32?
+  {
     guard let group = node.router.group(of: command, arguments, for: client) else { return nil }
+    if let anchor { return node.cluster.table.shard(of: anchor) == group ? group : .severalShards }
     // A key that is kept together with others is not in the shard of its session.
     let isApart =
       !node.cluster.table.keptPatterns.isEmpty

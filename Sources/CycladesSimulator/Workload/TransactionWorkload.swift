@@ -31,6 +31,8 @@ package final class TransactionWorkload {
   private var isExisting: Set<Int> = []
   private var active: [(key: Int, appends: Int)]
   private var (keyCount, lastNumber) = (0, 0)
+  /// Whether sessions are opened for a slot range, as those of jobs are.
+  private let anchorsSessions: Bool
   /// Once the workload is ending: the keys whose final values are still to be read.
   private var unread: [Int]?
 
@@ -42,6 +44,7 @@ package final class TransactionWorkload {
   /// - Parameter keys: how many keys are in use at a time.
   package init(keys: Int, seed: UInt64) {
     (random, active, keyCount) = (SplitMix(seed: seed), (0..<keys).map { ($0, 0) }, keys)
+    anchorsSessions = seed % 4 == 0
   }
 
   /// Ends the random requests. Clients then read all keys once.
@@ -157,7 +160,10 @@ package final class TransactionWorkload {
     let steps = [append(), append(), someStep()]
     let commands = steps.map(Self.words)
     let key = Array(commands[0][1].utf8)
-    client.send([["CYCLADES", "SESSION", "\(KeySlot(key.rawSpan).rawValue)"]]) { [self] replies in
+    let anchor = anchorsSessions ? random.index(below: KeySlot.count - 1) : nil
+    let slots = anchor.map { [$0, $0 + 1] } ?? [Int(KeySlot(key.rawSpan).rawValue)]
+    client.send([["CYCLADES", "SESSION"] + slots.map { "\($0)" }]) { [self] replies in
+      if anchor != nil, case .error(let error) = replies?[0], error.kind == "CROSSSLOT" { return }
       guard outcome(of: replies?[0]) == .done, let session = replies?[0].integer else { return }
       let words =
         ["CYCLADES", "ONCE", "\(session)", "1", "1", "EXEC", "3"]
@@ -171,6 +177,17 @@ package final class TransactionWorkload {
         let known: AppendHistory.Outcome =
           outcomes.contains(.done) ? .done : outcomes.contains(.unknown) ? .unknown : .notDone
         record(number, known, steps, replies?.compactMap(\.array).first)
+        if known == .done, SessionID.anchor(of: session) != nil { reuseNumber(of: session, client) }
+      }
+    }
+  }
+
+  /// An anchored session replays its transaction for the key of any shard.
+  private func reuseNumber(of session: Int, _ client: PipelineClient) {
+    client.send([["CYCLADES", "ONCE", "\(session)", "1", "1", "EXISTS", Self.name(someKey())]]) {
+      [self] replies in
+      if outcome(of: replies?[0]) == .done, replies?[0].array == nil {
+        fail("a sequence number was used twice")
       }
     }
   }

@@ -46,8 +46,6 @@ struct ClientSessions: Equatable {
   /// The most unacknowledged commands that a session may have.
   static let windowMax: UInt64 = 1024
   static let bytesMax = 16 << 20
-  /// Not set in the IDs before cluster version 5, which two shards may both have assigned.
-  private static let uniqueBit: UInt64 = 1 << 47
 
   enum Verdict: Equatable {
     case perform
@@ -90,8 +88,8 @@ struct ClientSessions: Equatable {
 
   /// Opens a session and returns its ID.
   ///
-  /// - Parameter shard: makes the ID unique in the cluster, so that the session survives a merge.
-  mutating func open(slot: UInt64, in shard: UInt32? = nil) -> UInt64 {
+  /// - Parameter shard: `nil` below cluster version 5; see ``SessionID``.
+  mutating func open(slot: UInt64, in shard: UInt32? = nil, anchor: KeySlot? = nil) -> UInt64 {
     if sessions.count == Self.sessionsMax {
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       let gone = sessions.remove(at: oldest)
@@ -100,7 +98,7 @@ struct ClientSessions: Equatable {
     }
     // Log slots only grow, but one entry may open several sessions.
     lastID = max(lastID + 1, slot << 10)
-    if let shard { lastID = (lastID >> 14 + 1) << 14 | Self.uniqueBit | UInt64(shard & 0x3fff) }
+    if let shard { lastID = SessionID.next(after: lastID, shard: shard, anchor: anchor) }
     sessions.append(Session(id: lastID, lastSlot: slot))
     byteCount += Self.sessionBytes
     return lastID
@@ -111,7 +109,7 @@ struct ClientSessions: Equatable {
   mutating func formUnion(_ other: ClientSessions) {
     var united: [UInt64: Session] = [:]
     for (one, rest) in [(self, other), (other, self)] {
-      for session in one.sessions where session.id & Self.uniqueBit != 0 {
+      for session in one.sessions where SessionID.isUnique(session.id) {
         guard rest.count < Self.sessionsMax || rest.index(of: session.id) != nil else { continue }
         var both = united[session.id] ?? session
         both.floor = max(both.floor, session.floor)

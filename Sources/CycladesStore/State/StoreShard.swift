@@ -180,7 +180,10 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     switch header.code {
     case PackedCommand.sessionCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }
-      let id = sessions.open(slot: context.slot, in: clusterVersion >= .v5 ? context.group : nil)
+      let isRange = given.count == 2 && given.integer(0) != given.integer(1)
+      let id = sessions.open(
+        slot: context.slot, in: clusterVersion >= .v5 ? context.group : nil,
+        anchor: isRange ? KeySlot(clamping: Int(clamping: given.integer(0) ?? 0)) : nil)
       reply.appendInteger(Int64(clamping: id))
     case PackedCommand.onceCode:
       guard mayWrite else { return reply.appendError("ERR a write was sent as a read") }

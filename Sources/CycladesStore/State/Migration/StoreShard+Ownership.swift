@@ -75,7 +75,11 @@ extension StoreShard {
       guard given.count == 4, let inside = PackedCommand.decode(given[3], into: wrapped) else {
         return
       }
-      location.awaitsSession = true
+      if clusterVersion >= .v5, let anchor = SessionID.anchor(of: given.integer(0) ?? 0) {
+        locate(anchor, &location)
+      } else {
+        location.awaitsSession = true
+      }
       locate(at: inside, Arguments(given[3], wrapped), mayWrite: mayWrite, &location)
     case PackedCommand.scriptContextCode:
       let list = ArgumentList()

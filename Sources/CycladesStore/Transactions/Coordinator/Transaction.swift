@@ -142,7 +142,7 @@ final class Transaction {
     }
     decide.session = program.session.map {
       SessionCall(
-        numbers: $0, slot: UInt32(plan.firstSlot.rawValue), layout: plan.layout, failure: failure)
+        numbers: $0, slot: UInt32(plan.sessionSlot.rawValue), layout: plan.layout, failure: failure)
     }
     if program.form != .pipeline, retries.count < Self.expiryRetriesMax,
       let end = votes.map(\.validUntil).min()

@@ -30,8 +30,8 @@ struct TransactionPlan {
   private(set) var layout = ReplyLayout()
   /// Each key with its shard; not collected for a pipeline.
   private(set) var uses: [(hash: UInt64, shard: Int, isWrite: Bool)] = []
-  /// The hash slot of the first key.
-  private(set) var firstSlot = KeySlot(clamping: 0)
+  /// The slot whose owner has the session: its anchor, or else the hash slot of the first key.
+  private(set) var sessionSlot = KeySlot(clamping: 0)
   /// Whether a command runs in parts.
   private(set) var isDivided = false
   private(set) var mayRelocate = false
@@ -117,7 +117,8 @@ struct TransactionPlan {
       Array(program.watched[$0...$0 + 1])
     }
     let first = commands.first { !$0.positions.isEmpty }?.keys[0] ?? watched.first?[0]
-    if let first { firstSlot = KeySlot(first.rawSpan) }
+    if let first { sessionSlot = KeySlot(first.rawSpan) }
+    if let anchor = SessionID.anchor(of: program.session?.first ?? 0) { sessionSlot = anchor }
     let whole = commands.filter { $0.division(isAlone: isAlone) == nil }
     let atHome = whole.filter {
       $0.namesKeysItself || $0.positions.count > 1 && Set($0.keys.map(owner)).count > 1
@@ -127,7 +128,7 @@ struct TransactionPlan {
       !scripts.isEmpty && scripts.allSatisfy(\.positions.isEmpty) && hints.discovered.isEmpty
     let home =
       if program.session != nil {
-        table.shard(of: firstSlot)
+        table.shard(of: sessionSlot)
       } else if atHome.isEmpty {
         hints.contended ?? first.map(owner) ?? 0
       } else {
