@@ -51,6 +51,19 @@ struct LogTests {
     #expect((1...24).allSatisfy { recovered.groups[0].index[$0]?.byteCount == 3128 })
   }
 
+  @Test("a log that is stopped completes the queued write of its superblock")
+  func stoppedWithQueuedWrite() throws {
+    let writer = try LogWriter(open(), segmentBytes: 1 << 20, [])
+    writer.reactor.schedule(after: .zero) {
+      writer.log.remember(2, incarnation: 7) {}
+      writer.log.remember(3, incarnation: 8) { writer.reactor.stop() }
+      writer.log.stop()
+    }
+    try writer.reactor.run()
+    #expect(writer.failure == nil)
+    #expect(try open().identity.peers[3] == 8)
+  }
+
   @Test("a newer record of a slot replaces the older")
   func replaced() throws {
     try write([[(0, 1, 10), (0, 2, 10)], [(0, 2, 500)]])

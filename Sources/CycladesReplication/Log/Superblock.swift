@@ -351,8 +351,9 @@ final class Superblock: FileCompletion {
     newerPair = 1 - newerPair
   }
 
-  /// Whether a write by `store` is in flight.
-  var isBusy: Bool { writing != nil }
+  /// Whether a write by `store` is in flight or queued. Callbacks run between two writes, and must not
+  /// close the file then.
+  var isBusy: Bool { writing != nil || !waiting.isEmpty }
 
   /// Writes the content through the reactor, and calls `done` when it is durable or has failed.
   func store(_ reactor: Reactor, _ done: @escaping (ReplicationError?) -> Void) {
