@@ -12,6 +12,10 @@ extension StoreShard {
       call.layout.isValid(shareCount: decide.participants.count + 1)
     else { return .malformed }
     guard shard.ownership.serves(KeySlot(clamping: Int(call.slot))) else { return moved }
+    // A merge has copied the sessions, and its lock does not stop a share without keys.
+    if shard.transactions.prepared.values.contains(where: { $0.handover != nil }) {
+      return StepResult(status: .stalled)
+    }
     let number = CommandNumber(
       session: call.numbers[0], sequence: call.numbers[1], floor: call.numbers[2])
     switch sessions.admit(number, slot: context.slot) {
