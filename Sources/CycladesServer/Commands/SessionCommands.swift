@@ -65,7 +65,8 @@ struct Sessions {
     }
     let inner = arguments.dropFirst(Self.commandStart)
     let version = client.session.version
-    let anchor = SessionID.anchor(of: arguments.integer(Self.numbersStart) ?? 0)
+    let session = arguments.integer(Self.numbersStart) ?? 0
+    let anchor = node.cluster.isOneKeyspace ? SessionID.anchor(of: session) : nil
     if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers, anchor) }
     guard let command = sessionCommand(inner) else { return true }
     guard let group = group(of: command, inner, anchor) else { return true }
