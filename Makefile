@@ -104,6 +104,7 @@ test-runner: built-tests ## Check that `make test` reports failures, crashes and
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
+	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
 .PHONY: lint
 lint: ## Check the format of Swift and C, and that each target declares exactly what it imports.
@@ -217,7 +218,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
 NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes simulate-scale bugs \
   upgrade-test import-sizes dependent fencing engines chart redis-tests redis-py-tests test-tooling test-bench \
-  applications growth fuzz fuzz-commands sanitize
+  applications growth histories fuzz fuzz-commands sanitize
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.

@@ -27,13 +27,9 @@ ROLES = re.compile(r"Role$")
 COMPUTING = re.compile(r"^Cyclades(Paxos|Ring|Simulator|Store)Tests")
 # Suites that take a minute or so. They start first, so that none of them runs alone at the end.
 LONG = re.compile(r"(Elasticity|Cluster|MemoryLimit|Ledger|CustomJob|Membership)Tests$")
-# Tests that run a second time on epoll, except those that try both backends themselves, need io_uring or only wait
-# for leaders to be placed.
-ALSO_ON_EPOLL = re.compile(r"^CycladesTransportTests|ReplicationTests\.Log|ServerTests/ClusterTests")
-NOT_AGAIN = re.compile(
-    r"TransportTests/(Deadline|EndTrap|InputTrap|Load)Tests|abandonedBehindOthers"
-    r"|ClusterTests/(followTheWorkload|putsOff|scansWhatMoves)"
-)
+# Tests that run a second time on epoll, except those that try both backends themselves or need io_uring.
+ALSO_ON_EPOLL = re.compile(r"^CycladesTransportTests|ReplicationTests\.Log|ServerTests/ClusterTests/(failover|restart)")
+NOT_AGAIN = re.compile(r"TransportTests/(Deadline|EndTrap|InputTrap|Load)Tests|abandonedBehindOthers")
 
 
 @dataclass
