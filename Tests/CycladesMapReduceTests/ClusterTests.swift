@@ -25,6 +25,23 @@ struct ClusterTests {
     return try #require(Int(rest.prefix { $0.isNumber }))
   }
 
+  /// Runs a job on a cluster whose leader dies when it learns that `decision` is logged.
+  ///
+  /// A leader that is deposed just then, as it may be on a busy machine, never learns it, and its
+  /// successor starts past that decision. Nobody dies, so the job runs again on a new cluster.
+  private func runLosingLeader(
+    at decision: Int, _ job: () -> String
+  ) throws -> (cluster: TestCluster, output: String) {
+    for _ in 1...3 {
+      let cluster = try TestCluster(nodeArguments: "--die-at-decision \(decision)")
+      let output = try cluster.run(job())
+      try #require(output.hasSuffix("}\n0\n"), "decision \(decision): \(output)\(cluster.logs)")
+      if cluster.hasLostNode() { return (cluster, output) }
+      try #require(figure("coordinators", cluster.run("list --json")) >= 2, "\(cluster.logs)")
+    }
+    throw TestFailure("no leader died at decision \(decision)")
+  }
+
   @Test("workers that have no files give the bytes that one process does")
   func sameBytes() throws {
     let folder = try TemporaryFolder()
@@ -63,10 +80,9 @@ struct ClusterTests {
     let folder = try TemporaryFolder()
     let expected = try text(folder, copies: 6)
     for decision in 1...4 {
-      let cluster = try TestCluster(nodeArguments: "--die-at-decision \(decision)")
-      let output = try cluster.run(wordcount(folder, "--partitions 1 --overwrite"))
-      #expect(output.hasSuffix("}\n0\n"), "decision \(decision): \(output)\(cluster.logs)")
-      guard output.hasSuffix("}\n0\n") else { return }
+      let (cluster, output) = try runLosingLeader(at: decision) {
+        wordcount(folder, "--partitions 1 --overwrite")
+      }
       #expect(try outputLines(folder.file("out")) == expected)
       let maps = try figure("mapTasks", output)
       #expect(maps == 2)
@@ -76,7 +92,6 @@ struct ClusterTests {
       )
       #expect(mapAttempts <= maps - min(decision, maps), "decision \(decision)")
       #expect(reduceAttempts <= (decision > maps ? 0 : 1), "decision \(decision)")
-      #expect(cluster.hasLostNode())
       let list = try cluster.run("list --json")
       // Two, and more when leadership changed besides, as it may on a busy machine.
       #expect(list.contains("\"state\":\"complete\""))
@@ -259,15 +274,16 @@ struct ClusterTests {
       "for i in $(seq 100); do '\(program)' status --connect \(server) > /dev/null 2>&1 && break; "
         + "sleep 0.1; done")
     // Four maps, 16 shards and the end.
-    let cluster = try TestCluster(nodeArguments: "--die-at-decision \(decision)")
-    let output = try cluster.run(
-      "wordcount --input '\(folder.file("text"))' --output redis://\(server)/n: --split 1 --json")
-    #expect(output.hasSuffix("}\n0\n"), "\(output)")
-    #expect(cluster.hasLostNode())
+    var attempt = 0
+    var place: String { "redis://\(server)/n\(attempt):" }
+    let (_, output) = try runLosingLeader(at: decision) {
+      attempt += 1
+      return "wordcount --input '\(folder.file("text"))' --output \(place) --split 1 --json"
+    }
     // What was done before is not done again, unless it is lost.
     #expect(try figure("reduceAttempts", output) <= max(0, 16 - max(0, decision - 4)), "\(output)")
     _ = try shell(
-      "'\(program)' mapreduce sort --input redis://\(server)/n: --output '\(folder.file("out"))'")
+      "'\(program)' mapreduce sort --input \(place) --output '\(folder.file("out"))'")
     #expect(try outputLines(folder.file("out")) == expected)
   }
 

@@ -40,19 +40,27 @@ extension ServerTests {
         let client = try cluster.client(of: NodeID(1))
         let count = 1000
         #expect(try client.ask("SET", "stays", "v", "EX", "100") == .ok)
-        try client.send(pipeline: (0..<count).map { ["SET", "k\($0)", "v", "PX", "\($0 + 500)"] })
+        // Far enough apart that the leader sweeps twice a second, not on every tick.
+        let (interval, reads): (Int, UInt64) = (30, 20)
+        try client.send(
+          pipeline: (0..<count).map { ["SET", "k\($0)", "v", "PX", "\($0 * interval + 1)"] })
         for _ in 0..<count { #expect(try client.read() == .ok) }
-        try await Task.sleep(for: .milliseconds(600))
-        let before = try await cluster.status(of: NodeID(1)).shards[0].commit
-        var reads: UInt64 = 0
-        let end = ContinuousClock.now + .milliseconds(300)
-        while ContinuousClock.now < end {
-          #expect(try client.ask("GET", "stays") == .bulk("v"))
-          reads += 1
+        /// The log entries that are added while each read follows the expiry of another key.
+        func entries(_ read: () throws -> Void) async throws -> UInt64 {
+          let before = try await cluster.status(of: NodeID(1)).shards[0].commit
+          for _ in 0..<reads {
+            try await Task.sleep(for: .milliseconds(interval))
+            try read()
+          }
+          return try await cluster.status(of: NodeID(1)).shards[0].commit - before
         }
-        // What ends is swept by some entries, however much is read.
-        let entries = try await cluster.status(of: NodeID(1)).shards[0].commit - before
-        #expect(entries <= reads / 2, "\(entries) entries for \(reads) reads")
+        let forAnyKey = try await entries { _ = try client.ask("RANDOMKEY") }
+        let forOneKey = try await entries {
+          let reply = try client.ask("GET", "stays")
+          #expect(reply == .bulk("v"))
+        }
+        #expect(forAnyKey > reads / 2)
+        #expect(forOneKey <= reads / 2)
         #expect(try client.ask("GET", "k0") == .null)
       }
     }

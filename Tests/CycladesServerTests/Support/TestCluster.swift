@@ -3,6 +3,7 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 import FoundationEssentials
+import Glibc
 import Logging
 
 @testable import CycladesServer
@@ -35,6 +36,7 @@ func eventually(_ condition: () throws -> Bool) rethrows -> Bool {
   let deadline = ContinuousClock.now + .seconds(60)
   while ContinuousClock.now < deadline {
     if try condition() { return true }
+    usleep(10_000)
   }
   return false
 }
