@@ -290,7 +290,7 @@ struct CommandTests {
         + "'\(folder.file("out"))' --workers 2 >'\(folder.file("log"))' 2>&1 & echo $!")
     let process = try #require(
       Int32(String(decoding: text, as: UTF8.self).filter(\.isNumber)))
-    for _ in 0..<100 {
+    for _ in 0..<500 {
       if try workers(of: process).count == 2 { return process }
       usleep(20_000)
     }

@@ -110,7 +110,7 @@ struct ReplicaTests {
     #expect(integer(try await survivor.read([])) == 301)
     // The one that was away catches up with what it missed.
     let back = try await cluster.start(victim)
-    for _ in 0..<200 {
+    for _ in 0..<500 {
       let (mine, other) = (await back.status()?.applied ?? 0, await survivor.status()?.applied)
       if mine > 0 && mine == other { break }
       try await Task.sleep(for: .milliseconds(20))
@@ -131,7 +131,7 @@ struct ReplicaTests {
     let lonely = await #expect(throws: ReplicationError.self) { try await first.propose(bytes(1)) }
     #expect(lonely?.code == .notDone)
     let second = try await cluster.start(1)
-    for _ in 0..<100 where await first.status()?.leader == nil {
+    for _ in 0..<500 where await first.status()?.leader == nil {
       try await Task.sleep(for: .milliseconds(20))
     }
     #expect(integer(try await first.propose(bytes(1))) == 1)

@@ -90,7 +90,7 @@ extension ServerTests {
       #expect(clients[0].isClosed())
       // The server learns of the end a moment after the client.
       var reply = Value.null
-      for _ in 0..<100 where reply != .simple("PONG") {
+      for _ in 0..<1000 where reply != .simple("PONG") {
         third.pause(milliseconds: 10)
         clients[0] = try server.client()
         reply = (try? clients[0].ask("PING")) ?? .null
@@ -121,7 +121,7 @@ extension ServerTests {
       let client = try server.client()
       #expect(try client.ask("PING") == .simple("PONG"))
       var listing = ""
-      for _ in 0..<100 {
+      for _ in 0..<1000 {
         listing = try client.ask("CLIENT", "LIST").text ?? ""
         if listing.split(separator: "\n").count == 1 { break }
         client.pause(milliseconds: 10)

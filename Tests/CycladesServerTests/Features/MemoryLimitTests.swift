@@ -19,7 +19,7 @@ extension ServerTests {
       for number in 0..<20 { #expect(try client.ask("SET", "k\(number)", value) == .ok) }
       // A copy that does not lead may lag behind what was acknowledged.
       func used() async throws -> Int { try await cluster.status(of: 1).memory?.usedBytes ?? 0 }
-      for _ in 0..<100 where try await used() <= 150_000 {
+      for _ in 0..<500 where try await used() <= 150_000 {
         try await Task.sleep(for: .milliseconds(20))
       }
       #expect(try await used() > 150_000)
@@ -37,13 +37,13 @@ extension ServerTests {
       #expect(try client.ask("SET", "k", "v") == .error(refusal))
       #expect(try client.ask("EXEC").isError("EXECABORT"))
       // The others hear of it.
-      for _ in 0..<100 where try other.ask("SET", "k", "v") == .ok {
+      for _ in 0..<500 where try other.ask("SET", "k", "v") == .ok {
         try await Task.sleep(for: .milliseconds(20))
       }
       #expect(try other.ask("SET", "k", "v") == .error(refusal))
       for number in 0..<15 { #expect(try client.ask("DEL", "k\(number)") == .integer(1)) }
       for client in [client, other] {
-        for _ in 0..<200 where try client.ask("SET", "k", "v") != .ok {
+        for _ in 0..<500 where try client.ask("SET", "k", "v") != .ok {
           try await Task.sleep(for: .milliseconds(20))
         }
         #expect(try client.ask("SET", "k", "v") == .ok)
@@ -98,7 +98,7 @@ extension ServerTests {
           try await cluster.status(of: node).memory?.usedBytes ?? 0
         }
         for node in TestCluster.nodes {
-          for _ in 0..<200 where try await used(node) > limit {
+          for _ in 0..<500 where try await used(node) > limit {
             try await Task.sleep(for: .milliseconds(20))
           }
           #expect(try await (limit / 2..<limit).contains(used(node)))

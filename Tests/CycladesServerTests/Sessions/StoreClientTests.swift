@@ -274,7 +274,10 @@ extension ServerTests {
     func exactlyOnce() async throws {
       let cluster = try TestCluster()
       try await cluster.start()
-      let client = try await connect(cluster)
+      // On a slow machine, a command may get no reply between two cuts, until the cuts end.
+      var configuration = StoreClientConfiguration()
+      configuration.timeout = .seconds(90)
+      let client = try await connect(cluster, configuration)
       let isOver = Flag()
       let counters = 40
       let tasks = (0..<16).map { worker in

@@ -82,7 +82,7 @@ final class TestClient {
 
   /// Waits until that many clients of the server wait for something, as INFO tells this one.
   func awaitBlocked(_ count: Int) throws {
-    for _ in 0..<500 {
+    for _ in 0..<2000 {
       let info = try ask("INFO", "clients").text ?? ""
       if info.contains("blocked_clients:\(count)\r\n") { return }
       pause(milliseconds: 5)

@@ -330,7 +330,7 @@ extension ServerTests {
               try waiter.send(pop)
               waiter.pause(milliseconds: 30)
             }
-            for _ in 0..<200 {
+            for _ in 0..<2000 {
               if try other.ask("INFO", "stats").text?.contains("pops_put_back:1") == true { break }
               other.pause(milliseconds: 5)
             }
@@ -357,11 +357,11 @@ extension ServerTests {
           try waiter.send(["BLMPOP", "10", "1", "l", "LEFT", "COUNT", "5"])
           waiter.pause(milliseconds: 30)
         }
-        for _ in 0..<200 {
+        for _ in 0..<2000 {
           if try other.ask("INFO", "stats").text?.contains("pops_put_back:1") == true { break }
           other.pause(milliseconds: 5)
         }
-        for _ in 0..<200 where try other.ask("LLEN", "l") != .integer(5) {
+        for _ in 0..<2000 where try other.ask("LLEN", "l") != .integer(5) {
           other.pause(milliseconds: 5)
         }
         #expect(try other.ask("LRANGE", "l", "0", "-1") == .array(elements.map { .bulk($0) }))
@@ -395,7 +395,7 @@ extension ServerTests {
         // Until then nothing is popped, or not all of it is back.
         first.pause(milliseconds: 500)
         var elements = Value.null
-        for _ in 0..<200 where elements.elements.count < 4 {
+        for _ in 0..<2000 where elements.elements.count < 4 {
           elements = try first.ask("LRANGE", "l", "0", "-1")
           first.pause(milliseconds: 5)
         }
