@@ -69,7 +69,8 @@ extension ServerTests {
       #expect(throws: TestClient.Failure.self) {
         // The answer to each is a long one.
         try stranger.send(raw: Array(String(repeating: "HELLO 3\r\n", count: 30_000).utf8))
-        for _ in 0..<300 {
+        // Half of the authentication timeout, which would close the connection too.
+        for _ in 0..<150 {
           stranger.pause(milliseconds: 100)
           try stranger.send(["PING"])
         }
