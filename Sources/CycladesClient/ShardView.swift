@@ -77,6 +77,14 @@ struct NodeAddress: Hashable, CustomStringConvertible {
     self.port = port
   }
 
+  /// Reads a node of a reply to CLUSTER SLOTS; `nil` if it is malformed.
+  init?(slotsEntry: StoreReply) {
+    guard let fields = slotsEntry.array, fields.count >= 2, let host = fields[0].string,
+      let port = fields[1].integer
+    else { return nil }
+    self.init(host: host, port: port)
+  }
+
   /// Parses `host:port`; `nil` for anything else.
   init?(_ text: Substring) {
     guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
@@ -112,17 +120,16 @@ struct Topology {
     for range in ranges {
       guard let fields = range.array, fields.count >= 3, let first = fields[0].integer,
         let last = fields[1].integer, first >= 0, first <= last, last < KeySlot.count,
-        let node = fields[2].array, node.count >= 2, let host = node[0].string,
-        let port = node[1].integer
+        let address = NodeAddress(slotsEntry: fields[2])
       else { return false }
-      let address = NodeAddress(host: host, port: port)
       if let known = shard(of: first), known.slots == first...last {
         known.leader = address
         updated.append(known)
       } else {
         updated.append(ShardView(slots: first...last, leader: address))
       }
-      if !nodes.contains(address) { nodes.append(address) }
+      // The replicas too: if one node leads all shards and fails, only they can name its successor.
+      for node in fields[2...].compactMap(NodeAddress.init(slotsEntry:)) { learn(node) }
     }
     shards = updated
     owners = [Int32](repeating: -1, count: KeySlot.count)

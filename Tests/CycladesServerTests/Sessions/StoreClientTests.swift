@@ -242,9 +242,28 @@ extension ServerTests {
       await cluster.stop()
     }
 
-    @Test("a node that was away is used again, however many others can be reached")
-    func nodeReturns() async throws {
+    @Test("a client that was given only the leader's address fails over", arguments: [false, true])
+    func onlySeedFails(isPlainPort: Bool) async throws {
+      try await withCluster(shards: 1) { cluster in
+        let report = try await cluster.status(of: TestCluster.nodes[0])
+        let leader = NodeID(try #require(report.shards.first?.leader))
+        let port = isPlainPort ? cluster.plainPort(of: leader) : cluster.clusterPort(of: leader)
+        let client = try await StoreClient.connect(
+          to: ["127.0.0.1:\(port)"], logger: Logger(label: "test") { _ in Silent() })
+        #expect(try await client.increment("n") == 1)
+        await cluster.stop(leader)
+        try await cluster.settle()
+        #expect(try await client.increment("n") == 2)
+        await client.close()
+      }
+    }
+
+    @Test(
+      "a node that was away is used again, however many others can be reached",
+      arguments: [false, true])
+    func nodeReturns(hasSamePorts: Bool) async throws {
       let cluster = try TestCluster()
+      if hasSamePorts { try cluster.pinClientPorts() }
       try await cluster.start()
       let client = try await connect(cluster)
       func writeEverywhere() async throws {
@@ -273,10 +292,11 @@ extension ServerTests {
     @Test("increments are counted exactly once while connections are cut and nodes restarted")
     func exactlyOnce() async throws {
       let cluster = try TestCluster()
+      try cluster.pinClientPorts()
       try await cluster.start()
-      // On a slow machine, a command may get no reply between two cuts, until the cuts end.
+      // One command may meet several cuts and elections in a row.
       var configuration = StoreClientConfiguration()
-      configuration.timeout = .seconds(90)
+      configuration.timeout = .seconds(30)
       let client = try await connect(cluster, configuration)
       let isOver = Flag()
       let counters = 40
@@ -293,29 +313,27 @@ extension ServerTests {
           return acknowledged
         }
       }
-      let ports = TestCluster.nodes.map { cluster.clusterPort(of: $0) }
-      let cutting = Task.detached {
-        var cuts = 0
-        while !isOver.value.load(ordering: .relaxed) {
-          let port = ports[cuts % ports.count]
-          // A node may be away just now.
-          if let admin = try? TestClient(port: port) {
-            _ = try? admin.ask("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+      defer { isOver.value.store(true, ordering: .relaxed) }
+      // Paced by the client's progress: cuts at a fixed rate would starve it on a slow machine.
+      func cutConnections(of nodes: [NodeID]) async throws {
+        for node in repeatElement(nodes, count: 3).joined() {
+          let goal = await client.statistics.commands + 40
+          while await client.statistics.commands < goal {
+            try await Task.sleep(for: .milliseconds(2))
           }
-          cuts += 1
-          try? await Task.sleep(for: .milliseconds(7))
+          let admin = try TestClient(port: cluster.clusterPort(of: node))
+          _ = try admin.ask("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
         }
-        return cuts
       }
-      try await Task.sleep(for: .milliseconds(1000))
+      try await cutConnections(of: TestCluster.nodes)
       for node in TestCluster.nodes {
         await cluster.stop(node)
-        try await Task.sleep(for: .milliseconds(300))
+        try await cutConnections(of: TestCluster.nodes.filter { $0 != node })
         try cluster.start(node)
+        try await cutConnections(of: TestCluster.nodes)
         try await cluster.settle()
       }
       isOver.value.store(true, ordering: .relaxed)
-      #expect(await cutting.value > 20)
       var expected = [Int](repeating: 0, count: counters)
       for task in tasks {
         for (counter, count) in try await task.value.enumerated() { expected[counter] += count }

@@ -60,6 +60,8 @@ final class TestCluster {
   private var peers: [NodeID: SocketAddress]
   /// Where nodes are that have moved, which the others are not told.
   private var moved: [NodeID: SocketAddress] = [:]
+  /// The cluster port and the plain port of the nodes that keep them across restarts.
+  private var clientPorts: [NodeID: [UInt16]] = [:]
   /// Whether nodes are told names for each other, and not addresses.
   var hasNames = false
   /// Changes the configuration of nodes that are started from now on.
@@ -95,6 +97,10 @@ final class TestCluster {
     var configuration = StoreServerConfiguration(
       node: node, peers: peers, directory: "\(folder)/node-\(node)")
     configuration.peers[node] = moved[node] ?? peers[node]
+    if let ports = clientPorts[node] {
+      configuration.clusterListen = .loopback(port: ports[0])
+      configuration.plainListen = .loopback(port: ports[1])
+    }
     if hasNames {
       configuration.peerNames = peers.filter { $0.key != node }.mapValues { "localhost:\($0.port)" }
     }
@@ -115,6 +121,12 @@ final class TestCluster {
     configuration.reactor.frameTLS = tls[node]
     adjust[node]?(&configuration)
     return configuration
+  }
+
+  /// Keeps the client ports the same at every start. Otherwise each start picks new ones, and a
+  /// client that outlives a restart of all nodes may be left with no valid address.
+  func pinClientPorts() throws {
+    for node in Self.nodes { clientPorts[node] = try freePorts(2) }
   }
 
   /// Starts a node, again with the data it had.
