@@ -21,8 +21,11 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   public static let v4 = Self(rawValue: 4)
   /// Transactions across shards, merges, shards made on demand, and more than 32 nodes.
   public static let v5 = Self(rawValue: 5)
+  /// Values cross shards in pieces that depend on their content alone, and shards remember that
+  /// they have evicted a session.
+  public static let v6 = Self(rawValue: 6)
   /// The highest version that this build supports.
-  public static let latest = v5
+  public static let latest = v6
 
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { self >= .v3 ? "7.4.0" : "7.0.15" }
