@@ -1,6 +1,7 @@
 internal import CycladesClient
 internal import CycladesMapReduce
 internal import CycladesServer
+internal import CycladesStore
 internal import CycladesTransport
 internal import FoundationEssentials
 
@@ -30,9 +31,8 @@ struct StoreOutput {
         toShardOf: 0, through: nodes, on: executor, cancellation: cancellation)
       if !overwrites { try await checkVacancy(of: place, &link, on: executor, cancellation) }
       var shards: [StoreWriting.Shard] = []
-      for shard in report.shards.sorted(by: { $0.firstSlot < $1.firstSlot }) {
-        let known = StoreWriting.Shard(
-          firstSlot: shard.firstSlot, lastSlot: shard.lastSlot, session: 0)
+      let all = StoreWriting.Shard(firstSlot: 0, lastSlot: KeySlot.count - 1, session: 0)
+      for known in all.parts(in: report) {
         try await link.divide(known) { link, shard in
           shards.append(try await link.beginSession(in: shard))
         }

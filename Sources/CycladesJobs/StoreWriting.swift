@@ -64,6 +64,14 @@ struct StoreWriting: Codable, Equatable, Sendable {
 }
 
 extension StoreWriting.Shard {
+  /// The range, cut wherever a shard of the report begins. Shard IDs are not in slot order.
+  func parts(in report: StatusReport) -> [Self] {
+    let cuts = report.shards.map(\.firstSlot).filter { firstSlot < $0 && $0 <= lastSlot }.sorted()
+    return zip([firstSlot] + cuts, cuts + [lastSlot + 1]).map {
+      Self(firstSlot: $0, lastSlot: $1 - 1, session: session)
+    }
+  }
+
   /// One key in the first slot and one in the last. Slot ranges are contiguous, so a shard that
   /// owns both owns the whole range.
   var ends: [[UInt8]] {
@@ -85,8 +93,8 @@ extension StoreWriting.Shard {
 }
 
 extension ShardLink {
-  /// Calls `act` for a slot range. If it fails with CROSSSLOT because the shard was split, calls it
-  /// for each successor's share of the range.
+  /// Calls `act` for a slot range. If it fails with CROSSSLOT because several shards own the range,
+  /// calls it for the share of each, in slot order.
   mutating func divide(
     _ shard: StoreWriting.Shard,
     _ act: (inout ShardLink, StoreWriting.Shard) async throws -> Void
@@ -95,12 +103,7 @@ extension ShardLink {
       try await act(&self, shard)
     } catch let error as StoreServerError where error.kind == "CROSSSLOT" {
       let answer = try await ask([Array("CYCLADES".utf8), Array("STATUS".utf8)])
-      let report = try StatusReport(json: answer.bytes ?? [])
-      for successor in report.shards
-      where successor.firstSlot <= shard.lastSlot && successor.lastSlot >= shard.firstSlot {
-        let part = StoreWriting.Shard(
-          firstSlot: max(successor.firstSlot, shard.firstSlot),
-          lastSlot: min(successor.lastSlot, shard.lastSlot), session: shard.session)
+      for part in shard.parts(in: try StatusReport(json: answer.bytes ?? [])) {
         try await divide(part, act)
       }
     }
