@@ -36,6 +36,8 @@ final class Rebalancer {
   private let isFirstReactor: Bool
   private let logger: Logger
   private var refusals: [UInt32: String] = [:]
+  /// By shard, the download for which a transfer of its leadership has last waited.
+  private var awaitedDownloads: [UInt32: Int64] = [:]
   private var announcedAt: Instant?
   private let startedAt: Instant
   /// Whether the wait to be added to the map has been logged.
@@ -253,9 +255,26 @@ final class Rebalancer {
         // Counts even if it is refused: the same change may be proposed but not yet committed.
         moving += 1
       }
+      if case .transfer = move, awaitsDownload(of: status.id) { continue }
       if take(move, status.id) { return true }
     }
     return false
+  }
+
+  /// The download of a shard for an RDB file, which starts over if the leader changes.
+  private func download(of group: UInt32) -> Int64? {
+    (host.machine(of: group) as? StoreShard)?.downloadID
+  }
+
+  /// Whether a transfer of leadership waits. It does for one download, so that neither starves.
+  private func awaitsDownload(of group: UInt32) -> Bool {
+    let (current, awaited) = (download(of: group), awaitedDownloads[group])
+    let waits = current != nil && (awaited == nil || awaited == current)
+    awaitedDownloads[group] = waits ? current : nil
+    if waits, awaited == nil {
+      logger.info("a shard move waits for an RDB file", metadata: ["shard": "\(group)"])
+    }
+    return waits
   }
 
   /// Sets the preferred leader on every replica, including followers, which may lead later.
@@ -266,7 +285,8 @@ final class Rebalancer {
       shardLoad = nil
     }
     for status in host.heldGroups where status.role != nil {
-      host.favour(preferredLeader(of: status.id, map), for: status.id)
+      let stays = status.role == .leader && download(of: status.id) != nil
+      host.favour(stays ? configuration.node : preferredLeader(of: status.id, map), for: status.id)
     }
   }
 

@@ -12,6 +12,8 @@ struct LeadershipHistory {
 
   private var led: Set<UInt32> = []
   private var ends: [UInt32: Instant] = [:]
+  /// Until when it led slots that a shard has received from another.
+  private var inherited: [UInt32: Instant] = [:]
 
   /// Notes whether this node leads a shard.
   mutating func changed(_ group: UInt32, leads: Bool, _ now: Instant) {
@@ -25,9 +27,19 @@ struct LeadershipHistory {
   /// Records that this node was advertised for a leaderless shard.
   mutating func advertised(_ group: UInt32, _ now: Instant) { ends[group] = now }
 
-  /// Whether this node has led a shard at any time since `start`.
+  /// Records that slots have moved from one shard to another, by a split or a merge.
+  mutating func moved(from source: UInt32, to target: UInt32, _ now: Instant) {
+    guard
+      let end = led.contains(source)
+        ? now : [ends[source], inherited[source]].compactMap(\.self).max()
+    else { return }
+    inherited[target] = max(end, inherited[target] ?? end)
+  }
+
+  /// Whether this node has led any slot of a shard at any time since `start`.
   func hasLed(_ group: UInt32, since start: Instant) -> Bool {
-    led.contains(group) || ends[group].map { $0 >= start } ?? false
+    led.contains(group)
+      || [ends[group], inherited[group]].contains { $0.map { $0 >= start } ?? false }
   }
 
   /// Whether a client that connected at this time may still expect this node to serve the shard.

@@ -44,6 +44,7 @@ final class Router {
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {
     if completedSplits.isEmpty { return }
     for split in completedSplits {
+      leadership.moved(from: UInt32(split.source), to: UInt32(split.target), cluster.reactor.now)
       for client in clients.byAge {
         client.order.recordSplit(from: UInt32(split.source), to: UInt32(split.target))
       }

@@ -87,7 +87,7 @@ private final class SnapshotKeys {
     if !hasHead {
       hasHead = true
       guard shard.ownership.isOwner, shard.ownership.end >= slots.upperBound else {
-        throw StoreError(.badPlacement, "a shard is being split")
+        throw StoreError(.badPlacement, "a shard is being split or merged")
       }
       // Keys come in the order of their hashes. Under the same seed they would share a few buckets.
       shard.table.reseed(to: ~(shard.table.randomSeed ?? 0))

@@ -6,9 +6,9 @@ import DequeModule
 /// Downloads shards from their leaders into an RDB file. It stops when it is released.
 ///
 /// All shards take their snapshots at the start, each after a linearizable read, so the file has
-/// every write that was acknowledged before. A failover, a split or log compaction interrupts a
-/// download; the job then begins again. A shard has one snapshot at a time, so the job waits for
-/// other jobs, backups and compactions.
+/// every write that was acknowledged before. Splits and merges can delay that start, and moves wait
+/// for the end. A failover or log compaction interrupts a download; the job then begins again. A shard
+/// has one snapshot at a time, so the job waits for other jobs, backups and compactions.
 final class DumpJob {
   private struct Download {
     let shard: Int
@@ -26,7 +26,7 @@ final class DumpJob {
   /// Names the current attempt to the shards, and tells its late replies from those of others.
   private var attemptID: Int64 = 0
   private var attemptsLeft = 20
-  /// Until then, an attempt that finds a shard's snapshot taken does not count.
+  /// Until then, an attempt does not count if a shard's snapshot is taken, or its slots are changing.
   private let waitsUntil: Instant
   /// The unfinished shards. They take turns, so that none of them seems abandoned.
   private var downloads: Deque<Download> = []
@@ -92,7 +92,7 @@ final class DumpJob {
         for index in job.downloads.indices { job.downloads[index].nextPart = 1 }
         guard let cut = job.cut.take() else { return job.append(heads) }
         cut.end { [weak job] in
-          $0 ? job?.append(heads) : job?.retry("writes could not be paused in all shards")
+          $0 ? job?.append(heads) : job?.wait("writes could not be paused in all shards")
         }
       }
     }
@@ -128,9 +128,8 @@ final class DumpJob {
       guard outcome == .done else { return retry("shard \(download.shard) has no leader") }
       guard !RESPReader.isError(reply.rawSpan) else {
         let text = String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self)
-        let isTaken = download.nextPart == 0 && text.hasPrefix("TRYAGAIN")
-        let mayWait = isTaken && cluster.reactor.now < waitsUntil
-        return retry("shard \(download.shard) replied \(text)", counts: !mayWait)
+        let cause = "shard \(download.shard) replied \(text)"
+        return download.nextPart == 0 && text.hasPrefix("TRYAGAIN") ? wait(cause) : retry(cause)
       }
       receive(self, RESPReader.strings(reply.rawSpan).first)
     }
@@ -150,11 +149,14 @@ final class DumpJob {
       guard let self, attemptID == self.attemptID else { return }
       switch result {
       case .success(let byteCount): next(self, byteCount)
-      case .failure(let error) where error is StoreError: retry("\(error)")
+      case .failure(let error as StoreError):
+        error.code == .badPlacement ? wait("\(error)") : retry("\(error)")
       case .failure(let error): fail("\(error)")
       }
     }
   }
+
+  private func wait(_ cause: String) { retry(cause, counts: cluster.reactor.now >= waitsUntil) }
 
   private func retry(_ cause: String, counts: Bool = true) {
     if counts { attemptsLeft -= 1 }

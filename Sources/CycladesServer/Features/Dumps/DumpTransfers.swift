@@ -5,8 +5,8 @@ import CycladesTransport
 /// REPLCONF and SYNC, as `redis-cli --rdb` uses them: sends an RDB file and closes the connection.
 ///
 /// The file is written first, so a slow client holds no snapshot. On the cluster port it has the
-/// shards that this node has led since the client connected: `redis-cli --cluster backup` asks every
-/// master, and must miss no shard whose leader changes meanwhile.
+/// shards with slots that this node has led since the client connected: `redis-cli --cluster backup`
+/// asks every master, and must miss no slot whose shard or leader changes meanwhile.
 final class DumpTransfers: Feature {
   private struct Options {
     /// Whether the client has introduced itself as a replica, which would wait for changes.

@@ -31,6 +31,8 @@ extension StoreShard {
     case PackedCommand.moveCode, PackedCommand.upgradeCode, PackedCommand.subscribersCode,
       PackedCommand.storeScriptCode:
       return true
+    // A download outlasts a merge. Its reader checks the slots in the first part.
+    case PackedCommand.downloadCode where !mayWrite: return true
     default: break
     }
     var location = KeyLocation(footprint: shard.scope.footprint)

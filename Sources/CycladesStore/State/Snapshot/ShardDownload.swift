@@ -55,6 +55,9 @@ extension StoreShard {
     download = current
   }
 
+  /// Identifies the download in progress, which a change of the leader would interrupt.
+  package var downloadID: Int64? { download?.id }
+
   /// Ends the download, whose snapshot keeps this shard alive.
   package func dropDownload() { download = nil }
 
