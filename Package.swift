@@ -282,8 +282,8 @@ let package = Package(
     tests(
       "CycladesCommand",
       [
-        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesStore", "CycladesServer",
-        logging, arguments,
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
+        "CycladesStore", "CycladesServer", logging, arguments,
       ]),
   ],
   cLanguageStandard: .gnu17

@@ -31,112 +31,33 @@ package struct ShardExport {
     }
   }
 
-  /// Reads a shard's snapshot, part by part, into a sink.
+  /// Copies every hash slot once, and passes the parts of the copies to `handle`.
   ///
-  /// The copy starts over with a new sink if the leader changes or needs a snapshot of its own.
-  /// `shard` must be from `report`. `wait` is called with the error before each retry, and may
-  /// throw to give up.
-  ///
-  /// - Returns: The sink, and the number of keys in the copy.
-  package func copy<Sink>(
-    _ shard: StatusReport.Shard, on executor: ReactorExecutor, into makeSink: () throws -> Sink,
-    waiting wait: (any Error) throws -> Void = { _ in },
-    _ add: (inout Sink, [UInt8]) throws -> Void
-  ) async throws -> (sink: Sink, keys: Int) {
-    try await retrying("shard \(shard.id)", every: .milliseconds(200), waiting: wait) { budget in
-      var sink = try SinkFailure.wrapping(makeSink)
-      let leader = try await leader(of: shard)
-      var dialogue = try await ServerDialogue.begin(
-        with: leader, on: executor, timeout: .seconds(5))
-      let begun = try await dialogue.ask(
-        ["CYCLADES", "EXPORT", "\(shard.id)"], within: .seconds(30))
-      guard let keys = begun.integer else {
-        throw StoreServerError("PROTOCOL unexpected reply to EXPORT from \(leader): \(begun)")
-      }
-      while let part = try await dialogue.ask(
-        ["CYCLADES", "EXPORT", "NEXT"], within: .seconds(30)
-      ).bytes {
-        try SinkFailure.wrapping { try add(&sink, part) }
-        budget.renew()
-      }
-      let now = try await StatusReport.fetch(from: leader).shards.first { $0.id == shard.id }
-      guard now?.lastSlot == shard.lastSlot else {
-        throw SinkFailure(cause: ShardWasSplit(shard: shard.id))
-      }
-      return (sink, keys)
-    }
-  }
-
-  /// Retries `attempt` until it succeeds, fails permanently or exhausts its `RetryBudget`.
-  func retrying<Copy>(
-    _ subject: String, every interval: Duration, waiting wait: (any Error) throws -> Void,
-    _ attempt: (RetryBudget) async throws -> Copy
-  ) async throws -> Copy {
-    let budget = RetryBudget()
+  /// - Parameters:
+  ///   - isConsistent: Whether all shards are copied as of one moment, or one after another.
+  ///   - executor: Runs the connections.
+  ///   - wait: Gets the cause before each retry, and may throw to give up.
+  ///   - handle: Also gets the number of slots whose copies are complete.
+  /// - Returns: The copies that were not discarded, in slot order.
+  package func copy(
+    isConsistent: Bool, on executor: ReactorExecutor, waiting wait: (String) throws -> Void,
+    _ handle: (ClusterExport.Event, Int) throws -> Void
+  ) async throws -> [ClusterExport.Copy] {
+    var export = ClusterExport(through: address, isConsistent: isConsistent, now: .current())
+    var links = ExportLinks(executor)
+    var answers: [ClusterExport.Answer] = []
     while true {
-      budget.begin()
-      do {
-        return try await attempt(budget)
-      } catch let failure as SinkFailure {
-        throw failure.cause
-      } catch let refusal as StoreServerError where Self.finalKinds.contains(refusal.kind) {
-        throw CopyUnavailable(subject: subject, cause: refusal)
-      } catch {
-        guard budget.isLeft else {
-          throw CopyUnavailable(subject: subject, cause: error)
-        }
-        try wait(error)
-        try await Task.sleep(for: interval)
+      let (events, action) = export.advance(answers, now: .current())
+      for event in events { try handle(event, export.copiedSlotCount) }
+      switch action {
+      case .ask(let requests, let timeout): answers = await links.ask(requests, within: timeout)
+      case .retry(let delay, let cause):
+        (links, answers) = (ExportLinks(executor), [])
+        try wait(cause)
+        try await Task.sleep(for: delay)
+      case .finish(let copies): return copies
+      case .fail(let cause): throw CopyUnavailable(cause: cause)
       }
-    }
-  }
-
-  private func leader(of shard: StatusReport.Shard) async throws -> SocketAddress {
-    try await StatusReport.survey(from: address)
-      .leader(ofSlot: shard.firstSlot, asked: address)
-  }
-
-  /// Decides how long to retry one copy. It is a class because, with local variables instead, a
-  /// debug build with Swift 6.3 never finishes.
-  final class RetryBudget {
-    /// The longest time without receiving a part.
-    private static let time = Duration.seconds(120)
-    /// The number of interrupted copies allowed once `time` has passed since the start.
-    private static let interruptionLimit = 10
-
-    private let start = ContinuousClock.now
-    private var deadline = ContinuousClock.now + time
-    private var interruptions = 0
-    private var hasPart = false
-
-    /// Whether to try again, after a failure.
-    var isLeft: Bool {
-      let now = ContinuousClock.now
-      return now < deadline && (interruptions <= Self.interruptionLimit || now < start + Self.time)
-    }
-
-    /// Records the start of an attempt.
-    func begin() {
-      if hasPart { interruptions += 1 }
-      hasPart = false
-    }
-
-    /// Records progress: a part has arrived.
-    func renew() {
-      hasPart = true
-      deadline = ContinuousClock.now + Self.time
-    }
-  }
-
-  /// Authentication and permission errors, which are not retried.
-  private static let finalKinds: Set = ["NOPERM", "NOAUTH", "WRONGPASS"]
-
-  /// An error of the sink, as opposed to the cluster. It is not retried.
-  struct SinkFailure: Error {
-    let cause: any Error
-
-    static func wrapping<Value>(_ body: () throws -> Value) throws(SinkFailure) -> Value {
-      do { return try body() } catch { throw SinkFailure(cause: error) }
     }
   }
 }
@@ -156,17 +77,9 @@ extension StatusReport {
   }
 }
 
-/// A shard was split during the export, so some keys may be missing from the copy.
-package struct ShardWasSplit: Error, CustomStringConvertible {
-  let shard: UInt32
-
-  package var description: String { "shard \(shard) was split during the copy; try again" }
-}
-
-/// A shard, or a cluster, that could not be copied in time.
+/// The cluster could not be copied in time, or refused the export.
 package struct CopyUnavailable: Error, CustomStringConvertible {
-  let subject: String
-  let cause: any Error
+  let cause: String
 
-  package var description: String { "cannot copy \(subject): \(cause)" }
+  package var description: String { "cannot copy the cluster: \(cause)" }
 }

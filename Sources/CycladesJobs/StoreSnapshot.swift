@@ -84,32 +84,32 @@ struct StoreSnapshot {
 
   /// The snapshot of a shard, in files of about a megabyte.
   private struct Spool {
-    let shard: UInt32
+    let shard: Int
     var parts: [URL] = []
   }
 
   private func download(
     _ cluster: ShardExport, on executor: ReactorExecutor, _ cancellation: JobCancellation
   ) async throws -> [Spool] {
-    func add(_ spool: inout Spool, _ part: [UInt8]) throws {
-      try cancellation.check()
-      let file = folder.appending(path: "shard-\(spool.shard).part-\(spool.parts.count)")
-      try Data(part).write(to: file)
-      spool.parts.append(file)
-    }
-    // A single shard needs no pause of writes.
-    if cluster.report.shards.count == 1, cluster.report.hasAutomaticShards != true {
-      let shard = cluster.report.shards[0]
-      return [
-        try await cluster.copy(
-          shard, on: executor, into: { Spool(shard: shard.id) },
-          waiting: { _ in try cancellation.check() }, add
-        ).sink
-      ]
-    }
-    return try await cluster.copyAll(
-      on: executor, into: { Spool(shard: $0) }, waiting: { _ in try cancellation.check() }, add
-    ).map(\.sink)
+    var spools: [Int: Spool] = [:]
+    let copies = try await cluster.copy(
+      isConsistent: true, on: executor, waiting: { _ in try cancellation.check() },
+      { event, _ in
+        try cancellation.check()
+        switch event {
+        case .began(let shard): spools[shard] = Spool(shard: shard)
+        case .part(let shard, let part):
+          let file = folder.appending(path: "shard-\(shard).part-\(spools[shard]!.parts.count)")
+          try Data(part).write(to: file)
+          spools[shard]!.parts.append(file)
+        case .ended: break
+        case .discarded(let shard):
+          for file in spools.removeValue(forKey: shard)?.parts ?? [] {
+            try FileManager.default.removeItem(at: file)
+          }
+        }
+      })
+    return copies.compactMap { spools[$0.number] }
   }
 
   private func connect() async throws -> ShardExport {

@@ -1,7 +1,10 @@
+import CycladesReplication
 import Foundation
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesServer
+@testable import CycladesStore
 
 @Suite("Folders of backups")
 struct BackupFolderTests {
@@ -33,6 +36,41 @@ struct BackupFolderTests {
     defer { try? FileManager.default.removeItem(atPath: folder.path) }
     #expect(try read(folder) == parts + parts)
     #expect(throws: CommandFailure.self) { try BackupFolder.make(folder.path) }
+  }
+
+  @Test("of copies that overlap, each key is restored once, and discarded copies leave no file")
+  func overlap() throws {
+    let folder = try BackupFolder.make(
+      FileManager.default.temporaryDirectory.path + "/cyclades-backup-\(UUID())")
+    defer { try? FileManager.default.removeItem(atPath: folder.path) }
+    let shard = StoreShard(seed: 0)
+    shard.begin(seed: 1)
+    let keys = (0..<50).map { Array("k\($0)".utf8) }
+    var part = Reply()
+    for key in keys {
+      let command = PackedCommand.pack(code: StoreShard.setCode, [key, [0]], .v2)
+      shard.apply(command.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &part)
+    }
+    part = Reply()
+    _ = shard.copy()?.next(into: &part, byteCountTarget: 1 << 20)
+    var files = BackupFiles(in: folder)
+    for number in 0..<3 {
+      try files.handle(.began(number))
+      try files.handle(.part(number, part.bytes))
+      try files.handle(number < 2 ? .ended(number) : .discarded(number))
+    }
+    let copies = [0..<5000, 5000..<KeySlot.count].enumerated().map {
+      ClusterExport.Copy(number: $0, slots: $1, overlaps: $0 > 0, storedKeyCount: 50, keyCount: 0)
+    }
+    var manifest = BackupFolder.Manifest(cluster: "c", version: "1", finishedAt: 1, shards: [])
+    files.list(copies, in: &manifest)
+    try folder.finish(manifest)
+    let backup = try BackupSet([folder])
+    var restored: [[UInt8]] = []
+    for copy in backup.copies { try copy.forEachKey("c") { restored.append($0[0][1]) } }
+    #expect(restored.count == keys.count && Set(restored) == Set(keys) && backup.missing.isEmpty)
+    #expect(try backup.copies.reduce(0) { try $0 + $1.verifiedKeyCount("c") } == keys.count)
+    #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).count == 3)
   }
 
   @Test("lost+found does not make a folder non-empty, and outlives a backup that is discarded")

@@ -13,7 +13,7 @@ let quiet = Logger(label: "tests") { _ in SwiftLogNoOpLogHandler() }
 
 /// A cluster of one node, and a folder, both gone after `body`.
 func withStore(
-  spareShards: Int = 0, announcedPlainPort: UInt16? = nil,
+  shards: Int = 16, spareShards: Int = 0, announcedPlainPort: UInt16? = nil,
   _ body: (_ client: StoreClient, _ server: String, _ folder: URL) async throws -> Void
 ) async throws {
   let folder = FileManager.default.temporaryDirectory
@@ -22,7 +22,9 @@ func withStore(
   defer { try? FileManager.default.removeItem(at: folder) }
   var configuration = StoreServerConfiguration(
     node: NodeID(1), peers: [NodeID(1): .loopback()], directory: folder.path + "/data")
-  configuration.shards = 16
+  configuration.shards = shards
+  // Once a test makes shards automatic, they merge at once.
+  (configuration.scaling.interval, configuration.scaling.coldIntervals) = (.milliseconds(50), 2)
   configuration.spareShards = spareShards
   configuration.announcedPlainPort = announcedPlainPort
   let server = StoreServer(configuration, logger: quiet)
@@ -192,9 +194,8 @@ struct StoreTests {
     await #expect {
       try await withReactors(logger: quiet) { reactors in
         _ = try await cluster.copy(
-          cluster.report.shards[0], on: reactors.next(), into: { 0 },
-          waiting: { _ in try cancellation.check() }
-        ) { _, _ in }
+          isConsistent: true, on: reactors.next(), waiting: { _ in try cancellation.check() },
+          { _, _ in })
       }
     } throws: { ($0 as? MapReduceError)?.code == .cancelled }
   }

@@ -66,6 +66,21 @@ struct DumpFileTests {
     #expect(isRefused(3, 1))
   }
 
+  @Test("a download goes on after its shard was merged into another")
+  func merged() throws {
+    let call = filled(seed: 0, databases: [0])
+    let keyCount = call.shard.keyCount
+    var scanner = CopyScanner(slots: 0..<0)
+    for number in 0... {
+      let reply = download(1, part: number, from: call)
+      if reply.starts(with: "$-1".utf8) { break }
+      try #require(reply.first == UInt8(ascii: "$"))
+      scanner.take(try #require(Node(parsing: reply)?.leaves.first))
+      if number == 0 { call.shard.surrender(Handover(slots: 0..<KeySlot.count, round: 0)) }
+    }
+    #expect(scanner.foreignKeyCount == keyCount && keyCount > 0 && !call.shard.hasSlots)
+  }
+
   @Test("a stream element that Redis 7.0 would misread gets an RDB version that it refuses")
   func ambiguousBackLength() throws {
     let call = Harness()

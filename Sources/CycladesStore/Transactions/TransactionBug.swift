@@ -22,6 +22,8 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case snapshotOmitsLocks
   /// Copies for a backup begin while transactions are open.
   case cutIgnoresLocks
+  /// A backup takes a split or a merge for a permanent error.
+  case backupFailsOnNewLayout
   /// Borrowed keys stay in the home shard.
   case keepsBorrowedKeys
   /// The home does not record a numbered transaction in its session.

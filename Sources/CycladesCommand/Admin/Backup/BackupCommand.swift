@@ -1,6 +1,7 @@
 import ArgumentParser
 import CycladesJobs
 import CycladesServer
+import CycladesStore
 import CycladesTransport
 import FoundationEssentials
 import Glibc
@@ -50,9 +51,9 @@ struct BackupCommand: AsyncParsableCommand {
       folder.discard()
       _exit(128 + number)
     }
-    let manifest: BackupFolder.Manifest
+    let (manifest, keys): (BackupFolder.Manifest, Int)
     do {
-      manifest = try await copy(cluster, to: folder)
+      (manifest, keys) = try await copy(cluster, to: folder)
       try folder.finish(manifest)
     } catch {
       folder.discard()
@@ -62,68 +63,37 @@ struct BackupCommand: AsyncParsableCommand {
       throw writeFailure(error, output)
     }
     try remote?.upload(manifest)
-    let keys = manifest.shards.reduce(0) { $0 + $1.keys }
     let bytes = manifest.shards.reduce(0) { $0 + $1.bytes }
     print(
       "Backed up \(keys.grouped) keys of \(manifest.shards.count) shards (\(bytes.grouped) "
         + "bytes) to \(output) in \(time.text).")
   }
 
-  /// Copies all shards and shows progress.
+  /// Copies all shards and shows progress. Returns the manifest and the number of keys.
   private func copy(
     _ cluster: ShardExport, to folder: BackupFolder
-  ) async throws -> BackupFolder.Manifest {
-    let report = cluster.report
+  ) async throws -> (BackupFolder.Manifest, Int) {
     let logger = Logger(label: "backup") { _ in SwiftLogNoOpLogHandler() }
     return try await withReactors(logger: logger) { reactors in
       let terminal = Terminal(descriptor: STDERR_FILENO)
       defer { terminal.clear() }
       var manifest = BackupFolder.Manifest(
-        cluster: report.cluster, version: RootCommand.version, finishedAt: 0, shards: [],
+        cluster: cluster.report.cluster, version: RootCommand.version, finishedAt: 0, shards: [],
         functions: try await cluster.functions(on: reactors.next()).map { Data($0) })
-      manifest.shards =
-        shardByShard || report.shards.count == 1
-        ? try await Self.copyEach(cluster, to: folder, reactors.next(), terminal)
-        : try await Self.copyAll(cluster, to: folder, reactors.next(), terminal)
+      var files = BackupFiles(in: folder)
+      let copies = try await cluster.copy(
+        isConsistent: !shardByShard, on: reactors.next(),
+        waiting: { terminal.progress(nil, "waiting for the cluster: \($0)") },
+        { event, slotCount in
+          try files.handle(event)
+          terminal.progress(
+            shardByShard ? Double(slotCount) / Double(KeySlot.count) : nil,
+            "\((files.byteCount >> 20).grouped) MiB copied")
+        })
+      files.list(copies, in: &manifest)
       manifest.finishedAt = Int(Date().timeIntervalSince1970)
-      return manifest
+      return (manifest, copies.reduce(0) { $0 + $1.keyCount })
     }
-  }
-
-  private static func copyAll(
-    _ cluster: ShardExport, to folder: BackupFolder, _ executor: ReactorExecutor,
-    _ terminal: Terminal
-  ) async throws -> [BackupFolder.Manifest.Shard] {
-    var byteCount = 0
-    return try await cluster.copyAll(
-      on: executor, into: { try BackupFolder.Writer(shard: Int($0), in: folder) },
-      waiting: {
-        byteCount = 0
-        terminal.progress(nil, "waiting for the cluster: \($0)")
-      }
-    ) { writer, part in
-      try writer.add(part)
-      byteCount += part.count
-      terminal.progress(nil, "\((byteCount >> 20).grouped) MiB copied")
-    }.map { try $0.sink.finish(keys: $0.keys) }
-  }
-
-  private static func copyEach(
-    _ cluster: ShardExport, to folder: BackupFolder, _ executor: ReactorExecutor,
-    _ terminal: Terminal
-  ) async throws -> [BackupFolder.Manifest.Shard] {
-    let shards = cluster.report.shards
-    var copies: [BackupFolder.Manifest.Shard] = []
-    for shard in shards {
-      let done = Double(copies.count) / Double(shards.count)
-      terminal.progress(done, "shard \(copies.count + 1) of \(shards.count)")
-      let (writer, keys) = try await cluster.copy(
-        shard, on: executor, into: { try BackupFolder.Writer(shard: Int(shard.id), in: folder) },
-        waiting: { terminal.progress(done, "waiting for shard \(shard.id): \($0)") }
-      ) { try $0.add($1) }
-      copies.append(try writer.finish(keys: keys))
-    }
-    return copies
   }
 }
 

@@ -23,7 +23,7 @@ struct BackupFolder {
       var parts: Int
       var keys: Int
       var digest: String
-      /// Set only in an export of a node's data folder.
+      /// Set only in an export of a node's data folder, and in a backup whose copies overlap.
       var remains: ReplicaPosition?
     }
 
@@ -49,7 +49,7 @@ struct BackupFolder {
     var shards: [Shard]
     /// The reply to FUNCTION DUMP, if the cluster has functions.
     var functions: Data?
-    /// The epoch of the cluster map; set only in an export of a node's data folder.
+    /// The epoch of the cluster map; set only if the shards have `remains`, and 0 in a backup.
     var epoch: UInt64?
     /// The checksum of the manifest, computed while this field is empty.
     var digest = ""

@@ -110,6 +110,13 @@ extension BackupSet.Copy {
     return loaded
   }
 
+  /// Verifies the copy, and returns the number of keys in the slots that are taken from it.
+  func verifiedKeyCount(_ cluster: String) throws -> Int {
+    let shard = try load(cluster)
+    guard takes != nil || shard.endWithLeftoverKeys != nil else { return shard.keyCount }
+    return shard.ownKeyCount { takes?[$0] ?? true }
+  }
+
   /// Visits the commands that recreate each key; see `StoreShard.forEachKey`.
   func forEachKey(_ cluster: String, _ visit: ([[[UInt8]]]) throws -> Void) throws {
     let shard = try load(cluster)

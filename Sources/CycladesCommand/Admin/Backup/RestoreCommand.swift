@@ -60,7 +60,7 @@ struct RestoreCommand: AsyncParsableCommand {
     var keys = 0
     for (index, copy) in backup.copies.enumerated() {
       terminal.progress(Double(index) / Double(backup.copies.count), "verifying the backup")
-      keys += try copy.load(backup.cluster).keyCount
+      keys += try copy.verifiedKeyCount(backup.cluster)
     }
     terminal.clear()
     for slots in backup.missing {

@@ -5,16 +5,17 @@ import CycladesTransport
 
 /// CYCLADES EXPORT: streams a consistent copy of one shard for a backup, while commands go on.
 ///
-///     CYCLADES EXPORT shard     the number of keys; only at the shard's leader
-///     CYCLADES EXPORT NEXT      the next part of the shard's snapshot, or null after the last
-///     CYCLADES EXPORT HOLD      holds back writes and transactions, for half a second at most
-///     CYCLADES EXPORT RELEASE   ends the hold; 1 if it had not timed out
+///     CYCLADES EXPORT shard [first last]   the number of keys; only at the shard's leader, and only
+///                                          if the shard owns exactly these slots
+///     CYCLADES EXPORT NEXT                 the next part of its snapshot, or null after the last
+///     CYCLADES EXPORT HOLD                 holds back writes and transactions, for 0.5 s at most
+///     CYCLADES EXPORT RELEASE              ends the hold; 1 if it had not timed out
 ///
 /// A linearizable read first confirms the leadership, so the copy has every write acknowledged
 /// before. Copies that begin while all nodes hold are of one instant. A connection has one export
 /// at a time, which ends with the connection, with the next export, or after an idle minute. It
 /// yields to a snapshot that the node cannot postpone: NEXT then fails with TRYAGAIN, and the shard
-/// must be exported again.
+/// must be exported again. It outlasts splits, merges and moves. ``ClusterExport`` is the client.
 final class ShardExports: Feature {
   private struct Export {
     let copy: ShardCopy
@@ -65,10 +66,13 @@ final class ShardExports: Feature {
         self?.onAllReactors(sequence, for: client) { $0.admission.endHold(for: id) && hasLasted }
       }
       if let cut = cuts.remove(client.connection) { cut.end(release) } else { release(false) }
-    } else if isWellFormed, let shard = arguments.integer(2),
-      cluster.table.shards.contains(Int(shard))
+    } else if isWellFormed, let shard = shard(in: arguments) {
+      return confirmLeadership(of: shard, owning: cluster.table.slots(of: Int(shard)), for: client)
+    } else if arguments.count == 5, let shard = shard(in: arguments),
+      let first = arguments.integer(3), let last = arguments.integer(4), first >= 0, first <= last,
+      last < KeySlot.count
     {
-      return confirmLeadership(of: UInt32(shard), for: client)
+      return confirmLeadership(of: shard, owning: Int(first)..<Int(last) + 1, for: client)
     } else {
       client.respond {
         $0.appendError("ERR CYCLADES EXPORT takes a shard ID, NEXT, HOLD or RELEASE")
@@ -86,7 +90,22 @@ final class ShardExports: Feature {
 
   // MARK: - On the client's reactor
 
-  private func confirmLeadership(of group: UInt32, for client: ClientConnection) -> Bool {
+  /// The shard that a request names, if the cluster has it. It may be spare.
+  private func shard(in arguments: borrowing Arguments) -> UInt32? {
+    let groupCount = cluster.map?.layout?.groupCount ?? cluster.configuration.shardGroups
+    guard let shard = arguments.integer(2).flatMap(UInt32.init(exactly:)), shard < groupCount,
+      shard != cluster.mapGroup
+    else { return nil }
+    return shard
+  }
+
+  private func confirmLeadership(
+    of group: UInt32, owning slots: Range<Int>, for client: ClientConnection
+  ) -> Bool {
+    guard !slots.isEmpty, slots == cluster.table.slots(of: Int(group)) else {
+      client.respond { $0.appendError(ClusterExport.layoutChanged) }
+      return true
+    }
     guard cluster.host.leader(of: group) == cluster.id else {
       client.respond { appendNotLeader(group, &$0) }
       return true
@@ -98,21 +117,28 @@ final class ShardExports: Feature {
       let sequence = router.submit(
         .read, to: group, for: client, { cluster.bounded(read, for: group) })
     else { return false }
-    let onReply: (RawSpan) -> Void = { [self, unowned client] _ in
+    let onReply: (RawSpan) -> Void = { [self, unowned client] reply in
+      // The copy could lack a committed transaction for which the read has not waited.
+      let refusal = RESPReader.isError(reply) ? [UInt8](copying: reply) : nil
       // Shards may not be inspected during a completion.
       client.continueAsTask(sequence)
       cluster.reactor.schedule(after: .zero) { [weak self, weak client] in
-        if let client { self?.beginExport(of: group, sequence, for: client) }
+        guard let client, client.isWaiting(for: sequence) else { return }
+        if let refusal {
+          return client.completeBarrier(sequence) { $1.append(contentsOf: refusal) }
+        }
+        self?.beginExport(of: group, owning: slots, sequence, for: client)
       }
     }
     client.wait(for: .shard(sequence: sequence, onReply: onReply))
     return true
   }
 
-  private func beginExport(of group: UInt32, _ sequence: UInt64, for client: ClientConnection) {
-    guard client.isWaiting(for: sequence) else { return }
+  private func beginExport(
+    of group: UInt32, owning slots: Range<Int>, _ sequence: UInt64, for client: ClientConnection
+  ) {
     groups.insert(group, for: client.connection)
-    complete(sequence, for: client, onReactorOf: group) { $0.copy(group, for: $1) }
+    complete(sequence, for: client, onReactorOf: group) { $0.copy(group, owning: slots, for: $1) }
   }
 
   private func sendNextPart(to client: ClientConnection) {
@@ -171,12 +197,17 @@ final class ShardExports: Feature {
 
   // MARK: - On the shard's reactor
 
-  private func copy(_ group: UInt32, for connection: ConnectionID) -> [UInt8] {
-    clients.compose { reply in
+  private func copy(_ group: UInt32, owning slots: Range<Int>, for connection: ConnectionID)
+    -> [UInt8]
+  {
+    cluster.refreshSplits()
+    return clients.compose { reply in
       guard cluster.host.leader(of: group) == cluster.id, let shard = cluster.host.shard(group)
       else { return appendNotLeader(group, &reply) }
-      guard shard.mayOwn(exactly: cluster.table.slots(of: Int(group))) else {
-        return reply.appendError("TRYAGAIN the shard is being split")
+      guard shard.mayOwn(exactly: slots), !wasReused(shard, Int(group)),
+        slots == cluster.table.slots(of: Int(group))
+      else {
+        return reply.appendError(ClusterExport.layoutChanged)
       }
       guard let copy = shard.copy() else {
         return reply.appendError("TRYAGAIN another snapshot of the shard is being read")
@@ -185,6 +216,14 @@ final class ShardExports: Feature {
       scheduleIdleCheck(connection)
       reply.appendInteger(Int64(copy.keyCount))
     }
+  }
+
+  /// Whether a shard was merged away and has received other slots, unknown to this reactor. Such a
+  /// shard cannot tell which slots it owns.
+  private func wasReused(_ shard: StoreShard, _ number: Int) -> Bool {
+    guard let map = cluster.map else { return shard.arrivalRound > 0 }
+    let merge = map.layout?.merges.first { $0.source == number }
+    return shard.arrivalRound > merge?.round ?? map.round
   }
 
   private func nextPart(for connection: ConnectionID, _ version: RESPVersion) -> [UInt8] {
