@@ -11,7 +11,7 @@ protocol ShardHost: AnyObject {
   /// This reactor's replica of a shard, for inspection; `nil` if it has none.
   func shard(_ group: UInt32) -> StoreShard?
 
-  /// Whether any reactor of this node has a replica of a shard.
+  /// Whether any reactor of this node has a replica of a group: a shard or the cluster map.
   func isHeld(_ group: UInt32) -> Bool
 
   /// Receives the outcome of every command.
@@ -92,6 +92,8 @@ protocol ShardHost: AnyObject {
 
 extension ReplicaHost: ShardHost {
   func shard(_ group: UInt32) -> StoreShard? { machine(of: group) as? StoreShard }
+
+  func isHeld(_ group: UInt32) -> Bool { machine(of: group) != nil }
 }
 
 extension ShardHost {
