@@ -180,6 +180,7 @@ public struct StoreServerConfiguration: Sendable {
   package var architecture = Architecture.native
   package var scaling = ScalingPolicy()
   package var plantedBug: TransactionBug?
+  package var plantedHostBug: HostBug?
   /// The reactor's limits and backend.
   public var reactor = ReactorConfiguration()
 

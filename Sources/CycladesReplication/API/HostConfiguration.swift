@@ -129,6 +129,7 @@ public struct HostConfiguration: Sendable {
   package var bootID: BootID?
   /// The founders for the data folder to remember, if any; see `stored(in:)`.
   package var founders: [NodeID]?
+  package var plantedBug: HostBug?
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
   var isOfReplica = false
 

@@ -51,6 +51,9 @@ struct ClusterClock {
     if node == own || known.map({ abs($0 - offset) > Self.tolerance }) ?? true { updateMedian(now) }
   }
 
+  /// Drops a node's reading from the next median.
+  mutating func forget(_ node: NodeID) { readings[node] = nil }
+
   /// The skew, in seconds, of each node whose clock is wrong; negative if it is slow.
   var errors: [NodeID: Int] {
     guard let median else { return [:] }

@@ -6,9 +6,6 @@ import Logging
 // configuration, version or data folder does not fit.
 
 extension ReplicaHost {
-  /// Unknown peers are refused once this many are known.
-  private static let peersMax = 1024
-
   private var helloBody: [UInt8] {
     HelloBody.encode(configuration.peers[node] ?? configuration.peerListen, announcement)
   }
@@ -150,12 +147,15 @@ extension ReplicaHost {
     case let conflict?:
       return refuse("node \(peer) is refused: \(BootID.advice)", conflict)
     }
-    let isKnown = peerDirectory.link(to: peer) != nil && folder.identity.peers[peer] != nil
-    guard isKnown || max(peerDirectory.count, folder.identity.peers.count) < Self.peersMax else {
-      return refuse("the limit of \(Self.peersMax) peers is reached")
+    guard makeRoom(for: peer) else {
+      return refuse(
+        "node \(peer) is refused, because node \(node) has reached its limit of \(Self.peersMax) "
+          + "peers: stop nodes that are not members")
     }
-    if let known = folder.identity.peers[peer] {
-      if known != header.token, peerDirectory.incarnation(of: peer) != header.token {
+    if folder.identity.peers[peer] != nil {
+      if peerDirectory.incarnation(of: peer) != header.token,
+        !isKnown(folder: header.token, of: peer)
+      {
         logger.notice(
           "peer has a new data folder; its votes do not count until it is re-added",
           metadata: ["peer": "\(peer)"])
@@ -175,10 +175,12 @@ extension ReplicaHost {
     }
     let isNewFolder = peerDirectory.incarnation(of: peer) != header.token
     if isNewFolder { peerDirectory.forgetOrigin(of: peer) }
+    // Another host of this node may already have forgotten a peer that was gone.
     let hasChanged =
-      note(bootID, of: peer) || hasMoved || isNewFolder
+      note(bootID, of: peer) || hasMoved || isNewFolder || departures.contains(peer)
       || peerDirectory.origin(of: peer) ?? 0 != header.commit
       || other.requiredVersion > peerDirectory.compatibility(of: peer)?.requiredVersion ?? 0
+    departures.cancel(peer)
     let identity = PeerIdentity(node: peer, incarnation: header.token, bootNumber: bootID.number)
     peerDirectory.noteHello(of: identity, other, now: now)
     if speaksForCluster { require(version: other.requiredVersion) }

@@ -82,12 +82,7 @@ extension ReplicaHost {
   func membershipChanged(_ group: Int, _ membership: Membership) {
     logger.info(
       "membership change decided", metadata: ["group": "\(group)", "members": "\(membership)"])
-    for member in membership.members
-    where member.id != node && member.incarnation != 0
-      && folder.identity.peers[member.id] != member.incarnation
-    {
-      storage.remember(member.id, incarnation: member.incarnation) {}
-    }
+    noteFolders(in: membership)
     delegate?.leadershipChanged(UInt32(group))
   }
 
@@ -190,49 +185,5 @@ extension ReplicaHost {
     replica.isLeaving = true
     storage.append(dropOf: group, through: replica.core.last)
     forwarders[group].retryLater()
-  }
-
-  /// Whether a member's folder has changed since this node first saw it, while the group has not
-  /// decided on any folder for it.
-  private func hasLostUndecidedFolder(_ member: Member) -> Bool {
-    guard member.incarnation == 0, member.kind.votes, let first = folder.identity.peers[member.id]
-    else { return false }
-    return ![0, first].contains(peerDirectory.incarnation(of: member.id))
-  }
-
-  /// Re-adds peers that lost their data folder as learners, in the groups that this node leads.
-  func replaceLostFolders() {
-    guard folderReplacements.startCheck(now: now) else { return }
-    for group in held {
-      guard let replica = member(group), replica.leads else { continue }
-      var members = replica.core.schedule.newest.members
-      if let index = members.firstIndex(where: hasLostUndecidedFolder) {
-        // The group first decides on the lost folder, then replaces it as usual. A member without a
-        // decided folder matches any, so the new one could vote until the change is in force.
-        members[index].incarnation = folder.identity.peers[members[index].id] ?? 0
-        try? propose(members: members, of: UInt32(group))
-        continue
-      }
-      for index in members.indices {
-        guard let incarnation = peerDirectory.replacementFolder(of: members[index], now: now),
-          peerDirectory.isConnected(members[index].id)
-        else { continue }
-        members[index].incarnation = incarnation
-        if members[index].kind == .voter { members[index].kind = .learner }
-        do {
-          try propose(members: members, of: UInt32(group))
-          // Logged once for all groups.
-          if folderReplacements.noteProposed(members[index].id, incarnation: incarnation) {
-            logger.notice(
-              "peer lost its data folder; re-adding it to its groups",
-              metadata: ["peer": "\(members[index].id)"])
-          }
-        } catch {
-          // Another change is in progress, or too few members are up. The next check retries.
-          logger.debug("cannot re-add a member yet; will retry", metadata: ["error": "\(error)"])
-        }
-        break
-      }
-    }
   }
 }

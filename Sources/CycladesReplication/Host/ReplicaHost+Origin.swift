@@ -54,6 +54,9 @@ extension ReplicaHost {
     }
   }
 
+  /// Whether a peer has lost its folder and does not have the origin yet, so that it may not lead.
+  package func isForeign(_ peer: NodeID) -> Bool { peerDirectory.isForeign(peer) }
+
   /// The reason to refuse a peer because of its origin, if any.
   func refusal(ofOrigin other: UInt64, _ peer: NodeID, _ incarnation: UInt64) -> String? {
     guard other > Origin.none, other != origin else { return nil }
@@ -63,7 +66,7 @@ extension ReplicaHost {
       + "can join the other cluster with an empty folder"
     if origin != nil { return "node \(peer) belongs to another cluster: \(hint)" }
     // A known peer with the same origin vouches for it.
-    guard folder.identity.peers[peer] != incarnation,
+    guard !isKnown(folder: incarnation, of: peer),
       !peerDirectory.allOrigins.values.contains(other),
       replicas.contains(where: { $0.map { $0.core.commit > 0 } ?? false })
     else { return nil }

@@ -14,7 +14,10 @@ extension ReplicaHost {
   }
 
   /// Adds the address at which other nodes last saw a peer. It is tried when the others fail.
+  ///
+  /// Repeat the call while the peer is unreachable, or it is forgotten like any non-member.
   package func suggest(_ address: SocketAddress, for peer: NodeID) {
+    departures.cancel(peer)
     peerDirectory[addressesOf: peer].reported = address
     if peerDirectory.link(to: peer) == nil { connect(to: peer, at: address) }
   }
@@ -63,15 +66,6 @@ extension ReplicaHost: PeerHost {
     // Its last frames may still be in flight, and would count as a sign of life.
     peerDirectory.dropInbound(from: peer)
     for index in held { member(index)?.step(.ended(peer, now: now)) }
-  }
-
-  /// Whether a peer's messages may reach the Paxos core. They may if the peer still has the folder
-  /// that it was first seen with, if the group has decided on its folder (the core checks that case
-  /// itself), or if it has no vote that it could have forgotten.
-  private func mayCount(_ peer: NodeID, _ replica: Group) -> Bool {
-    let incarnation = peerDirectory.incarnation(of: peer)
-    if folder.superblock.durable.identity.peers[peer] == incarnation { return true }
-    return replica.core.schedule.members(peer).contains { $0.incarnation != 0 || !$0.kind.votes }
   }
 
   /// Whether a non-member asks what was decided. That is allowed with any folder, because it is how
@@ -124,10 +118,11 @@ extension ReplicaHost: PeerHost {
       guard let entries = Frames.entries(frame, header, cluster: cluster),
         let message = header.message(entries: entries)
       else { return false }
-      if let replica = member(group) ?? join(group, header),
-        mayCount(peer, replica) || isInquiry(header, of: peer, replica)
-      {
+      guard let replica = member(group) ?? join(group, header) else { return true }
+      if mayCount(peer, replica) || isInquiry(header, of: peer, replica) {
         replica.received(message, from: peer, incarnation: peerDirectory.incarnation(of: peer))
+      } else {
+        catchUp(replica, by: message, from: peer)
       }
       return true
     }

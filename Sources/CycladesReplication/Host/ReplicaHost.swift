@@ -59,7 +59,11 @@ public final class ReplicaHost {
   var refused: [(RequestContext, Refusal)] = []
   /// Whether something was submitted since the current round of `turnEnding` began.
   var hasNewWork = false
-  var folderReplacements = FolderReplacements()
+  /// The last incarnation with which each peer was re-added.
+  var readdedFolders: [NodeID: UInt64] = [:]
+  var departures = Departures()
+  /// When peers are next checked for lost folders and departures.
+  private var peerCheckAt: UInt64 = 0
   private var scrubber = Scrubber()
   /// When machines are next checked for expired state and garbage, and whether some is being freed.
   private var sweep = (dueAt: UInt64(0), isReclaiming: false)
@@ -81,6 +85,8 @@ public final class ReplicaHost {
   private static let quickBytes = 160 << 20
   /// How often quiet groups are checked for expired state, in nanoseconds.
   private static let sweepInterval: UInt64 = 500_000_000
+  /// In nanoseconds.
+  private static let peerCheckInterval: UInt64 = 500_000_000
 
   /// Opens the data folder and recovers the state in it.
   ///
@@ -295,7 +301,12 @@ public final class ReplicaHost {
       if !sweep.isReclaiming { reclaimMemory(from: 0) }
     }
     awake.keep { replicas[$0]?.core.isQuiet == false }
-    replaceLostFolders()
+    if now >= peerCheckAt {
+      peerCheckAt = now + Self.peerCheckInterval
+      replaceLostFolders()
+      recordReplacedFolders()
+      forgetDepartedPeers()
+    }
     storage.tick(now)
     scrub()
     for group in busy.groups {

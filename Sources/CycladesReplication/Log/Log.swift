@@ -371,6 +371,17 @@ extension Log {
     storeSuperblock(done)
   }
 
+  /// Removes the folders and boot records of peers.
+  func forget(_ peers: Set<NodeID>) {
+    if isStopping || failed { return }
+    for peer in peers {
+      folder.superblock.content.identity.peers[peer] = nil
+      folder.superblock.content.identity.bootRecords[peer] = nil
+      peerGenerations[peer] = nil
+    }
+    storeSuperblock {}
+  }
+
   /// Stores a peer's boot record.
   func remember(_ record: BootRecord, of peer: NodeID) {
     if isStopping || failed { return }

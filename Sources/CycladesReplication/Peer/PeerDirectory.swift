@@ -76,11 +76,11 @@ final class PeerDirectory {
   }
 
   /// Closes a peer's inbound connections without reading what is left.
-  func dropInbound(from peer: NodeID) { listener.drop(peer) }
+  func dropInbound(from peer: NodeID) { listener.drop([peer]) }
 
   /// Closes the connections in both directions, so that the peer is validated again.
   func reconnect(_ peer: NodeID) {
-    listener.drop(peer)
+    listener.drop([peer])
     links[peer]?.reconnect()
   }
 
@@ -88,6 +88,21 @@ final class PeerDirectory {
   func remove(_ peer: NodeID) {
     details[peer]?.addresses = PeerAddresses()
     links.removeValue(forKey: peer)?.stop(flush: false)
+  }
+
+  /// Closes the connections of peers that have timed out, and drops all that is known of them.
+  func forget(_ peers: Set<NodeID>) {
+    listener.drop(peers)
+    for peer in peers.sorted() {
+      links[peer]?.stop(flush: false)
+      details[peer] = nil
+      handshakes.forget(peer)
+      setOrigin(nil, of: peer, isForeign: false)
+      silent.remove(peer)
+      slowPeers.remove(peer)
+      _ = missing.remove(peer)
+    }
+    links = links.filter { !peers.contains($0.key) }
   }
 
   func stop(flush: Bool) {

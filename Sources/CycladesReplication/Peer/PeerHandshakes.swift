@@ -34,6 +34,11 @@ struct PeerHandshakes {
     seen[peer] = (incarnation, last?.incarnation == incarnation ? last!.since : now, bootNumber)
   }
 
+  mutating func forget(_ peer: NodeID) {
+    seen[peer] = nil
+    compatibilities[peer] = nil
+  }
+
   /// A peer's versions; `nil` before its first handshake.
   func compatibility(_ peer: NodeID) -> Compatibility? { compatibilities[peer] }
 

@@ -34,9 +34,10 @@ final class PeerListener: Endpoint {
   /// Whether an accepted peer has an inbound connection.
   func has(_ peer: NodeID) -> Bool { peers.values.contains { $0?.node == peer } }
 
-  /// Closes a peer's inbound connections without reading what is left.
-  func drop(_ peer: NodeID) {
-    for connection in connections where peers[connection]??.node == peer {
+  /// Closes the inbound connections of peers without reading what is left.
+  func drop(_ nodes: Set<NodeID>) {
+    for connection in connections {
+      guard let node = peers[connection]??.node, nodes.contains(node) else { continue }
       host.reactor.close(connection, flush: false)
     }
   }

@@ -78,6 +78,13 @@ final class AddressBook {
     }
     if now >= dialAt {
       dialAt = now + Self.dialInterval
+      let wanted = wanted
+      // The host may forget a node that was dialled only in the search for a leader.
+      for peer in dialled.keys where host.configuration.peers[peer] == nil && !wanted.contains(peer)
+      {
+        dialled[peer] = nil
+        host.peerDirectory[addressesOf: peer].configured = nil
+      }
       for peer in wanted where !host.peerDirectory.canServeRequests(peer) { dial(peer) }
     }
   }

@@ -59,6 +59,12 @@ final class StallTracker {
 
   func noteStall(of peer: NodeID, now: UInt64) { reportedAt[peer] = now }
 
+  func forget(_ peer: NodeID) {
+    relayedPeers.remove(peer)
+    listeningPeers.remove(peer)
+    reportedAt[peer] = nil
+  }
+
   func isStalled(_ peer: NodeID, now: UInt64) -> Bool {
     reportedAt[peer].map { now < $0 + validity } ?? false
   }

@@ -291,12 +291,17 @@ final class Rebalancer {
   }
 
   /// The node that should lead a group instead of its first member, if any: the one at which its
-  /// commands arrive, or the next one with free disk space.
+  /// commands arrive, or the next one that is fit to lead.
   private func preferredLeader(of id: UInt32, _ map: ClusterMap) -> NodeID? {
     let holders = wanted(id, map).filter(\.votes).map(\.node)
     let near = shardLoad?.preferredLeader(of: id).flatMap { holders.contains($0) ? $0 : nil }
-    guard let first = near ?? holders.first, fullDisks.contains(first) else { return near }
-    return holders.first { !fullDisks.contains($0) }
+    guard let first = near ?? holders.first, !isFitToLead(first) else { return near }
+    return holders.first(where: isFitToLead)
+  }
+
+  /// The elections of a foreign node are ignored, so a transfer to it would only depose the leader.
+  private func isFitToLead(_ node: NodeID) -> Bool {
+    !fullDisks.contains(node) && host.replicaHost?.isForeign(node) != true
   }
 
   /// The members that a group should have.

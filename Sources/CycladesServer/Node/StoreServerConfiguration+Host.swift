@@ -73,6 +73,7 @@ extension StoreServerConfiguration {
     host.isJoining = isJoining
     host.supportedVersion = supportedVersion.rawValue
     host.architecture = architecture
+    host.plantedBug = plantedHostBug
     // The extra megabyte is for a command's other arguments. Collection elements may have been
     // built up on the server, and must fit an entry when a shard is split.
     host.limits.commandBytesMax = max(maximumValueBytes, StoreShard.elementBytesMax) + (1 << 20)

@@ -1,0 +1,54 @@
+import CycladesPaxos
+import Logging
+
+// Forgets peers that are no members and have gone, such as short-lived clients.
+//
+// Nothing depends on what a host knows of them: they have no vote that they could have forgotten,
+// and one that returns dials this node and is met as new.
+
+extension ReplicaHost {
+  /// Unknown peers are refused once this many are known.
+  static let peersMax = 1024
+
+  /// Whether a peer may be accepted. At the limit, those that are gone are forgotten at once, and a
+  /// peer that this node expects is accepted anyway.
+  func makeRoom(for peer: NodeID) -> Bool {
+    var hasRoom: Bool { max(peerDirectory.count, folder.identity.peers.count) < Self.peersMax }
+    if hasRoom || folder.identity.peers[peer] != nil { return true }
+    forget(departedPeers)
+    return hasRoom || peerDirectory.link(to: peer) != nil || memberNodes.contains(peer)
+  }
+
+  func forgetDepartedPeers() { forget(departures.check(gone: departedPeers)) }
+
+  /// The non-members that are neither connected nor heard from, and whose address was not set.
+  private var departedPeers: Set<NodeID> {
+    let gone = Set(peerDirectory.ids).union(folder.identity.peers.keys)
+      .union(folder.identity.bootRecords.keys).subtracting(peerDirectory.present)
+      .filter { !peerDirectory.isConnected($0) && peerDirectory[addressesOf: $0].configured == nil }
+    return gone.isEmpty ? [] : gone.subtracting(memberNodes)
+  }
+
+  /// The founders of all groups, and the members of those with a replica here.
+  private var memberNodes: Set<NodeID> {
+    var nodes = Set(groupConfigurations.lazy.flatMap(\.members))
+    for group in held {
+      guard let schedule = replicas[group]?.core.schedule else { continue }
+      nodes.formUnion((schedule.current.members + schedule.newest.members).map(\.id))
+    }
+    return nodes
+  }
+
+  private func forget(_ peers: Set<NodeID>) {
+    if peers.isEmpty { return }
+    logger.debug("forgetting peers that have gone", metadata: ["count": "\(peers.count)"])
+    peerDirectory.forget(peers)
+    storage.forget(peers)
+    for peer in peers {
+      departures.cancel(peer)
+      readdedFolders[peer] = nil
+      stalls.forget(peer)
+      clock.forget(peer)
+    }
+  }
+}
