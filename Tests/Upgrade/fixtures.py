@@ -16,15 +16,15 @@ def expect_same(node, expected, what):
     assert expected and not different, f"{what}: these differ: {different}"
 
 
-def check_folder(binary, folder, shards):
+def check_folder(binary, folder, shards, is_first_release):
     expected = json.loads((folder / f"shards-{shards}.json").read_text())
     with Node(folder / f"shards-{shards}", "--shards", str(shards)) as node:
         assert list(node.data.glob("*snapshot*")), "the fixture has no snapshot"
         client = node.start(binary).ready()
         expect_same(node, expected, f"{shards} shards")
 
-        # The old entry was replayed by the old rules, which cut this list short. A new one gets the new rules.
-        assert client.llen("log:restored") == 4
+        # The old entry was replayed by its own rules. Those of the first release cut this list short.
+        assert client.llen("log:restored") == (4 if is_first_release else 100)
         wait_for("the cluster version to rise", lambda: node.status()["clusterVersion"] > 1)
         payload = (folder / "list.dump").read_bytes()
         wait_for("a whole list", lambda: client.restore("new", 0, payload, replace=True) and client.llen("new") == 100)
@@ -40,6 +40,15 @@ def check_folder(binary, folder, shards):
         node.flags[-1] = "auto"
         node.start(binary).ready()
         expect_same(node, expected, f"{shards} shards, made automatic")
+
+
+def check_automatic_folder(binary, folder):
+    """Its log has splits, merges, transactions across shards and an exactly-once command."""
+    with Node(folder / "shards-auto", "--shards", "auto") as node:
+        client = node.start(binary).ready()
+        expect_same(node, json.loads((folder / "shards-auto.json").read_text()), "automatic shards")
+        assert client.execute_command(*json.loads((folder / "once.json").read_text())) == 1
+        assert client.get("once") == b"1"
 
 
 def check_backup(binary, folder):
@@ -69,7 +78,9 @@ def main(binary):
         with tempfile.TemporaryDirectory() as scratch:
             run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", scratch)
             for shards in (1, 16):
-                check_folder(binary, Path(scratch), shards)
+                check_folder(binary, Path(scratch), shards, archive.name.startswith("f7f63ae"))
+            if Path(scratch, "shards-auto").exists():
+                check_automatic_folder(binary, Path(scratch))
             check_backup(binary, Path(scratch))
             check_ledger(binary, Path(scratch))
         print(f"{archive.name}: data folders of 1 and 16 shards, a backup and a job ledger open whole.")

@@ -44,6 +44,28 @@ def write_folder(binary, folder, shards, payload):
     node.log.unlink()
 
 
+def write_automatic_folder(binary, folder):
+    """A folder of automatic shards that were split and merged, with values that have crossed shards."""
+    with Node(folder / "shards-auto", "--shards", "auto") as node:
+        client = node.start(binary).ready()
+        write_all_types(node, "whole")
+        session = client.execute_command("CYCLADES", "SESSION", client.execute_command("CLUSTER KEYSLOT", "once"))
+        once = ["CYCLADES", "ONCE", session, 1, 1, "INCR", "once"]
+        client.execute_command(*once)
+        for prefix in ("merged", "split"):
+            wait_for("a merge", lambda: len(node.status()["shards"]) == 1, seconds=180)
+            run(binary, "nodes", "split", 0, "--connect", node.address)
+            client.sadd(f"{{a}}{prefix}", *(f"m{i}" for i in range(2000)))
+            client.sunionstore(f"{{b}}{prefix}", f"{{a}}{prefix}")
+            client.rename(f"{{b}}{prefix}", f"{{a}}{prefix}:renamed")
+            client.copy(f"{{a}}{prefix}", f"{{b}}{prefix}:copied")
+            client.hset(f"{{a}}{prefix}:fields", mapping={"lasting": 1, "expiring": 2})
+            client.execute_command("HPEXPIREAT", f"{{a}}{prefix}:fields", 4102444800000, "FIELDS", 1, "expiring")
+        (folder / "once.json").write_text(json.dumps(once))
+        (folder / "shards-auto.json").write_text(json.dumps(contents(node), sort_keys=True))
+    node.log.unlink()
+
+
 def write_ledger(binary, folder):
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "words").write_text("to be or not to be\n")
@@ -57,6 +79,7 @@ def main(binary, archive):
         payload = dump_with_long_element(scratch)
         for shards in (1, 16):
             write_folder(binary, Path(scratch), shards, payload)
+        write_automatic_folder(binary, Path(scratch))
         write_ledger(binary, Path(scratch))
         Path(scratch, "list.dump").write_bytes(payload)
         run("tar", "--create", "-I", "xz -1", "--owner=0", "--group=0", "--file", archive, "--directory", scratch, ".")
