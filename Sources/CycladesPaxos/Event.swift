@@ -80,8 +80,8 @@ public enum Effect {
   /// Replicas have diverged: their digests of the state after the slot `behind` differ.
   ///
   /// If `isOutvoted`, a quorum agrees on another state. This replica's state must not be served,
-  /// and must be rebuilt from a peer. Otherwise no quorum agrees, and the shell can only alert an
-  /// operator.
+  /// and must be rebuilt from a peer; it keeps its vote meanwhile. Otherwise no quorum agrees, and
+  /// the shell can only alert an operator.
   case stateDiffers(behind: Slot, isOutvoted: Bool)
   /// The role, the known leader or the ballot changed.
   case roleChanged(Role, leader: NodeID?, ballot: Ballot)

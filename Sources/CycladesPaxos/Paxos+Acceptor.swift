@@ -42,10 +42,8 @@ extension Paxos {
   /// Whether a follower can accept an entry for a slot. Besides `hasRoom(for:)` there is a limit in
   /// bytes, which does not apply to an entry that replaces another or directly follows the decided,
   /// durable slots.
-  ///
-  /// An outvoted replica takes no new slots: it drops its log once all of it is decided.
   func canHold(_ slot: Slot) -> Bool {
-    hasRoom(for: slot) && (slot <= window.last || !audit.isOutvoted)
+    hasRoom(for: slot)
       && (slot <= max(window.last, min(commit, durable) + 1)
         || window.byteCount < 2 * configuration.windowBytes)
   }

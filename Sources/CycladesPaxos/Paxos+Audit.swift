@@ -16,6 +16,9 @@
 // reported and all replicas keep their states until the missing members are back. Only when all
 // have replied does the leader's state break the tie, for one replica at a time.
 //
+// A verdict is on the state, not on the log. An outvoted replica neither leads nor serves, but goes on
+// voting and accepting entries until the shell has replaced its state. So no verdict costs a quorum.
+//
 // The digest is not part of the entries: it would stay in the log after its leader was outvoted.
 
 /// The audit state of a replica.
@@ -27,7 +30,7 @@ struct Audit {
   var challenged: Slot = 0
   /// A quorum agrees on another state.
   var isOutvoted = false
-  /// The replica once dropped its state, perhaps for a fault that recurs when it replays the log.
+  /// The replica once lost its state, perhaps for a fault that recurs when it replays the log.
   var wasRebuilt = false
 
   /// Set in the token of a pre-vote whose sender doubts its state. Release f7f63ae only echoes the
@@ -83,6 +86,18 @@ extension Paxos {
     swap(&outbox, &effects)
     defer { swap(&outbox, &effects) }
     becomeOutvoted(after: commit)
+  }
+
+  /// Forgets all that was known of the state, which the shell has replaced. Report the new digest next.
+  package mutating func replaceState() {
+    audit.wasRebuilt = audit.wasRebuilt || audit.isOutvoted
+    (audit.isOutvoted, audit.challenged) = (false, 0)
+    audit.digests.replaceState()
+  }
+
+  /// A decided entry that is still in memory. All others are durable in the shell's log.
+  package func decidedPayload(_ slot: Slot) -> Payload? {
+    slot <= commit && window.holds(slot) ? window.entry(slot).payload : nil
   }
 
   // MARK: Leader
@@ -183,7 +198,7 @@ extension Paxos {
     guard let last = tied.last else { return }
     outbox.append(.stateDiffers(behind: last.slot, isOutvoted: false))
     // A member that has not replied may side with the dissenter. And while one is catching up, a
-    // second one must not drop its copy.
+    // second one must not give up its state.
     let complete = tied.last { round in
       peers.allSatisfy { $0.member.kind.votes && round.reply(of: $0.member.id) != nil }
     }

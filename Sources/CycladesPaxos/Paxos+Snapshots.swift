@@ -11,7 +11,7 @@ extension Paxos {
   /// because it has proposed beyond its applied slots and must apply them itself. A snapshot older
   /// than the applied state would apply slots twice.
   public func canInstall(through slot: Slot) -> Bool {
-    role != .leader && !audit.isOutvoted && slot > commit && slot <= Paxos.slotMax
+    role != .leader && slot > commit && slot <= Paxos.slotMax
   }
 
   mutating func compacted(through slot: Slot) {
@@ -24,8 +24,7 @@ extension Paxos {
   mutating func installed(through slot: Slot, _ schedule: MembershipSchedule?) {
     guard canInstall(through: slot) else { return }
     commit = slot
-    audit.digests.replaceState()
-    audit.challenged = 0
+    replaceState()
     if let schedule, schedule != self.schedule {
       self.schedule = schedule
       // Votes requested from the previous members no longer count.

@@ -92,6 +92,7 @@ struct StateDigests {
   /// Forgets what was known about a state that a snapshot has replaced.
   mutating func replaceState() {
     checkpoints.removeAll { $0.own != nil }
+    oldest = newest + 1
     matched = 0
     mismatched = 0
   }

@@ -7,6 +7,8 @@ public struct Reply {
   private var elementBytes = 0
   /// Whether bytes were dropped because they exceeded the limit; see `limitNext`.
   package private(set) var isOverfull = false
+  /// Set by a command to have audits forget all replies so far, those of its own request included.
+  package var restartsDigest = false
 
   /// Makes an empty reply.
   public init() {}

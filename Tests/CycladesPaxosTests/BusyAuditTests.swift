@@ -121,7 +121,7 @@ import Testing
       apply(through: 5, on: &node, digest: Self.right).contains("to 1: audit reply 1.1 slot 5"))
   }
 
-  @Test("an outvoted replica refuses reads that wait, takes no new slots and offers no snapshot")
+  @Test("an outvoted replica refuses reads that wait and offers no snapshot, but accepts entries")
   func outvoted() throws {
     var node = try follower(digest: Self.right)
     apply(through: 2, on: &node, digest: Self.wrong)
@@ -129,7 +129,8 @@ import Testing
     _ = node.step(.readHere(id: 7))
     #expect(node.receive(verdict(2), from: 1).contains("read 7 refused"))
     #expect(node.step(.readHere(id: 8)) == ["read 8 refused"])
-    #expect(node.receive(.accept(entry(3, first, commit: 2)), from: 1) == [])
+    _ = node.receive(.accept(entry(3, first, commit: 2)), from: 1)
+    #expect(node.core.last == 3)
     #expect(node.receive(.fetch(from: 1), from: 3) == [])
     #expect(node.receive(.stand(first), from: 1) == [])
   }

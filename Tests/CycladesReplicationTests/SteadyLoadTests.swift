@@ -7,7 +7,7 @@ import Testing
 @testable import CycladesReplication
 
 /// Counts commands. A test can change the count behind the log's back, and give it things that expire.
-private final class Tally: StateMachine, ExpiringMachine {
+private final class Tally: StateMachine, ExpiringMachine, LendingMachine {
   var value: UInt64 = 0
   /// Expired items; each entry removes one.
   var expired = 0
@@ -15,6 +15,7 @@ private final class Tally: StateMachine, ExpiringMachine {
   var isTicking = false
   /// Whether this copy goes wrong whenever it applies the hundredth command.
   var isFaulty: () -> Bool = { false }
+  var isLent = false
   private var time: UInt64 = 0
 
   func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
@@ -86,7 +87,7 @@ private final class Tally: StateMachine, ExpiringMachine {
     tally(trio, host).map { $0.value > 0 && $0.value < Self.error } ?? false
   }
 
-  @Test("a diverged replica is found and dropped within five heartbeats", arguments: 0..<3)
+  @Test("a diverged replica is found within five heartbeats", arguments: 0..<3)
   func found(victim: Int) throws {
     try withTrio { trio in
       let writer = (victim + 1) % 3
@@ -94,7 +95,9 @@ private final class Tally: StateMachine, ExpiringMachine {
       let wrong = try #require(tally(trio, victim))
       wrong.value += Self.error
       #expect(
-        try load(trio, at: writer, for: .milliseconds(250)) { tally(trio, victim) !== wrong })
+        try load(trio, at: writer, for: .milliseconds(250)) {
+          trio.hosts[victim].counters.audits.begunAnew > 0
+        })
       #expect(try load(trio, at: writer, for: .seconds(2)) { isSound(trio, victim) })
       #expect(trio.hosts.map(\.counters.audits.begunAnew) == (0..<3).map { $0 == victim ? 1 : 0 })
     }
@@ -136,7 +139,7 @@ private final class Tally: StateMachine, ExpiringMachine {
     }
   }
 
-  @Test("a replica that restarts between its verdict and its drop is still outvoted")
+  @Test("a replica that restarts between its verdict and its rebuild is still outvoted")
   func restart() throws {
     try withTrio { trio in
       try load(trio, for: .milliseconds(100))
@@ -148,10 +151,45 @@ private final class Tally: StateMachine, ExpiringMachine {
       #expect(trio.hosts[1].member(0)?.core.isOutvoted == true)
       try trio.crash(1, isSilent: false)
       #expect(trio.hosts[1].member(0)?.core.isOutvoted == true)
-      #expect(try load(trio, for: .seconds(2)) { trio.hosts[1].member(0) == nil })
-      #expect(try load(trio, for: .seconds(2)) { isSound(trio, 1) })
+      #expect(
+        try load(trio, for: .seconds(2)) { trio.hosts[1].member(0)?.core.isOutvoted == false })
+      #expect(isSound(trio, 1))
       try trio.crash(1, isSilent: false)
       #expect(trio.hosts[1].member(0)?.core.isOutvoted == false)
+    }
+  }
+
+  @Test("an outvoted replica keeps its vote, and the only surviving copy of acknowledged writes")
+  func keepsVote() throws {
+    try withTrio { trio in
+      try load(trio, for: .milliseconds(100))
+      tally(trio, 1)?.value += Self.error
+      // Without a snapshot, the state stays wrong for as long as this leader lives.
+      tally(trio, 0)?.isLent = true
+      #expect(try load(trio, for: .seconds(1)) { trio.hosts[1].counters.audits.begunAnew > 0 })
+      trio.world.block(from: 0, to: 2, true)
+      let goal = trio.times.count + 100
+      #expect(try load(trio, for: .milliseconds(400)) { trio.times.count >= goal })
+      let acknowledged = integer(trio.reply)
+      #expect(!isSound(trio, 1) && tally(trio, 2)!.value < acknowledged)
+      trio.hosts[0].abandon()
+      #expect(
+        try load(trio, at: 1, for: .seconds(3)) { isSound(trio, 1) && trio.times.count > goal + 50 }
+      )
+      #expect(integer(trio.reply) > acknowledged && integer(trio.reply) < Self.error)
+    }
+  }
+
+  @Test("an outvoted replica of an idle group is rebuilt too")
+  func idle() throws {
+    try withTrio { trio in
+      try load(trio, for: .milliseconds(100))
+      try trio.run(for: .seconds(1))
+      tally(trio, 2)?.value += Self.error
+      trio.submit()
+      try trio.run(for: .seconds(2))
+      #expect(isSound(trio, 2) && tally(trio, 2)?.value == tally(trio, 0)?.value)
+      #expect(trio.hosts.allSatisfy { $0.member(0)?.core.isQuiet == true })
     }
   }
 

@@ -9,7 +9,7 @@ import CycladesPaxos
 /// generation, and refuse a copy; see `ReplicaHost+BootIDs.swift`.
 package struct BootID: Sendable, Equatable {
   /// The incarnation of the folder.
-  var incarnation: UInt64
+  package var incarnation: UInt64
   /// The folder's generation at the start; in a peer's `BootRecord`, the highest one heard.
   var generation: UInt64
   /// Random and not 0. A build before the first release sends 0.

@@ -57,3 +57,10 @@ package protocol AnnouncingMachine: AnyObject {
   /// entries that its predecessor has already committed and announced.
   var isAnnouncing: Bool { get set }
 }
+
+/// A machine whose replicas may differ in their replies at times, without any fault.
+package protocol IntermittentlyAuditedMachine: AnyObject {
+  /// While it is false, this replica takes no part in audits. The command that makes it true again
+  /// must set `Reply.restartsDigest`.
+  var isComparable: Bool { get }
+}

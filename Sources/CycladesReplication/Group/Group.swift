@@ -30,6 +30,8 @@ final class Group {
   private var halting: (any HaltingMachine)?
   /// The machine, if it announces what it applies.
   private var announcing: (any AnnouncingMachine)?
+  /// The machine, if there are times when its replicas cannot be compared.
+  private var audited: (any IntermittentlyAuditedMachine)?
   unowned let host: any GroupHost
   private let provider: EntryProvider
 
@@ -62,8 +64,8 @@ final class Group {
   var reply = Reply()
   /// The promised ballot when the replica was created.
   private let promisedAtStart: Ballot
-  /// When an audit found that a quorum has a different state from this replica.
-  private var outvotedAt: UInt64?
+  /// Set from an audit's verdict against this replica until its state is replaced.
+  private(set) var rebuild: StateRebuild?
   /// When this node last was a member or knew a leader, which implies that it is treated as one.
   private var heardAt: UInt64 = 0
   /// When this node last knew of a leader.
@@ -83,7 +85,6 @@ final class Group {
   private static let overtakenBytesMin = 1024
   /// A non-member that hears of no leader for this long, in nanoseconds, drops its replica.
   static let silenceMax: UInt64 = 5_000_000_000
-  private static let rebuildDelayMax: UInt64 = 1_000_000_000
   /// How long expired state may remain in a group without writes, in milliseconds.
   private static let expiryDelay: UInt64 = 500
 
@@ -96,12 +97,7 @@ final class Group {
     self.host = host
     provider = EntryProvider(group: id, index: index, host: host)
     machine = recovered.machine
-    warming = recovered.machine as? any WarmingMachine
-    bounded = recovered.machine as? any BoundedMachine
-    expiring = recovered.machine as? any ExpiringMachine
-    halting = recovered.machine as? any HaltingMachine
-    announcing = recovered.machine as? any AnnouncingMachine
-    if let failure = halting?.failure { throw failure }
+    if let failure = (machine as? any HaltingMachine)?.failure { throw failure }
     promisedAtStart = recovered.paxos.promised
     sessions = recovered.sessions
     chain = recovered.chain
@@ -129,6 +125,16 @@ final class Group {
     } catch {
       throw ReplicationError(.badConfiguration, "group \(configuration.id): \(error)")
     }
+    findCapabilities()
+  }
+
+  private func findCapabilities() {
+    warming = machine as? any WarmingMachine
+    bounded = machine as? any BoundedMachine
+    expiring = machine as? any ExpiringMachine
+    halting = machine as? any HaltingMachine
+    announcing = machine as? any AnnouncingMachine
+    audited = machine as? any IntermittentlyAuditedMachine
   }
 
   /// Whether this node leads the group.
@@ -172,6 +178,7 @@ final class Group {
   func tick(now: UInt64, present: [NodeID]) {
     if core.leader != nil { ledAt = now }
     step(.tick(now: now))
+    if rebuild != nil { continueRebuild(now: now) }
     if leads, !drainExpired(), !hasWork, !expireIfDue(), !staysAwake {
       step(.idle(present: present))
     }
@@ -204,8 +211,7 @@ final class Group {
     guard deadline <= logTime + 1 ? logTime < time : deadline + Self.expiryDelay <= time else {
       return false
     }
-    wake()
-    if core.canPropose, core.last == core.commit { proposeEmpty() }
+    advanceLog()
     return true
   }
 
@@ -240,19 +246,22 @@ final class Group {
   func install(_ state: SnapshotAssembly.State, through slot: Slot) {
     precondition(slot > core.applied && !leads, "a snapshot must not set a replica back")
     wake()
-    host.retired.add(machine)
-    machine = state.machine
-    warming = state.machine as? any WarmingMachine
-    bounded = state.machine as? any BoundedMachine
-    expiring = state.machine as? any ExpiringMachine
-    halting = state.machine as? any HaltingMachine
-    announcing = state.machine as? any AnnouncingMachine
-    sessions = state.head.sessions
-    logTime = state.head.logTime
-    chain = state.head.chain
+    adopt(state)
     core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects)
     noteState(after: slot)
     runEffects()
+  }
+
+  private func adopt(_ state: SnapshotAssembly.State) {
+    host.retired.add(machine)
+    machine = state.machine
+    findCapabilities()
+    sessions = state.head.sessions
+    logTime = state.head.logTime
+    chain = state.head.chain
+    guard let ended = rebuild.take() else { return }
+    if let unused = ended.machine { host.retired.add(unused) }
+    host.stateRebuilt(index)
   }
 
   /// Appends the accepted but undecided entries to the log again, so that older segments can go.
@@ -446,7 +455,7 @@ final class Group {
       case .provideSnapshot(let peer):
         if !repair(peer, from: core.compacted) { host.offerSnapshot(index, to: peer) }
       case .stateDiffers(let slot, let isOutvoted):
-        if isOutvoted { outvotedAt = host.reactor.now.nanoseconds }
+        if isOutvoted { rebuild = StateRebuild(after: core.applied) }
         host.stateDiffers(index, after: slot, isOutvoted: isOutvoted)
       case .readReady(let id): complete(read: id)
       case .readRefused(let id): redirect(id)
@@ -537,15 +546,41 @@ extension Group {
   private func noteState(after slot: Slot) {
     appliedSlot = slot
     logClock.note(machine.timeElsewhere, at: host.reactor.now)
+    if audited?.isComparable == false { return }
     core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
   }
+}
 
-  /// Whether to rebuild the replica now, because its state has diverged.
-  ///
-  /// Its log is correct and others may depend on it, so it is kept until all of it is decided, or
-  /// for a short time if there is no leader.
-  func needsRebuild(now: UInt64) -> Bool {
-    guard let outvotedAt else { return false }
-    return core.commit == core.last || now - outvotedAt > Self.rebuildDelayMax
+// MARK: - Rebuilding an outvoted state
+
+extension Group {
+  /// Begins to replay the log on a peer's snapshot, which must be durable.
+  func rebuild(from state: SnapshotAssembly.State, after slot: Slot) {
+    rebuild?.begin(with: state, after: slot)
+  }
+
+  private func continueRebuild(now: UInt64) {
+    if let leader = core.leader, !host.isReceivingSnapshot(index), rebuild!.shouldAsk(now: now) {
+      var header = SnapshotID(anyOf: id, from: rebuild!.slotMin)
+        .header(.snapshotPull, index: 0, cluster: host.cluster, node: host.node)
+      host.send(&header, RawSpan(), to: leader)
+    }
+    let state = rebuild!.replay(through: appliedSlot, of: id, retired: host.retired) {
+      core.decidedPayload($0) as! EntryPayload?
+        ?? host.log.payload(group: index, slot: $0, cluster: host.cluster, pool: host.pool)
+    }
+    guard let state else { return }
+    if let failure = (state.machine as? any HaltingMachine)?.failure { return host.halt(failure) }
+    adopt(state)
+    core.replaceState()
+    noteState(after: appliedSlot)
+    runEffects()
+  }
+
+  /// Adds an empty entry if this node leads and the group is idle.
+  func advanceLog() {
+    guard leads else { return }
+    wake()
+    if core.canPropose, core.last == core.commit { proposeEmpty() }
   }
 }

@@ -38,6 +38,8 @@ protocol GroupHost: AnyObject {
   /// Whether a peer's snapshot of the group is arriving.
   func isReceivingSnapshot(_ group: Int) -> Bool
   func stateDiffers(_ group: Int, after slot: Slot, isOutvoted: Bool)
+  /// An outvoted replica has a new state, which is durable.
+  func stateRebuilt(_ group: Int)
   /// Stops the host, because a machine has halted.
   func halt(_ error: ReplicationError)
   /// Counts copied command bytes.

@@ -1,5 +1,5 @@
 /// An empty file that marks a group's replica as outvoted in an audit. It exists from the verdict
-/// until the replica is dropped, so that a restart in between does not revive the diverged state.
+/// until the state is replaced, so that a restart in between does not revive the diverged state.
 struct OutvotedMarker {
   private let folder: String
   private let path: String

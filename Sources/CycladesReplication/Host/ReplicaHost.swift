@@ -293,7 +293,6 @@ public final class ReplicaHost {
       guard let replica = member(index), !replica.core.isQuiet else { continue }
       replica.tick(now: now, present: peerDirectory.present)
       if replica.hasLeft(now: now) { leave(index) }
-      if replica.needsRebuild(now: now) { rebuild(index) }
     }
     if now >= sweep.dueAt {
       sweep.dueAt = now + Self.sweepInterval

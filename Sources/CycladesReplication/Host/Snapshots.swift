@@ -306,12 +306,20 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func serve(_ header: WireHeader, to peer: NodeID) {
     let id = SnapshotID(header)
+    if id.isAny { return serveOutvoted(peer, Int(id.group), from: id.slot) }
     guard let snapshot = ([stored[Int(id.group)]] + retiring).first(where: { $0?.id == id }),
       let snapshot
     else { return offer(Int(id.group), to: peer) }
     guard header.token < UInt64(snapshot.frameCount), host.mayShare(snapshot) else { return }
     pulledAt[id] = host.reactor.now.nanoseconds
     provider.provide(Int(header.token), of: snapshot, to: peer)
+  }
+
+  /// Offers a peer a snapshot to rebuild its state from. It asks again until it gets one.
+  private func serveOutvoted(_ peer: NodeID, _ group: Int, from slot: Slot) {
+    guard let replica = host.replica(group), replica.leads else { return }
+    guard replica.core.applied >= slot else { return replica.advanceLog() }
+    _ = offer(group, to: peer, covering: slot, now: host.reactor.now.nanoseconds)
   }
 
   // MARK: Receiving
@@ -351,8 +359,9 @@ final class Snapshots: SnapshotWriterOwner {
 
   private func consider(_ offer: WireHeader, from peer: NodeID, _ now: UInt64) {
     let group = Int(offer.group)
-    guard let replica = host.replica(group), replica.core.canInstall(through: offer.slot),
-      offer.count >= 2
+    guard let replica = host.replica(group), offer.count >= 2,
+      replica.core.canInstall(through: offer.slot)
+        || replica.rebuild?.takesSnapshot(of: offer.slot) == true
     else { return }
     if let receiver = receivers[group] {
       // The source may offer a newer snapshot, but keeps the first while it is being pulled.
@@ -380,7 +389,9 @@ final class Snapshots: SnapshotWriterOwner {
       host.logger.warning(
         "snapshot transfer failed", metadata: ["group": "\(group)", "reason": "\(reason)"])
     case .complete(let state, let snapshot):
-      guard let replica = host.replica(group), replica.core.canInstall(through: snapshot.slot)
+      guard let replica = host.replica(group),
+        replica.core.canInstall(through: snapshot.slot)
+          || replica.rebuild?.takesSnapshot(of: snapshot.slot) == true
       else {
         host.retired.add(state.machine)
         return remove(snapshot)
@@ -391,8 +402,13 @@ final class Snapshots: SnapshotWriterOwner {
         self.writer = nil
       }
       store(snapshot)
-      host.log.installed(group: group, through: snapshot.slot)
-      replica.install(state, through: snapshot.slot)
+      if replica.core.canInstall(through: snapshot.slot) {
+        host.log.installed(group: group, through: snapshot.slot)
+        replica.install(state, through: snapshot.slot)
+      } else {
+        replica.rebuild(from: state, after: snapshot.slot)
+      }
+      Coverage.mark(.snapshotInstalled)
       counters.installed += 1
       host.logger.info(
         "snapshot installed",

@@ -51,6 +51,7 @@ enum Applier {
         }
         sessions.record(request, replies: reply.bytes)
         chain = WireHeader.checksum(ofBody: reply.bytes.rawSpan, cluster: chain).low
+        if reply.restartsDigest { (chain, reply.restartsDigest) = (0, false) }
         verdict = .replay(reply.bytes)
       }
       report(request, verdict)

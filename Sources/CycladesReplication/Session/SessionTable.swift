@@ -34,14 +34,14 @@ struct SessionTable {
   }
 
   private static let replyBytesMax = 4 << 20
-  private static let allBytesMax = 32 << 20
+  private let allBytesMax = Knobs.current.nodeReplyBytesMax
 
   private var sessions: [Session] = []
   /// The size of all cached replies.
   private var replyBytes = 0
   let sessionsMax: Int
 
-  init(sessionsMax: Int = 1024) {
+  init(sessionsMax: Int = Knobs.current.nodeSessionsMax) {
     precondition(sessionsMax > 0)
     self.sessionsMax = sessionsMax
   }
@@ -75,7 +75,8 @@ struct SessionTable {
     let kept = replies.count <= Self.replyBytesMax ? replies : []
     sessions[position].replies.append((request.sequence, kept))
     replyBytes += kept.count
-    while replyBytes > Self.allBytesMax {
+    while replyBytes > allBytesMax {
+      Coverage.mark(.nodeReplyEvicted)
       let holding = sessions.indices.filter { index in
         sessions[index].replies.contains { !$0.bytes.isEmpty }
       }
@@ -98,6 +99,7 @@ struct SessionTable {
   private mutating func find(_ id: UInt64, _ slot: Slot) -> Int {
     if let position = sessions.firstIndex(where: { $0.id == id }) { return position }
     if sessions.count == sessionsMax {
+      Coverage.mark(.nodeSessionEvicted)
       // Evict the least recently used. Insertion order, the same on all replicas, breaks ties.
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       forgetReplies(of: oldest) { _ in true }
@@ -132,7 +134,7 @@ struct SessionTable {
   }
 
   /// Decodes a table; `nil` if the bytes are malformed.
-  init?(_ input: inout ByteReader, sessionsMax: Int = 1024) {
+  init?(_ input: inout ByteReader, sessionsMax: Int = Knobs.current.nodeSessionsMax) {
     self.init(sessionsMax: sessionsMax)
     guard let count = input.read(UInt32.self), count <= UInt32(sessionsMax) else { return nil }
     for _ in 0..<count {

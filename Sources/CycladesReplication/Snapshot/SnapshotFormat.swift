@@ -21,9 +21,6 @@ import CycladesTransport
 /// position is never mistaken for the expected one. A replica that installs a snapshot stores the
 /// frames unchanged, and can serve them to others.
 enum SnapshotFormat {
-  /// The target size of a part, in bytes. Encoding or restoring one blocks the event loop, at this
-  /// size for about 0.3 ms.
-  static let partBytesTarget = 64 << 10
   /// The most bytes of a part in one frame.
   static let frameBytesMax = 1 << 20
   /// Flag of a frame whose part continues in the next one.
@@ -75,6 +72,12 @@ struct SnapshotID: Hashable {
     self.slot = slot
     self.number = number
   }
+
+  /// In a pull, it asks for an offer of any snapshot of `slot` or later. Release 0.2.0 offers the one
+  /// that it has, as for any other snapshot that it does not know.
+  init(anyOf group: UInt32, from slot: Slot) { self.init(group: group, slot: slot, number: 0) }
+
+  var isAny: Bool { number == 0 }
 
   /// The header of a frame of this snapshot, or of an offer or pull for it.
   func header(
@@ -170,7 +173,7 @@ struct SnapshotFrames {
     if cut == part.byteCount {
       part.removeAll()
       cut = 0
-      guard source.next(into: &part, byteCountTarget: SnapshotFormat.partBytesTarget) else {
+      guard source.next(into: &part, byteCountTarget: Knobs.current.snapshotPartBytes) else {
         return Frame(kind: .snapshotEnd)
       }
     }

@@ -53,24 +53,55 @@ extension Cluster {
     node.outvotedAt = now
   }
 
-  /// Whether to rebuild an outvoted replica now. Its log is still correct, and is kept until all of
-  /// it is decided or a timeout expires.
-  func mustRebuild(_ index: Int) -> Bool {
-    let node = nodes[index]
-    guard let outvotedAt = node.outvotedAt, let core = node.core else { return false }
-    return core.commit == core.last || now - outvotedAt > Cluster.outvotedTimeout
+  /// Takes the next step to rebuild an outvoted replica. With odd seeds it keeps its log, as a
+  /// `ReplicaHost` does. With even ones it drops that too, as after the loss of a snapshot.
+  func rebuildIfOutvoted(_ index: Int) {
+    guard let outvotedAt = nodes[index].outvotedAt, let core = nodes[index].core else { return }
+    if seed % 2 == 1 {
+      replaceState(of: index)
+    } else if core.commit == core.last || now - outvotedAt > Cluster.outvotedTimeout {
+      dropReplica(index)
+    }
   }
 
-  /// Rebuilds a replica: drops its state and log, but keeps its promises.
-  func rebuild(_ index: Int) {
+  /// Copies the leader's state, and replays the log on it once this replica has applied as much.
+  private func replaceState(of index: Int) {
+    let node = nodes[index]
+    guard var (machine, slot) = node.replacement else {
+      guard let leader = node.core!.leader.map({ Int($0.rawValue) - 1 }),
+        nodes[leader].core?.role == .leader, !nodes[leader].isCorrupt,
+        network.isOpen(from: leader, to: index), random.chance(200)
+      else { return }
+      return node.replacement = (nodes[leader].machine, nodes[leader].applied)
+    }
+    guard slot <= node.applied else { return }
+    while slot < node.applied {
+      _ = machine.apply(decided[Int(slot)] as! Command)
+      slot += 1
+    }
+    trace.note(at: now, "\(node.id) replaces its state")
+    (node.machine, node.isCorrupt) = (machine, false)
+    endRebuild(index)
+    node.core!.replaceState()
+    noteState(of: index)
+    perform(index)
+  }
+
+  /// Records that a replica has a new state.
+  func endRebuild(_ index: Int) {
+    if nodes[index].outvotedAt != nil { statistics.begunAnew += 1 }
+    (nodes[index].outvotedAt, nodes[index].replacement) = (nil, nil)
+  }
+
+  /// Drops a replica's state and log, but keeps its promises.
+  private func dropReplica(_ index: Int) {
     let node = nodes[index]
     trace.note(at: now, "\(node.id) drops its state and log to rebuild")
-    statistics.begunAnew += 1
     node.forgotten = max(node.forgotten, node.core!.last)
     let promised = node.core!.ballot
     crash(index)
     node.disk.dropLog(promising: promised)
-    node.outvotedAt = nil
+    endRebuild(index)
     start(index)
   }
 

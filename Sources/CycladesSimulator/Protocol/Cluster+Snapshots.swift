@@ -177,6 +177,7 @@ extension Cluster {
     statistics.installs += 1
     trace.note(at: now, "\(node.id) installs a snapshot of \(snapshot.slot)")
     restore(snapshot, on: index)
+    endRebuild(index)
     node.disk.begin(after: snapshot.slot)
     // This node will never apply these slots, so the outcomes are unknown.
     for (slot, command) in node.proposals where slot <= snapshot.slot {

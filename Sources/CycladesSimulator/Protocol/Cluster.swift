@@ -135,10 +135,7 @@ package final class Cluster {
       tickFailureDetector(node)
       guard nodes[node].generation == generation else { return }
       if !nodes[node].core!.isQuiet { tick(node) }
-      if nodes[node].generation == generation, mustRebuild(node) {
-        rebuild(node)
-        return
-      }
+      if nodes[node].generation == generation { rebuildIfOutvoted(node) }
       if nodes[node].generation == generation { schedule(event, after: Cluster.tick) }
     case .deliver(let message, let from, let incarnation, let to, let connection):
       guard nodes[to].isUp, network.isOpen(from: from, to: to, connection),
@@ -325,6 +322,7 @@ package final class Cluster {
     node.held = []
     node.isWritingSnapshot = false
     node.download = nil
+    node.replacement = nil
     node.crashCountdown = nil
     node.pausedUntil = 0
     node.stalledFor = 0

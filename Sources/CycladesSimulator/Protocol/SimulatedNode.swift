@@ -24,6 +24,8 @@ package final class SimulatedNode {
   var isCorrupt = false
   /// The simulation time at which it was outvoted. Survives a restart.
   var outvotedAt: UInt64?
+  /// The leader's state after a slot, on which an outvoted replica is to replay its log.
+  var replacement: (machine: Machine, slot: Slot)?
   /// Incremented on every start and crash, so that events for an earlier process are ignored.
   var generation = 0
   /// Numbers the syncs, so that one that was rescheduled completes only once.

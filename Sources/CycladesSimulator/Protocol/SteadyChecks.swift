@@ -101,7 +101,7 @@ struct SteadyChecks {
         .agreement, "the divergence of node \(node) is not detected within five heartbeats")
     }
     cluster.statistics.detection = cluster.now - plantedAt
-    expectEventually("the outvoted replica is not dropped") {
+    expectEventually("the outvoted replica is not rebuilt") {
       cluster.statistics.begunAnew > rebuilt
     }
     expectCatchUp()

@@ -1,0 +1,23 @@
+/// Limits that are fixed in production. Each seed of the simulator draws its own tiny ones, so that a
+/// few seconds of load reach what otherwise takes gigabytes.
+///
+/// Some decide what replicas apply, so all nodes of a cluster must have the same.
+package struct Knobs: Sendable {
+  /// The target size of a part of a snapshot. Encoding or restoring one blocks the event loop, at this
+  /// size for well below a millisecond.
+  package var snapshotPartBytes = 64 << 10
+  /// The target size of a part of a split, which is one entry of the target's log.
+  package var migrationPartBytes = 128 << 10
+  /// The target size of a piece of a value that a transaction transfers.
+  package var transferPieceBytes = 1 << 20
+  /// The sessions of nodes that a group deduplicates, and the size of their cached replies.
+  package var nodeSessionsMax = 1024
+  package var nodeReplyBytesMax = 32 << 20
+  /// The sessions of clients that a shard deduplicates, and the size of their cached replies.
+  package var clientSessionsMax = 4096
+  package var clientReplyBytesMax = 16 << 20
+
+  @TaskLocal package static var current = Knobs()
+
+  package init() {}
+}
