@@ -4,6 +4,8 @@
 
 #include "CCycladesTable.h"
 
+#include <string.h>
+
 /*
  *   0      8         12          16      20      22     23     24
  *   | u64  | u32     | u32       | u32   | u16   | u8   | u8   | key | cyc_wide | value |
@@ -60,6 +62,13 @@ static inline const uint8_t *cyc_entry_value_const(const cyc_entry *entry) {
 static inline unsigned cyc_entry_tree_count(const cyc_entry *entry) {
   const bool has_trees = entry->kind & CYC_KIND_TREES && !entry->is_compact;
   return has_trees ? entry->value_length / sizeof(cyc_tree) : 0;
+}
+
+/* Whether an entry is visited before another one. */
+static inline bool cyc_entry_precedes(const cyc_entry *a, const cyc_entry *b) {
+  if (a->hash != b->hash) return a->hash < b->hash;
+  if (a->key_length != b->key_length) return a->key_length < b->key_length;
+  return memcmp(a->bytes, b->bytes, a->key_length) < 0;
 }
 
 /* The length of the value, whatever its encoding: that of a string, or of a collection's trees. */

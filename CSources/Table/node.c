@@ -9,6 +9,12 @@
 enum { LEAF_MERGED = LEAF_MAX * 3 / 4 };
 enum { FAN_MIN = FAN / 4, FAN_MERGED = FAN * 3 / 4 };
 
+_Thread_local uint32_t cyc_leaf_limit = LEAF_MAX;
+
+void cyc_tree_limit_leaves(uint32_t bytes) {
+  cyc_leaf_limit = bytes != 0 && bytes < LEAF_MAX ? bytes : LEAF_MAX;
+}
+
 /* ---- Nodes ------------------------------------------------------------------------------------*/
 
 static leaf *leaf_create(uint32_t capacity) {
@@ -180,7 +186,7 @@ static uint64_t leaf_middle(const cyc_node *node) {
 static cyc_node *leaf_add(cyc_node **slot, uint64_t rank, const new_item *item, bool is_large) {
   cyc_node *node = *slot;
   const uint32_t size = new_item_size(item);
-  if (node->fill == 0 || (node->used + size <= LEAF_MAX && node->fill < UINT16_MAX)) {
+  if (node->fill == 0 || (node->used + size <= cyc_leaf_limit && node->fill < UINT16_MAX)) {
     leaf_insert(slot, rank, item);
     return NULL;
   }

@@ -19,6 +19,9 @@
 
 enum { LEAF_MAX = 1000, LEAF_MIN = LEAF_MAX / 4, FAN = 32 };
 
+/* The size at which a leaf is split: LEAF_MAX, except in simulations. */
+extern _Thread_local uint32_t cyc_leaf_limit;
+
 struct cyc_node {
   uint32_t references;
   uint16_t level; /* 0 for a leaf */

@@ -11,16 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Whether an entry is visited before another one. */
-static bool precedes(const cyc_entry *a, const cyc_entry *b) {
-  if (a->hash != b->hash) return a->hash < b->hash;
-  if (a->key_length != b->key_length) return a->key_length < b->key_length;
-  return memcmp(a->bytes, b->bytes, a->key_length) < 0;
-}
-
 static int order(const void *a, const void *b) {
   const cyc_entry *const *x = a, *const *y = b;
-  return precedes(*x, *y) ? -1 : precedes(*y, *x);
+  return cyc_entry_precedes(*x, *y) ? -1 : cyc_entry_precedes(*y, *x);
 }
 
 enum { FEW = 4 * CYC_LANES };
@@ -60,7 +53,7 @@ static void gather(chain *chain, const cyc_bucket *b, uint64_t cursor) {
   for (size_t i = 1; i < chain->count; i++) {
     const cyc_entry *entry = chain->few[i];
     size_t place = i;
-    for (; place > 0 && precedes(entry, chain->few[place - 1]); place--) {
+    for (; place > 0 && cyc_entry_precedes(entry, chain->few[place - 1]); place--) {
       chain->few[place] = chain->few[place - 1];
     }
     chain->few[place] = entry;

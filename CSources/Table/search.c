@@ -132,7 +132,7 @@ static void put(cyc_tree *tree, path *found, const new_item *item, cyc_tree_garb
     tree->digest -= item_hash(&found->item);
     if (length != 0) memcpy((uint8_t *)found->item.value, item->value, length);
   } else {
-    if (!may_splice(found) || (uint64_t)found->leaf->used + size > LEAF_MAX) {
+    if (!may_splice(found) || (uint64_t)found->leaf->used + size > cyc_leaf_limit) {
       cyc_tree_insert(tree, rank_of(found), item->key, item->value, length);
       return;
     }

@@ -172,6 +172,28 @@ cyc_table_state cyc_table_snapshot_begin(cyc_table *table) {
   return snapshot->state;
 }
 
+static int by_position(const void *a, const void *b) {
+  const cyc_entry *x = ((const kept *)a)->entry, *y = ((const kept *)b)->entry;
+  return cyc_entry_precedes(x, y) ? -1 : cyc_entry_precedes(y, x);
+}
+
+/* Sorts the entries of one bucket, whose lanes were filled in the order of arrival. */
+static void sort_queue(cyc_snapshot *snapshot) {
+  kept *items = snapshot->queue + snapshot->head;
+  if (snapshot->count > 2 * CYC_LANES) {
+    qsort(items, snapshot->count, sizeof *items, by_position);
+    return;
+  }
+  for (uint64_t i = 1; i < snapshot->count; i++) {
+    const kept item = items[i];
+    uint64_t place = i;
+    for (; place > 0 && cyc_entry_precedes(item.entry, items[place - 1].entry); place--) {
+      items[place] = items[place - 1];
+    }
+    items[place] = item;
+  }
+}
+
 /* Puts the unread entries of the bucket at the cursor into the queue, and moves the cursor on. */
 static void walk(cyc_table *table, cyc_snapshot *snapshot) {
   const cyc_space *space = snapshot->has_taken ? &snapshot->taken : &table->space;
@@ -186,6 +208,7 @@ static void walk(cyc_table *table, cyc_snapshot *snapshot) {
       push(snapshot, (kept){entry, cyc_heap_deadline(&space->heap, entry), false});
     }
   }
+  if (snapshot->count > 1) sort_queue(snapshot);
   snapshot->cursor = next;
   snapshot->walked = next == 0;
   /* The next bucket's entries load while these are written out. */

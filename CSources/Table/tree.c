@@ -203,7 +203,7 @@ void cyc_tree_exchange(
 /* Whether the leaf of a rank has other items and would be too large for them with so much more. */
 static bool is_crowded(const cyc_tree *tree, uint64_t rank, uint32_t more) {
   const cyc_node *leaf = leaf_at(tree, &rank);
-  return leaf->fill > 1 && (uint64_t)leaf->used + more > LEAF_MAX;
+  return leaf->fill > 1 && (uint64_t)leaf->used + more > cyc_leaf_limit;
 }
 
 void cyc_tree_replace(

@@ -73,6 +73,27 @@ struct ClientSessionTests {
     #expect(once(others.last!, 1, "INCR n") == ":2\\r\\n")
   }
 
+  @Test("merges do not revive an evicted session, but keep one whose anchor has it")
+  func evictedBeforeMerges() throws {
+    var lower = ClientSessions()
+    lower.trackEvictions(mayHaveMerged: false)
+    let plain = CommandNumber(session: lower.open(slot: 1, in: 0), sequence: 1, floor: 1)
+    let anchored = CommandNumber(
+      session: lower.open(slot: 1, in: 0, anchor: KeySlot(clamping: 5)), sequence: 1, floor: 1)
+    var (middle, upper) = (lower, lower)
+    #expect(middle.admit(plain, slot: 2) == .perform)
+    middle.record(plain, reply: [49])
+    for slot in 3..<UInt64(ClientSessions.sessionsMax) + 3 {
+      _ = (middle.open(slot: slot, in: 1), upper.open(slot: slot, in: 2))
+    }
+    middle.formUnion(upper, slots: (100..<200, 200..<300))
+    // What a merge knows of evictions must survive a restart.
+    call.shard.sessions = middle
+    lower.formUnion(try call.restored().shard.sessions, slots: (0..<100, 100..<300))
+    #expect(lower.admit(plain, slot: 9000) == .refuse(.unknownSession))
+    #expect(lower.admit(anchored, slot: 9000) == .perform)
+  }
+
   @Test("unacknowledged commands have a bound, and so have the bytes of their replies")
   func bounds() {
     let session = open()

@@ -254,9 +254,9 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back);
 uint64_t cyc_table_undo_bytes(const cyc_table *table);
 
 /*
- * Snapshots. After `begin`, `next` returns the table as it was then, piece by piece in no
- * particular order, while the table is being changed; `end` gives back what the snapshot holds, at
- * any time. One snapshot at a time.
+ * Snapshots. After `begin`, `next` returns the table as it was then, piece by piece, while the
+ * table is being changed; `end` gives back what the snapshot holds, at any time. One snapshot at a
+ * time. Keys come in the order of their positions, except those that change before they are read.
  */
 
 /* A part of one key's value: of a string at most the bytes asked for, of trees a run of packed

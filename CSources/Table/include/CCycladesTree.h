@@ -138,7 +138,7 @@ cyc_tree_key cyc_tree_score_key(double score, const uint8_t *bytes, uint32_t len
 double cyc_tree_score_of(const uint8_t *key);
 
 /* The longest run of packed items from a rank on that lies together and has at most `bytes` bytes,
- * but at least one item. */
+ * but at least one item. It ends with its leaf, so its length depends on the tree's history. */
 const uint8_t *cyc_tree_run(
     const cyc_tree *tree, uint64_t rank, uint32_t bytes, uint32_t *items, uint32_t *byte_count);
 
@@ -147,6 +147,10 @@ const uint8_t *cyc_tree_run(
  * earlier ones stay. */
 bool cyc_tree_append_run(
     cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items);
+
+/* Makes the calling thread split leaves at this size already; 0 restores the usual size. For
+ * simulations: no result may depend on it. */
+void cyc_tree_limit_leaves(uint32_t bytes);
 
 /* Checks the invariants; for tests and fuzzers. */
 bool cyc_tree_is_valid(const cyc_tree *tree);

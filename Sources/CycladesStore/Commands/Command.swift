@@ -152,6 +152,8 @@ public final class Command: Sendable {
   typealias Handler = @Sendable (inout Shard, borrowing Invocation, inout Reply) -> Void
   /// The handler; `nil` for a command that the server executes.
   let run: Handler?
+  /// Whether a shard executes it, and not the server.
+  package var runsInShard: Bool { run != nil }
   /// How a command can allocate more than its arguments and the current values take.
   enum Growth: Equatable, Sendable {
     /// Up to the offset in its second argument, in units of which `perByte` make a byte.

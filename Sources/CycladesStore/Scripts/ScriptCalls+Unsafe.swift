@@ -334,7 +334,7 @@
           }
         }
       }
-      if hasAllSlots, unsafe shard.pointee.changes?.firstSlot == nil { return true }
+      if hasAllSlots, unsafe shard.pointee.isUndisturbed { return true }
       let isOneKeyspace =
         unsafe shard.pointee.clusterVersion >= .v5
         && shard.pointee.scripts.context?.isClusterPort == false

@@ -42,10 +42,10 @@ struct CommandNumber: Equatable {
 /// the cached replies of the least recently used sessions are. An evicted reply, or one that does
 /// not fit at all, leaves a marker that its command was executed.
 struct ClientSessions: Equatable {
-  static let sessionsMax = 4096
+  static var sessionsMax: Int { Knobs.current.clientSessionsMax }
   /// The most unacknowledged commands that a session may have.
   static let windowMax: UInt64 = 1024
-  static let bytesMax = 16 << 20
+  private let bytesMax = Knobs.current.clientReplyBytesMax
 
   enum Verdict: Equatable {
     case perform
@@ -79,6 +79,10 @@ struct ClientSessions: Equatable {
   /// The ID of the newest session.
   var lastID: UInt64 = 0
 
+  /// No session with a higher ID was evicted from this shard, or from those that its slots came from.
+  /// `nil` below cluster version 6.
+  var evictedThrough: UInt64?
+
   private static let sessionBytes = 64
   private static let replyBytes = 32
   private static let roomBytes = 1 << 20
@@ -93,6 +97,8 @@ struct ClientSessions: Equatable {
     if sessions.count == Self.sessionsMax {
       let oldest = sessions.indices.min { sessions[$0].lastSlot < sessions[$1].lastSlot }!
       let gone = sessions.remove(at: oldest)
+      Coverage.mark(.clientSessionEvicted)
+      noteEviction(of: gone.id)
       byteCount -= Self.sessionBytes
       for reply in gone.replies { account(reply.bytes, -1) }
     }
@@ -104,13 +110,42 @@ struct ClientSessions: Equatable {
     return lastID
   }
 
+  private mutating func noteEviction(of id: UInt64) {
+    evictedThrough = evictedThrough.map { max($0, id) }
+  }
+
+  /// Begins to record evictions, and assumes the worst of the time before.
+  mutating func trackEvictions(mayHaveMerged: Bool) {
+    evictedThrough = evictedThrough ?? (mayHaveMerged || count == Self.sessionsMax ? lastID : 0)
+  }
+
+  private func mayHaveEvicted(_ id: UInt64) -> Bool {
+    index(of: id) == nil && evictedThrough.map { id <= $0 } ?? (count == Self.sessionsMax)
+  }
+
+  /// Below cluster version 6, anchors make no difference to a merge.
+  private func anchor(of id: UInt64) -> Int? {
+    evictedThrough == nil ? nil : SessionID.anchor(of: id).map { Int($0.rawValue) }
+  }
+
+  private func rank(of id: UInt64) -> (Int, UInt64) { (anchor(of: id) == nil ? 0 : 1, id) }
+
   /// Adds the sessions of a shard that is merged into this one. Both have a session that was opened
   /// before they were split. If one of them may have evicted it, its replies are incomplete, so it ends.
-  mutating func formUnion(_ other: ClientSessions) {
-    var united: [UInt64: Session] = [:]
-    for (one, rest) in [(self, other), (other, self)] {
+  /// The owner of an anchor has all replies of its session.
+  mutating func formUnion(_ other: ClientSessions, slots: (own: Range<Int>, other: Range<Int>)) {
+    var (united, other) = ([UInt64: Session](), other)
+    // Shards reach a cluster version one by one.
+    if evictedThrough ?? other.evictedThrough != nil {
+      trackEvictions(mayHaveMerged: true)
+      other.trackEvictions(mayHaveMerged: true)
+    }
+    for (one, slots, rest) in [(self, slots.own, other), (other, slots.other, self)] {
       for session in one.sessions where SessionID.isUnique(session.id) {
-        guard rest.count < Self.sessionsMax || rest.index(of: session.id) != nil else { continue }
+        if rest.mayHaveEvicted(session.id), anchor(of: session.id).map(slots.contains) != true {
+          Coverage.mark(.evictedSessionDroppedAtMerge)
+          continue
+        }
         var both = united[session.id] ?? session
         both.floor = max(both.floor, session.floor)
         let replies = Dictionary((both.replies + session.replies).map { ($0.sequence, $0.bytes) }) {
@@ -120,7 +155,10 @@ struct ClientSessions: Equatable {
         united[session.id] = both
       }
     }
-    sessions = united.values.sorted { $0.id < $1.id }.suffix(Self.sessionsMax)
+    // If there are too many, the oldest go, but those with an anchor last: a job fails without its own.
+    let all = united.values.sorted { rank(of: $0.id) < rank(of: $1.id) }
+    sessions = all.suffix(Self.sessionsMax).sorted { $0.id < $1.id }
+    for id in all.dropLast(count).map(\.id) + [other.evictedThrough ?? 0] { noteEviction(of: id) }
     (lastID, byteCount, keptBytes) = (max(lastID, other.lastID), count * Self.sessionBytes, 0)
     for reply in sessions.flatMap(\.replies) { account(reply.bytes, 1) }
   }
@@ -130,6 +168,7 @@ struct ClientSessions: Equatable {
     let floor = version >= .v5 ? lastID : 0
     self = ClientSessions()
     lastID = max(floor, new)
+    if version >= .v6 { evictedThrough = new }
   }
 
   /// Decides whether to execute a command, and drops the cached replies below its floor.
@@ -168,7 +207,7 @@ struct ClientSessions: Equatable {
       preconditionFailure("a command was executed without its session")
     }
     let size = Self.keptBytes(reply)
-    let fits = keptBytes + size <= Self.bytesMax || makeRoom(for: size, in: index)
+    let fits = keptBytes + size <= bytesMax || makeRoom(for: size, in: index)
     let kept = fits ? reply : nil
     account(kept, 1)
     sessions[index].replies.insert((number.sequence, kept), at: place(of: number.sequence, index))
@@ -178,9 +217,10 @@ struct ClientSessions: Equatable {
   /// fits. Returns false, and evicts nothing, if this session alone would exceed the limit.
   private mutating func makeRoom(for size: Int, in index: Int) -> Bool {
     let own = sessions[index].replies.reduce(0) { $0 + Self.keptBytes($1.bytes) }
-    guard own + size <= Self.bytesMax else { return false }
+    guard own + size <= bytesMax else { return false }
+    Coverage.mark(.clientReplyEvicted)
     // Free some extra, so that not every reply has to scan all sessions.
-    let end = Self.bytesMax - max(size, Self.roomBytes)
+    let end = bytesMax - max(size, Self.roomBytes)
     // Ties are broken by session ID, so that all replicas agree.
     let others = sessions.indices.filter { $0 != index }
       .sorted { (sessions[$0].lastSlot, $0) < (sessions[$1].lastSlot, $1) }

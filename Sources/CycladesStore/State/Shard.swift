@@ -27,6 +27,7 @@ struct Shard: ~Copyable {
     }
   }
   var meter: ShardMeter?
+  var plantedBug: TransactionBug?
   var scope = CommandScope()
   /// Why the current command goes back to its sender, if it does.
   var deferral: StepResult.Status?

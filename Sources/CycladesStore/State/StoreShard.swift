@@ -40,7 +40,10 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// The copy that another node is reading, if any.
   var download: ShardDownload?
   var replay: LogReplay?
-  package var plantedBug: TransactionBug?
+  package var plantedBug: TransactionBug? {
+    get { shard.plantedBug }
+    set { shard.plantedBug = newValue }
+  }
 
   /// Makes an empty shard.
   ///
@@ -127,6 +130,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
     shard.expireTransactionState(at: time)
     // A commit needs its keys as they were at prepare, so expired keys are hidden but not removed.
     if shard.transactions.holdsExpiredKey(at: max(time, logTime)), plantedBug != .expiryUnderLock {
+      Coverage.mark(.keyExpiredUnderLock)
       return shard.table.takeOver(at: max(time, logTime))
     }
     let count = shard.table.advance(to: time)
@@ -199,8 +203,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
       guard given.count == 1, let number = given.integer(0).flatMap(UInt32.init(exactly:)) else {
         return reply.appendError("ERR malformed command")
       }
-      shard.clusterVersion = max(shard.clusterVersion, ClusterVersion(rawValue: number))
-      reply.appendOK()
+      upgrade(to: ClusterVersion(rawValue: number), &reply)
     case PackedCommand.everyShardCode:
       guard given.count == 2, let header = PackedCommand.decode(given[1], into: wrapped) else {
         return reply.appendError("ERR malformed command")

@@ -335,6 +335,8 @@ internal import CCycladesTable
     let offset: UInt64
     /// Whether the items are the expiry times of a hash's fields, which follow the fields.
     let isDeadlines: Bool
+    /// Whether the value ends with this piece.
+    let isLast: Bool
     let bytes: RawSpan
 
     @_lifetime(copy key, copy bytes)
@@ -346,6 +348,7 @@ internal import CCycladesTable
       unsafe total = piece.total
       unsafe offset = piece.offset
       unsafe isDeadlines = piece.is_deadlines
+      unsafe isLast = piece.offset + UInt64(piece.count) == piece.total
     }
   }
 
@@ -379,6 +382,15 @@ extension StoreShard {
   ///
   /// Call it once, early, in a program that mainly runs a store. It affects the whole process.
   public static func tuneAllocator() { cyc_table_tune_allocator() }
+
+  /// Runs `body` with leaves of trees that this thread splits at a smaller size, for simulations.
+  package static func withLeaves<Result>(of byteCount: Int, _ body: () throws -> Result) rethrows
+    -> Result
+  {
+    cyc_tree_limit_leaves(UInt32(byteCount))
+    defer { cyc_tree_limit_leaves(0) }
+    return try body()
+  }
 }
 
 extension RawSpan {

@@ -124,7 +124,7 @@ struct WatchedKeys {
     part.append(littleEndian: changes)
     part.append(littleEndian: sweptAt)
     part.append(littleEndian: UInt32(keys.count))
-    for (key, watch) in keys {
+    for (key, watch) in keys.sorted(by: { $0.value.change < $1.value.change }) {
       part.append(littleEndian: watch.change)
       part.append(littleEndian: watch.until)
       part.append(littleEndian: UInt32(key.count))

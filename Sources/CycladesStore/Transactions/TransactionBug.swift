@@ -28,4 +28,8 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case keepsBorrowedKeys
   /// The home does not record a numbered transaction in its session.
   case unrecordedSession
+  /// Values that cross shards are cut where the leaves of their trees end.
+  case cutsAtLeaves
+  /// A merge takes a shard with few sessions for one that has never evicted any.
+  case forgetsEvictions
 }

@@ -108,7 +108,8 @@ extension Shard {
 
   /// SCAN. ``PackedCommand`` has appended the cursor to return at the end of this shard. Within a
   /// script or a transaction that argument is empty, and all replicas must end the step at the same
-  /// key. Before cluster version 3 they return all remaining keys for that.
+  /// key. Before cluster version 3 they return all remaining keys for that. From version 6 the same
+  /// holds for any other SCAN in the log, such as a numbered one.
   func scan(_ call: borrowing Invocation, _ reply: inout Reply) {
     let last = call[call.count - 1]
     let isWhole = last.byteCount == 0
@@ -135,7 +136,7 @@ extension Shard {
     var elements = reply.fragment
     var count = 0
     var position = cursor.position
-    let isExact = isWhole && clusterVersion >= .v3
+    let isExact = isWhole && clusterVersion >= .v3 || call.isLogged && clusterVersion >= .v6
     var (sought, passed) = (isWhole && !isExact ? Int.max : options.count, 0)
     if table.count(of: call.database) == 0 { (position, sought) = (0, 0) }
     let database = call.database
@@ -158,7 +159,7 @@ extension Shard {
     }
     if isExact, sought > 0 {
       position = table.scanExactly(from: position, visit)
-      cursor = ScanCursor(slots: 0..<KeySlot.count, position: 0)
+      if isWhole { cursor = ScanCursor(slots: 0..<KeySlot.count, position: 0) }
     }
     while !isExact && sought > 0 && passed < Self.passedMax {
       position = table.scan(from: position, count: sought) { _ = visit($0, $1) }

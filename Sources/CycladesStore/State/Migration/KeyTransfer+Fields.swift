@@ -63,6 +63,7 @@ extension Shard {
       piece.append(value)
       return true
     }
+    Coverage.mark(.fieldTTLsTransferred)
     part.append(KeyTransfer.Record.fields.rawValue)
     part.append(UInt8(first == nil ? 1 : 0))
     part.append(littleEndian: entry.deadline ?? SnapshotFormat.noDeadline)

@@ -13,14 +13,18 @@ internal import CycladesReplication
 ///  fields   | 5 | u8 is first | u64 deadline | u32 key bytes | u32 piece bytes | key |
 ///           |   | { u64 deadline | u32 field bytes | u32 value bytes | field | value } ... |
 ///  place    | 6 | `SlotAssignment` |                         from cluster version 5
+///  evicted  | 7 | u64 highest evicted session |              from version 6, after `sessions`
 /// ```
 ///
 /// Little-endian. A piece holds a key and some of its value: bytes of a string, or whole items of a
 /// collection. The piece at offset 0 replaces the key's old value. Each record states where it
 /// belongs, so the target keeps no state between parts. From cluster version 3, `fields` records
 /// take the place of pieces for a hash with field TTLs.
+///
+/// Pieces are part of replies that audits compare, so where they end must depend on the value alone.
+/// That holds from cluster version 6.
 enum KeyTransfer {
-  enum Record: UInt8 { case gone, piece, sessions, client, watched, fields, assignment }
+  enum Record: UInt8 { case gone, piece, sessions, client, watched, fields, assignment, evicted }
 
   /// Where the next piece of a value begins.
   enum Position: Equatable {
@@ -51,6 +55,7 @@ enum KeyTransfer {
       case .assignment:
         shard.clusterVersion = max(shard.clusterVersion, .v5)
         shard.ownership.assignment = try SlotAssignment(from: &reader)
+      case .evicted: sessions.evictedThrough = try reader.integer() as UInt64
       case .client: try sessions.decode(&reader)
       case .watched: shard.table.watched = try WatchedKeys(&reader)
       }
@@ -149,9 +154,20 @@ extension Shard {
       let items = Collection(entry)
       total = items.count
       let run = items.run(from: offset, byteCount: byteCount)
-      next = offset + run.count
+      var (end, size) = (offset + run.count, run.bytes.byteCount)
       append(run.bytes)
+      let sizePosition = part.byteCount - size - key.byteCount - 4
+      while end < total, clusterVersion >= .v6, plantedBug != .cutsAtLeaves {
+        let more = items.run(from: end, byteCount: byteCount - size)
+        guard size + more.bytes.byteCount <= byteCount else { break }
+        Coverage.mark(.pieceOfSeveralLeaves)
+        part.append(more.bytes)
+        (end, size) = (end + more.count, size + more.bytes.byteCount)
+      }
+      part.setSize(size, at: sizePosition)
+      next = end
     }
+    if offset > 0 { Coverage.mark(.valueOfSeveralPieces) }
     return next < total ? .offset(next) : nil
   }
 }
@@ -160,6 +176,15 @@ extension ClientSessions {
   /// The most bytes of cached replies that migrate with one session, so that it fits into a log
   /// entry. The rest count as evicted.
   private static let repliesMax = 256 << 10
+
+  /// Appends the records that precede the sessions.
+  func encodeHeadForTransfer(into part: inout Reply) {
+    part.append(KeyTransfer.Record.sessions.rawValue)
+    part.append(littleEndian: lastID)
+    guard let evictedThrough else { return }
+    part.append(KeyTransfer.Record.evicted.rawValue)
+    part.append(littleEndian: evictedThrough)
+  }
 
   /// Appends one session as a record.
   func encodeForTransfer(_ index: Int, into part: inout Reply) {
@@ -215,6 +240,7 @@ package struct DepartingKeys {
       }
       // A key that changed while it was being read is sent again from the start.
       if read != .start, store.shard.changes?.contains(key) == true {
+        Coverage.mark(.keyChangedWhileMigrating)
         (read, queue) = (.start, queue.dropFirst())
         continue
       }
@@ -246,8 +272,7 @@ package struct DepartingKeys {
       }
       part.append(KeyTransfer.Record.watched.rawValue)
       store.shard.table.watched.encode(from: firstSlot, into: &part)
-      part.append(KeyTransfer.Record.sessions.rawValue)
-      part.append(littleEndian: store.sessions.lastID)
+      store.sessions.encodeHeadForTransfer(into: &part)
       departing = (store.sessions, 0)
     }
     guard let (sessions, first) = departing else { preconditionFailure("set above") }

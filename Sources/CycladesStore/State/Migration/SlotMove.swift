@@ -1,3 +1,5 @@
+internal import CycladesReplication
+
 /// Drives a slot migration from one shard to another. ``SlotOwnership`` describes the steps, and
 /// why they are safe for any node to take, and to repeat.
 ///
@@ -43,9 +45,9 @@ package struct SlotMove {
   private var part: UInt64 = 0
   private var isLastPart = false
 
-  private static let partBytes = 128 << 10
+  private static var partBytes: Int { Knobs.current.migrationPartBytes }
   /// Clients wait while slots are frozen, and larger parts finish sooner.
-  private static let lastPartBytes = 256 << 10
+  private static var lastPartBytes: Int { 2 * partBytes }
   /// The most changed keys that may be left to send when the slots are frozen. It doubles after
   /// every four passes, in case clients change more than that during each.
   private var lastKeysMax: Int { 256 << (keys.passCount / 4) }

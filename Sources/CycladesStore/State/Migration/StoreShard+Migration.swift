@@ -183,6 +183,7 @@ extension StoreShard {
     guard round >= shard.ownership.departureRound else { return reply.append([1]) }
     shard.ownership.departureRound = round + 1
     if shard.ownership.end == slot {
+      Coverage.mark(.frozenSplitCancelled)
       shard.ownership.end = end
       if clusterVersion >= .v5 { shard.ownership.assignment.renew() }
       shard.ownership.hasLeftoverKeys = false

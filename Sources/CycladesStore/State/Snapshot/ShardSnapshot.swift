@@ -23,14 +23,16 @@ public import CycladesReplication
 ///  stored |13 | see `StoredScripts.encode` |
 ///  place  |14 | `SlotAssignment` |
 ///  locks  |15 | u32 piece bytes | piece |                    of the `TransactionState`
+///  evicted|16 | u64 highest evicted session |
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
 /// digest are verified at the end, which detects a lost part.
 ///
-/// - Keys come in no particular order. `total` counts the bytes of a string or the items of a
-///   collection, whose pieces hold whole items. A value longer than a piece continues in the next
-///   records, which may be in the next part.
+/// - Keys come in the order of their hashes, except those that change while the snapshot is read.
+///   Without such changes, all replicas write the same bytes. Readers take keys in any order.
+/// - `total` counts the bytes of a string or the items of a collection, whose pieces hold whole items.
+///   A value longer than a piece continues in the next records, which may be in the next part.
 /// - From cluster version 3, the expiry times of a hash's fields follow the fields in `ttls` records.
 ///   They count as items of the hash.
 /// - The head's session is the newest ID. The live sessions follow, sorted by ID.
@@ -45,6 +47,7 @@ public import CycladesReplication
 /// - `stored` follows it if the shard stores scripts (cluster version 4), except in those copies.
 /// - `place` and `locks` are of cluster version 5. Those copies have no `locks`, and `place` only with
 ///   patterns of `--keep-together`.
+/// - `evicted` is of cluster version 6, and not in those copies.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -54,7 +57,7 @@ enum SnapshotFormat {
 
   enum Record: UInt8 {
     case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs,
-      scripts, storedScripts, assignment, transactions
+      scripts, storedScripts, assignment, transactions, evicted
   }
 }
 
@@ -125,6 +128,8 @@ final class ShardSnapshot: SnapshotSource {
     ownership = owner.shard.ownership
     watched = owner.shard.table.watched
     if owner.shard.waiters.hasCounted { owner.shard.waiters.encode(into: &waiters) }
+    if !owner.shard.waiters.isEmpty { Coverage.mark(.snapshotWithBlockedClient) }
+    if owner.openTransactionCount > 0 { Coverage.mark(.snapshotWithOpenTransaction) }
     scripts = owner.shard.scripts
     if !owner.shard.transactions.isEmpty, owner.plantedBug != .snapshotOmitsLocks {
       var encoded = Reply()
@@ -164,6 +169,10 @@ final class ShardSnapshot: SnapshotSource {
         part.append(SnapshotFormat.Record.rules.rawValue)
         part.append(littleEndian: clusterVersion.rawValue)
       }
+      if let evictedThrough = sessions.evictedThrough, !isLent {
+        part.append(SnapshotFormat.Record.evicted.rawValue)
+        part.append(littleEndian: evictedThrough)
+      }
       if scripts.isUsed, !isLent {
         part.append(SnapshotFormat.Record.scripts.rawValue)
         scripts.encode(into: &part)
@@ -199,21 +208,17 @@ final class ShardSnapshot: SnapshotSource {
       sessions.encode(sessionsWritten, into: &part)
       sessionsWritten += 1
     }
-    while part.byteCount - start < byteCountTarget {
-      let isMore = owner.shard.table.nextPiece(byteCount: pieceBytes) { piece in
-        if piece.offset == 0 {
-          part.append(SnapshotFormat.Record.key.rawValue)
-          part.append(piece.kind)
-          part.append(littleEndian: piece.deadline)
-          part.append(littleEndian: UInt32(piece.key.byteCount))
-          part.append(littleEndian: piece.total)
-          part.append(littleEndian: UInt32(piece.bytes.byteCount))
-          part.append(piece.key)
-        } else {
-          part.append((piece.isDeadlines ? SnapshotFormat.Record.fieldTTLs : .more).rawValue)
-          part.append(littleEndian: UInt32(piece.bytes.byteCount))
-        }
+    // The table's pieces end with the leaves of a tree, which differ between replicas. So a record takes
+    // further pieces until it is full, or its value ends.
+    var open: (sizePosition: Int, isDeadlines: Bool, room: Int)?
+    while open != nil || part.byteCount - start < byteCountTarget {
+      let isMore = owner.shard.table.nextPiece(byteCount: open?.room ?? pieceBytes) { piece in
+        let continued = open?.isDeadlines == piece.isDeadlines ? open : nil
+        let position = continued?.sizePosition ?? Self.beginRecord(of: piece, in: &part)
+        let room = (continued?.room ?? pieceBytes) - piece.bytes.byteCount
         part.append(piece.bytes)
+        part.setSize(pieceBytes - room, at: position)
+        open = room > 0 && !piece.isLast ? (position, piece.isDeadlines, room) : nil
       }
       guard isMore else {
         part.append(SnapshotFormat.Record.end.rawValue)
@@ -223,5 +228,21 @@ final class ShardSnapshot: SnapshotSource {
       }
     }
     return true
+  }
+
+  /// Appends a record without its piece, and returns the position of the piece's size.
+  private static func beginRecord(of piece: borrowing Table.Piece, in part: inout Reply) -> Int {
+    guard piece.offset == 0 else {
+      part.append((piece.isDeadlines ? SnapshotFormat.Record.fieldTTLs : .more).rawValue)
+      return part.beginSized()
+    }
+    part.append(SnapshotFormat.Record.key.rawValue)
+    part.append(piece.kind)
+    part.append(littleEndian: piece.deadline)
+    part.append(littleEndian: UInt32(piece.key.byteCount))
+    part.append(littleEndian: piece.total)
+    let position = part.beginSized()
+    part.append(piece.key)
+    return position
   }
 }

@@ -38,6 +38,8 @@ struct SnapshotRestorer {
       case .client:
         guard open == nil else { throw reader.damage(.incompleteValue) }
         try sessions.decode(&reader)
+      case .evicted:
+        sessions.evictedThrough = try reader.integer() as UInt64
       case .slots:
         shard.ownership = try SlotOwnership(&reader)
       case .rounds:

@@ -17,6 +17,14 @@ final class CommandScope {
 }
 
 extension Shard {
+  /// Whether no split or transaction is under way that a script's keys would have to be checked against.
+  /// Below cluster version 6 it goes by `changes`, which a replica that was restored meanwhile lacks.
+  var isUndisturbed: Bool {
+    changes == nil
+      && (clusterVersion < .v6
+        || ownership.migratingFrom == nil && transactions.locks.isEmpty && scope.borrowed.isEmpty)
+  }
+
   /// Whether a script or SORT may use a key that is not among its arguments. If not, `scope` says why.
   ///
   /// - Parameter declared: the slots of its declared keys.

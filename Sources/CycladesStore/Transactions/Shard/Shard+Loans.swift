@@ -19,8 +19,9 @@ extension Shard {
   /// Appends the ``KeyTransfer`` records of a whole key.
   func appendRecords(of key: [UInt8], to values: inout Reply) {
     var position = Optional(KeyTransfer.Position.start)
+    let pieceBytes = Knobs.current.transferPieceBytes
     while let start = position {
-      position = appendPiece(of: key.rawSpan, from: start, byteCount: 1 << 20, to: &values)
+      position = appendPiece(of: key.rawSpan, from: start, byteCount: pieceBytes, to: &values)
     }
   }
 
@@ -66,7 +67,8 @@ extension Shard {
     }
   }
 
-  private mutating func install(_ values: [UInt8]) -> Bool {
+  /// Applies ``KeyTransfer`` records; false if they are malformed.
+  mutating func install(_ values: [UInt8]) -> Bool {
     var sessions = ClientSessions()
     return (try? KeyTransfer.take(values.rawSpan, into: &self, &sessions)) != nil
   }

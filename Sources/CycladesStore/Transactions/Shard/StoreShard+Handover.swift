@@ -16,8 +16,7 @@ extension StoreShard {
     var values = Reply()
     values.append(shard.ownership.assignment.generation)
     values.append(contentsOf: vote.values)
-    values.append(KeyTransfer.Record.sessions.rawValue)
-    values.append(littleEndian: sessions.lastID)
+    sessions.encodeHeadForTransfer(into: &values)
     for index in 0..<sessions.count { sessions.encodeForTransfer(index, into: &values) }
     vote.values = values.bytes
     return vote
@@ -52,7 +51,11 @@ extension StoreShard {
     shard.recentWrites = nil
     var ownership = shard.ownership
     if handover.isMerge {
-      sessions.formUnion(arriving)
+      if plantedBug == .forgetsEvictions {
+        (sessions.evictedThrough, arriving.evictedThrough) = (nil, nil)
+      }
+      sessions.formUnion(
+        arriving, slots: (own, own.upperBound..<max(own.upperBound, handover.slots.upperBound)))
       // Watches from before a split have missed the changes since.
       shard.table.watched.remove { ownership.slot(of: $0).rawValue >= own.upperBound }
       ownership.assignment.slots = handover.slots

@@ -95,6 +95,7 @@ extension StoreShard {
     if shard.scope.hasMetLock {
       result = StepResult(status: .conflict)
     } else if !shard.scope.missing.isEmpty, run.failure == nil || decide.mayRelocate {
+      Coverage.mark(.scriptMissedKeys)
       result = StepResult(status: .needsKeys, keys: shard.scope.missing)
     } else if let failure = run.failure {
       result = .failed(failure)
@@ -110,8 +111,10 @@ extension StoreShard {
 
   func resolve(_ id: TransactionID) -> StepResult {
     if let decision = shard.transactions.decisions[id] {
+      Coverage.mark(.commitLearnedFromCoordinatorShard)
       return StepResult(writeBacks: decision.writeBacks)
     }
+    Coverage.mark(.abortedByParticipant)
     shard.transactions.abort(id)
     return StepResult(status: .aborted)
   }
