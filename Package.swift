@@ -259,7 +259,9 @@ let package = Package(
         "CycladesReplication", logging, lifecycle, metrics, metricsTestKit,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
-    tests("CycladesStore", ["CycladesRing", "CycladesPaxos", "CycladesReplication"]),
+    tests(
+      "CycladesStore",
+      ["CycladesRing", "CycladesPaxos", "CycladesReplication", "CycladesSimulator"]),
     tests(
       "CycladesServer",
       [

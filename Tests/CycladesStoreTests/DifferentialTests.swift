@@ -1,5 +1,6 @@
 import CycladesReplication
 import Glibc
+import CycladesSimulator
 import Testing
 
 @testable import CycladesStore

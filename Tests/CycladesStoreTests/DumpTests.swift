@@ -1,3 +1,4 @@
+import CycladesSimulator
 import Testing
 
 @testable import CycladesStore

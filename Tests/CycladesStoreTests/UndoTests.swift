@@ -1,4 +1,5 @@
 import CycladesReplication
+import CycladesSimulator
 import Testing
 
 @testable import CycladesStore

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CycladesReplication
 import CycladesSimulator
 import CycladesStore
 import Dispatch
@@ -13,13 +14,16 @@ struct NodeSeeds {
   let jobs: Int
   let isSteady: Bool
 
+  /// A run of so many seeds must reach every rare branch.
+  private static let coveringSeeds: UInt64 = 200
+
   private struct Tally {
     var failures: [NodeSimulationReport] = []
     var virtualTime: UInt64 = 0
     var acknowledged = 0
     var crashes = 0
     var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0, thawed = 0
-    var merges = 0, createdShards = 0, transactions = 0
+    var merges = 0, createdShards = 0, transactions = 0, commands = 0, upgrades = 0
     var stopped = 0
     var tornWrites = 0
     var undecided = 0
@@ -39,6 +43,8 @@ struct NodeSeeds {
       merges += report.statistics.merges
       createdShards += report.statistics.createdShards
       transactions += report.statistics.transactions
+      commands += report.statistics.commands
+      upgrades += report.statistics.upgrades
       stopped += report.statistics.stopped
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
@@ -77,20 +83,33 @@ struct NodeSeeds {
         + "\(tally.thawed) frozen splits were taken back, "
         + "\(tally.merges) merges, \(tally.createdShards) shards created, "
         + "\(tally.transactions) transactions and pipelined commands, "
+        + "\(tally.commands) random commands, \(tally.upgrades) nodes upgraded, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
         + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(count) / elapsed)) seeds/s, "
         + "\(Int(Double(tally.virtualTime) / 1e9 / elapsed)) times real time")
-    if !tally.failures.isEmpty { throw ExitCode.failure }
+    let missed = Coverage.allCases.filter { !$0.isReached }
+    if !missed.isEmpty {
+      print("rare branches not reached: \(missed.map { "\($0)" }.joined(separator: ", "))")
+    }
+    if !tally.failures.isEmpty || !missed.isEmpty && count >= Self.coveringSeeds {
+      throw ExitCode.failure
+    }
   }
 
-  /// Plants each bug of transactions, and prints the first seed that finds it.
-  func findBugs() throws {
+  /// Plants each bug of the store and of its host, or those with some names, and prints the first seed
+  /// that finds it.
+  func findBugs(named names: [String]) throws {
     try Restart.withDeterministicHashing()
+    let all = TransactionBug.allCases.map(\.rawValue) + HostBug.allCases.map(\.rawValue)
+    if let unknown = names.first(where: { !all.contains($0) }) {
+      throw ValidationError("unknown bug '\(unknown)'. Choose from \(all.joined(separator: ", "))")
+    }
     var isAnyMissed = false
-    for bug in TransactionBug.allCases {
+    for bug in names.isEmpty ? all : names {
       var options = NodeSimulation.Options(folder: Self.folder)
-      (options.isSteady, options.plantedBug) = (isSteady, bug)
+      (options.plantedBug, options.plantedHostBug) = (.init(rawValue: bug), .init(rawValue: bug))
+      options.isSteady = isSteady
       if let report = try runAll(options).failures.min(by: { $0.seed < $1.seed }),
         let failure = report.failure
       {
@@ -113,7 +132,8 @@ struct NodeSeeds {
       while problem.withLock({ $0 == nil }) {
         let seed = next.add(1, ordering: .relaxed).oldValue
         guard seed < first + count,
-          options.plantedBug == nil || tally.withLock({ $0.failures.isEmpty })
+          options.plantedBug == nil && options.plantedHostBug == nil
+            || tally.withLock({ $0.failures.isEmpty })
         else { return }
         do {
           let report = try NodeSimulation(seed: seed, options: options).run()

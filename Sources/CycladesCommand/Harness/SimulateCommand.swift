@@ -55,6 +55,9 @@ struct SimulateCommand: ParsableCommand {
   @Flag(help: "Plant each known bug in turn, and print how many seeds it takes to find it.")
   var bugs = false
 
+  @Option(help: ArgumentHelp("With --nodes and --bugs, plant only this bug.", valueName: "name"))
+  var bug: [String] = []
+
   @Option(
     parsing: .upToNextOption,
     help: ArgumentHelp(
@@ -70,6 +73,9 @@ struct SimulateCommand: ParsableCommand {
     guard seeds <= UInt64.max - first else {
       throw ValidationError("--first plus --seeds must fit in 64 bits")
     }
+    guard bug.isEmpty || nodes && bugs else {
+      throw ValidationError("--bug needs --nodes and --bugs")
+    }
     guard !nodes || (replay == nil && shrink == nil && scenario == .swarm) else {
       throw ValidationError(
         "--nodes cannot be combined with --scenario, --replay or --shrink")
@@ -81,7 +87,7 @@ struct SimulateCommand: ParsableCommand {
     if !scale.isEmpty { return try runAtScale() }
     if nodes, bugs {
       return try NodeSeeds(seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady)
-        .findBugs()
+        .findBugs(named: bug)
     }
     if nodes {
       for isSteady in loads {

@@ -47,6 +47,23 @@ package final class HostedStore {
   /// The digest of this node's replica of a shard; `nil` if it has none.
   package func digest(of shard: UInt32) -> UInt64? { node.cluster.host.shard(shard)?.digest }
 
+  /// A snapshot of this node's replica of a group; `nil` if it has none. It aborts one that is being
+  /// written, so the node must not run afterwards.
+  package func snapshot(of group: UInt32) -> [UInt8]? {
+    guard var source = node.replicaHost?.machine(of: group)?.snapshot() else { return nil }
+    var bytes = Reply()
+    while source.next(into: &bytes, byteCountTarget: 1 << 16) {}
+    return bytes.bytes
+  }
+
+  /// The lowest cluster version of this node's map and replicas.
+  package var lowestVersion: ClusterVersion {
+    node.cluster.localShards.reduce(map?.version ?? .v1) { min($0, $1.clusterVersion) }
+  }
+
+  /// Identifies this node's data folder.
+  package var incarnation: UInt64? { node.replicaHost?.bootID.incarnation }
+
   /// The completed and pending splits in this node's copy of the map.
   package var splits: [SlotTable.Split] { node.cluster.map?.splits ?? [] }
 

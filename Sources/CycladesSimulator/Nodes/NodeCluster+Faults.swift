@@ -5,7 +5,8 @@ import CycladesTransport
 extension NodeCluster {
   /// Injects faults at random intervals.
   func scheduleFault() {
-    schedule(after: .milliseconds(Int64(random.uniform(50...800)))) { [unowned self] in
+    schedule(after: .milliseconds(Int64(random.uniform(50...swarm.faultInterval)))) {
+      [unowned self] in
       fault()
       scheduleFault()
     }
@@ -14,24 +15,24 @@ extension NodeCluster {
   private func fault() {
     let index = someNode()
     let outage = Duration.milliseconds(Int64(random.uniform(20...2_500)))
-    switch random.next() % 13 {
-    case 0, 1: crash(index, isSilent: random.chance(400), outage: outage)
-    case 2: crashSeveral(outage)
-    case 3, 4: pause(index, outage)
-    case 5, 6: isolate(index, outage)
-    case 7: cutOneWay(index, outage)
-    case 8:
+    switch swarm.faults[random.index(below: swarm.faults.count)] {
+    case .crash: crash(index, isSilent: random.chance(400), outage: outage)
+    case .powerCut: crashSeveral(outage)
+    case .pause: pause(index, outage)
+    case .isolation: isolate(index, outage)
+    case .oneWayCut: cutOneWay(index, outage)
+    case .reset:
       statistics.resets += 1
       world.reset(index, random.chance(250) ? nodes.count : someNode())
-    case 9:
+    case .stalledDisk:
       breakDisk(index, .stalled, outage)
-    case 10:
+    case .brokenDisk:
       breakDisk(index, random.chance(500) ? .full : .failing, outage)
-    case 11:
+    case .idleClients:
       if options.isSteady { return }
       note("the clients are idle for \(outage)")
       clientsIdleUntil = world.now + outage
-    default:
+    case .wrongClock:
       // Only one node's clock goes wrong: cluster time needs most clocks to be right, and of two
       // clocks it ignores the later.
       guard options.nodes > 1 else { return }
@@ -103,7 +104,8 @@ extension NodeCluster {
     set([(index, other)], for: outage)
   }
 
-  private func set(_ links: [(from: Int, to: Int)], for outage: Duration) {
+  /// Cuts links for a while.
+  func set(_ links: [(from: Int, to: Int)], for outage: Duration) {
     for link in links { world.block(from: link.from, to: link.to, true) }
     schedule(after: outage) { [unowned self] in
       for link in links { world.block(from: link.from, to: link.to, false) }

@@ -67,7 +67,9 @@ extension NodeCluster {
       stores.allSatisfy({ $0.areSplitsOver && $0.map?.epoch == stores[0].map?.epoch })
     else { return false }
     if mergesShards {
-      guard let map = stores[0].map, map.table.isUnsharded else { return false }
+      guard let map = stores[0].map, map.layout?.merges.isEmpty == true,
+        map.table.isUnsharded || swarm.hasTinyShards
+      else { return false }
       (statistics.merges, statistics.createdShards) = (
         mergeRounds.count, stores[0].groups.count - 1 - shardCount
       )

@@ -33,7 +33,7 @@ extension NodeCluster {
   private func expectCompaction() {
     expectEventually("under load a log is not compacted") {
       stores.compactMap(\.logStatus).allSatisfy {
-        $0.byteCount <= 2 * max(Self.logBytesTarget, 2 * $0.snapshotBytes)
+        $0.byteCount <= 2 * max(swarm.hostLimits.logBytesTarget, 2 * $0.snapshotBytes)
       }
     }
   }

@@ -17,6 +17,8 @@ final class NodeCluster {
     var exists = false
     /// The seed nodes that it is given at each start; nil for a founder.
     var peers: [Int]?
+    /// The cluster version that it supports from its next start.
+    var version = ClusterVersion.latest
     var reactor: Reactor?
     var store: HostedStore?
     /// When a pause or an outage ends.
@@ -34,6 +36,7 @@ final class NodeCluster {
 
   let seed: UInt64
   let options: NodeSimulation.Options
+  let swarm: NodeSwarm
   let world: World
   var random: SplitMix
   var nodes: [Node]
@@ -59,6 +62,8 @@ final class NodeCluster {
   private var clients: [RegisterClient] = []
   let workload: TransactionWorkload
   var transactionClients: [PipelineClient] = []
+  /// The clients of all data types and of exactly-once commands.
+  private var otherWorkloads: OtherWorkloads?
   let admin: AdminClient
   /// Adds and removes nodes; `nil` in runs with a fixed set of nodes.
   private(set) var simulatedOperator: SimulatedOperator?
@@ -73,15 +78,15 @@ final class NodeCluster {
   /// The key whose history is not linearizable.
   private var brokenKey: Int?
 
-  static let logBytesTarget = 1 << 20
   private static let observeInterval = Duration.milliseconds(5)
   private static let turnsMax = 100_000
   private static let clusterPort: UInt16 = 7000
   private static let plainPort: UInt16 = 7100
   private static let peerPort: UInt16 = 7200
 
-  init(seed: UInt64, options: NodeSimulation.Options) throws {
+  init(seed: UInt64, options: NodeSimulation.Options, swarm: NodeSwarm) throws {
     self.seed = seed
+    self.swarm = swarm
     self.options = options
     random = SplitMix(seed: seed)
     workload = TransactionWorkload(keys: options.keys, seed: ~seed)
@@ -103,7 +108,7 @@ final class NodeCluster {
     clientReactor = try Reactor(Self.limits(world, host: nodeCount), logger: Self.silentLogger)
     admin = AdminClient(clientReactor)
     try clientReactor.begin()
-    for index in 0..<options.nodes { add(index) }
+    for index in 0..<options.nodes { add(index, version: swarm.firstVersion) }
     if nodeCount > options.nodes { simulatedOperator = SimulatedOperator(self) }
     for index in 0..<options.clients { clients.append(RegisterClient(index, self, clientReactor)) }
   }
@@ -139,8 +144,8 @@ final class NodeCluster {
   }
 
   /// Starts a node with an empty disk. A node without `peers` is a founder.
-  func add(_ index: Int, peers: [Int]? = nil) {
-    nodes[index] = Node(exists: true, peers: peers)
+  func add(_ index: Int, peers: [Int]? = nil, version: ClusterVersion = .latest) {
+    nodes[index] = Node(exists: true, peers: peers, version: version)
     boot(index)
   }
 
@@ -170,19 +175,19 @@ final class NodeCluster {
     configuration.shards = shardCount
     configuration.spareShards = options.splitsShards ? shardCount : 0
     configuration.plantedBug = options.plantedBug
+    configuration.plantedHostBug = options.plantedHostBug
     if mergesShards {
-      // Every shard is small and cold, so each split is soon undone.
       configuration.hasAutomaticShards = true
       configuration.spareShards = 0
-      configuration.scaling.interval = .milliseconds(150)
-      configuration.scaling.coldIntervals = 6
-      configuration.scaling.busyTimeShare = .infinity
+      configuration.scaling = swarm.scaling
     }
+    configuration.supportedVersion = nodes[index].version
     configuration.maximumValueBytes = 1 << 20
-    configuration.hostLimits.segmentBytes = 512 << 10
-    configuration.hostLimits.logBytesTarget = Self.logBytesTarget
+    configuration.hostLimits = swarm.hostLimits
+    var limits = Self.limits(world, host: index)
+    limits.receiveBlocks = swarm.receiveBlocks
     do {
-      let reactor = try Reactor(Self.limits(world, host: index), logger: Self.silentLogger)
+      let reactor = try Reactor(limits, logger: Self.silentLogger)
       try reactor.begin()
       nodes[index].reactor = reactor
       nodes[index].store = try HostedStore(configuration, on: reactor, logger: logger(of: node))
@@ -272,6 +277,7 @@ final class NodeCluster {
   /// Checks for unexpected divergence, and restarts nodes that stopped themselves, as they must
   /// when a disk fails.
   private func observe() {
+    if let message = otherWorkloads?.failure { return fail(.linearizability, message) }
     for index in nodes.indices where nodes[index].wakesAt == nil {
       guard let store = nodes[index].store else { continue }
       let audits = store.audits
@@ -290,6 +296,8 @@ final class NodeCluster {
   func run() -> NodeSimulationReport {
     for client in clients { client.start() }
     startTransactions()
+    otherWorkloads = OtherWorkloads(self)
+    scheduleUpgrade()
     if mergesShards { watchMerges() }
     if options.hasFaults { scheduleFault() }
     if options.splitsShards { scheduleSplit() }
@@ -303,6 +311,7 @@ final class NodeCluster {
   private func heal() {
     isHealed = true
     clientsIdleUntil = start
+    for index in nodes.indices { upgrade(index) }
     actions = []
     healAll()
     startTransactions()
@@ -319,12 +328,16 @@ final class NodeCluster {
     }
     if !options.isSteady { extraPause = .milliseconds(100) }
     expectEventually("a node does not join or leave in time") { simulatedOperator?.isDone ?? true }
+    expectEventually("the cluster version does not rise", isUpgraded)
     expectEventually("a shard is not split in time", areSplitsOver)
+    if swarm.replacesDisks, !options.isSteady { replaceDisks() }
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }
     extraPause = .zero
+    otherWorkloads?.end()
     endTransactions()
     expectEventually("the replicas do not reach their planned nodes and converge", hasConverged)
+    if failure == nil { compareSnapshots() }
     statistics.recovery = (world.now.nanoseconds - healedAt.nanoseconds)
   }
 
@@ -375,6 +388,19 @@ final class NodeCluster {
     }
   }
 
+  /// The digests cover only keys and replies. Snapshots also have sessions, locks and blocked clients.
+  private func compareSnapshots() {
+    let stores = nodes.compactMap(\.store)
+    for group in stores[0].groups {
+      let snapshots = stores.compactMap { $0.snapshot(of: group.id) }
+      guard let first = snapshots.first, let other = snapshots.first(where: { $0 != first }) else {
+        continue
+      }
+      let offset = zip(first, other).prefix { $0 == $1 }.count
+      fail(.agreement, "the snapshots of group \(group.id) differ from byte \(offset) on")
+    }
+  }
+
   private func state() -> String {
     nodes.indices.filter { nodes[$0].exists }.map { index in
       guard let store = nodes[index].store else { return "\n  node \(index + 1) is down" }
@@ -416,6 +442,7 @@ final class NodeCluster {
   private func report() -> NodeSimulationReport {
     let counted = world.statistics
     statistics.acknowledged = history.acknowledged
+    statistics.commands = otherWorkloads?.commandCount ?? 0
     statistics.tornWrites = Int(counted.tornWrites)
     statistics.lostSectors = Int(counted.lostSectors)
     // The data folder's path differs between runs, so it is removed from the trace.

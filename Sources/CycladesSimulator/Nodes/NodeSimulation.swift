@@ -1,3 +1,4 @@
+package import CycladesReplication
 package import CycladesStore
 
 /// A deterministic simulation of a cluster of whole nodes: network, disks, log, replication, store
@@ -7,14 +8,16 @@ package import CycladesStore
 /// `Simulation` tests the Paxos core alone, thousands of times faster than real time. This one also
 /// tests everything around it: the same code that `cyclades serve` runs, from a client's bytes to a
 /// disk's sectors. Clients speak RESP over simulated connections and record a history, which must
-/// be linearizable. Others run transactions and pipelines, which must be strictly serializable.
+/// be linearizable. Others run transactions and pipelines, which must be strictly serializable,
+/// exactly-once commands, and random commands on every data type. Each seed draws its own tiny limits
+/// and its own mix of faults.
 ///
 /// A run has two phases. The first injects random faults: crashes of processes and machines with
 /// torn writes, pauses, partitions and one-way links, connection resets, slow, stalled and failing
 /// disks, and a clock that jumps by hours. Meanwhile shards split and merge, and nodes join, leave,
-/// change weight or lose their disks. The second phase heals everything. Within the timeout, the
-/// cluster must then answer every client, place each shard according to the plan, and have equal
-/// replicas.
+/// change weight, lose their disks or are upgraded. The second phase heals everything. Within the
+/// timeout, the cluster must then answer every client, survive the replacement of all its disks in
+/// turn, place each shard according to the plan, and have replicas with equal snapshots.
 public struct NodeSimulation {
   /// The options of a run, apart from its seed.
   public struct Options: Sendable {
@@ -48,6 +51,7 @@ public struct NodeSimulation {
     /// A planted bug: disks report writes as durable that are not. The run should fail.
     package var disksLie = false
     package var plantedBug: TransactionBug?
+    package var plantedHostBug: HostBug?
     /// Where the nodes' data folders are made, and removed again; a folder in memory is fastest.
     public var folder: String
 
@@ -74,9 +78,12 @@ public struct NodeSimulation {
   /// environment variable `SWIFT_DETERMINISTIC_HASHING` is set; otherwise the order of Swift's
   /// dictionaries is random. Throws if a data folder cannot be created.
   public func run() throws -> NodeSimulationReport {
-    let cluster = try NodeCluster(seed: seed, options: options)
-    defer { cluster.tearDown() }
-    return cluster.run()
+    let swarm = NodeSwarm(seed: seed, hasFaults: options.hasFaults)
+    return try swarm.withLimits {
+      let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
+      defer { cluster.tearDown() }
+      return cluster.run()
+    }
   }
 }
 
@@ -109,6 +116,10 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var merges = 0, createdShards = 0
     /// Transactions and pipelined commands that succeeded.
     public var transactions = 0
+    /// Requests with random commands on all data types that succeeded.
+    public var commands = 0
+    /// Nodes that were restarted with a higher cluster version.
+    public var upgrades = 0
     /// Nodes that joined, that were switched off after draining, and that lost their data.
     public var joins = 0, leaves = 0, losses = 0
     /// Shard replicas that were seen to move to another node.
@@ -135,7 +146,7 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
       + "\(s.crashes) crashes, \(s.pauses) pauses, \(s.partitions) partitions, \(s.resets) resets, "
       + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
       + "\(s.splits) splits, \(s.thawed) cancelled splits, \(s.merges) merges, "
-      + "\(s.transactions) transactions, "
+      + "\(s.transactions) transactions, \(s.commands) random commands, \(s.upgrades) upgrades, "
       + "\(s.diskFaults) disk and \(s.clockFaults) clock faults, "
       + "\(s.tornWrites) torn writes, "
       + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"

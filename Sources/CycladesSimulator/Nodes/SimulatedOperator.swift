@@ -83,10 +83,16 @@ final class SimulatedOperator {
     }
   }
 
-  private func join(_ report: StatusReport) {
-    guard let index = intents.firstIndex(of: .notJoined) else { return }
+  /// A node that has never joined, and is to join now.
+  func takeUnusedNode() -> Int? {
+    guard let index = intents.firstIndex(of: .notJoined) else { return nil }
     intents[index] = .staying
     cluster.statistics.joins += 1
+    return index
+  }
+
+  private func join(_ report: StatusReport) {
+    guard let index = takeUnusedNode() else { return }
     cluster.note("node \(index + 1) joins")
     cluster.add(index, peers: report.hosts)
   }

@@ -1,7 +1,17 @@
 import CycladesClient
+import CycladesReplication
 package import CycladesTransport
 
-/// A connection that pipelines the requests of a ``TransactionWorkload``, on a real or a simulated
+/// The source of the requests of a ``PipelineClient``.
+package protocol Workload: AnyObject {
+  /// Called for each new connection, before its other requests.
+  func opened(_ client: PipelineClient)
+  /// Sends the next requests of an idle client.
+  func next(for client: PipelineClient)
+  func fail(_ message: String)
+}
+
+/// A connection that pipelines the requests of a ``Workload``, on a real or a simulated
 /// reactor. It connects to another node whenever it is closed.
 package final class PipelineClient: Endpoint {
   private struct Request {
@@ -10,7 +20,7 @@ package final class PipelineClient: Endpoint {
     let done: ([StoreReply]?) -> Void
   }
 
-  private let workload: TransactionWorkload
+  private let workload: any Workload
   private let reactor: Reactor
   private let address: () -> SocketAddress
   private let pause: () -> Duration
@@ -18,15 +28,15 @@ package final class PipelineClient: Endpoint {
   private var parser = ReplyParser()
   private var requests: ArraySlice<Request> = []
   private var replies: [StoreReply] = []
-  private var output = ""
+  private var output: [UInt8] = []
   private var timer: Timer?
   /// The number of the current connection in the history.
-  private(set) var number = 0
+  var number = 0
 
   private static let timeout = Duration.seconds(6)
 
   package init(
-    _ workload: TransactionWorkload, on reactor: Reactor, address: @escaping () -> SocketAddress,
+    _ workload: any Workload, on reactor: Reactor, address: @escaping () -> SocketAddress,
     pause: @escaping () -> Duration
   ) {
     (self.workload, self.reactor, self.address, self.pause) = (workload, reactor, address, pause)
@@ -37,23 +47,28 @@ package final class PipelineClient: Endpoint {
   package func start() { _ = reactor.connect(to: address(), timeout: .seconds(1), endpoint: self) }
 
   func send(_ commands: [[String]], _ done: @escaping ([StoreReply]?) -> Void) {
+    send(bytes: commands.map { $0.map { Array($0.utf8) } }, done)
+  }
+
+  func send(bytes commands: [[[UInt8]]], _ done: @escaping ([StoreReply]?) -> Void) {
     for words in commands {
-      output += "*\(words.count)\r\n"
-      for word in words { output += "$\(word.utf8.count)\r\n\(word)\r\n" }
+      output += "*\(words.count)\r\n".utf8
+      for word in words { output += Array("$\(word.count)\r\n".utf8) + word + [13, 10] }
     }
     requests.append(Request(count: commands.count, done: done))
   }
 
   package func opened(_ connection: ConnectionID) {
-    (self.connection, parser, number) = (connection, ReplyParser(), workload.nextNumber())
+    (self.connection, parser) = (connection, ReplyParser())
+    workload.opened(self)
     flush()
   }
 
   private func flush() {
     guard let connection else { return }
     if let timer { reactor.cancel(timer) }
-    if !output.isEmpty { reactor.send(connection, copying: output) }
-    output = ""
+    if !output.isEmpty { reactor.send(connection, copying: output.rawSpan) }
+    output = []
     timer = reactor.schedule(after: isIdle ? pause() : Self.timeout) { [weak self] in
       guard let self else { return }
       timer = nil
@@ -82,7 +97,7 @@ package final class PipelineClient: Endpoint {
   package func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     if let timer = timer.take() { reactor.cancel(timer) }
     while let request = requests.popFirst() { request.done(nil) }
-    (self.connection, replies, output) = (nil, [], "")
+    (self.connection, replies, output) = (nil, [], [])
     reactor.schedule(after: .milliseconds(20)) { [weak self] in self?.start() }
   }
 }

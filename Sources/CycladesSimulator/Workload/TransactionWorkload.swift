@@ -7,7 +7,7 @@ import CycladesStore
 ///
 /// The lists of an ``AppendHistory`` are strings of fixed-width numbers, so that APPEND replies with a
 /// position. A key is retired after a few appends.
-package final class TransactionWorkload {
+package final class TransactionWorkload: Workload {
   /// The commands of a transaction that appear in the history.
   enum Step {
     case append(key: Int, value: Int, name: String? = nil)
@@ -53,7 +53,9 @@ package final class TransactionWorkload {
   /// Whether clients have nothing left to begin.
   package var isOver: Bool { unread?.isEmpty == true }
 
-  func fail(_ message: String) { failure = failure ?? message }
+  package func opened(_ client: PipelineClient) { client.number = nextNumber() }
+
+  package func fail(_ message: String) { failure = failure ?? message }
 
   func nextNumber() -> Int {
     lastNumber += 1
@@ -63,7 +65,7 @@ package final class TransactionWorkload {
   static func name(_ key: Int) -> String { "list:\(key)" }
 
   /// Sends a client's next requests.
-  func next(for client: PipelineClient) {
+  package func next(for client: PipelineClient) {
     if unread != nil { return readFinalValues(client) }
     if random.index(below: 1000) < scanRate { return readKeyspace(client) }
     switch random.index(below: 20) {
@@ -203,7 +205,9 @@ package final class TransactionWorkload {
   func outcome(of reply: StoreReply?) -> AppendHistory.Outcome {
     guard case .error(let error) = reply else { return reply == nil ? .unknown : .done }
     if ["CLUSTERDOWN", "TRYAGAIN", "NOSESSION"].contains(error.kind) { return .notDone }
-    if error.kind != "UNKNOWNOUTCOME" { fail("a client got an unexpected error: \(error)") }
+    if !["UNKNOWNOUTCOME", "REPLYLOST"].contains(error.kind) {
+      fail("a client got an unexpected error: \(error)")
+    }
     return .unknown
   }
 

@@ -1,66 +1,69 @@
-import Testing
-
-@testable import CycladesStore
+import CycladesPaxos
+package import CycladesStore
 
 /// Draws commands that reach every data command, its options, its errors and its limits.
 ///
 /// Keys are drawn from a pool per type, so that commands usually find what they work on, and now and
 /// then from another pool.
-struct RandomCommands {
-  var random: SeededRandom
-  private let commands: [Command]
+package struct RandomCommands {
+  private var random: SplitMix
+  private let commands: [CycladesStore.Command]
   private let templates: [String: String]
-  private let isForValkey: Bool
+  private let isCurrent: Bool
+  private let admits: ([[UInt8]]) -> Bool
 
-  /// Draws only the commands and options that `reference` has.
-  init(seed: UInt64, for reference: Reference = .redis7) {
-    random = SeededRandom(seed)
-    isForValkey = reference.isValkey
-    commands = Command.all.filter {
-      $0.run != nil && !["spop", "dump"].contains($0.name) && !$0.flags.contains(.script)
-        && reference.has($0)
+  /// - Parameters:
+  ///   - isCurrent: whether to draw the options of today's Redis, and not only those of 7.0.
+  ///   - includes: selects the data commands to draw from.
+  ///   - admits: whether a drawn command may be returned.
+  package init(
+    seed: UInt64, isCurrent: Bool, includes: (CycladesStore.Command) -> Bool,
+    admits: @escaping ([[UInt8]]) -> Bool
+  ) {
+    (random, self.isCurrent, self.admits) = (SplitMix(seed: seed), isCurrent, admits)
+    commands = CycladesStore.Command.all.filter {
+      $0.runsInShard && !$0.flags.contains(.script) && includes($0)
     }
-    templates = Self.templates.merging(reference.isValkey ? Self.currentTemplates : [:]) { $1 }
+    templates = Self.templates.merging(isCurrent ? Self.currentTemplates : [:]) { $1 }
   }
 
-  /// Whether a command's reply depends on the number of keys.
-  func counts(_ words: [[UInt8]]) -> Bool {
-    ["dbsize", "keys", "scan"].contains(String(decoding: words[0], as: UTF8.self).lowercased())
+  private mutating func bytes(_ count: Int) -> [UInt8] {
+    (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
   }
 
-  mutating func chance(_ percent: Int) -> Bool {
+  private mutating func chance(_ percent: Int) -> Bool {
     Int.random(in: 0..<100, using: &random) < percent
   }
 
-  mutating func pick(_ values: [String]) -> String { values.randomElement(using: &random)! }
+  private mutating func pick(_ values: [String]) -> String { values.randomElement(using: &random)! }
 
   private static let oddKeys: [[UInt8]] = [[], [0], [255, 13, 10]]
-  static let pools = [
+  package static let pools = [
     "key:", "hash:", "list:", "set:", "ints:", "zset:", "lex:", "big:", "stream:",
   ]
   private static let keys =
     oddKeys + pools.flatMap { pool in (0..<7).map { Array("\(pool)\($0)".utf8) } }
 
   /// A command that asks for every key.
-  static let sweep = [Array("EXISTS".utf8)] + keys
+  package static let sweep = [Array("EXISTS".utf8)] + keys
 
-  mutating func key(_ pool: String = "key:") -> [UInt8] {
+  private mutating func key(_ pool: String = "key:") -> [UInt8] {
     if chance(1) { return Self.oddKeys.randomElement(using: &random)! }
     let pool = chance(3) ? pick(Self.pools) : pool
     return Array("\(pool)\(Int.random(in: 0..<7, using: &random))".utf8)
   }
 
-  mutating func value() -> [UInt8] {
+  private mutating func value() -> [UInt8] {
     switch Int.random(in: 0..<10, using: &random) {
     case 0: return []
-    case 1: return random.bytes(Int.random(in: 1...300, using: &random))
+    case 1: return bytes(Int.random(in: 1...300, using: &random))
     case 2...5: return Array(integer().utf8)
     case 6...7: return Array(float().utf8)
     default: return Array(pick(["hello", "world", "a longer value, which is still short"]).utf8)
     }
   }
 
-  mutating func integer() -> String {
+  private mutating func integer() -> String {
     if chance(75) { return "\(Int.random(in: -20...200, using: &random))" }
     return pick([
       "9223372036854775807", "-9223372036854775808", "9223372036854775808", "-0", "00", "+1",
@@ -69,10 +72,10 @@ struct RandomCommands {
     ])
   }
 
-  mutating func float() -> String {
+  private mutating func float() -> String {
     if chance(50) { return "\(Double(Int.random(in: -9999...9999, using: &random)) / 64)" }
     // Valkey 9 no longer reads these, but Redis 8 does, and so do we.
-    if chance(10) { return isForValkey ? "16" : pick(["0x10", " 1.5"]) }
+    if chance(10) { return isCurrent ? "16" : pick(["0x10", " 1.5"]) }
     return pick([
       "3.0e3", "1e400", "-1e-400", "inf", "-inf", "nan", "1.5abc", "1.5 ", "",
       "0.1", "0.2", "1e17", "123456789012345678", "-0", "5e-324", "1e300", "1e4932", "1e-17",
@@ -91,7 +94,7 @@ struct RandomCommands {
     return "\(chance(15) ? now - ahead : now + ahead)"
   }
 
-  mutating func anyCase(_ word: String) -> [UInt8] {
+  private mutating func anyCase(_ word: String) -> [UInt8] {
     chance(50)
       ? Array(word.utf8)
       : chance(50)
@@ -129,7 +132,7 @@ struct RandomCommands {
       + (0..<count).flatMap { _ in fill(template) }
   }
 
-  mutating func next(time: Int64) -> [[UInt8]] {
+  package mutating func next(time: Int64) -> [[UInt8]] {
     let command =
       chance(25)
       ? commands.first { $0.name == "set" }! : commands.randomElement(using: &random)!
@@ -147,8 +150,8 @@ struct RandomCommands {
     let endsInTimeout = command.isBlocking && command.group != .stream
     if chance(2), !mayDraw, !endsInTimeout { words.append(value()) }
     if chance(2), words.count > 1 { words.removeLast() }
-    if chance(1) { words[0] = random.bytes(3).map { $0 % 26 + 97 } + [48] }
-    return isForValkey && KnownDifference.misleadsValkey(words) ? next(time: time) : words
+    if chance(1) { words[0] = bytes(3).map { $0 % 26 + 97 } + [48] }
+    return admits(words) ? words : next(time: time)
   }
 
   private mutating func arguments(_ name: String, _ time: Int64) -> [[UInt8]] {
@@ -270,6 +273,7 @@ extension RandomCommands {
     "blmove": "list list LEFT|RIGHT LEFT|RIGHT wait",
     "sadd": "set member*", "srem": "set member*", "scard": "set", "sismember": "set member",
     "smismember": "set member*", "smembers": "set", "smove": "set set member",
+    "spop": "set [count]", "dump": "any",
     "srandmember": "set [count]", "sinter": "set*", "sunion": "set*", "sdiff": "set*",
     "sinterstore": "set set*", "sunionstore": "set set*", "sdiffstore": "set set*",
     "sintercard": "numkeys set* [LIMIT index]", "sscan": "set 0 [MATCH glob] [COUNT count]",
@@ -428,7 +432,7 @@ extension RandomCommands {
     case "any": return key(Self.pools.randomElement(using: &random)!)
     case "key": return key()
     case "field", "member":
-      if chance(2) { return random.bytes(Int.random(in: 0...100, using: &random)) }
+      if chance(2) { return bytes(Int.random(in: 0...100, using: &random)) }
       return Array(
         "\(chance(50) ? "" : "m")\(Int.random(in: 0..<(chance(10) ? 400 : 20), using: &random))"
           .utf8)
@@ -462,22 +466,6 @@ extension RandomCommands {
     case "wait": return Array(pick(["0.001", "0.001", "0.002", "x", "-1", "1e400"]).utf8)
     default: return Array(kind.utf8)
     }
-  }
-
-  /// Commands that fill the pools, of which some hold more than the compact encodings take.
-  static var foundation: [[[UInt8]]] {
-    var commands: [[[UInt8]]] = []
-    for number in 0..<7 {
-      for i in 0..<(number < 2 ? 150 : 6) {
-        commands += [
-          bytes("HSET hash:\(number) m\(i) \(i)"), bytes("RPUSH list:\(number) \(i % 12)"),
-          bytes("SADD set:\(number) m\(i)"), bytes("SADD ints:\(number) \(i * 5)"),
-          bytes("ZADD zset:\(number) \(i % 9) m\(i)"), bytes("ZADD lex:\(number) 0 m\(i)"),
-          bytes("GEOADD geo:\(number) \(51 + i * 37 % 71).\(i) \(24 + i * 17 % 31).\(i) m\(i)"),
-        ]
-      }
-    }
-    return commands
   }
 }
 

@@ -1,0 +1,83 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesServer
+import CycladesStore
+
+/// What a seed draws before its run begins: its limits, its mix of faults, and what its operator does.
+///
+/// Each limit is tiny in some seeds and usual in the others, and each kind of fault is missing from
+/// some. One kind can hide the bugs that another would show (swarm testing).
+struct NodeSwarm {
+  enum Fault: CaseIterable {
+    case crash, powerCut, pause, isolation, oneWayCut, reset, stalledDisk, brokenDisk, idleClients,
+      wrongClock
+  }
+
+  private(set) var knobs = Knobs()
+  /// The size at which the leaves of collections are split; 0 for the usual one.
+  let leafBytes: Int
+  let receiveBlocks: Int
+  private(set) var hostLimits = HostLimits()
+  /// Of automatic shards. Usually every shard is small and cold, so each split is soon undone.
+  private(set) var scaling = ScalingPolicy()
+  /// Whether shards are large enough by that policy to be split, or to stay apart.
+  let hasTinyShards: Bool
+  /// The kinds of fault, each as often as its weight.
+  private(set) var faults: [Fault] = []
+  /// The longest time between two faults, in milliseconds.
+  let faultInterval: UInt64
+  /// The cluster version that the founders support until they are upgraded.
+  let firstVersion: ClusterVersion
+  /// Whether the disks of the healed cluster are replaced, one after the other.
+  let replacesDisks: Bool
+
+  init(seed: UInt64, hasFaults: Bool) {
+    var random = SplitMix(seed: seed ^ 0x7377_6172_6d)
+    /// A number whose logarithm is about uniform.
+    func tiny(_ range: ClosedRange<Int>) -> Int? {
+      guard random.chance(600) else { return nil }
+      let top =
+        range.lowerBound << random.index(below: (range.upperBound / range.lowerBound).log2 + 1)
+      return min(range.upperBound, top + random.index(below: top))
+    }
+    leafBytes = tiny(24...400) ?? 0
+    receiveBlocks = tiny(8...32) ?? 64
+    knobs.snapshotPartBytes = tiny(512...16384) ?? knobs.snapshotPartBytes
+    knobs.migrationPartBytes = tiny(512...16384) ?? knobs.migrationPartBytes
+    knobs.transferPieceBytes = tiny(16...2048) ?? knobs.transferPieceBytes
+    knobs.nodeSessionsMax = tiny(8...16) ?? knobs.nodeSessionsMax
+    knobs.nodeReplyBytesMax = tiny(16384...131_072) ?? knobs.nodeReplyBytesMax
+    knobs.clientSessionsMax = tiny(3...8) ?? knobs.clientSessionsMax
+    knobs.clientReplyBytesMax = tiny(256...4096) ?? knobs.clientReplyBytesMax
+    hostLimits.segmentBytes = tiny(131_072...262_144) ?? 512 << 10
+    hostLimits.logBytesTarget = 2 * hostLimits.segmentBytes
+    hostLimits.requestBytesTarget = tiny(64...4096) ?? hostLimits.requestBytesTarget
+    hostLimits.requestsInFlightMax = tiny(1...4) ?? hostLimits.requestsInFlightMax
+
+    (scaling.interval, scaling.coldIntervals) = (.milliseconds(150), 2 + random.index(below: 8))
+    scaling.busyTimeShare = .infinity
+    hasTinyShards = random.chance(250)
+    if hasTinyShards {
+      scaling.splitBytesMin = (random.chance(500) ? 128 : 256) << 10
+      scaling.mergedBytesMax = scaling.splitBytesMin * 3 / 8
+    }
+
+    for fault in Fault.allCases where random.chance(700) {
+      let weight = 1 + random.index(below: [.crash, .pause, .isolation].contains(fault) ? 6 : 3)
+      faults += Array(repeating: fault, count: weight)
+    }
+    if faults.isEmpty { faults = [.crash] }
+    faultInterval = random.uniform(400...1_400)
+    firstVersion = hasFaults && random.chance(250) ? random.chance(750) ? .v5 : .v4 : .latest
+    replacesDisks = hasFaults && random.chance(200)
+  }
+
+  /// Runs `body` under the limits that are not part of a node's configuration.
+  func withLimits<Result>(_ body: () throws -> Result) rethrows -> Result {
+    try Knobs.$current.withValue(knobs) { try StoreShard.withLeaves(of: leafBytes, body) }
+  }
+}
+
+extension Int {
+  fileprivate var log2: Int { bitWidth - 1 - leadingZeroBitCount }
+}

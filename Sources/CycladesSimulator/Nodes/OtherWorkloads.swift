@@ -1,0 +1,48 @@
+import CycladesPaxos
+import CycladesServer
+import CycladesStore
+import CycladesTransport
+
+/// The clients of a run that keep no history: those of all data types, and of exactly-once commands.
+final class OtherWorkloads {
+  private unowned let cluster: NodeCluster
+  private let commands: CommandWorkload
+  private let sessions: SessionWorkload
+  private let clients: [PipelineClient]
+
+  /// Starts the clients.
+  init(_ cluster: NodeCluster) {
+    self.cluster = cluster
+    commands = CommandWorkload(seed: cluster.random.next()) { [unowned cluster] in
+      Int64(cluster.clientReactor.wallClockMilliseconds)
+    }
+    sessions = SessionWorkload(seed: cluster.random.next()) { [unowned cluster] in
+      let maps = cluster.nodes.compactMap { $0.store?.map }
+      return maps.max { $0.epoch < $1.epoch }?.table.shards.count
+    }
+    let workloads: [any Workload] = [commands, commands, sessions]
+    clients = workloads.map { workload in
+      PipelineClient(workload, on: cluster.clientReactor) { [unowned cluster] in
+        cluster.plainAddress(cluster.someNode())
+      } pause: { [unowned cluster] in
+        .microseconds(Int64(cluster.random.uniform(100...30_000))) + cluster.clientPause
+      }
+    }
+    for client in clients { client.start() }
+  }
+
+  /// The first wrong reply.
+  var failure: String? { commands.failure ?? sessions.failure }
+
+  var commandCount: Int { commands.doneCount }
+
+  /// After healing, commands must succeed again.
+  func end() {
+    let goal = commands.doneCount + 5
+    cluster.expectEventually("commands on collections do not succeed") {
+      commands.doneCount >= goal
+    }
+    (commands.isEnded, sessions.isEnded) = (true, true)
+    cluster.expectEventually("a command gets no reply") { clients.allSatisfy(\.isIdle) }
+  }
+}
