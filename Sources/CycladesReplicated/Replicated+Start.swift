@@ -2,6 +2,7 @@ import CycladesPaxos
 import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
+import Logging
 
 extension Replicated {
   /// Recovers the state from the data folder and takes part in the group.
@@ -10,25 +11,32 @@ extension Replicated {
   /// Call `stop()` when done, or use ``withReplica(_:_:_:)``.
   ///
   /// - Parameters:
-  ///   - initial: The state before the first command, which must be the same on all nodes.
+  ///   - initial: The state before the first command, which must be the same on all founders. It
+  ///     is stored when the group is founded, and ignored afterwards.
   ///   - configuration: This node and its peers.
-  /// - Throws: If the folder, the address or the configuration is not usable. Nothing is left
-  ///   running then.
+  /// - Throws: If the folder, the address or the configuration is not usable, or if replaying the
+  ///   log gives other results than were acknowledged. Nothing is left running then.
   public static func start(
     _ initial: State, _ configuration: ReplicatedConfiguration
   ) async throws(ReplicationError) -> Replicated {
-    try initial.checkSnapshot()
+    try initial.checkInitial()
     var resolved = try await configuration.resolved()
     // Handing leadership back to a preferred node would only interrupt `whileLeading`.
     resolved.timing.returnDelay = 0
+    resolved.app = AppSettings(
+      version: State.appVersion, groupCount: 1,
+      acceptsChangedResults: configuration.acceptsChangedResults)
     let link = ReplicaLink<State>()
     let replica = try await Replica.start(resolved, logger: configuration.logger) {
       TypedMachine(
-        initial, skipping: configuration.skippedCommands, link: link, cursor: TrapReport.cursor())
+        initial, appVersion: 1, skipping: configuration.skippedCommands, link: link,
+        cursor: TrapReport.cursor()
+      ) { configuration.logger.warning("\($0)") }
     }
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))
+        link.events.setRemoval(now.isRemoved ? .removal : nil)
       }
       link.finish(replica.failure)
     }
@@ -53,7 +61,7 @@ extension Replicated {
   }
 }
 
-extension TypedMachine: HaltingMachine {}
+extension TypedMachine: AppMachine {}
 
 /// A `Replica` as the backend of a `Replicated`.
 struct ReplicaBackend: ReplicatedBackend {

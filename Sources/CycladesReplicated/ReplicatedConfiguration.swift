@@ -45,6 +45,11 @@ public struct ReplicatedConfiguration: Sendable {
   /// The logged commands that are answered *not done* instead of being applied, because `apply`
   /// traps on them. Identical on all nodes.
   public var skippedCommands: Set<CommandPosition> = []
+  /// Whether the node starts although replaying its log gives other results than it acknowledged.
+  ///
+  /// That rewrites history, so set it for one start only. Prefer to run the previous release once
+  /// more and to end it with `stop()`, which leaves nothing to replay.
+  public var acceptsChangedResults = false
   /// Mutual TLS between the nodes; `nil` for none. It needs the package trait `TLS`.
   public var tls: TLS?
   /// Receives the node's log messages.

@@ -4,7 +4,7 @@ public struct ReplicationError: Error, CustomStringConvertible {
   public struct Code: Sendable, Hashable, CustomStringConvertible {
     private enum Kind: String {
       case badConfiguration, foreignFolder, folderBusy, damagedLog, ioFailed, notDone, unknown
-      case incompatibleVersion
+      case incompatibleVersion, removed
     }
     private let kind: Kind
     /// The name of the code.
@@ -21,7 +21,10 @@ public struct ReplicationError: Error, CustomStringConvertible {
     /// The operating system refused a file operation.
     public static let ioFailed = Code(kind: .ioFailed)
     /// The cluster, or the data folder, is at a cluster version that this build does not support.
+    /// Or this release of an app cannot apply the log as an earlier one did.
     public static let incompatibleVersion = Code(kind: .incompatibleVersion)
+    /// This node was removed from its group, so it has no state to watch.
+    public static let removed = Code(kind: .removed)
     /// The command was not executed and never will be.
     public static let notDone = Code(kind: .notDone)
     /// The command may or may not have been executed, or may still be.

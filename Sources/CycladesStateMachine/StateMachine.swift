@@ -99,6 +99,9 @@ public struct ApplyContext: Sendable {
   /// Log time in milliseconds since 1970: assigned by the leader, never decreasing within a group.
   /// A query gets the leader's clock if that is later and nothing it reads expires in between.
   public var time: UInt64
+  /// For a `ReplicatedState`: the app version that the log has reached, which is at most the one
+  /// that this release declares. Otherwise 1.
+  public var appVersion = 1
   /// The entry's limit on the size of the state; see `BoundedMachine`.
   package var stateBytesMax: UInt64 = 0
 

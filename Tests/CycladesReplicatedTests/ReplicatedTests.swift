@@ -1,5 +1,4 @@
 import CycladesReplicated
-import CycladesTransport
 import FoundationEssentials
 import Logging
 import Testing
@@ -31,36 +30,6 @@ private struct ResettableTally: ReplicatedState, Codable {
     value = command == .add ? value + 1 : 0
     return value
   }
-}
-
-/// Configurations on loopback, with folders that go away with the test.
-private final class Nodes: Sendable {
-  private let folder = FileManager.default.temporaryDirectory.appending(path: "tally-\(UUID())")
-  let peers: [NodeID: String]
-
-  init(_ count: Int) throws {
-    peers = Dictionary(
-      uniqueKeysWithValues: try freePorts(count).enumerated().map {
-        (NodeID(UInt32($0.offset + 1)), "localhost:\($0.element)")
-      })
-  }
-
-  deinit { try? FileManager.default.removeItem(at: folder) }
-
-  /// The configuration of a node that knows the nodes up to `last`.
-  subscript(node: NodeID, knowing last: NodeID = 9) -> ReplicatedConfiguration {
-    var configuration = ReplicatedConfiguration(
-      cluster: "tally", node: node, peers: peers.filter { $0.key <= last },
-      directory: "\(folder.path)/\(node)")
-    configuration.requestTimeout = .seconds(60)
-    configuration.logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-    return configuration
-  }
-}
-
-private func failure(of body: () async throws -> Void) async -> ReplicationError? {
-  do { try await body() } catch { return error as? ReplicationError }
-  return nil
 }
 
 @Suite(.timeLimit(.minutes(5))) struct ReplicatedTests {
@@ -112,12 +81,40 @@ private func failure(of body: () async throws -> Void) async -> ReplicationError
     let old = try await Replicated.start(Tally(), nodes[2])
     try await new.propose(.add)
     let reset = Task { try await new.propose(.reset) }
+    let streamError = await failure { for try await _ in old.throwingStates {} }
+    #expect(streamError?.code == .incompatibleVersion)
     #expect(await failure { try await old.run() }?.code == .incompatibleVersion)
     try await Replicated.withReplica(ResettableTally(), nodes[2]) { upgraded in
       let values = try await [reset.value, upgraded.propose(.add)]
       #expect(values == [0, 1])
     }
     await new.stop()
+  }
+
+  @Test func aRemovedNodeSaysSoUntilItIsAddedAgain() async throws {
+    let nodes = try Nodes(2)
+    try await Replicated.withReplica(Tally(), nodes[1]) { first in
+      try await Replicated.withReplica(Tally(), nodes[2]) { second in
+        try await second.propose(.add)
+        async let quiet = second.states.reduce(0) { count, _ in count + 1 }
+        try await first.remove(2)
+        #expect(await failure { for try await _ in second.throwingStates {} }?.code == .removed)
+        #expect(await quiet <= 1)
+        let error = await failure { _ = try await second.read { $0.value } }
+        #expect(error?.code == .notDone && error?.message.contains("was removed") == true)
+      }
+      try await Replicated.withReplica(Tally(), nodes[2]) { second in
+        #expect(await failure { for try await _ in second.throwingStates {} }?.code == .removed)
+        try await first.add(2, at: nodes.peers[2]!, timeout: .seconds(60))
+        try await wait { await second.states.first { _ in true }?.value == 1 }
+        #expect(try await second.read { $0.value } == 1)
+      }
+    }
+  }
+
+  @Test func aStreamDoesNotThrowAtAStop() async throws {
+    let tally = Replicated.inMemory(Tally())
+    for try await _ in tally.throwingStates { await tally.stop() }
   }
 
   @Test func errorsNameTheField() async throws {

@@ -94,7 +94,7 @@ struct MachineTests {
       let error = thrown(ReplicationError.self) { try CommandCoder<Ledger>().output(from: reply) }
       #expect(error?.code == .notDone && reply == new.apply(bytes: garbage, slot: 1))
     }
-    #expect(old.failure == nil && new.failure == nil && old.version == 0)
+    #expect(old.failure == nil && new.failure == nil && old.changeCount == 0)
   }
 
   @Test func listedPositionsAreSkipped() throws {
@@ -114,6 +114,29 @@ struct MachineTests {
     for bad in [[[1, 2, 3]], [later], [Array(good[0].dropLast())], [good[0], good[1] + [0]]] {
       #expect(thrown(StateCodingError.self) { try TypedMachine(Ledger()).restore(bad) } != nil)
     }
+  }
+
+  @Test func aDeadlineThatStaysInThePastIsReportedAndPaced() {
+    struct Alarm: ReplicatedState, Codable {
+      var nextDeadline: UInt64? { 100 }
+      func apply(_ command: Int, _ context: ApplyContext) {}
+    }
+    var warnings: [String] = []
+    let machine = TypedMachine(Alarm()) { warnings.append($0) }
+    machine.advance(to: 200)
+    #expect(machine.nextDeadline == 100 && warnings.isEmpty)
+    for time: UInt64 in 201...300 { machine.advance(to: time) }
+    #expect(machine.nextDeadline == 800 && machine.changeCount == 101)
+    #expect(warnings.count == 1 && warnings[0].contains("Alarm.advance(to:)"))
+  }
+
+  @Test func aReplyMayHaveFieldsOfALaterRelease() throws {
+    struct Till: ReplicatedState, Codable {
+      struct Receipt: Codable { var total: Int }
+      func apply(_ command: Int, _ context: ApplyContext) -> Receipt { Receipt(total: 0) }
+    }
+    let reply = try [0] + encoded(["total": 3, "tax": 1])
+    #expect(try CommandCoder<Till>().output(from: reply).total == 3)
   }
 
   @Test func aReplyThatDoesNotDecodeSaysDone() throws {

@@ -10,18 +10,20 @@ extension Sharded {
   /// ``stop()`` when done, or use ``withNode(_:shards:replicationFactor:_:_:)``.
   ///
   /// - Parameters:
-  ///   - initial: The state of each shard before its first command; the same on all nodes.
+  ///   - initial: The state of each shard before its first command; the same on all founders. It is
+  ///     stored when the cluster is founded, and ignored afterwards.
   ///   - shards: The number of shards, from 1 to 1024. The same on all nodes, and never changed.
   ///   - replicationFactor: The nodes that hold each shard, from 1 to 9, or all nodes while there
   ///     are fewer. The same on all nodes, and never changed.
   ///   - configuration: This node and its peers.
   /// - Throws: `badConfiguration`, naming the field, if the data folder or the cluster that this
-  ///   node joins has other settings. Nothing is left running after any error.
+  ///   node joins has other settings. `incompatibleVersion` if replaying the log gives other results
+  ///   than were acknowledged. Nothing is left running after any error.
   public static func start(
     _ initial: State, shards: Int, replicationFactor: Int = 3,
     _ configuration: ReplicatedConfiguration
   ) async throws(ReplicationError) -> Sharded {
-    try initial.checkSnapshot()
+    try initial.checkInitial()
     let resolved = try await configuration.resolved()
     let logger = configuration.logger
     func settings(_ founders: [NodeID]) throws(ReplicationError) -> ShardSettings {
@@ -43,8 +45,9 @@ extension Sharded {
     let thread = try ShardThread(resolved, logger: logger) { reactor, onFailure in
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
-        skipping: configuration.skippedCommands, reactor: reactor, resolver: NameResolver(reactor),
-        logger: logger, onFailure: onFailure)
+        skipping: configuration.skippedCommands,
+        acceptsChangedResults: configuration.acceptsChangedResults, reactor: reactor,
+        resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
     return Sharded(node: configuration.node, agreed, thread)
   }

@@ -131,6 +131,8 @@ public final class Sharded<State: ReplicatedState>: Sendable {
 
   /// Hands this node's leaderships over, stops it, and returns when everything is closed. Pending
   /// calls throw. The node stays in the cluster, and its shards stay planned on it.
+  ///
+  /// Its shards get snapshots first, so that its next start replays none of their commands.
   public func stop() async {
     thread.beginStop()
     await thread.finished()
@@ -153,7 +155,7 @@ extension Sharded where State: QueryableState {
     do {
       let bytes = try [GroupQuery.typed.rawValue] + StateCodec.codable().encode(query)
       let reply = try await thread.queue.submit(bytes, group: group, source: .leader)
-      return try StateCodec.codable().decode(GroupQuery.answer(in: reply).get())
+      return try StateCodec.codable().decodeKnownFields(GroupQuery.answer(in: reply).get())
     } catch {
       throw error as? ReplicationError
         ?? ReplicationError(

@@ -123,6 +123,8 @@ public struct HostConfiguration: Sendable {
   /// Set if the machines' results depend on the architecture. Peers and folders of another one are
   /// then refused.
   package var architecture: Architecture?
+  /// Set if the machines hold an app's typed state.
+  package var app: AppSettings?
   /// The groups that this host owns, if the node has several hosts.
   package var share = HostShare()
   /// The node's boot ID, if another of its hosts has already created it.

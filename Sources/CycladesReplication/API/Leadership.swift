@@ -9,4 +9,6 @@ public struct Leadership: Sendable, Hashable {
   ///
   /// It is greater than the token of every earlier term, across restarts and membership changes.
   public var token: UInt64?
+  /// Whether this replica's node has been removed from the group.
+  package var isRemoved = false
 }

@@ -32,6 +32,8 @@ public struct ReplicaConfiguration: Sendable {
   /// Whether a joining replica fails to start, rather than assume the default, if no peer tells it
   /// the founders.
   package var requiresFounders = false
+  /// See `HostConfiguration`.
+  package var app: AppSettings?
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
   /// for a majority. Identical on all replicas. See `Membership.acceptances`.
   public var acceptances: Int?
@@ -71,6 +73,7 @@ public struct ReplicaConfiguration: Sendable {
     host.lease = lease
     host.isJoining = isJoining
     host.founders = founders
+    host.app = app
     return host
   }
 }

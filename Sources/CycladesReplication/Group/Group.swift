@@ -34,6 +34,9 @@ final class Group {
   private var audited: (any IntermittentlyAuditedMachine)?
   unowned let host: any GroupHost
   private let provider: EntryProvider
+  /// Both are set if the machine holds an app's typed state.
+  private let history: AppHistory?
+  private(set) var app: (any AppMachine)?
 
   private var sessions = SessionTable()
   /// The hash chain over all replies so far.
@@ -96,6 +99,7 @@ final class Group {
     self.index = index
     self.host = host
     provider = EntryProvider(group: id, index: index, host: host)
+    history = recovered.history
     machine = recovered.machine
     if let failure = (machine as? any HaltingMachine)?.failure { throw failure }
     promisedAtStart = recovered.paxos.promised
@@ -106,6 +110,7 @@ final class Group {
     let cluster = host.cluster
     let pool = host.pool
     let reactor = host.reactor
+    let founding = recovered.history?.foundingExtra
     do {
       guardedCore = Guarded(
         try Paxos(
@@ -120,7 +125,8 @@ final class Group {
             EntryPayload.changing(to: $0, time: 0, cluster: cluster, pool: pool)
           },
           makeNoop: {
-            EntryPayload.empty(time: 0, extra: reactor.random(), cluster: cluster, pool: pool)
+            EntryPayload.empty(
+              time: 0, extra: founding ?? reactor.random(), cluster: cluster, pool: pool)
           }))
     } catch {
       throw ReplicationError(.badConfiguration, "group \(configuration.id): \(error)")
@@ -135,6 +141,7 @@ final class Group {
     halting = machine as? any HaltingMachine
     announcing = machine as? any AnnouncingMachine
     audited = machine as? any IntermittentlyAuditedMachine
+    app = history == nil ? nil : machine as? any AppMachine
   }
 
   /// Whether this node leads the group.
@@ -142,6 +149,9 @@ final class Group {
 
   /// Whether the machine has halted, so that its state and replies must not be used.
   var isHalted: Bool { halting?.failure != nil }
+
+  /// Whether the replica's digests can be compared with those of the others.
+  var isAudited: Bool { chain != AppHistory.incomparable && audited?.isComparable != false }
 
   // MARK: Events
 
@@ -247,6 +257,7 @@ final class Group {
     precondition(slot > core.applied && !leads, "a snapshot must not set a replica back")
     wake()
     adopt(state)
+    history?.forget(index, after: slot)
     core.step(.installed(through: slot, schedule: state.head.schedule), into: &effects)
     noteState(after: slot)
     runEffects()
@@ -274,6 +285,14 @@ final class Group {
     wake()
     _ = try core.propose(membership: members, into: &effects)
     runEffects()
+  }
+
+  /// Proposes a `VersionEntry`; false if that is not possible now.
+  func propose(appVersion: Int) -> Bool {
+    wake()
+    guard core.canPropose else { return false }
+    proposeEmpty(extra: VersionEntry.extra(appVersion))
+    return true
   }
 
   /// Starts a leadership transfer.
@@ -391,9 +410,9 @@ final class Group {
     }
   }
 
-  private func proposeEmpty() {
+  private func proposeEmpty(extra: UInt64 = 0) {
     let payload = EntryPayload.empty(
-      time: max(time, queries.overdue.last?.until ?? 0),
+      time: max(time, queries.overdue.last?.until ?? 0), extra: extra,
       cluster: host.cluster, pool: host.pool)
     _ = core.propose(payload, into: &effects)
     runEffects()
@@ -455,7 +474,10 @@ final class Group {
       case .provideSnapshot(let peer):
         if !repair(peer, from: core.compacted) { host.offerSnapshot(index, to: peer) }
       case .stateDiffers(let slot, let isOutvoted):
-        if isOutvoted { rebuild = StateRebuild(after: core.applied) }
+        if isOutvoted {
+          rebuild = StateRebuild(after: core.applied, history: history)
+          history?.forget(index)
+        }
         host.stateDiffers(index, after: slot, isOutvoted: isOutvoted)
       case .readReady(let id): complete(read: id)
       case .readRefused(let id): redirect(id)
@@ -469,6 +491,9 @@ final class Group {
   }
 
   private func provide(_ peer: NodeID, from: Slot, through: Slot) {
+    if app != nil, from == 1, appliedSlot > 0 {
+      return host.offerFirstSnapshot(index, through: appliedSlot, to: peer)
+    }
     if !repair(peer, from: from) { provider.provide(peer, from: from, through: through) }
   }
 
@@ -518,22 +543,15 @@ extension Group {
   private func apply(_ entry: Entry) {
     let payload = entry.payload as! EntryPayload
     announcing?.isAnnouncing = payload.isOwn
-    let context = Applier.advance(&machine, &logTime, payload, group: id, slot: entry.slot)
-    Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) {
-      request, verdict in
-      let origin = NodeID(rawValue: request.origin)
-      // The leader's reply reaches the origin too, so a suspect follower need not give its own.
-      guard leads || origin == host.node && !core.isStateSuspect, !isHalted else { return }
-      switch verdict {
-      case .replay(let replies):
-        host.complete(
-          .writeReplies(session: request.session, sequence: request.sequence, replies), to: origin,
-          group: index)
-      // A follower may apply this late, long after the request has completed.
-      case .early(let expected) where leads:
-        host.complete(
-          .outOfOrder(session: request.session, expected: expected), to: origin, group: index)
-      case .early, .apply, .forgotten: break
+    // The results of an outvoted state are not history.
+    if let history, let app, rebuild == nil {
+      history.apply(
+        payload, group: index, slot: entry.slot, app, &machine, &logTime, &sessions, &chain, &reply
+      ) { respond(to: $0, $1) }
+    } else {
+      let context = Applier.advance(&machine, &logTime, payload, group: id, slot: entry.slot)
+      Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) {
+        respond(to: $0, $1)
       }
     }
     announcing?.isAnnouncing = true
@@ -543,10 +561,27 @@ extension Group {
     completeOverdue()
   }
 
+  private func respond(to request: RequestHeader, _ verdict: SessionTable.Verdict) {
+    let origin = NodeID(rawValue: request.origin)
+    // The leader's reply reaches the origin too, so a suspect follower need not give its own.
+    guard leads || origin == host.node && !core.isStateSuspect, !isHalted else { return }
+    switch verdict {
+    case .replay(let replies):
+      host.complete(
+        .writeReplies(session: request.session, sequence: request.sequence, replies), to: origin,
+        group: index)
+    // A follower may apply this late, long after the request has completed.
+    case .early(let expected) where leads:
+      host.complete(
+        .outOfOrder(session: request.session, expected: expected), to: origin, group: index)
+    case .early, .apply, .forgotten: break
+    }
+  }
+
   private func noteState(after slot: Slot) {
     appliedSlot = slot
     logClock.note(machine.timeElsewhere, at: host.reactor.now)
-    if audited?.isComparable == false { return }
+    guard isAudited else { return }
     core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
   }
 }

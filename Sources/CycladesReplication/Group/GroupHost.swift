@@ -33,6 +33,8 @@ protocol GroupHost: AnyObject {
   func leaderChanged(_ group: Int)
   func membershipChanged(_ group: Int, _ membership: Membership)
   func offerSnapshot(_ group: Int, to peer: NodeID)
+  /// Offers a peer without a state a snapshot of an app's group, once one of `slot` is written.
+  func offerFirstSnapshot(_ group: Int, through slot: Slot, to peer: NodeID)
   /// Offers a snapshot of `slot` or later, as soon as one is written; false if none can be now.
   func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool
   /// Whether a peer's snapshot of the group is arriving.

@@ -7,6 +7,8 @@ struct RecoveredState {
   var logTime: UInt64
   var sessions: SessionTable
   var chain: UInt64
+  /// Set if the machine holds an app's typed state.
+  let history: AppHistory?
   var paxos = Recovered()
   /// The memberships after the snapshot, each but the first with the slot from which it governs.
   private var memberships: [(from: Slot, membership: Membership)]
@@ -19,8 +21,9 @@ struct RecoveredState {
   /// - Complexity: O(log after the snapshot).
   init(
     _ start: SnapshotAssembly.State, _ group: RecoveredGroup, _ configuration: GroupConfiguration,
-    segments: [LogSegment], cluster: UInt64, pool: BufferPool
+    segments: [LogSegment], cluster: UInt64, pool: BufferPool, history: AppHistory? = nil
   ) throws(ReplicationError) {
+    self.history = history
     machine = start.machine
     logTime = start.head.logTime
     sessions = start.head.sessions
@@ -28,11 +31,13 @@ struct RecoveredState {
     var schedule = start.head.schedule ?? configuration.schedule
     memberships = [(0, schedule.current)]
     if let next = schedule.next { memberships.append((schedule.nextFrom, next)) }
-    let commit = min(group.commit, group.index.last)
+    var commit = min(group.commit, group.index.last)
     let holes = group.index.holes
     // Nothing after a hole can be applied, even if decided, until a peer has filled it.
-    let applicable = min(commit, (holes.first ?? .max) - 1)
+    var applicable = min(commit, (holes.first ?? .max) - 1)
     let warming = machine as? any WarmingMachine
+    let app = history == nil ? nil : machine as? any AppMachine
+    let index = Int(configuration.id)
     var reply = Reply()
     var entries: [Entry] = []
     for slot in (group.index.base + 1)..<(group.index.last + 1) {
@@ -63,13 +68,23 @@ struct RecoveredState {
             + "run the version of Cyclades that wrote it")
       }
       lastBallot = header.ballot
+      // The log learns of a decision later than a client does, so a crash loses the last ones.
+      if slot == applicable + 1, history?.hasApplied(payload, group: index, slot: slot) == true {
+        (applicable, commit) = (slot, max(commit, slot))
+      }
       if slot > applicable {
         entries.append(header.entry(payload))
         continue
       }
-      let context = Applier.advance(
-        &machine, &logTime, payload, group: configuration.id, slot: slot)
-      Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) { _, _ in }
+      if let history, let app {
+        history.apply(
+          payload, group: index, slot: slot, app, &machine, &logTime, &sessions, &chain, &reply
+        ) { _, _ in }
+      } else {
+        let context = Applier.advance(
+          &machine, &logTime, payload, group: configuration.id, slot: slot)
+        Applier.apply(payload, context, &machine, warming, &sessions, &chain, &reply) { _, _ in }
+      }
       if let membership = payload.membership,
         schedule.decide(membership, in: slot, window: GroupConfiguration.window)
       {

@@ -13,12 +13,17 @@ struct StateRebuild {
   /// The replica's applied slot at the last step of the replay.
   private var lastGoal: Slot = 0
   private var askAt: UInt64 = 0
+  /// Set if the machine holds an app's typed state.
+  private let history: AppHistory?
 
   private static let askInterval: UInt64 = 100_000_000
   /// How much one step gains on the old state, in entries and in bytes. It blocks the event loop.
   private static let (stepEntries, stepBytes): (Slot, Int) = (256, 1 << 20)
 
-  init(after applied: Slot) { slotMin = applied + 1 }
+  init(after applied: Slot, history: AppHistory?) {
+    slotMin = applied + 1
+    self.history = history
+  }
 
   /// The machine that is being built, if a snapshot has arrived.
   var machine: (any StateMachine)? { replayed?.state.machine }
@@ -56,7 +61,7 @@ struct StateRebuild {
         return nil
       }
       if slot > paced { byteCount += payload.byteCount }
-      state.apply(payload, group: group, slot: slot, &reply)
+      state.apply(payload, group: group, slot: slot, history, &reply)
     }
     guard slot < goal else {
       (state.machine as? any AnnouncingMachine)?.isAnnouncing = true
@@ -69,8 +74,14 @@ struct StateRebuild {
 
 extension SnapshotAssembly.State {
   fileprivate mutating func apply(
-    _ payload: EntryPayload, group: UInt32, slot: Slot, _ reply: inout Reply
+    _ payload: EntryPayload, group: UInt32, slot: Slot, _ history: AppHistory?, _ reply: inout Reply
   ) {
+    if let history, let app = machine as? any AppMachine {
+      return history.apply(
+        payload, group: Int(group), slot: slot, app, &machine, &head.logTime, &head.sessions,
+        &head.chain, &reply
+      ) { _, _ in }
+    }
     let context = Applier.advance(&machine, &head.logTime, payload, group: group, slot: slot)
     Applier.apply(payload, context, &machine, nil, &head.sessions, &head.chain, &reply) { _, _ in }
   }

@@ -13,6 +13,12 @@ extension ReplicaHost {
         random numbers and dictionary order, and give a JSONEncoder .sortedKeys
         """
     }
+    if app != nil {
+      metadata["hint"] = """
+        apply must give the same state and result on every replica: avoid clocks, random numbers, \
+        hashValue and dictionary order, and raise appVersion in a release that changes them
+        """
+    }
     if isOutvoted {
       counters.audits.begunAnew += 1
       logger.critical(

@@ -7,7 +7,9 @@ import Logging
 
 extension ReplicaHost {
   private var helloBody: [UInt8] {
-    HelloBody.encode(configuration.peers[node] ?? configuration.peerListen, announcement)
+    HelloBody.encode(
+      configuration.peers[node] ?? configuration.peerListen,
+      announcement + (app?.upgrader.announcement.encoded ?? []))
   }
 
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {

@@ -38,6 +38,8 @@ public final class ReplicaHost {
   let folder: DataFolder
   var storage: Log!
   var snapshots: Snapshots!
+  /// Set if the groups hold an app's typed state.
+  private(set) var app: HostedApp?
   private let newMachine: (UInt32) -> any StateMachine
   /// Those of the configuration, then the added ones.
   var groupConfigurations: [GroupConfiguration]
@@ -141,6 +143,11 @@ public final class ReplicaHost {
       RequestForwarder(
         group: $0, node: configuration.node, limits: configuration.limits, host: self)
     }
+    if let settings = configuration.app {
+      app = try HostedApp(
+        settings, groups: recovered.groups, snapshots: loaded.map { $0?.stored.slot ?? 0 },
+        host: self)
+    }
     for (index, group) in groups.enumerated() {
       let found = recovered.groups[index]
       if found.isStateLost {
@@ -226,10 +233,13 @@ public final class ReplicaHost {
     _ index: Int, _ start: SnapshotAssembly.State?, _ found: RecoveredGroup, segments: [LogSegment]
   ) throws(ReplicationError) -> Group {
     let group = groupConfigurations[index]
-    let start =
+    let first =
       start ?? SnapshotAssembly.State(machine: newMachine(group.id), head: SnapshotHead())
+    let history = app?.history(of: index)
+    if start == nil { try history?.prepare(first.machine, hasEntries: !found.index.isEmpty) }
     let state = try RecoveredState(
-      start, found, group, segments: segments, cluster: cluster, pool: reactor.pool)
+      first, found, group, segments: segments, cluster: cluster, pool: reactor.pool,
+      history: history)
     return try Group(
       group, index: index, recovered: state, timing: configuration.effectiveTiming,
       lease: configuration.lease,
@@ -238,6 +248,7 @@ public final class ReplicaHost {
 
   /// Listens for peers, connects to them, and starts the replicas.
   public func start() throws(ReplicationError) {
+    try app?.start()
     do {
       try peerDirectory.listen(on: configuration.peerListen, configuration.share.sharing)
       // In a simulation, commands take no time.
@@ -257,13 +268,19 @@ public final class ReplicaHost {
 
   private func stop(flush: Bool) {
     if isStopping { return }
+    stopServing(flush: flush)
+    storage.stop()
+  }
+
+  /// Stops everything but the log, which keeps the folder locked.
+  func stopServing(flush: Bool = true) {
     isStopping = true
     stalls.stop()
     peerDirectory.stop(flush: flush)
     for forwarder in forwarders { forwarder.stop() }
     completeRefused()
     snapshots.stop()
-    storage.stop()
+    app?.stop()
     delegate = nil
     siblings = nil
     expectedMembers = nil
@@ -314,6 +331,7 @@ public final class ReplicaHost {
     }
     busy.keep { !forwarders[$0].isIdle || replicas[$0]?.hasWork == true }
     snapshots.tick(now)
+    app?.tick(now)
     reactor.schedule(after: Self.tickInterval) { self.tick() }
   }
 
@@ -402,6 +420,7 @@ extension ReplicaHost: LogOwner {
     if let replica = replicas[group] { retired.add(replica.machine) }
     replicas[group] = nil
     held.removeAll { $0 == group }
+    app?.history(of: group)?.forget(group)
     do {
       try snapshots.forget(group)
       try OutvotedMarker(group: group, in: folder).remove()
@@ -444,6 +463,10 @@ extension ReplicaHost: GroupHost {
 
   func offerSnapshot(_ group: Int, to peer: NodeID, covering slot: Slot) -> Bool {
     snapshots.offer(group, to: peer, covering: slot, now: now)
+  }
+
+  func offerFirstSnapshot(_ group: Int, through slot: Slot, to peer: NodeID) {
+    app?.offerFirstSnapshot(group, through: slot, to: peer)
   }
 
   func isReceivingSnapshot(_ group: Int) -> Bool { snapshots.isReceiving(group, now: now) }

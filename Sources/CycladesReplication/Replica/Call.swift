@@ -78,10 +78,13 @@ struct CallList {
 
 /// The rest of the wait of a call that takes long, which a cancellation can end.
 struct SlowCall: Sendable {
-  let isWrite: Bool
+  /// `nil` for a command.
+  let source: ReadSource?
   private let channel = AsyncStream<Result<[UInt8], ReplicationError>>.makeStream()
 
-  init(isWrite: Bool) { self.isWrite = isWrite }
+  init(source: ReadSource?) { self.source = source }
+
+  var isWrite: Bool { source == nil }
 
   func complete(_ result: Result<[UInt8], ReplicationError>) { channel.continuation.yield(result) }
 

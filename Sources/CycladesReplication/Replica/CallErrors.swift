@@ -8,6 +8,9 @@ extension ReplicationError {
     ReplicationError(.notDone, "the replica has stopped" + (failure.map { ": \($0)" } ?? ""))
   }
 
+  /// The error that ends a stream on a node that was removed.
+  package static let removal = ReplicationError(.removed, RemovalTracker.explanation)
+
   /// The error for a cancelled call that has had no effect.
   package static let cancelled = ReplicationError(.notDone, "the task was cancelled")
 

@@ -9,11 +9,13 @@ import CycladesPaxos
 final class LeadershipTracker {
   private let host: ReplicaHost
   private let feed: LeadershipFeed
+  private let removal: RemovalTracker
   private var term: (ballot: Ballot, barrier: UInt64, token: UInt64?)?
   private var hasResigned = false
 
-  init(_ host: ReplicaHost, feed: LeadershipFeed) {
+  init(_ host: ReplicaHost, feed: LeadershipFeed, removal: RemovalTracker) {
     self.host = host
+    self.removal = removal
     self.feed = feed
   }
 
@@ -44,7 +46,10 @@ final class LeadershipTracker {
   func publish() {
     let replica = hasResigned ? nil : host.member(0)
     let isInTerm = replica?.leads == true && replica?.core.ballot == term?.ballot
-    feed.publish(Leadership(leader: host.knownLeader(of: 0), token: isInTerm ? term?.token : nil))
+    feed.publish(
+      Leadership(
+        leader: host.knownLeader(of: 0), token: isInTerm ? term?.token : nil,
+        isRemoved: removal.isRemoved))
   }
 
   /// Gives up the token for good, because the replica is about to stop.

@@ -8,9 +8,12 @@ import CycladesTransport
 package final class PendingCalls {
   private struct Waiter {
     var caller: Caller
-    var isWrite: Bool
+    /// `nil` for a command.
+    var source: ReadSource?
     /// Whether a sweep has seen it.
     var isOld = false
+
+    var isWrite: Bool { source == nil }
   }
 
   private struct Table {
@@ -39,6 +42,7 @@ package final class PendingCalls {
   private var slowCalls: [RequestContext: SlowCall] = [:]
   private var list = CallList()
   private var isSweepScheduled = false
+  private var localReadError: ReplicationError?
 
   /// A call becomes slow, and notices a cancellation, after one to two of these intervals.
   private static let sweepInterval = Duration.milliseconds(50)
@@ -55,8 +59,11 @@ package final class PendingCalls {
       return
     }
     list.forEach { call, bytes in
+      if call.source == .here || call.source == .hereStale, let localReadError {
+        return call.caller.resume(.failure(localReadError))
+      }
       if call.source == .hereStale { return call.caller.resume(readStale(call.group, bytes)) }
-      let context = table.value.insert(Waiter(caller: call.caller, isWrite: call.source == nil))
+      let context = table.value.insert(Waiter(caller: call.caller, source: call.source))
       switch call.source {
       case nil: host.write(call.group, context, bytes)
       case .leader: host.read(call.group, context, bytes)
@@ -64,6 +71,17 @@ package final class PendingCalls {
       }
     }
     scheduleSweep()
+  }
+
+  /// Fails the reads that this node's replica would answer, until the reason is `nil` again. Call it
+  /// periodically: a pending read fails once it is slow.
+  func refuseLocalReads(because reason: String?) {
+    localReadError = reason.map { ReplicationError(.notDone, $0) }
+    guard let localReadError else { return }
+    for (context, call) in slowCalls where call.source == .here {
+      slowCalls[context] = nil
+      call.complete(.failure(localReadError))
+    }
   }
 
   private func readStale(_ group: UInt32, _ query: RawSpan) -> CallResult {
@@ -94,7 +112,7 @@ package final class PendingCalls {
     for index in table.value.waiters.indices {
       guard let waiter = table.value.waiters[index] else { continue }
       if waiter.isOld {
-        let call = SlowCall(isWrite: waiter.isWrite)
+        let call = SlowCall(source: waiter.source)
         table.value.waiters[index] = nil
         slowCalls[RequestContext(a: UInt64(index), b: 0)] = call
         waiter.caller.resume(.slow(call))

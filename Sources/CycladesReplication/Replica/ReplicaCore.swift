@@ -10,6 +10,7 @@ final class ReplicaCore: BatchDelegate {
   let changes: ChangeRequester
   let book: AddressBook
   private let proposer: ChangeProposer
+  private let removal: RemovalTracker
   private let tracker: LeadershipTracker
   private let onFailure: (ReplicationError) -> Void
   private var hasSeenLeader = false
@@ -33,7 +34,8 @@ final class ReplicaCore: BatchDelegate {
     book = AddressBook(host, names: configuration.peerNames, resolver: resolver)
     proposer = ChangeProposer(host, book: book, resolver: resolver)
     changes = ChangeRequester(host, proposer: proposer)
-    tracker = LeadershipTracker(host, feed: feed)
+    removal = RemovalTracker(host)
+    tracker = LeadershipTracker(host, feed: feed, removal: removal)
     host.delegate = self
     tick()
   }
@@ -44,6 +46,8 @@ final class ReplicaCore: BatchDelegate {
       hasSeenLeader = true
       announce(on: host, hasSeenLeader: true)
     }
+    removal.tick()
+    calls.refuseLocalReads(because: removal.isRemoved ? RemovalTracker.explanation : nil)
     tracker.tick()
     book.tick()
     proposer.tick()
@@ -55,9 +59,10 @@ final class ReplicaCore: BatchDelegate {
   func stop(_ done: @escaping () -> Void) {
     tracker.resign()
     host.handOver { [self] in
-      host.stop()
-      changes.stop()
-      done()
+      host.stop {
+        self.changes.stop()
+        done()
+      }
     }
   }
 

@@ -29,6 +29,9 @@ final class ObservedMachine<State: ReplicatedState>: StateMachine {
   }
 
   func apply(_ envelope: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    // The model gets the context that the machine passes to the state.
+    var context = context
+    context.appVersion = machine.appVersion
     guard let proposal = envelope.littleEndianInteger(as: Int64.self).map(Int.init),
       run.admit(.proposal(proposal, slot: context.slot), context, on: self)
     else { return }

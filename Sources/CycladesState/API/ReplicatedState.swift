@@ -37,6 +37,14 @@ public protocol ReplicatedState: Sendable {
   /// commands of that time. Afterwards `nextDeadline` must be `nil` or later than `time`.
   mutating func advance(to time: UInt64)
 
+  /// The version of this release, from 1, which is the default. Raise it when `apply`, the state or
+  /// a result changes.
+  ///
+  /// A group's version rises through its log once all replicas have a higher one, and earlier
+  /// releases are refused from then on. `apply` reads it as `context.appVersion`, and below this
+  /// value it must change the state as the earlier release did.
+  static var appVersion: Int { get }
+
   /// Encodes the state for snapshots and digests.
   static var stateCodec: StateCodec<Self> { get }
   /// Encodes commands for the log.
@@ -48,6 +56,9 @@ public protocol ReplicatedState: Sendable {
 }
 
 extension ReplicatedState {
+  /// The version of an app that declares none.
+  public static var appVersion: Int { 1 }
+
   /// By default nothing expires.
   public var nextDeadline: UInt64? { nil }
 

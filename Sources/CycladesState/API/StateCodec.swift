@@ -16,6 +16,8 @@ public struct StateCodec<Value>: Sendable {
   let write: @Sendable (Value, (RawSpan) throws -> Void) throws -> Void
   /// The second argument is `TreeDecoder`'s `spareCapacity`.
   let read: @Sendable (RawSpan, (() -> Int)?) throws -> Value
+  /// Like `read`, but discards the fields that the type does not have; `nil` for an app's codec.
+  var readKnownFields: (@Sendable (RawSpan) throws -> Value)?
 
   /// The bytes of a value.
   public func encode(_ value: Value) throws(StateCodingError) -> [UInt8] {
@@ -35,6 +37,17 @@ public struct StateCodec<Value>: Sendable {
     _ bytes: RawSpan, spareCapacity: (() -> Int)? = nil
   ) throws(StateCodingError) -> Value {
     do { return try read(bytes, spareCapacity) } catch { throw StateCodingError(error) }
+  }
+
+  /// Decodes a value that a later release may have added fields to, and discards those. Only for
+  /// values that are shown and not stored.
+  package func decodeKnownFields(_ bytes: [UInt8]) throws(StateCodingError) -> Value {
+    try decodeKnownFields(bytes.rawSpan)
+  }
+
+  func decodeKnownFields(_ bytes: RawSpan) throws(StateCodingError) -> Value {
+    guard let readKnownFields else { return try decode(bytes) }
+    do { return try readKnownFields(bytes) } catch { throw StateCodingError(error) }
   }
 }
 
@@ -74,6 +87,11 @@ extension StateCodec where Value: Codable & SendableMetatype {
         try TreeDecoder.pool.lend {
           try $0.value.decode(
             Value.self, from: bytes, dropping: fields, spareCapacity: spareCapacity)
+        }
+      },
+      readKnownFields: { bytes in
+        try TreeDecoder.pool.lend {
+          try $0.value.decode(Value.self, from: bytes, dropping: nil, spareCapacity: nil)
         }
       })
     return Value.self == Int.self ? .integer(general) : general

@@ -19,9 +19,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
 
-  /// - Parameter dropped: The names of fields that the type may ignore.
+  /// - Parameter dropped: The names of fields that the type may ignore; `nil` for all.
   @inline(__always) func decode<Value: Decodable>(
-    _ type: Value.Type, from bytes: RawSpan, dropping dropped: Set<String>,
+    _ type: Value.Type, from bytes: RawSpan, dropping dropped: Set<String>?,
     spareCapacity: (() -> Int)?
   ) throws(StateCodingError) -> Value {
     if spareCapacity != nil { self.spareCapacity.value = spareCapacity }
@@ -195,13 +195,15 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   // MARK: Errors
 
-  private func checkAllWasRead(dropping dropped: Set<String>) throws(StateCodingError) {
+  private func checkAllWasRead(dropping dropped: Set<String>?) throws(StateCodingError) {
     for index in 1..<tree.nodes.count where !tree.nodes[index].isRead {
       let node = tree.nodes[index]
       let parent = tree.nodes[Int(node.parent)]
       guard parent.isRead else { continue }
       let isField = parent.tag == .record
-      if isField, node.tag == .null || dropped.contains(tree.input.string(node.name)) { continue }
+      if isField, node.tag == .null || dropped?.contains(tree.input.string(node.name)) != false {
+        continue
+      }
       throw StateCodingError(
         field: tree.path(to: index).fieldName,
         "the type does not decode it, so it would be lost"

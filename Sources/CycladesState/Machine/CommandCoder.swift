@@ -128,7 +128,7 @@ package final class CommandCoder<State: ReplicatedState>: Sendable {
   @inline(__always)
   private func payload<Value>(of reply: [UInt8], _ codec: StateCodec<Value>) throws -> Value {
     do {
-      return try codec.decode(reply.rawSpan.extracting(droppingFirst: 1))
+      return try codec.decodeKnownFields(reply.rawSpan.extracting(droppingFirst: 1))
     } catch {
       throw UndecodableReplyError(cause: error)
     }

@@ -11,6 +11,11 @@ package final class ReplicaEvents: Sendable {
     var changes: UInt64 = 0
     var isFinished = false
     var failure: ReplicationError?
+    /// Set while this node is removed from its group.
+    var removal: ReplicationError?
+
+    /// Whether a stream of states has ended.
+    var hasNoState: Bool { isFinished || removal != nil }
   }
 
   let status = Signal(Status())
@@ -20,6 +25,11 @@ package final class ReplicaEvents: Sendable {
   /// Reports the leader, and the token if that is this replica.
   package func leadershipChanged(leader: NodeID?, token: FencingToken?) {
     status.update { if !$0.isFinished { ($0.leader, $0.token) = (leader, token) } }
+  }
+
+  /// Reports that this node was removed from its group or, with `nil`, that it is not.
+  package func setRemoval(_ removal: ReplicationError?) {
+    status.update { if !$0.isFinished { $0.removal = removal } }
   }
 
   /// Reports that the replica has stopped: by itself if there is a `failure`. The first call counts.

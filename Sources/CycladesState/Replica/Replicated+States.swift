@@ -1,38 +1,65 @@
-import CycladesStateMachine
+public import CycladesStateMachine
 
 extension Replicated {
   /// The current state, and then the newest one whenever it has changed.
   ///
   /// The first element is read linearizably, and waits for a leader. Each later one is newer than
   /// the last, so neither a restart nor a snapshot replays history. Nothing is buffered: a slow
-  /// subscriber skips states. The sequence ends when the replica stops or the task is cancelled.
+  /// subscriber skips states. The sequence ends when the replica stops or fails, when this node is
+  /// removed, and when the task is cancelled. ``throwingStates`` tells these apart.
   ///
   /// An element shares storage with the replica's state, so the next command copies the collections
   /// that it changes.
-  public var states: some AsyncSequence<State, Never> & Sendable { States(replicated: self) }
+  public var states: some AsyncSequence<State, Never> & Sendable {
+    QuietStates(states: States(replicated: self))
+  }
+
+  /// Like ``states``, but throws if the replica stops by itself, and an error with the code
+  /// `removed` if this node is removed from its group. It ends after ``stop()`` or a cancellation.
+  public var throwingStates: some AsyncSequence<State, ReplicationError> & Sendable {
+    States(replicated: self)
+  }
+}
+
+private struct QuietStates<State: ReplicatedState>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+  var states: States<State>
+
+  func makeAsyncIterator() -> Self { self }
+
+  mutating func next() async -> State? { try? await states.next(isolation: nil) }
 }
 
 /// Pulls each state from the replica, so that there is no cost while no subscriber waits.
 private struct States<State: ReplicatedState>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+  typealias Failure = ReplicationError
+
   let replicated: Replicated<State>
-  /// The version of the last element.
+  /// The change count of the last element.
   var last: UInt64?
+  /// A node may be added again, but a sequence stays ended.
+  var hasEnded = false
 
   func makeAsyncIterator() -> Self { self }
 
-  mutating func next() async -> State? {
+  mutating func next(isolation: isolated (any Actor)?) async throws(ReplicationError) -> State? {
     let link = replicated.link
-    while !Task.isCancelled, !link.status.value.isFinished {
+    while !Task.isCancelled, !hasEnded {
+      let status = link.status.value
+      if status.hasNoState {
+        hasEnded = true
+        if let error = status.failure ?? status.removal { throw error }
+        break
+      }
       let changes = link.watch()
       do {
         let newer = try await replicated.read(isStale: last != nil) { [last] machine in
-          last.map { machine.version > $0 } ?? true ? (machine.state, machine.version) : nil
+          last.map { machine.changeCount > $0 } ?? true ? (machine.state, machine.changeCount) : nil
         }
-        if let (state, version) = newer {
-          last = version
+        if let (state, changeCount) = newer {
+          last = changeCount
           return state
         }
-        _ = await link.status.first { $0.changes != changes || $0.isFinished }
+        _ = await link.status.first { $0.changes != changes || $0.hasNoState }
       } catch {
         // There is no leader yet, or this replica is being rebuilt.
         try? await Task.sleep(for: .milliseconds(50))

@@ -49,6 +49,12 @@ public final class Replicated<State: ReplicatedState>: Sendable {
     try await read(isStale: true) { body($0.state) }
   }
 
+  /// The app version that the group has reached, read linearizably; see
+  /// ``ReplicatedState/appVersion``.
+  public func appVersion() async throws(ReplicationError) -> Int {
+    try await read(isStale: false) { $0.appVersion }
+  }
+
   func read<Value: Sendable>(
     isStale: Bool, _ body: @escaping @Sendable (TypedMachine<State>) -> Value
   ) async throws(ReplicationError) -> Value {
@@ -63,5 +69,7 @@ public final class Replicated<State: ReplicatedState>: Sendable {
   public func run() async throws(ReplicationError) { try await backend.run() }
 
   /// Stops the replica, and returns when it has. Pending calls throw, and streams end.
+  ///
+  /// A replica with a data folder first writes a snapshot, so that its next start replays nothing.
   public func stop() async { await backend.stop() }
 }

@@ -2,7 +2,7 @@ import CycladesReplication
 import CycladesState
 
 /// The machine of one group of a sharded cluster: a `TypedMachine` that answers `GroupQuery`s.
-final class ShardMachine<State: ReplicatedState>: StateMachine, HaltingMachine {
+final class ShardMachine<State: ReplicatedState>: StateMachine, AppMachine {
   /// What the machine needs of its node.
   struct Environment {
     /// The largest state that is sent to a node without a replica.
@@ -90,4 +90,16 @@ final class ShardMachine<State: ReplicatedState>: StateMachine, HaltingMachine {
   func advance(to time: UInt64) { typed.advance(to: time) }
   func snapshot() -> any SnapshotSource { typed.snapshot() }
   func restore(_ part: RawSpan) throws { try typed.restore(part) }
+
+  var appVersion: Int { typed.appVersion }
+  var changeCount: UInt64 { typed.changeCount }
+  var encodedByteCount: Int { typed.encodedByteCount }
+  func begin(appVersion: Int) { typed.begin(appVersion: appVersion) }
+  func halt(_ error: ReplicationError) { typed.halt(error) }
+  func encodedState() throws(ReplicationError) -> [UInt8] { try typed.encodedState() }
+  func replaceState(with encoded: [UInt8]) throws { try typed.replaceState(with: encoded) }
+
+  func checkedSnapshot() throws(ReplicationError) -> any SnapshotSource {
+    try typed.checkedSnapshot()
+  }
 }

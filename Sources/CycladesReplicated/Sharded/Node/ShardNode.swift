@@ -34,8 +34,9 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   ///   - onFailure: Called if the node has stopped by itself.
   init(
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
-    addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [], reactor: Reactor,
-    resolver: NameResolver, logger: Logger, onFailure: @escaping (ReplicationError) -> Void
+    addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
+    acceptsChangedResults: Bool = false, reactor: Reactor, resolver: NameResolver, logger: Logger,
+    onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
     try settings.validate()
     try settings.check(folder: configuration.directory)
@@ -43,6 +44,9 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     configuration.groups = settings.groups
     configuration.founders = settings.founders
     configuration.initialState = settings.fingerprint
+    configuration.app = AppSettings(
+      version: State.appVersion, groupCount: settings.shards,
+      acceptsChangedResults: acceptsChangedResults)
     let (owner, stateBytesMax) = (Owner(), configuration.limits.commandBytesMax)
     let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
     host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
@@ -52,7 +56,9 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
       }
       return ShardMachine(
         TypedMachine(
-          initial, skipping: skipped, cursor: reactor.isSimulated ? nil : TrapReport.cursor()),
+          initial, appVersion: 1, skipping: skipped,
+          cursor: reactor.isSimulated ? nil : TrapReport.cursor()
+        ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) },
         .init(stateBytesMax: stateBytesMax, report: report) {
           owner.node?.reader.runClosures($0, on: $1)
         })
@@ -64,6 +70,10 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
     self.onFailure = onFailure
     owner.node = self
+    // A shard may move to any node.
+    host.holdAppVersion { [weak tracker] in
+      tracker.flatMap { $0.isConfirmed ? $0.map.nodes.map { NodeID($0.id) } : nil }
+    }
     try host.start()
     host.delegate = self
     client.later(tick)
@@ -107,8 +117,7 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   func stop(_ done: @escaping () -> Void) {
     host.handOver { [self] in
       abandonChanges()
-      host.stop()
-      done()
+      host.stop(done)
     }
   }
 

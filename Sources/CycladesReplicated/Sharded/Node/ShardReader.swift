@@ -13,7 +13,7 @@ final class FetchedState<State: ReplicatedState>: Sendable {
 
   func state() throws(StateCodingError) -> State {
     try decoded.withLock { decoded throws(StateCodingError) in
-      if decoded == nil { decoded = try State.stateCodec.decode(bytes) }
+      if decoded == nil { decoded = try State.stateCodec.decodeKnownFields(bytes) }
       return decoded!
     }
   }

@@ -1,0 +1,57 @@
+import CycladesPaxos
+
+/// A log entry that sets a group's app version and restarts its digests.
+///
+/// It is an entry without requests whose `extra` field has a marker and the version. Release 0.2.0
+/// takes it for an empty entry.
+enum VersionEntry {
+  /// "APPV".
+  private static let marker: UInt64 = 0x5650_5041
+
+  static func extra(_ version: Int) -> UInt64 { marker << 32 | UInt64(version) }
+
+  /// The version that an entry sets, if any.
+  static func version(in payload: EntryPayload, slot: Slot) -> Int? {
+    // A new leader's no-ops have no time. Only the one that founds the group counts.
+    guard payload.isNoop, payload.extra >> 32 == marker, payload.time != 0 || slot == 1 else {
+      return nil
+    }
+    return Int(UInt32(truncatingIfNeeded: payload.extra))
+  }
+}
+
+/// What a node says of its app, at the end of the announcement in its hellos. Release 0.2.0 says
+/// nothing, and ignores it.
+///
+/// ```
+///   u32 version  u8 needs a version entry  u32 marker
+/// ```
+struct AppAnnouncement: Equatable {
+  var version: Int
+  /// Whether a replica is left out of audits although its release is not ahead of its group, as
+  /// after a rollback. A `VersionEntry` brings it back.
+  var needsVersionEntry = false
+
+  /// "APPA".
+  private static let marker: UInt32 = 0x4150_5041
+  private static let byteCount = 9
+
+  var encoded: [UInt8] {
+    var output = Reply()
+    output.append(littleEndian: UInt32(version))
+    output.append(needsVersionEntry ? 1 : 0)
+    output.append(littleEndian: Self.marker)
+    return output.bytes
+  }
+}
+
+extension AppAnnouncement {
+  init?(endOf announcement: [UInt8]) {
+    let bytes = Array(announcement.suffix(Self.byteCount))
+    var input = ByteReader(bytes.rawSpan)
+    guard let version = input.read(UInt32.self), let flag = input.read(UInt8.self),
+      input.read(UInt32.self) == Self.marker
+    else { return nil }
+    self.init(version: Int(version), needsVersionEntry: flag != 0)
+  }
+}

@@ -1,0 +1,73 @@
+package import CycladesPaxos
+import CycladesTransport
+
+/// What a host does for the releases of an app whose typed state it replicates.
+final class HostedApp {
+  let upgrader: AppUpgrader
+  private let history: AppHistory
+  private unowned let host: ReplicaHost
+  private var firstSnapshots = FirstSnapshots()
+  private var finalSnapshots: FinalSnapshots?
+
+  /// - Parameters:
+  ///   - groups: What recovery has found in the log.
+  ///   - snapshots: The slot of each group's snapshot, 0 for none.
+  init(
+    _ settings: AppSettings, groups: [RecoveredGroup], snapshots: [Slot], host: ReplicaHost
+  ) throws(ReplicationError) {
+    guard let machine = host.makeMachine(0) as? any AppMachine else {
+      preconditionFailure("a host with AppSettings needs an AppMachine")
+    }
+    self.host = host
+    upgrader = AppUpgrader(version: settings.version, host: host)
+    let covered = (0..<settings.groupCount).map { group in
+      // The results of a state that is dropped or outvoted prove nothing.
+      let isVoid = groups[group].isDropped || OutvotedMarker(group: group, in: host.folder).exists
+      return isVoid ? Slot.max : snapshots[group]
+    }
+    history = try AppHistory(
+      settings, machine: machine, folder: host.folder,
+      isFolderNew: groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 },
+      covered: covered, reactor: host.reactor, logger: host.logger)
+  }
+
+  /// `nil` for a group that does not hold the app's state.
+  func history(of group: Int) -> AppHistory? { group < history.settings.groupCount ? history : nil }
+
+  func start() throws(ReplicationError) { try history.start() }
+
+  func stop() { history.stop() }
+
+  func tick(_ now: UInt64) {
+    history.tick(
+      now: now, machine: { host.member($0).flatMap { $0.rebuild == nil ? $0.app : nil } },
+      covered: host.snapshots.covered)
+    upgrader.tick(now)
+    firstSnapshots.tick(now, host.snapshots)
+  }
+
+  func offerFirstSnapshot(_ group: Int, through slot: Slot, to peer: NodeID) {
+    firstSnapshots.request(group, through: slot, for: peer, now: host.now)
+  }
+
+  fileprivate func stopHost(_ done: @escaping () -> Void) {
+    finalSnapshots = finalSnapshots ?? FinalSnapshots(host)
+    // The completion keeps the host alive until then.
+    finalSnapshots?.whenStopped { [host = host as ReplicaHost] in withExtendedLifetime(host, done) }
+  }
+}
+
+extension ReplicaHost {
+  /// Stops like `stop()`, with a snapshot of an app's states, and then calls `done`.
+  package func stop(_ done: @escaping () -> Void) {
+    if let app { return app.stopHost(done) }
+    stop()
+    done()
+  }
+
+  /// Has the app version also wait for nodes that are no members of a group, and while `nodes`
+  /// returns `nil`.
+  package func holdAppVersion(for nodes: @escaping () -> [NodeID]?) {
+    app?.upgrader.otherNodes = nodes
+  }
+}
