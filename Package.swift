@@ -159,6 +159,7 @@ let package = Package(
     core("Table", ["CXXHash"]),
     core("Shuffle", ["CXXHash"]),
     core("Rows"),
+    core("Replay"),
     core(
       "Script",
       [
@@ -228,7 +229,7 @@ let package = Package(
       "CycladesSimulator",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CycladesStore", "CycladesServer", "CycladesClient", logging, heap,
+        "CycladesStore", "CycladesServer", "CycladesClient", "CCycladesReplay", logging, heap,
       ]),
     library(
       "Cyclades",

@@ -6,7 +6,7 @@ import CycladesState
 /// model alone. A failure of the cluster is shrunk by running parts of its plan.
 struct Diagnosis<State: ReplicatedState> {
   typealias Step = StateFailure<State.Command>.Step
-  private typealias Example = (finding: Finding, steps: [Step])
+  typealias Example = (finding: Finding, steps: [Step])
 
   private let check: StateCheck<State>
   private let seed: UInt64
@@ -44,7 +44,7 @@ struct Diagnosis<State: ReplicatedState> {
     }
   }
 
-  private func failure(
+  func failure(
     _ example: Example, _ record: RunRecord<State>, isGeneratorUnstable: Bool
   ) -> StateFailure<State.Command> {
     var (finding, steps) = example

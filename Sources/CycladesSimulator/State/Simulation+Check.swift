@@ -19,7 +19,8 @@ extension Simulation {
   /// Each run proposes generated commands while nodes crash, restart, are partitioned, and write,
   /// restore and transfer snapshots. After every command it checks the invariant, that a snapshot
   /// restores the state, that `apply` is deterministic, and that the command and its result survive
-  /// their encoding. A failing run is shrunk.
+  /// their encoding. At the end it repeats the commands in other processes, whose hash seeds differ.
+  /// A failing run is shrunk.
   ///
   /// The call blocks. Seeds run on several threads, and so do the closures.
   ///

@@ -21,11 +21,14 @@ struct StateCheck<State: ReplicatedState>: Sendable {
   private static var copiesMin: Int { 2 }
   /// How many seeds are repeated at the end, when a clock shows another second.
   private static var repeatedMax: Int { 16 }
+  /// How many seeds are repeated in other processes.
+  private static var comparedMax: Int { 256 }
   private static var batchSize: Int { 32 }
 
   func run(_ seeds: some Sequence<UInt64>) -> StateReport<State.Command> {
     var report = StateReport<State.Command>()
     var passed: [RunRecord<State>] = []
+    var compared: [RunRecord<State>] = []
     var seeds = seeds.makeIterator()
     while commandsPerSeed > 0 {
       // The first seed runs alone: a state without value semantics would make threads interfere.
@@ -40,13 +43,29 @@ struct StateCheck<State: ReplicatedState>: Sendable {
           return report
         }
         if passed.count < Self.repeatedMax { passed.append(record) }
+        if compared.count < Self.comparedMax { compared.append(record.withoutTransitions) }
       }
     }
     report.failure = vacuity(of: report.statistics)
     for record in passed where report.failure == nil {
       report.failure = Diagnosis(self, seed: record.seed).clockFailure(of: record)
     }
+    if report.failure == nil { compareProcesses(compared, into: &report) }
     return report
+  }
+
+  private func compareProcesses(
+    _ records: [RunRecord<State>], into report: inout StateReport<State.Command>
+  ) {
+    do {
+      let runs = records.map { $0.timeline.map(\.step).filter(\.changesState) }
+      guard let mismatch = try ProcessComparison(initial).firstMismatch(in: runs) else { return }
+      let record = records[mismatch.run]
+      report.failure = Diagnosis(self, seed: record.seed)
+        .failure((mismatch.finding, mismatch.steps), record, isGeneratorUnstable: false)
+    } catch {
+      report.caveat = "Not repeated in other processes, so `hashValue` goes unnoticed: \(error)."
+    }
   }
 
   /// Runs seeds in parallel. Returns their records in order, at least up to the first failure.

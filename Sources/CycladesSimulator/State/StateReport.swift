@@ -8,10 +8,13 @@ public struct StateReport<Command: Sendable>: Sendable, CustomStringConvertible 
   public internal(set) var statistics = StateStatistics()
   /// A hash over all events of these seeds, in order. It is equal when a check is repeated.
   public internal(set) var traceHash: UInt64 = 0
+  /// Says which check could not be made, and why; `nil` if all were.
+  public internal(set) var caveat: String?
 
   /// The counts in one line, after the failure if there is one.
   public var description: String {
-    failure.map { "\($0)\nUp to the failure: \(statistics)" } ?? "Passed: \(statistics)"
+    failure.map { "\($0)\nUp to the failure: \(statistics)" }
+      ?? "Passed: \(statistics)" + (caveat.map { "\n\($0)" } ?? "")
   }
 }
 
@@ -92,6 +95,13 @@ public struct StateFailure<Command: Sendable>: Error, CustomStringConvertible {
     case partition(node: Int)
     /// A node is connected to the others again.
     case heal(node: Int)
+
+    var changesState: Bool {
+      switch self {
+      case .command, .advance: true
+      default: false
+      }
+    }
 
     /// The step in one line.
     public var description: String {

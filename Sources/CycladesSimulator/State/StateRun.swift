@@ -15,6 +15,13 @@ struct RunRecord<State: ReplicatedState>: Sendable {
     [(time: Duration, step: StateFailure<State.Command>.Step, transition: Transition<State>?)] = []
   /// Whether the generator gave different commands for one seed and equal states.
   var isGeneratorUnstable = false
+
+  /// A copy that holds no states.
+  var withoutTransitions: RunRecord {
+    var copy = self
+    copy.timeline = timeline.map { ($0.time, $0.step, nil) }
+    return copy
+  }
 }
 
 /// One seed: performs a plan on a cluster, and compares every step of every replica with the model.
