@@ -179,6 +179,8 @@ public struct StoreServerConfiguration: Sendable {
   /// processor does.
   package var architecture = Architecture.native
   package var scaling = ScalingPolicy()
+  /// Whether a folder that has never taken part in a group may have other numbers of shards.
+  package var refitsBlankFolder = false
   package var plantedBug: TransactionBug?
   package var plantedHostBug: HostBug?
   /// The reactor's limits and backend.

@@ -45,9 +45,10 @@ struct ServeCommand: AsyncParsableCommand {
     logger.logLevel = try settings.parsedLogLevel()
     if let warning = source.warning { logger.warning("\(warning)") }
     let joined = try await settings.joinedCluster(logger)
-    let configuration =
+    var configuration =
       try joined.map(settings.serverConfiguration(joining:)) ?? settings.serverConfiguration()
     try checkCertificate(of: configuration, logger)
+    let assumption = try await AssumedShards(resolving: &configuration, logger: logger)
     StoreShard.tuneAllocator()
     let server = StoreServer(configuration, logger: logger)
     // Before recovery, which may take minutes, so that the liveness probe is answered.
@@ -79,7 +80,10 @@ struct ServeCommand: AsyncParsableCommand {
       // Not only with a quorum: starting the first node would then wait for the second.
       notifyServiceManager("READY=1\nSTATUS=\(line)")
     }
+    let watcher = Task { await assumption?.stopIfWrong(server) ?? false }
     try await server.run()
+    watcher.cancel()
+    if await watcher.value { try Restart.now(advice: "Start the node again") }
   }
 
   /// Every node connects to every other, so its certificate must also be valid for a client. A sole

@@ -131,6 +131,10 @@ public struct HostConfiguration: Sendable {
   package var bootID: BootID?
   /// The founders for the data folder to remember, if any; see `stored(in:)`.
   package var founders: [NodeID]?
+  /// Whether a folder that has never taken part in a group may have been created for other groups.
+  package var refitsBlankFolder = false
+  /// Says in the application's terms how a peer's founding differs from this node's.
+  package var explainMismatch: (@Sendable (NodeID, Founding) -> String?)?
   package var plantedBug: HostBug?
   /// Whether this is the host of a `Replica`, whose errors name the fields of its configuration.
   var isOfReplica = false

@@ -101,7 +101,8 @@ extension ReplicaHost {
         return refuse(Founders.mismatch(own, of: node, other, of: peer))
       }
       return refuse(
-        "node \(peer) has different shards or founding members from this node: start both "
+        configuration.explainMismatch?(peer, Founding(hello: header))
+          ?? "node \(peer) has different shards or founding members from this node: start both "
           + "with the same settings")
     }
     guard header.time == configuration.lease?.duration ?? 0,

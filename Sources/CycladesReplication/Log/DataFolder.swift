@@ -185,6 +185,7 @@ final class DataFolder {
     }
     do {
       if isKnown {
+        if configuration.refitsBlankFolder { try DataFolder.refit(configuration) }
         superblock = try Superblock.open(in: path, groups: configuration.groups.count)
         if configuration.isOfReplica, superblock.content.isUnused {
           superblock.content.identity.placement = DataFolder.placement(of: configuration.groups)
@@ -273,23 +274,25 @@ final class DataFolder {
     }
   }
 
-  /// A digest of which groups exist and who votes in them (FNV-1a over ids).
+  /// The ``PlacementDigest`` of some groups.
   static func placement(of groups: [GroupConfiguration]) -> UInt64 {
-    var digest: UInt64 = 0xcbf2_9ce4_8422_2325
-    func add(_ value: UInt32) {
-      for shift in stride(from: 0, to: 32, by: 8) {
-        digest = (digest ^ UInt64((value >> UInt32(shift)) & 0xff)) &* 0x100_0000_01b3
-      }
+    var digest = PlacementDigest()
+    for group in groups.sorted(by: { $0.id < $1.id }) { digest.add(group) }
+    return digest.value
+  }
+
+  /// Gives a folder that has never taken part in a group the groups of another configuration.
+  private static func refit(_ configuration: HostConfiguration) throws(ReplicationError) {
+    guard let content = Superblock.peek(in: configuration.directory), content.isBlank else {
+      return
     }
-    for group in groups.sorted(by: { $0.id < $1.id }) {
-      add(group.id)
-      for member in group.members.sorted() { add(member.rawValue) }
-      if let acceptances = group.acceptances {
-        add(UInt32.max - 1)
-        add(UInt32(acceptances))
-      }
-      add(UInt32.max)
-    }
-    return digest
+    let old = content.identity
+    // A new incarnation, because the generation starts again; the same on all hosts of the node.
+    let new = Identity(configuration, log: old.log, incarnation: max(1, old.incarnation &+ 1))
+    guard (old.cluster, old.node) == (new.cluster, new.node),
+      (old.placement, old.initialState) != (new.placement, new.initialState)
+    else { return }
+    try Superblock.create(new, groups: configuration.groups.count, in: configuration.directory)
+      .close()
   }
 }

@@ -15,6 +15,14 @@ extension HostConfiguration {
       ($0.groups.count - $0.added.count, $0.identity.initialState)
     }
   }
+
+  /// Whether a data folder is new, or has never taken part in a group.
+  package static func isBlank(_ directory: String, reactors: Int) -> Bool {
+    (0..<reactors).allSatisfy { index in
+      let path = SharedFolder.path(HostShare(index: index, count: reactors), in: directory)
+      return Superblock.peek(in: path)?.isBlank ?? true
+    }
+  }
 }
 
 extension ReplicaConfiguration {

@@ -65,9 +65,12 @@ final class Superblock: FileCompletion {
       }
     }
 
-    /// Whether the node has never met a peer or promised a ballot, so that nothing depends on the
-    /// groups that the folder was created for.
-    var isUnused: Bool { identity.peers.isEmpty && groups.allSatisfy { $0 == GroupMark() } }
+    /// Whether the node has never promised a ballot, accepted an entry or dropped a replica.
+    var isBlank: Bool { groups.allSatisfy { $0 == GroupMark() } }
+
+    /// Whether it has not met a peer either, so that nothing depends on the groups that the folder
+    /// was created for.
+    var isUnused: Bool { identity.peers.isEmpty && isBlank }
   }
 
   /// A write of two copies in parallel, followed by an fsync.

@@ -21,16 +21,6 @@ extension StoreServerConfiguration {
       nodes: founders.sorted().map { CycladesRing.Member(id: String($0.rawValue)) })
   }
 
-  /// Takes the initial numbers of shards from the data folder, if that exists.
-  package mutating func adoptShardsOfFolder() {
-    guard reactors > 0,
-      let stored = HostConfiguration.storedGroups(in: directory, reactors: reactors),
-      stored.initialState > 0
-    else { return }
-    shards = Int(clamping: stored.initialState)
-    spareShards = stored.count - 1 - shards
-  }
-
   /// An empty shard. Its log begins with a hash seed; the log of a build before the first release
   /// may have none, and falls back to the cluster's name, which is not secret.
   func makeShard(_ shard: Int) -> StoreShard {
@@ -50,17 +40,12 @@ extension StoreServerConfiguration {
   func makeHostConfiguration(
     _ shards: ShardMap, _ share: HostShare = HostShare()
   ) -> HostConfiguration {
-    let voterCount = founders.count > ClusterMap.membersMax ? ClusterMap.votersMax : founders.count
     var host = HostConfiguration(
       cluster: cluster, node: node, peers: peers, peerListen: peerListen ?? peers[node]!,
       directory: SharedFolder.path(share, in: directory),
-      groups: (0..<shardGroups).map { shard in
-        GroupConfiguration(
-          id: UInt32(shard), members: shards.members(of: shard).map(NodeID.init(member:)))
-      } + [
-        GroupConfiguration(
-          id: UInt32(shardGroups), members: Array(founders.sorted().prefix(voterCount)))
-      ])
+      groups: (0..<shardGroups).map { shardGroup($0, in: shards) } + [mapGroup(shardGroups)])
+    host.refitsBlankFolder = refitsBlankFolder
+    host.explainMismatch = { mismatch(with: $1, of: $0) }
     host.mayAddGroups = true
     host.share = share
     host.limits = hostLimits
@@ -82,6 +67,15 @@ extension StoreServerConfiguration {
       host.limits.requestBytesPendingMax, 2 * host.limits.commandBytesMax)
     host.limits.timeoutNanoseconds = UInt64(max(timeout / .nanoseconds(1), 0))
     return host
+  }
+
+  func shardGroup(_ id: Int, in shards: ShardMap) -> GroupConfiguration {
+    GroupConfiguration(id: UInt32(id), members: shards.members(of: id).map(NodeID.init(member:)))
+  }
+
+  func mapGroup(_ id: Int) -> GroupConfiguration {
+    let voterCount = founders.count > ClusterMap.membersMax ? ClusterMap.votersMax : founders.count
+    return GroupConfiguration(id: UInt32(id), members: Array(founders.sorted().prefix(voterCount)))
   }
 
   /// The initial state of a group.
