@@ -31,17 +31,28 @@ extension NodesCommand {
         let join = "join \(id) ?" + (zone.map { " \($0)" } ?? "")
         terminal.line(Plan.describe(try await target.plan([join]).placed(as: report)))
         terminal.line(
-          "Start it on its machine: cyclades serve --id \(id) --join \(target.connect)"
+          "Node \(id) has not joined yet. Unless it is starting, start it on its machine: "
+            + "cyclades serve --id \(id) --join \(target.connect)"
             + (zone.map { " --zone \($0)" } ?? "")
             + " --listen HOST:PORT --plain HOST:PORT --peer-listen HOST:PORT --data FOLDER")
       }
+      var watcher = WaitWatcher(terminal)
+      var seenAt = ContinuousClock.now
       while let remainingWork = Self.remainingWork(of: id, in: report) {
+        try watcher.check(report, failure: "node \(id) does not have its share yet") {
+          $0.planned?.contains(id) == true
+        }
+        if report.nodes.first(where: { $0.id == id })?.isConnected != false { seenAt = .now }
+        guard ContinuousClock.now - seenAt < WaitWatcher.blockedMax else {
+          throw CommandFailure("node \(id) is a member, but unreachable. Start it, or drain it")
+        }
         terminal.progress(remainingWork.done, remainingWork.text)
         try await Task.sleep(for: .milliseconds(300))
         report = try await survey()
       }
       let held = report.shards.count { $0.members.contains(id) }
       terminal.line("Node \(id) has its share: \(held) of \(report.shards.count) shards.")
+      if let shortage = report.replicaShortage { terminal.line("Warning: \(shortage).") }
     }
 
     private func survey() async throws -> StatusReport {
@@ -55,13 +66,18 @@ extension NodesCommand {
       done: Double?, text: String
     )? {
       guard let node = report.nodes.first(where: { $0.id == id }) else {
-        return (nil, "waiting for node \(id) to be started")
+        return (nil, "waiting for \(report.mapObstacle ?? "node \(id) to be started")")
       }
       guard node.isConnected, node.isAway != true else {
         return (nil, "node \(id) is unreachable")
       }
       let share = report.shards.filter { $0.planned?.contains(id) == true }
-      let held = share.count { $0.members == $0.planned && $0.learners == nil }
+      let down = Set(report.nodes.filter { !$0.isConnected }.map(\.id))
+      let held = share.count { shard in
+        // The rest of a move may have to wait for a node that is down.
+        shard.members == shard.planned && shard.learners == nil
+          || shard.members.contains(id) && !down.isDisjoint(with: shard.planned ?? [])
+      }
       if held == share.count, !report.voteless.contains(id) { return nil }
       return (
         Double(held) / Double(max(share.count, 1)),

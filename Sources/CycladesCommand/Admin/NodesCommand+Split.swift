@@ -83,13 +83,19 @@ extension NodesCommand {
             $0.id == shard && ($0.splitsAt != nil || $0.lastSlot != before.lastSlot)
           }
       }
+      var watcher = WaitWatcher(Terminal())
       while report.shards.contains(where: {
         $0.id == shard && $0.splitsAt != nil && $0.lastSlot == before.lastSlot
       }) {
         guard time.seconds < Self.timeoutSeconds else {
           throw CommandFailure(
-            "the split of shard \(shard) has not finished after \(time.text). It continues "
-              + "once a majority of the shard's nodes is reachable. Check 'cyclades status'")
+            "the split of shard \(shard) has not finished after \(time.text), and continues. "
+              + "Check 'cyclades status' and the log of the shard's leader")
+        }
+        try watcher.check(
+          report, failure: "the split has not finished, and stays requested", of: "split"
+        ) {
+          $0.id == shard
         }
         try await Task.sleep(for: .milliseconds(100))
         report = try await retrying { try await StatusReport.fetch(from: target.address()) }

@@ -48,14 +48,17 @@ struct NodesCommand: AsyncParsableCommand {
     ) async throws -> StatusReport {
       let address = try address()
       _ = try await NodeRequest.send(["CYCLADES", "NODES"] + words, to: address)
+      var obstacle: String?
       for _ in 0..<100 {
         let report = try await retrying { try await StatusReport.fetch(from: address) }
         if isDone(report) { return report }
+        obstacle = report.mapObstacle
         try await Task.sleep(for: .milliseconds(100))
       }
       throw CommandFailure(
         "the change was submitted, but \(connect) has not applied it after 10 s. It may still "
-          + "take effect. Check 'cyclades status'")
+          + "take effect. "
+          + (obstacle.map { "It is waiting for \($0)" } ?? "Check 'cyclades status'"))
     }
   }
 
@@ -205,45 +208,37 @@ struct NodesCommand: AsyncParsableCommand {
     /// Waits until a node holds nothing, and shows how much is left.
     static func wait(for id: UInt32, _ target: Target) async throws {
       var report = try await StatusReport.survey(from: target.address())
-      let progress = isatty(STDOUT_FILENO) == 1
+      let terminal = Terminal()
+      defer { terminal.clear() }
+      var watcher = WaitWatcher(terminal)
       var (last, stillSince) = (-1, ContinuousClock.now)
       while true {
         let (shards, spares, votes) = report.held(by: id)
         let left = shards + spares + votes
         if left != last {
-          writeAll(
-            (progress ? "\r\u{1B}[K" : "") + "node \(id) holds \(shards) shards"
-              + (spares > 0 ? " and \(spares) spare shards" : "")
-              + (votes > 0 ? ", and votes on the cluster map" : "") + (progress ? "" : "\n"),
-            to: STDOUT_FILENO)
+          terminal.status(
+            "node \(id) holds \(shards) shards" + (spares > 0 ? " and \(spares) spare shards" : "")
+              + (votes > 0 ? ", and votes on the cluster map" : ""))
+          stillSince = .now
         }
-        if left != last { stillSince = .now }
         last = left
         if left == 0, report.isConfirmed == true { break }
         guard left > 0 || ContinuousClock.now - stillSince < .seconds(30) else {
           throw CommandFailure(Self.unconfirmedDrain(about: id))
         }
-        let staysPut = report.shards.allSatisfy {
-          !$0.members.contains(id) || $0.planned?.contains(id) ?? true
+        guard report.nodes.first(where: { $0.id == id })?.isDraining != false else {
+          throw CommandFailure("the drain of node \(id) was cancelled by 'cyclades nodes up'")
         }
-        guard left == 0 || !staysPut || ContinuousClock.now - stillSince < .seconds(10) else {
-          if left == votes {
-            throw CommandFailure(
-              "node \(id) is still a voter of the cluster map, and changing that needs a "
-                + "majority of nodes \(report.mapVoters!). Do not stop it. Check 'cyclades status'")
-          }
-          throw CommandFailure(
-            "no other node can take the remaining replicas of node \(id). Add a node and the "
-              + "drain continues, or cancel it with 'cyclades nodes up \(id)'")
+        try watcher.check(report, failure: "node \(id) is not empty yet, and stays draining") {
+          $0.members.contains(id)
         }
         try await Task.sleep(for: .milliseconds(300))
         report = try await retrying { try await StatusReport.survey(from: target.address()) }
       }
       // Suggest another node's address: this one may be stopped by then.
-      writeAll(
-        (progress ? "\n" : "") + "Node \(id) can be stopped and removed: cyclades nodes remove "
-          + "\(id) --connect \(report.address(otherThan: id) ?? target.connect)\n",
-        to: STDOUT_FILENO)
+      terminal.line(
+        "Node \(id) can be stopped and removed: cyclades nodes remove \(id) --connect "
+          + (report.address(otherThan: id) ?? target.connect))
     }
   }
 

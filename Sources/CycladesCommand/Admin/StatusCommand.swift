@@ -60,9 +60,13 @@ struct StatusCommand: AsyncParsableCommand {
 
   private func show(_ address: SocketAddress) async throws -> String {
     if check { return try await StatusReport.survey(from: address).health(ofAllNodes: allNodes) }
-    let report = try await StatusReport.fetch(from: address)
-    if json { return String(decoding: report.json(), as: UTF8.self) }
-    return ClusterView(asked: report, others: await report.others()).text
+    var report = try await StatusReport.fetch(from: address)
+    guard json else { return ClusterView(asked: report, others: await report.others()).text }
+    // Only its replicas know what a shard waits for.
+    if report.shards.contains(where: { $0.role == "none" }) {
+      report.waits = ClusterView(asked: report, others: await report.others()).waits
+    }
+    return String(decoding: report.json(), as: UTF8.self)
   }
 }
 
@@ -135,6 +139,12 @@ struct ClusterView {
     Dictionary(([asked] + others).map { ($0.node, $0) }) { first, _ in first }
   }
 
+  var waits: [Wait]? {
+    var report = asked
+    report.correct(by: [asked] + others)
+    return report.waits
+  }
+
   /// The tables that `cyclades status` prints.
   var text: String {
     let shards = asked.shards.map(merged)
@@ -144,7 +154,9 @@ struct ClusterView {
       "cluster \(asked.cluster): \(asked.nodes.count) nodes, \(led) of \(shards.count) shards led, "
       + "\(keys.grouped) keys" + (isMapLed ? "" : "; the cluster map has no leader")
       + (asked.hasAutomaticShards == true ? "; automatic shards" : "") + versionRemark
-    let changes = shards.compactMap(\.change)
+    let shortage = asked.hasLostNodes ? asked.replicaShortage : nil
+    let changes =
+      shards.compactMap(\.change) + (waits ?? []).map(\.text) + [shortage].compactMap(\.self)
     return
       ([head, ""] + nodeTable(shards).lines + [""] + shardTable(shards).lines
       + (changes.isEmpty ? [] : [""] + changes))

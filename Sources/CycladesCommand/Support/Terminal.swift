@@ -37,6 +37,13 @@ final class Terminal {
     writeAll(text + "\n", to: descriptor)
   }
 
+  /// Shows a line that the next one replaces in a terminal, and follows anywhere else.
+  func status(_ text: String) {
+    guard columns != nil else { return line(text) }
+    writeAll("\r\u{1B}[K\(text)", to: descriptor)
+    hasBar = true
+  }
+
   /// Takes the progress bar away.
   func clear() {
     if hasBar { writeAll("\r\u{1B}[K", to: descriptor) }

@@ -26,6 +26,9 @@ extension ReplicaHost {
     peerDirectory.link(to: peer)?.lastRefusal.map { ($0.refusal.reason, $0.refusal.announcement) }
   }
 
+  /// The nodes that a quorum recovery of this node has declared lost, in ascending order.
+  package var declaredLost: [NodeID] { folder.identity.declaredLost.sorted() }
+
   private func forgetful(_ membership: Membership) -> [NodeID] {
     membership.members.filter { member in
       let seen = member.id == node ? incarnation : peerDirectory.incarnation(of: member.id)

@@ -45,6 +45,8 @@ final class Rebalancer {
   /// Whether the map has listed this node at any time since it started.
   private var hasJoinedMap = false
   private var deadNodes = DeadNodeDetector()
+  private var standIns = StandIns()
+  private var drainedLostAt: Instant?
   /// Since when all nodes have been connected, while the cluster has no origin ID.
   private var allConnectedSince: Instant?
   private let resolver: PeerResolver
@@ -123,6 +125,9 @@ final class Rebalancer {
     if let map {
       connectToNodes(map)
       detectDeadNodes(map)
+      drainLostNodes(map)
+      standIns.note(
+        connected: Set(host.connectedPeers + [configuration.node]), map, now: reactor.now)
       agreeOnOrigin(map)
       if hasJoinedMap { setPreferredLeaders(map) }
     }
@@ -132,6 +137,11 @@ final class Rebalancer {
   /// The peer address that this node announces.
   private var address: String {
     "\(configuration.peers[configuration.node] ?? configuration.peerListen!)"
+  }
+
+  /// Whether this node waits for the map to list it at its address.
+  var isWaitingToJoin: Bool {
+    !hasJoinedMap && map?.node(configuration.node.rawValue)?.address != address
   }
 
   /// Adds this node and its address to the map. It submits that at least once, because the map that
@@ -149,7 +159,7 @@ final class Rebalancer {
       return
     }
     let now = reactor.now
-    if map?.node(configuration.node.rawValue) == nil { logJoinWait() }
+    logJoinWait()
     if let announcedAt, announcedAt.seconds(until: now) < Self.announceInterval { return }
     announcedAt = now
     let zone = configuration.zone.isEmpty ? "" : " \(configuration.zone)"
@@ -164,7 +174,22 @@ final class Rebalancer {
     else { return }
     isJoinWaitLogged = true
     logger.warning(
-      "waiting to be added to the cluster map, which needs a majority of its voters to be up")
+      "waiting to be added to the cluster map, which needs a majority of its voters to be up",
+      metadata: ["unreachable": "\(host.peers.filter { !$0.isConnected }.map(\.node))"])
+  }
+
+  /// Drains the nodes that `cyclades recover` declared lost. They are refused forever, so no shard
+  /// should be planned on them.
+  private func drainLostNodes(_ map: ClusterMap) {
+    guard isFirstReactor,
+      drainedLostAt.map({ $0.seconds(until: reactor.now) >= Self.announceInterval }) ?? true
+    else { return }
+    for node in host.replicaHost?.declaredLost ?? []
+    where map.node(node.rawValue)?.isDraining == false {
+      drainedLostAt = reactor.now
+      logger.info("draining a node that was declared lost", metadata: ["node": "\(node)"])
+      submit("drain \(node)")
+    }
   }
 
   /// On the map's leader: marks nodes as away after the grace period, and as back when they return.
@@ -247,7 +272,7 @@ final class Rebalancer {
       if status.id > group, status.id >= map.layout?.groupCount ?? 0 { continue }
       guard status.nextMembership == nil, let members = status.membership?.members,
         let move = ShardMove.next(
-          members, wanted: wanted(status.id, map), leader: configuration.node,
+          members, wanted: wanted(status.id, current: members, map), leader: configuration.node,
           connected: connected)
       else { continue }
       if case .propose(let proposed) = move, proposed.count > members.count {
@@ -293,7 +318,7 @@ final class Rebalancer {
   /// The node that should lead a group instead of its first member, if any: the one at which its
   /// commands arrive, or the next one that is fit to lead.
   private func preferredLeader(of id: UInt32, _ map: ClusterMap) -> NodeID? {
-    let holders = wanted(id, map).filter(\.votes).map(\.node)
+    let holders = plannedVoters(id, map)
     let near = shardLoad?.preferredLeader(of: id).flatMap { holders.contains($0) ? $0 : nil }
     guard let first = near ?? holders.first, !isFitToLead(first) else { return near }
     return holders.first(where: isFitToLead)
@@ -304,17 +329,20 @@ final class Rebalancer {
     !fullDisks.contains(node) && host.replicaHost?.isForeign(node) != true
   }
 
-  /// The members that a group should have.
-  private func wanted(_ id: UInt32, _ map: ClusterMap) -> [ShardMove.WantedMember] {
-    if id != group {
-      return map.plan.members(of: Int(id)).map {
-        ShardMove.WantedMember(node: NodeID(member: $0), votes: true)
-      }
-    }
-    let voters = map.voters()
-    return voters.map { ShardMove.WantedMember(node: NodeID(rawValue: $0), votes: true) }
-      + map.nodes.filter { !voters.contains($0.id) && !map.isLarge }.map {
-        ShardMove.WantedMember(node: NodeID(rawValue: $0.id), votes: false)
+  private func plannedVoters(_ id: UInt32, _ map: ClusterMap) -> [NodeID] {
+    id == group
+      ? map.voters().map { NodeID($0) } : map.plan.members(of: Int(id)).map(NodeID.init(member:))
+  }
+
+  /// The members that a group should have. All other nodes of a small cluster observe the map.
+  private func wanted(
+    _ id: UInt32, current: [Member], _ map: ClusterMap
+  ) -> [ShardMove.WantedMember] {
+    let voters = standIns.voters(of: id, planned: plannedVoters(id, map), current: current, map)
+    let observers = id == group && !map.isLarge ? map.nodes.map { NodeID($0.id) } : []
+    return voters.map { ShardMove.WantedMember(node: $0, votes: true) }
+      + observers.filter { !voters.contains($0) }.map {
+        ShardMove.WantedMember(node: $0, votes: false)
       }
   }
 

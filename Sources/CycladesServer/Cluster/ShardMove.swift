@@ -17,10 +17,10 @@ enum ShardMove: Equatable {
     var votes: Bool
   }
 
-  /// The next step for the group's leader; `nil` if there is nothing to do or a learner is catching
-  /// up.
+  /// The next step for the group's leader; `nil` if there is nothing to do, or a wanted voter is
+  /// catching up or unreachable.
   ///
-  /// Leadership is transferred only to a node in `connected`.
+  /// Only a node in `connected` is added or given the leadership.
   static func next(
     _ current: [Member], wanted: [WantedMember], leader: NodeID, connected: Set<NodeID>
   ) -> ShardMove? {
@@ -31,21 +31,25 @@ enum ShardMove: Equatable {
       members.remove(at: late)
       return .propose(members)
     }
-    for target in wanted where !current.contains(where: { $0.id == target.node }) {
+    for target in wanted
+    where connected.contains(target.node) && !current.contains(where: { $0.id == target.node }) {
       return .propose(
         current + [Member(id: target.node, kind: target.votes ? .learner : .observer)])
     }
     // Voters are promoted before any member loses its vote.
-    for target in wanted where target.votes {
-      let index = current.firstIndex { $0.id == target.node }!
-      if current[index].kind.votes { continue }
-      if current[index].kind == .learner { return nil }
+    let voters = wanted.filter(\.votes).map(\.node)
+    if let index = current.firstIndex(where: {
+      $0.kind == .observer && voters.contains($0.id) && connected.contains($0.id)
+    }) {
       var members = current
       members[index].kind = .learner
       return .propose(members)
     }
+    guard current.count(where: { $0.kind.votes && voters.contains($0.id) }) == voters.count else {
+      return nil
+    }
     for target in wanted where !target.votes {
-      let index = current.firstIndex { $0.id == target.node }!
+      guard let index = current.firstIndex(where: { $0.id == target.node }) else { continue }
       if current[index].kind == .observer { continue }
       if target.node == leader { return handOver(current, wanted, leader, connected) }
       var members = current
@@ -56,10 +60,8 @@ enum ShardMove: Equatable {
       return .propose(current.filter { $0.id != extra.id })
     }
     if !ids.contains(leader) { return handOver(current, wanted, leader, connected) }
-    if current.map(\.id) != ids {
-      return .propose(ids.map { id in current.first { $0.id == id }! })
-    }
-    return nil
+    let ordered = ids.compactMap { id in current.first { $0.id == id } }
+    return ordered == current ? nil : .propose(ordered)
   }
 
   /// Picks the longest-standing voter: a new one may still be receiving other shards, and would

@@ -121,17 +121,29 @@ final class ShardScaler: Feature {
           && policy.isTooLarge(store.ownBytes, of: totalBytes(map), shardCount: count)
     else { return nil }
     guard history.pinnedUntil <= intervalCount else {
-      if history.warnedAt.map({ intervalCount - $0 >= Self.pinIntervals }) ?? true {
-        histories[number]?.warnedAt = intervalCount
-        cluster.logger.warning(
-          "not splitting a shard, because its scripts use keys that they do not declare; name those with --keep-together",
-          metadata: ["shard": "\(number)"])
-      }
+      warn(
+        about: number,
+        "not splitting a shard, because its scripts use keys that they do not declare; name those with --keep-together"
+      )
       return nil
     }
     histories[number]?.hot = 0
-    let slot = isHot ? store.medianOfLoad() : store.medianOfBytes()
-    return slot.flatMap { cluster.division(of: number, at: $0, isHot ? .load : .size) }
+    guard let slot = isHot ? store.medianOfLoad() : store.medianOfBytes() else { return nil }
+    let change = cluster.division(of: number, at: slot, isHot ? .load : .size)
+    if change == nil {
+      warn(
+        about: number,
+        "not splitting a shard, because one of its nodes is unreachable and no other can stand in")
+    }
+    return change
+  }
+
+  private func warn(about shard: Int, _ message: Logger.Message) {
+    guard histories[shard]?.warnedAt.map({ intervalCount - $0 >= Self.pinIntervals }) ?? true else {
+      return
+    }
+    histories[shard]?.warnedAt = intervalCount
+    cluster.logger.warning(message, metadata: ["shard": "\(shard)"])
   }
 
   /// The size of all shards, extrapolated from those on this reactor.
@@ -160,13 +172,19 @@ final class ShardScaler: Feature {
 
 extension ClusterView {
   /// The change of the map that splits a shard into a spare one, or else into a new group on the
-  /// same nodes; `nil` if those are not all reachable.
+  /// same nodes, with stand-ins for unreachable ones; `nil` if too few nodes are reachable.
   func division(of shard: Int, at slot: Int, _ reason: ShardLayout.Reason) -> String? {
     guard let map, let layout = map.layout else { return nil }
     let spares = layout.shards.filter(map.table.isSpare)
     let apart = spares.first { share.owner(of: UInt32($0)) != share.owner(of: UInt32(shard)) }
     if let spare = apart ?? spares.first { return "divide \(shard) \(spare) \(slot) \(reason)" }
-    return replicaHost?.founders(on: plannedMembers(of: shard)).map {
+    let planned = plannedMembers(of: shard)
+    var nodes = planned.filter(directory.isConnected)
+    if nodes.count < planned.count {
+      nodes += map.standIns(of: UInt32(shard), besides: nodes).filter(directory.isConnected)
+    }
+    guard nodes.count >= planned.count else { return nil }
+    return replicaHost?.founders(on: Array(nodes.prefix(planned.count))).map {
       "divide \(shard) \(layout.groupCount) \(slot) \(reason) \(ShardLayout.text(of: $0))"
     }
   }

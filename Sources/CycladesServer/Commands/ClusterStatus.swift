@@ -17,6 +17,13 @@ struct ClusterStatus {
     self.parts = parts ?? node.commands.reports(of: node)
   }
 
+  /// The status as one reactor knows it, without asking the others.
+  init(seenBy node: StoreNode) {
+    var part = ReactorReport(node)
+    part.groups = node.cluster.host.groups
+    self.init(node, parts: [part])
+  }
+
   /// Whether a node is a member of any shard, or votes on the map, as far as this node knows.
   func isMember(_ node: NodeID) -> Bool {
     return shardGroups().contains { $0.membership != nil && $0.holders.contains(node) }
@@ -90,7 +97,7 @@ struct ClusterStatus {
     let groups = shardGroups()
     let used = Set(cluster.table.shards.map(UInt32.init))
     let clockErrors = cluster.host.clockErrors
-    return StatusReport(
+    var report = StatusReport(
       cluster: cluster.configuration.cluster,
       origin: map?.origin.map { String($0, radix: 16) }, epoch: map?.epoch,
       ring: map?.ringDigest,
@@ -126,7 +133,11 @@ struct ClusterStatus {
         syncs: parts.total(\.log.writes)),
       memory: StatusReport.Memory(
         usedBytes: parts.total(\.usedBytes), limitBytes: store.memory.limit,
-        residentBytes: residentBytes()))
+        residentBytes: residentBytes()),
+      mapPlanned: map?.voters())
+    if cluster.rebalancer?.isWaitingToJoin == true { report.waits = [report.joinWait] }
+    report.waits = report.correctedWaits
+    return report
   }
 }
 

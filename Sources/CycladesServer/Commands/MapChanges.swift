@@ -91,7 +91,8 @@ struct MapChanges {
     guard let change = cluster.division(of: split.source, at: split.slot, .request) else {
       throw StoreError(
         .badPlacement,
-        "a new shard is created on the nodes of shard \(split.source), and one of them is down")
+        "a new shard is created on the nodes of shard \(split.source), and one of them is down. "
+          + "Start it, or add a node")
     }
     return change
   }

@@ -62,6 +62,10 @@ extension ClusterOverview {
       .warning, "Node",
       ids { $0.certificateExpiry ?? .max < time / 1000 + Self.certificateWarningSeconds }, "has",
       "have", "a TLS certificate that expires within 14 days, or has expired. Renew it.")
+    let shortage = report.hasLostNodes ? report.replicaShortage : nil
+    for text in waits.filter(\.isBlocked).map(\.text) + [shortage].compactMap(\.self) {
+      problems.append(Problem(.warning, text.prefix(1).uppercased() + text.dropFirst() + "."))
+    }
     if mapLeader == nil {
       problems.append(
         Problem(.warning, "The cluster map has no leader, so nodes cannot join or leave."))

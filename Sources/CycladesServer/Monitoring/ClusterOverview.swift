@@ -56,6 +56,7 @@ package struct ClusterOverview: Encodable, Sendable {
   let mapLeader: UInt32?
   /// Whether the leaders confirm that this node has caught up, and votes wherever it is planned to.
   package let isVoting: Bool
+  let waits: [Wait]
   private(set) var problems: [Problem] = []
   private(set) var slowCommands: [SlowCommand]?
   private(set) var clients: [Client]?
@@ -80,6 +81,7 @@ package struct ClusterOverview: Encodable, Sendable {
     shards = report.shards.map(groups.merged)
     mapLeader = groups.leader(of: groups.map, presumed: report.mapLeader)
     isVoting = groups.isVoting
+    waits = groups.corrected.correctedWaits ?? []
 
     let slow = samples.flatMap { node, parts in
       parts.flatMap(\.slowCommands).map {
@@ -138,7 +140,7 @@ private struct Groups {
   }
 
   /// The group of the cluster map.
-  var map: UInt32 { UInt32((report.foundingShards ?? 0) + (report.foundingSpares ?? 0)) }
+  var map: UInt32 { report.mapGroup }
 
   /// Whether a node runs a release that sends no samples.
   func isOlder(_ id: UInt32) -> Bool {
@@ -169,6 +171,20 @@ private struct Groups {
       leader: leader(of: shard.id, presumed: shard.leader), splitsInto: shard.splitsInto,
       members: members, learners: view?.learners ?? [], planned: shard.planned ?? members,
       mergesInto: shard.mergesInto, reason: shard.explanation)
+  }
+
+  /// The report with the members and leaders of these views.
+  var corrected: StatusReport {
+    func corrected(_ shard: StatusReport.Shard) -> StatusReport.Shard {
+      let view = merged(shard)
+      var shard = shard
+      (shard.members, shard.learners, shard.leader) = (view.members, view.learners, view.leader)
+      return shard
+    }
+    var result = report
+    (result.shards, result.spares) = (report.shards.map(corrected), report.spares?.map(corrected))
+    result.mapLeader = leader(of: map, presumed: report.mapLeader) ?? 0
+    return result
   }
 
   /// A node that lost its data folder takes itself for a voter, so only leaders can tell.

@@ -118,6 +118,7 @@ final class StoreNode {
     sentinel = Sentinel(clients, pubSub: pubSub, siblings: Siblings(siblings) { $0.sentinel })
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
+    let waitLog = WaitLog(cluster)
     features = [
       cluster, clients, queries, settings, limits, feed, access, access.stored, access.denials,
       sentinel,
@@ -125,7 +126,7 @@ final class StoreNode {
       keyspaceEvents, pubSub,
       tracking, directory, scripts.window, transactions, router, blocking, exports, saves,
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
-      ShardScaler(cluster),
+      ShardScaler(cluster), waitLog,
     ]
     noticeReceivers = Dictionary(
       uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }
@@ -134,6 +135,7 @@ final class StoreNode {
     cluster.onSlotsChanged = { [features] splits in
       for feature in features { feature.slotsChanged(splits) }
     }
+    waitLog.report = { [self] in ClusterStatus(seenBy: self).report }
     blocking.onRestored = { [self] in finishDrainIfPossible() }
     queries.respond(to: .command) { [self] in commands.answer($0, on: self) }
     queries.respond(to: .sample) { [self] _ in ReactorSample(self).records }

@@ -164,6 +164,10 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public var log: Log
   /// The reporting node's memory; `nil` from a build before the first release.
   public var memory: Memory?
+  /// The nodes that should vote on the cluster map; `nil` without a map, and from older releases.
+  package var mapPlanned: [UInt32]?
+  /// What joins, moves, splits and merges wait for; `nil` if nothing waits, and from older releases.
+  package var waits: [Wait]?
 
   /// Whether the reporting node knows a leader for every shard.
   public var isEveryShardLed: Bool { shards.allSatisfy { $0.leader != nil } }

@@ -56,6 +56,7 @@ extension StatusReport {
     for index in nodes.indices where missed.contains(nodes[index].id) {
       nodes[index].isConnected = false
     }
+    waits = correctedWaits
   }
 }
 

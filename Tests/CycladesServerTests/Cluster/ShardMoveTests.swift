@@ -65,6 +65,22 @@ struct ShardMoveTests {
       next(members, wanted: wantedVoters([1, 2, 4]), leader: 1) == .propose(voters(1, 2, 3)))
   }
 
+  @Test("an unreachable node is not added, and keeps no other from being added")
+  func unreachableTarget() {
+    let wanted = wantedVoters([3, 1, 4])
+    #expect(
+      next(voters(1, 2), wanted: wanted, leader: 1, absent: [3])
+        == .propose(voters(1, 2) + [Member(id: 4, kind: .learner)]))
+    #expect(next(voters(1, 2, 4), wanted: wanted, leader: 1, absent: [3]) == nil)
+  }
+
+  @Test("an unreachable observer holds up nothing")
+  func unreachableObserver() {
+    let wanted = wantedVoters([1]) + [ShardMove.WantedMember(node: 3, votes: false)]
+    #expect(next(voters(1, 2), wanted: wanted, leader: 1, absent: [3]) == .propose(voters(1)))
+    #expect(next(voters(1), wanted: wanted, leader: 1, absent: [3]) == nil)
+  }
+
   @Test("from anywhere to anywhere in few steps, never with too few votes", arguments: 0..<500)
   func random(seed: UInt64) {
     var random = SplitMix(seed: seed)

@@ -7,8 +7,10 @@
  * @typedef {{id: number, address: string, zone: string, state: string, figures?: Figures}} Member
  * @typedef {{id: number, firstSlot: number, lastSlot: number, keys: number, leader?: number, splitsInto?: number,
  *   mergesInto?: number, reason?: string, members: number[], learners: number[], planned: number[]}} Shard
+ * @typedef {{text: string}} Wait
  * @typedef {{kind: "store", cluster: string, node: number, version: string, time: number, problems: Problem[],
- *   latencyBounds: number[], nodes: Member[], shards: Shard[], clients?: {name: string, connections: number}[],
+ *   latencyBounds: number[], nodes: Member[], shards: Shard[], waits: Wait[],
+ *   clients?: {name: string, connections: number}[],
  *   slowCommands?: {node: number, time: number, microseconds: number, command: string}[]}} Store
  * @typedef {{kind: "mapreduce", node: number, leader?: number, problems: Problem[], workers: string[],
  *   jobs: {id: string, name: string, state: string, maps: number, mapsDone: number, parts: number, partsDone: number}[],
@@ -253,8 +255,8 @@ const showNodes = ({ nodes, shards }, rates) =>
     ]),
   );
 
-/** @param {Shard[]} shards */
-function showShards(shards) {
+/** @param {Store} status */
+function showShards({ shards, waits }) {
   const moves = shards.flatMap((shard) => {
     const { from, to } = moveOf(shard);
     const change = shard.splitsInto !== undefined ? `splitting into shard ${shard.splitsInto}`
@@ -263,7 +265,8 @@ function showShards(shards) {
     const step = shard.learners.length ? "copying" : to.length ? "queued" : "removing the old replica";
     return [[shard.id, badges(from), badges(to), change || step, shard.reason || "", count(shard.keys)]];
   });
-  byID("moving").hidden = moves.length === 0;
+  byID("moving").hidden = moves.length + waits.length === 0;
+  show("waits", waits.map(({ text }) => html("p", {}, text)));
   showTable("moves", ["Shard", "From", "To", "Step", "Why", "#Keys"], moves);
   showTable("shards", ["Shard", "Slots", "Leader", "Replicas", "#Keys"], shards.map((shard) => [
     shard.id, `${shard.firstSlot}–${shard.lastSlot}`, shard.leader ? badge(shard.leader) : "none",
@@ -287,7 +290,7 @@ function showStore(status) {
   showChart("throughput", ["rate"], 20, count);
   showChart("latency", ["median", "p99"], 1e-3, duration);
   showNodes(status, point.rates);
-  showShards(shards);
+  showShards(status);
   showTable(
     "clients", ["Name", "#Connections"],
     (clients || []).map(({ name, connections }) => [name ? html("code", {}, name) : "without a name", count(connections)]),

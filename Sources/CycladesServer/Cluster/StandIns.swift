@@ -1,0 +1,60 @@
+import CycladesPaxos
+import CycladesRing
+import CycladesStore
+import CycladesTransport
+
+/// Chooses live nodes for the replicas that the plan gives to dead ones, so that a drain does not wait
+/// for the eviction of another node.
+///
+/// A stand-in is an ordinary member. It is replaced when the planned node returns or the plan changes.
+struct StandIns {
+  private var connected: Set<NodeID> = []
+  private var unreachableSince: [NodeID: Instant] = [:]
+  private var dead: Set<NodeID> = []
+
+  /// A node that is unreachable for less may be restarting.
+  private static let delay = Duration.seconds(3)
+
+  /// Records which of the map's nodes are connected, including this one.
+  mutating func note(connected: Set<NodeID>, _ map: ClusterMap, now: Instant) {
+    self.connected = connected
+    let unreachable = map.nodes.map { NodeID($0.id) }.filter { !connected.contains($0) }
+    unreachableSince = Dictionary(
+      unreachable.map { ($0, unreachableSince[$0] ?? now) }, uniquingKeysWith: min)
+    dead = Set(unreachableSince.filter { now - $0.value >= Self.delay }.keys)
+  }
+
+  /// The voters that a group should have for now, in place of the planned ones.
+  func voters(
+    of group: UInt32, planned: [NodeID], current: [CycladesPaxos.Member], _ map: ClusterMap
+  ) -> [NodeID] {
+    let awaited = planned.filter { node in
+      dead.contains(node) && !current.contains { $0.id == node && $0.kind.votes }
+    }
+    if awaited.isEmpty { return planned }
+    let candidates = map.standIns(of: group, besides: planned.filter { !awaited.contains($0) })
+      .filter { !awaited.contains($0) }
+    let unplanned = current.filter { $0.kind != .observer && !planned.contains($0.id) }
+    // Members stay if they may, so that every leader makes the same choice and nothing is copied.
+    let staying = unplanned.filter { candidates.contains($0.id) }
+    var chosen = staying.map(\.id).filter(connected.contains)
+    chosen += staying.filter { $0.kind.votes && !connected.contains($0.id) }.map(\.id)
+    // Only a voter that has to leave is worth a temporary copy.
+    if unplanned.contains(where: { $0.kind.votes && !candidates.contains($0.id) }) {
+      chosen += candidates.filter { connected.contains($0) && !chosen.contains($0) }
+    }
+    let replaced = awaited.prefix(chosen.count)
+    return planned.filter { !replaced.contains($0) } + chosen.prefix(replaced.count)
+  }
+}
+
+extension ClusterMap {
+  /// The other nodes that may hold a group, those in other zones than `holders` first.
+  func standIns(of group: UInt32, besides holders: [NodeID]) -> [NodeID] {
+    let others = (ring?.preferenceList(of: "shard-\(group)", count: eligibleCount) ?? [])
+      .map { NodeID(member: $0.id) }.filter { !holders.contains($0) }
+    let zones = Set(holders.compactMap { node($0.rawValue)?.zone }).subtracting([""])
+    func sharesZone(_ id: NodeID) -> Bool { zones.contains(node(id.rawValue)?.zone ?? "") }
+    return others.filter { !sharesZone($0) } + others.filter(sharesZone)
+  }
+}
