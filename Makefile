@@ -319,6 +319,7 @@ sharding: tools build ## Test that backups, recovery, eviction and jobs see tran
 growth: tools build ## Grow a cluster with --shards auto from three nodes to six under load, and let it shrink.
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/growth.py $(ARGS)
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/changes.py
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/failures.py
 
 .PHONY: chart
 chart: package ## Build the image, and run the Helm chart's pods from it in namespaces; needs root.

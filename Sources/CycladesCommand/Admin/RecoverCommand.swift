@@ -23,8 +23,9 @@ struct RecoverCommand: ParsableCommand {
 
       Omit --lost to recover a single-node cluster whose data folder is partly corrupt.
 
-      If no surviving node has all shards, run --export on each survivor and restore all exports \
-      into a new cluster: cyclades restore --input A --input B.
+      If several nodes survive, stop them all and run this on each, with the same --lost. If the \
+      cluster map has lost its quorum too, or a shard has no surviving replica, run --export on \
+      each instead, and restore all exports into a new cluster: cyclades restore --input A --input B.
       """)
 
   @OptionGroup var settings: ServeSettings
@@ -107,48 +108,16 @@ struct RecoverCommand: ParsableCommand {
       let copy = FolderExport(folders: loss, configuration: configuration)
       return try Self.describe(copy.write(to: export), in: export)
     }
-    for group in loss.flatMap(\.groups).sorted(by: { $0.id < $1.id }) {
-      print(Self.describe(group, shards: configuration.shardGroups))
+    let report = RecoveryReport(loss, of: configuration, lost: Set(nodes))
+    print(report.groupLines.joined(separator: "\n"))
+    if let obstacle = report.obstacle { throw CommandFailure("nothing was changed. \(obstacle)") }
+    guard acceptLoss != nil else { throw CommandFailure("nothing was changed. \(report.warning)") }
+    if report.recoversAnyGroup {
+      try QuorumLoss.recover(&loss)
+    } else {
+      for folder in loss { try folder.fenceLostNodes() }
     }
-    if loss.contains(where: { $0.groups.contains { $0.fate == .hasQuorum } }) {
-      print(
-        "\nA node that was restarted with an empty folder may be unable to vote. List such a "
-          + "node in --lost too.")
-    }
-    let node = configuration.node
-    guard !nodes.isEmpty || loss.contains(where: { $0.groups.contains { $0.fate == .goesOn } })
-    else {
-      throw CommandFailure(
-        "nothing was changed. Use --lost to list the nodes that are permanently lost")
-    }
-    guard acceptLoss != nil else {
-      throw CommandFailure(
-        "nothing was changed. ACKNOWLEDGED WRITES MAY BE LOST if node \(node) continues alone: "
-          + (nodes.isEmpty
-            ? "the log entries it cannot read, and all later ones. If there is no other way, "
-              + "repeat with "
-            : "those that nodes \(lost) committed and it never received. If these nodes are "
-              + "permanently lost, repeat with ")
-          + "--accept-loss \(configuration.cluster)")
-    }
-    try QuorumLoss.recover(&loss)
-    if nodes.isEmpty {
-      return print(
-        "\nWARNING: node \(node) will continue with the data it could read. Acknowledged "
-          + "writes were lost.")
-    }
-    print(
-      """
-
-      WARNING: node \(node) will continue alone with its own data. Acknowledged writes may have \
-      been lost, and there is no way to tell which. Nodes \(lost) are refused from now on: never \
-      start them again with their old data folders.
-
-      Next steps:
-        1. Start node \(node).
-        2. Add nodes with new IDs: cyclades serve --join
-        3. For each lost node: cyclades nodes drain, then cyclades nodes remove
-      """)
+    print("\n" + report.outcome)
   }
 
   private static func describe(_ manifest: BackupFolder.Manifest, in folder: String) {
@@ -158,24 +127,5 @@ struct RecoverCommand: ParsableCommand {
       "Exported \(keys.grouped) keys of shards \(list) to \(folder). Other nodes may have "
         + "newer data, so restore the exports of all nodes together: cyclades restore --input "
         + "\(folder) --input ...")
-  }
-
-  private static func describe(_ group: QuorumLoss.GroupReport, shards: Int) -> String {
-    let name = group.id == UInt32(shards) ? "cluster map" : "shard \(group.id)"
-    let fate =
-      switch group.fate {
-      case .absent: "no replica on this node"
-      case .hasQuorum: "still has a quorum without the lost nodes: left unchanged"
-      case .goesOn: "quorum lost: can be recovered from this node"
-      case .isAlone: "this node is already its only member"
-      case .isLost: "corrupt: this node has no usable state"
-      case .hasOtherSurvivors(let others):
-        "quorum lost; nodes \(others.map(\.description).joined(separator: ", ")) also survive"
-      }
-    // A node does not know the members of a group that it does not hold.
-    if group.fate == .absent { return "\(name): \(fate)" }
-    let damage = group.unreadable > 0 ? ", \(group.unreadable) entries unreadable" : ""
-    return "\(name): members \(group.membership), log through \(group.last), committed through "
-      + "\(group.commit)\(damage); \(fate)"
   }
 }

@@ -204,14 +204,17 @@ public struct QuorumLoss {
       )
     }
     // Fence the lost nodes before anything else changes.
-    for folder in folders { try folder.fenceLostNodes() }
+    for loss in folders {
+      // No node is left that knew the folder at a later generation.
+      loss.folder.superblock.content.identity.isCopy = false
+      try loss.fenceLostNodes()
+    }
     for index in folders.indices { try folders[index].startNewHistory() }
   }
 
-  private func fenceLostNodes() throws(ReplicationError) {
+  /// Refuses the lost nodes from now on, and changes no group.
+  package func fenceLostNodes() throws(ReplicationError) {
     folder.superblock.content.identity.declaredLost.formUnion(lost)
-    // No node is left that knew the folder at a later generation.
-    folder.superblock.content.identity.isCopy = false
     for node in lost { folder.superblock.content.identity.peers[node] = nil }
     try folder.superblock.storeNow()
   }
