@@ -26,8 +26,8 @@ private final class MemberFaults {
   private(set) var outcomes: [ReplicationError.Code?] = []
   var terms: Int { tokens.count }
 
-  init(seed: UInt64) throws {
-    world = try ReplicaWorld(seed: seed)
+  init(seed: UInt64, plantedBug: HostBug? = nil) throws {
+    world = try ReplicaWorld(seed: seed, plantedBug: plantedBug)
     random = SplitMix(seed: seed)
     world.observer = { [unowned self] in observe($0) }
   }
@@ -158,5 +158,14 @@ private final class MemberFaults {
     }
     let counts = [nil, .notDone, .unknown].map { outcomes[$0, default: 0] }
     print("\(terms) terms; changes done, not done, unknown: \(counts)")
+  }
+
+  @Test(arguments: HostBug.ofMemberChanges) func plantedBugIsFound(bug: HostBug) throws {
+    for seed: UInt64 in 1...300 {
+      if let violation = try MemberFaults(seed: seed, plantedBug: bug).run().first {
+        return print("\(bug): found by seed \(seed), \(violation)")
+      }
+    }
+    Issue.record("\(bug) was not found")
   }
 }

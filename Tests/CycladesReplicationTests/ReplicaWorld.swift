@@ -38,13 +38,14 @@ final class ReplicaWorld {
   static func host(_ id: NodeID) -> Int { Int(id.rawValue) - 1 }
 
   /// Starts the founders, and runs until one of them has a token.
-  init(seed: UInt64 = 1) throws {
+  init(seed: UInt64 = 1, plantedBug: HostBug? = nil) throws {
     world = World(World.Options(seed: seed, hosts: 5))
     for id in Self.ids {
       var configuration = ReplicaConfiguration(
         cluster: "test", node: id, peers: [:], directory: "\(folder.path)/\(id)")
       for peer in [1, 2, 3, id] { configuration.peerNames[peer] = Self.name(peer) }
       configuration.isJoining = id > 3
+      configuration.plantedBug = plantedBug
       configuration.limits.segmentBytes = 64 << 10
       configuration.limits.logBytesTarget = 64 << 10
       configurations[id] = configuration

@@ -3,4 +3,23 @@ package enum HostBug: String, CaseIterable, Sendable {
   /// Each membership that a replica replays replaces the recorded folders of its members, and a new
   /// replica ignores a founder with another folder.
   case staleIncarnation
+
+  /// `add` returns while the node is still a learner.
+  case addReturnsEarly
+  /// A member change that times out is reported as not done, although it was proposed.
+  case timeoutIsNotDone
+  /// The leader reports a removal as soon as it has proposed it.
+  case removalReturnsEarly
+
+  /// `Sharded` forgets a leaving node without asking whether it still has replicas.
+  case forgetsNodeEarly
+  /// `Sharded` reads its own replica without asking the leader.
+  case staleLocalRead
+  /// A read of `Sharded` gets the state that an earlier one has asked for.
+  case readJoinsBatch
+
+  /// By the simulator that finds them.
+  package static let ofStore = [staleIncarnation]
+  package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]
+  package static let ofSharded = [forgetsNodeEarly, staleLocalRead, readJoinsBatch]
 }

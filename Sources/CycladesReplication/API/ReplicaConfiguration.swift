@@ -34,6 +34,7 @@ public struct ReplicaConfiguration: Sendable {
   package var requiresFounders = false
   /// See `HostConfiguration`.
   package var app: AppSettings?
+  var plantedBug: HostBug?
   /// The write quorum: how many replicas must have a command on disk before it is decided; `nil`
   /// for a majority. Identical on all replicas. See `Membership.acceptances`.
   public var acceptances: Int?
@@ -74,6 +75,7 @@ public struct ReplicaConfiguration: Sendable {
     host.isJoining = isJoining
     host.founders = founders
     host.app = app
+    host.plantedBug = plantedBug
     return host
   }
 }

@@ -94,7 +94,11 @@ final class ChangeProposer {
     }
     let others = schedule.newest.members.filter { $0.id != node }
     if others == schedule.newest.members { return Self.notInForce }
-    return propose(others, request, replica)
+    let response = propose(others, request, replica)
+    if host.configuration.plantedBug == .removalReturnsEarly, response.state == .underWay {
+      return ChangeResponse(state: .done, number: schedule.current.number)
+    }
+    return response
   }
 
   private func add(_ request: ChangeRequest, _ call: inout Call, _ replica: Group) -> ChangeResponse
@@ -123,7 +127,7 @@ final class ChangeProposer {
     let votes =
       schedule.members(change.node).allSatisfy(\.kind.votes)
       && !host.status(of: 0).forgetful.contains(change.node)
-    if votes || change.action == .addLearner {
+    if votes || change.action == .addLearner || host.configuration.plantedBug == .addReturnsEarly {
       return ChangeResponse(state: .done, number: schedule.current.number)
     }
     let reason = "it is a learner, which votes once it has caught up"

@@ -124,7 +124,9 @@ final class ChangeRequester {
     let call = calls.remove(at: index)
     if call.doneIn != nil { return call.completion(nil) }
     let what = "\(call.change.action == .remove ? "remove" : "add") node \(call.change.node)"
-    guard call.isUnderWay || call.openPermits > 0 else {
+    guard call.isUnderWay || call.openPermits > 0,
+      host.configuration.plantedBug != .timeoutIsNotDone
+    else {
       return call.completion(ReplicationError(.notDone, "cannot \(what): \(reason) (not done)"))
     }
     call.completion(

@@ -15,13 +15,13 @@ struct ShardChaos {
   private var down: [NodeID] = []
   private var blocked: [(NodeID, NodeID)] = []
 
-  init(seed: UInt64, shardsMax: Int = 8) throws {
+  init(seed: UInt64, shardsMax: Int = 8, plantedBug: HostBug? = nil) throws {
     var random = SplitMix(seed: ~seed)
     let factor = [1, 2, 3, 3, 3].randomElement(using: &random)!
     members = (1...[1, 2, 3, 3, 3, 4, 4, 6].randomElement(using: &random)!).map { NodeID($0) }
     cluster = try ShardWorld(
       seed: seed, shards: .random(in: 1...shardsMax, using: &random), replicationFactor: factor,
-      founders: members)
+      founders: members, plantedBug: plantedBug)
     expected = cluster.placement(on: members)
   }
 
@@ -74,6 +74,7 @@ struct ShardChaos {
     }
     try complete(.remove, of: node)
     // The call has returned, so nothing may depend on the node.
+    try require(!cluster.isMember(node), "node \(node) is removed, but still has a replica")
     down.removeAll { $0 == node }
     cluster.crash(node)
   }

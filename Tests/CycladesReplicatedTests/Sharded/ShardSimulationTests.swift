@@ -132,4 +132,16 @@ struct ShardSimulationNightlyTests {
     }
     print("\(count) seeds, \(commands) commands applied")
   }
+
+  @Test(arguments: HostBug.ofSharded) func plantedBugIsFound(bug: HostBug) throws {
+    for seed: UInt64 in 1...30 {
+      do {
+        var chaos = try ShardChaos(seed: seed, plantedBug: bug)
+        _ = try chaos.run(changes: 4)
+      } catch let violation as ShardWorld.Violation {
+        return print("\(bug): found by seed \(seed), \(violation)")
+      }
+    }
+    Issue.record("\(bug) was not found")
+  }
 }

@@ -45,6 +45,7 @@ final class ShardWorld {
 
   private let folder = NSTemporaryDirectory() + "cyclades-sharded-\(UUID())"
   private let coder = CommandCoder<Journal>()
+  private let plantedBug: HostBug?
   private var limits = HostLimits()
   private var reactors: [NodeID: Reactor] = [:]
   /// By shard, the longest journal that was read, and the least length that the next must have.
@@ -61,8 +62,9 @@ final class ShardWorld {
 
   init(
     seed: UInt64 = 1, shards: Int, replicationFactor: Int = 3, founders: [NodeID] = [1, 2, 3],
-    commandBytesMax: Int = 1 << 20
+    commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil
   ) throws {
+    self.plantedBug = plantedBug
     world = World(.init(seed: seed, hosts: Self.nodesMax))
     random = SplitMix(seed: seed)
     settings = ShardSettings(
@@ -106,6 +108,7 @@ final class ShardWorld {
       cluster: "test", node: node, peers: peers, peerListen: peers[node]!,
       directory: "\(folder)/\(node)", groups: [])
     host.limits = limits
+    host.plantedBug = plantedBug
     host.isJoining = isJoining
     let resolver = NameResolver(reactor) { name, done in
       done(.success(try! SocketAddress(parsing: name)))
@@ -194,7 +197,10 @@ final class ShardWorld {
   private func submitLoad() {
     guard let node = running.randomElement(using: &random) else { return }
     let shard = Int.random(in: known.indices, using: &random)
+    let reader = running.randomElement(using: &random)!
     nextNumber += 1
+    // Now and then, a read begins right after the write, while an older one is in flight.
+    let isRace = nextNumber % 8 == 0
     on(node) { [unowned self, number = nextNumber] in
       $0.client.write(try! coder.encode(number), to: UInt32(shard)) { [weak self] result in
         guard let self else { return }
@@ -202,9 +208,17 @@ final class ShardWorld {
         case .success(let reply): note(number, at: try! coder.output(from: reply) - 1, in: shard)
         case .failure(let error): if error.code == .notDone { refused.insert(number) }
         }
+        if isRace { read(shard, at: reader, times: 1) }
       }
     }
-    on(running.randomElement(using: &random)!) { [unowned self] in read(shard, at: $0) { _ in } }
+    read(shard, at: reader, times: isRace ? 3 : 1)
+  }
+
+  private func read(_ shard: Int, at node: NodeID, times: Int) {
+    guard times > 0, nodes[node] != nil else { return }
+    on(node) { [unowned self] in
+      read(shard, at: $0) { [weak self] _ in self?.read(shard, at: node, times: times - 1) }
+    }
   }
 
   private func note(_ number: Int, at position: Int, in shard: Int) {
@@ -269,6 +283,15 @@ final class ShardWorld {
   var holders: [Set<NodeID>] {
     known.indices.map { shard in
       Set(running.filter { nodes[$0]!.host.machine(of: UInt32(shard)) != nil })
+    }
+  }
+
+  /// Whether a shard's newest leader counts a node among its members.
+  func isMember(_ node: NodeID) -> Bool {
+    let all = nodes.values.flatMap(\.host.groups)
+    return ledShards.contains { shard in
+      shard.members.contains(node) && shard.applied == shard.last
+        && !all.contains { $0.id == shard.id && $0.ballot > shard.ballot }
     }
   }
 

@@ -95,6 +95,9 @@ final class Rebalancer {
     let (map, mapGroup) = (tracker.map, client.settings.mapGroup)
     let leaving = map.nodes.filter(\.isLeaving)
     guard !isSurveying, !leaving.isEmpty, host.status(of: mapGroup).role == .leader else { return }
+    if host.configuration.plantedBug == .forgetsNodeEarly {
+      return client.change(.forget(id: leaving[0].id, epoch: map.epoch))
+    }
     isSurveying = true
     client.survey(Array(0...mapGroup)) { [self] reports in
       isSurveying = false

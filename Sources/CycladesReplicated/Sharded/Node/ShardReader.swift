@@ -63,6 +63,12 @@ final class ShardReader<State: ReplicatedState> {
   private func begin(_ reads: [Read], _ shard: UInt32) {
     queued[shard] = []
     guard votes(in: shard) else { return fetch(shard, for: reads) }
+    if client.host.configuration.plantedBug == .staleLocalRead,
+      let machine = client.host.machine(of: shard) as? ShardMachine<State>
+    {
+      for read in reads { read.body(machine.typed.state) }
+      return end(reads, shard, .success(nil))
+    }
     nextTicket += 1
     let ticket = nextTicket
     local[ticket] = (shard, client.host.reactor.now, reads)
@@ -84,6 +90,9 @@ final class ShardReader<State: ReplicatedState> {
   private func end(
     _ reads: [Read], _ shard: UInt32, _ result: Result<FetchedState<State>?, ReplicationError>
   ) {
+    if client.host.configuration.plantedBug == .readJoinsBatch, case .success(.some) = result {
+      for read in queued.removeValue(forKey: shard) ?? [] { read.completion(result) }
+    }
     if let next = queued.removeValue(forKey: shard), !next.isEmpty { begin(next, shard) }
     for read in reads { read.completion(result) }
   }
