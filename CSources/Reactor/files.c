@@ -8,6 +8,8 @@
 
 #include "driver.h"
 
+#include <fcntl.h>
+
 enum { VECTORS_MAX = 1024 };  // IOV_MAX
 
 static void append(cyc_reactor *r, cyc_file_operation *operation) {
@@ -140,6 +142,13 @@ void cyc_file_on_done(cyc_reactor *r, cyc_file_operation *operation, int result)
       end(r, operation, (int64_t)operation->done);
     }
   }
+}
+
+int cyc_file_allocate(int fd, int64_t offset, int64_t length) {
+  while (fallocate(fd, FALLOC_FL_KEEP_SIZE, offset, length) != 0) {
+    if (errno != EINTR) return errno;
+  }
+  return 0;
 }
 
 // Operations that never reached the kernel, when the reactor is shut down.

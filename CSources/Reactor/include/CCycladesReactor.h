@@ -366,6 +366,9 @@ int cyc_file_read(cyc_reactor *reactor, int fd, uint32_t length, int64_t offset,
 /// fdatasync. FILE follows.
 int cyc_file_sync(cyc_reactor *reactor, int fd, uint64_t user);
 
+/// fallocate, without changing the file's size. It blocks, and returns 0 or an errno.
+int cyc_file_allocate(int fd, int64_t offset, int64_t length);
+
 // ------------------------------------------------------------------------------------- timers
 
 /// Schedules a TIMER event at a monotonic time. Timers that are due together come in the order of

@@ -21,6 +21,9 @@ package enum Coverage: UInt64, CaseIterable, Sendable {
   case keyExpiredUnderLock
   case scriptMissedKeys
   case upgradeWithOpenDecision
+  case ballastSpent
+  case logOutOfSpace
+  case backupMetNewLayout
 
   private static let reached = Atomic<UInt64>(0)
 

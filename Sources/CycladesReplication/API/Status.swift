@@ -80,6 +80,15 @@ public struct LogStatus: Sendable {
   public var isDiskFull = false
 }
 
+/// Which commands a node's disk has room for.
+package enum DiskPressure: Comparable, Sendable {
+  case normal
+  /// Those that shrink the state; see ``LogStatus/isDiskFull``.
+  case full
+  /// Only one that deletes nearly everything. The rest is for elections, without which reads would end.
+  case exhausted
+}
+
 /// Counts of audits that found diverged replicas in this node's groups.
 public struct AuditCounts: Sendable, Hashable {
   /// Times that a local replica differed from a quorum and was rebuilt.

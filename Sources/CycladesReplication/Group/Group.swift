@@ -86,6 +86,8 @@ final class Group {
   /// Below this size, in bytes, applying an entry costs less than the system call of an early
   /// write.
   private static let overtakenBytesMin = 1024
+  /// The most messages that wait for a log write.
+  private static let heldMax = 4096
   /// A non-member that hears of no leader for this long, in nanoseconds, drops its replica.
   static let silenceMax: UInt64 = 5_000_000_000
   /// How long expired state may remain in a group without writes, in milliseconds.
@@ -464,6 +466,8 @@ final class Group {
       case .persistEntry(let entry, let token): log(entry, token: token)
       case .send(let message, let peer, let after):
         if let after, after > durable {
+          // A full disk may hold the log up for days, and Paxos tolerates lost messages.
+          if held.count == Self.heldMax { held.removeFirst(Self.heldMax / 2) }
           held.append((after, message, peer))
         } else {
           transmit(message, to: peer)

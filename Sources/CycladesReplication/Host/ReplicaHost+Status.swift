@@ -56,6 +56,8 @@ extension ReplicaHost {
       snapshotsInstalled: snapshots.counters.installed, commandBytesCopied: counters.copiedBytes,
       joinedBytes: storage.counters.joinedBytes, peersRefused: counters.peersRefused,
       recovery: counters.recovery,
-      audits: counters.audits, isDiskFull: snapshots.space.isFull)
+      audits: counters.audits, isDiskFull: diskPressure != .normal)
   }
+
+  package var diskPressure: DiskPressure { snapshots.pressure }
 }

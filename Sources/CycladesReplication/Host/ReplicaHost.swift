@@ -137,7 +137,7 @@ public final class ReplicaHost {
       folder, cluster: cluster, snapshots: loaded.map { $0?.stored.slot ?? 0 })
     storage = try Log(
       recovered, folder: folder, reactor: reactor, segmentBytes: configuration.limits.segmentBytes,
-      owner: self)
+      hostCount: configuration.share.count, owner: self)
     peerDirectory = PeerDirectory(timing: configuration.effectiveTiming, host: self)
     forwarders = groups.indices.map {
       RequestForwarder(

@@ -55,12 +55,15 @@ final class Snapshots: SnapshotWriterOwner {
   /// Peers that wait for the snapshot that is being written.
   private var waiting: Set<NodeID> = []
   private(set) var space: DiskSpace
+  private(set) var pressure = DiskPressure.normal
   private var measuredAt: UInt64 = 0
   /// Measures the disk; tests replace it.
   var measureDisk: () -> (free: Int, total: Int)?
   /// Segments up to this one are damaged, and are dropped however small the log is.
   private var damagedThrough: UInt64 = 0
   private var receivers: [Int: SnapshotReceiver] = [:]
+  /// When to pull the next snapshot if the disk is still full.
+  private var receiveAgainAt: UInt64 = 0
   /// A loop iteration is scheduled to restore a received frame.
   private var isBuilding = false
 
@@ -70,6 +73,7 @@ final class Snapshots: SnapshotWriterOwner {
   /// How soon to check whether re-logged entries are durable, so that the next segment can go.
   private static let relogInterval: UInt64 = 100_000_000
   private static let pullTimeout: UInt64 = 5_000_000_000
+  private static let garbageBytesMin = 1 << 20
   private static let measureInterval: UInt64 = 1_000_000_000
 
   init(_ stored: [StoredSnapshot?], host: any SnapshotsHost) {
@@ -77,7 +81,7 @@ final class Snapshots: SnapshotWriterOwner {
     byteCount = stored.reduce(0) { $0 + ($1?.byteCount ?? 0) }
     self.host = host
     space = DiskSpace(segmentBytes: host.configuration.limits.segmentBytes)
-    measureDisk = { [folder = host.folder.path] in Files.space(in: folder) }
+    measureDisk = { [folder = host.folder] in folder.ballast?.measure() }
     provider = SnapshotProvider(host: host)
   }
 
@@ -165,7 +169,10 @@ final class Snapshots: SnapshotWriterOwner {
 
   /// Measures the disk once a second, or on every tick while space is short.
   private func updateDiskSpace(_ now: UInt64) {
-    guard now >= measuredAt + Self.measureInterval || space.isShort else { return }
+    guard let ballast = host.folder.ballast,
+      now >= measuredAt + Self.measureInterval || space.isShort || ballast.isInUse
+        || host.log.isOutOfSpace
+    else { return }
     measuredAt = now
     if space.isShort { host.log.dropSpares() }
     guard let disk = measureDisk() else { return }
@@ -173,6 +180,21 @@ final class Snapshots: SnapshotWriterOwner {
     // The node's other reactors may write their snapshots at the same time.
     (space.snapshotBytes, space.logBytes) = host.totals(
       snapshotBytes: host.held.map(bytesToWrite).max() ?? 0, logBytes: host.log.byteCount)
+    ballast.isDiskShort = space.isShort
+    let before = pressure
+    let isExhausted = host.log.isOutOfSpace || space.free < ballast.capacity / 3
+    pressure = isExhausted ? .exhausted : space.isFull ? .full : .normal
+    if isExhausted, before != .exhausted {
+      host.logger.error(
+        "the disk is full; writes resume when space is freed",
+        metadata: ["folder": "\(host.folder.path)"])
+    }
+  }
+
+  /// Whether new snapshots would be much smaller than the log and the snapshots that they replace.
+  private var hasMuchGarbage: Bool {
+    let live = host.held.reduce(undecidedBytes) { $0 + bytesToWrite($1) }
+    return host.log.byteCount + byteCount > live + live / 4 + Self.garbageBytesMin
   }
 
   /// Whether something in the oldest segment is damaged.
@@ -192,6 +214,8 @@ final class Snapshots: SnapshotWriterOwner {
     guard isDue || space.isShort else { return }
     // An absent member can tell which diverged state is right only by replaying the log.
     if !isDamaged, !space.isShort, hasOpenDivergence { return }
+    // A full disk may have no room for the rest of the only segment.
+    if space.isFull, log.segments.count == 1, hasMuchGarbage { log.sealSegment() }
     guard let group = log.pinning(covered) else { return log.dropOldest(covered) }
     // Aborting one shard's export makes a backup restart with all shards.
     let mayWait = !isDamaged && !space.isShort && log.byteCount <= 2 * bytesMax
@@ -370,7 +394,9 @@ final class Snapshots: SnapshotWriterOwner {
       receiver.cancel()
       receivers[group] = nil
     }
-    guard receivers.count < Self.receiversMax else { return }
+    guard receivers.count < Self.receiversMax, now >= receiveAgainAt || !space.isFull else {
+      return
+    }
     do {
       receivers[group] = try SnapshotReceiver(
         offer, from: peer, into: host.makeMachine(group), now: now, node: host.node,
@@ -386,6 +412,7 @@ final class Snapshots: SnapshotWriterOwner {
     switch end {
     case .failed(let reason):
       counters.failed += 1
+      receiveAgainAt = host.reactor.now.nanoseconds + Self.retryInterval
       host.logger.warning(
         "snapshot transfer failed", metadata: ["group": "\(group)", "reason": "\(reason)"])
     case .complete(let state, let snapshot):

@@ -154,6 +154,8 @@ final class DataFolder {
   /// The folder's own descriptor, used to fsync its entries.
   private(set) var descriptor: Int32
   private var lock: Int32
+  /// Set while a log is open in the folder.
+  var ballast: Ballast?
 
   var identity: Identity { superblock.content.identity }
 
@@ -229,6 +231,7 @@ final class DataFolder {
   /// Closes the folder and releases its lock.
   func close() {
     if lock < 0 { return }
+    ballast = nil
     superblock.close()
     Files.close(descriptor)
     Files.close(lock)

@@ -10,6 +10,11 @@ package enum Files {
     return ReplicationError(.ioFailed, "cannot \(what) \(path): \(reason)")
   }
 
+  /// Whether a ``failure(_:_:_:)`` says that the disk or a quota is full.
+  static func isOutOfSpace(_ error: ReplicationError) -> Bool {
+    [ENOSPC, EDQUOT].contains { error.message.hasSuffix(unsafe String(cString: strerror($0))) }
+  }
+
   package static func open(_ path: String, _ flags: Int32) throws(ReplicationError) -> Int32 {
     let descriptor = unsafe Glibc.open(path, flags | O_CLOEXEC, 0o600)
     if descriptor < 0 { throw failure("open", path) }

@@ -15,18 +15,47 @@ final class HeadWriter: FileCompletion {
   private var underWay: (bytes: Bytes, offset: Int64, completion: any FileCompletion)?
   /// The page cache holds nothing of the segment from the head up to this offset.
   private var uncachedThrough = 0
+  private let ballast: Ballast
+  /// Writes up to this offset cannot fail for lack of space.
+  private var allocatedThrough: Int
 
+  /// How far beyond a write blocks are allocated, so that few writes need the system call.
+  private static let allocatedAheadBytes = 4 << 20
   private static let joinedBytesMax = 64 << 10
   private static let uncachedBytes = 256 << 10
 
-  init(_ segment: LogSegment, reactor: Reactor) {
+  init(_ segment: LogSegment, reactor: Reactor, ballast: Ballast) {
     self.segment = segment
+    self.ballast = ballast
+    allocatedThrough = segment.preparedThrough
     self.reactor = reactor
     // A simulated disk tears writes at any byte, which cannot happen to a direct write.
     direct = reactor.isSimulated ? nil : Files.openDirect(segment.path)
   }
 
   deinit { closeDirect() }
+
+  /// Allocates the segment up to `end` without spending ballast; false if the disk has no room.
+  func allocateIfFree(through end: Int, segmentBytes: Int) -> Bool {
+    if end <= allocatedThrough { return true }
+    let range = allocatedThrough..<max(end, min(end + Self.allocatedAheadBytes, segmentBytes))
+    guard !ballast.isInUse, ballast.allocateIfFree(range, of: segment.descriptor) else {
+      return false
+    }
+    allocatedThrough = range.upperBound
+    return true
+  }
+
+  /// Allocates the segment up to `end`; false if not even the ballast has room.
+  func allocate(through end: Int, segmentBytes: Int, isForCompaction: Bool) -> Bool {
+    if allocateIfFree(through: end, segmentBytes: segmentBytes) { return true }
+    guard
+      ballast.allocate(
+        allocatedThrough..<end, of: segment.descriptor, isForCompaction: isForCompaction)
+    else { return false }
+    allocatedThrough = end
+    return true
+  }
 
   /// Writes the slices consecutively, `byteCount` bytes in whole sectors; one write at a time.
   ///

@@ -36,6 +36,9 @@ protocol LogOwner: AnyObject {
 ///
 /// Overwriting costs half as much as appending, because no metadata has to be synced. So a segment
 /// reuses the file of an obsolete one, or else overwrites zeros that are written ahead of the head.
+///
+/// A failed write cannot be retried, but a failed allocation can. So blocks are allocated before they
+/// are written, and a full disk only delays the records, like a stalled one.
 final class Log: FileCompletion {
   /// Counters since the start.
   struct Counters {
@@ -72,14 +75,16 @@ final class Log: FileCompletion {
   private(set) var forgotten: [Slot]
   /// By group: whether the last durable record says that the node has left.
   private var isGone: [Bool]
+  /// Whether pending records wait for disk space.
+  private(set) var isOutOfSpace = false
 
   private unowned let owner: any LogOwner
   private let reactor: Reactor
   private let segmentBytes: Int
   private let zeros: Bytes
   private var spares: SpareSegments
-  /// Nothing is appended to segments up to this one, see `RecoveredLog.unalignedThrough`.
-  private let unalignedThrough: UInt64
+  /// Nothing is appended to segments up to this one; see also `RecoveredLog.unalignedThrough`.
+  private var sealedThrough: UInt64
   private var head: Int
   private var preparedThrough: Int
   private var generation: UInt64
@@ -118,8 +123,11 @@ final class Log: FileCompletion {
   /// Opens the log for appending after what recovery found.
   init(
     _ recovered: RecoveredLog, folder: DataFolder, reactor: Reactor, segmentBytes: Int,
-    owner: any LogOwner
+    hostCount: Int = 1, owner: any LogOwner
   ) throws(ReplicationError) {
+    let ballast = Ballast(
+      in: folder.path, segmentBytes: segmentBytes, hostCount: hostCount, reactor: reactor)
+    folder.ballast = ballast
     self.folder = folder
     self.reactor = reactor
     self.segmentBytes = segmentBytes
@@ -133,7 +141,7 @@ final class Log: FileCompletion {
     promised = recovered.groups.map(\.promised)
     forgotten = recovered.groups.map(\.forgotten)
     isGone = recovered.groups.map(\.isDropped)
-    unalignedThrough = recovered.unalignedThrough
+    sealedThrough = recovered.unalignedThrough
     head = recovered.head
     preparedThrough = recovered.head
     generation = recovered.generation
@@ -148,7 +156,7 @@ final class Log: FileCompletion {
       throw ReplicationError(.ioFailed, "out of memory while opening the log: \(error)")
     }
     if let last = segments.last {
-      writer = HeadWriter(last, reactor: reactor)
+      writer = HeadWriter(last, reactor: reactor, ballast: ballast)
       preparedThrough = max(head, last.preparedThrough)
       // The crash may have come before the segment's leading promises were durable.
       repeatPromises()
@@ -204,10 +212,10 @@ final class Log: FileCompletion {
 
   /// Starts a group commit of the pending records, unless a write is in flight.
   func flush() {
-    if writing || failed || isStopping || pending.isEmpty { return }
-    guard let segment = segments.last, head < segmentBytes, segment.number > unalignedThrough
+    if writing || failed || isStopping || isOutOfSpace || pending.isEmpty { return }
+    guard let segment = segments.last, head < segmentBytes, segment.number > sealedThrough
     else { return openSegment() }
-    let (count, length) = LogEncoding.measure(pending)
+    guard let (count, length) = allocateWrite() else { return waitForSpace() }
     let byteCount = length + cyc_log_parity_size(length)
     // Wait for zeros in flight, which must not land on records.
     if zeroing && head + byteCount > preparedThrough { return }
@@ -243,6 +251,25 @@ final class Log: FileCompletion {
         if let writeEnded { wrote(writeEnded) }
       }
     }
+  }
+
+  /// Allocates the next write, and returns its number of records and its length.
+  private func allocateWrite() -> (count: Int, length: Int)? {
+    func allocate(_ records: [LogRecord], isForCompaction: Bool) -> (count: Int, length: Int)? {
+      let write = LogEncoding.measure(records)
+      let end = head + write.length + cyc_log_parity_size(write.length)
+      return writer!.allocate(
+        through: end, segmentBytes: segmentBytes, isForCompaction: isForCompaction) ? write : nil
+    }
+    if let write = allocate(pending, isForCompaction: false) { return write }
+    // No segment can be dropped before the repeated records are durable.
+    guard repeatedPending > 0 else { return nil }
+    return allocate(Array(pending.prefix(repeatedPending)), isForCompaction: true)
+  }
+
+  private func waitForSpace() {
+    Coverage.mark(.logOutOfSpace)
+    isOutOfSpace = true
   }
 
   /// A reactor's file operation ended.
@@ -355,8 +382,13 @@ final class Log: FileCompletion {
 // MARK: - The superblock
 
 extension Log {
-  /// Records the durable position in the superblock, at most once a second.
+  /// Retries a write that lacked space. Records the durable position in the superblock, at most once
+  /// a second.
   func tick(_ now: UInt64) {
+    if isOutOfSpace {
+      isOutOfSpace = false
+      flush()
+    }
     guard now - markedAt >= Log.markInterval, !folder.superblock.isBusy, !failed, !isStopping,
       folder.superblock.content.position != durablePosition || !folder.superblock.isEven
     else { return }
@@ -506,18 +538,19 @@ extension Log {
 extension Log {
   /// Starts the next segment. Writing resumes when its directory entry is durable.
   private func openSegment() {
-    if zeroing { return }
+    guard !zeroing, let ballast = folder.ballast else { return }
     let number = (segments.last?.number ?? 0) + 1
     if let position = segments.indices.last { segments[position].byteCount = head }
     do {
-      let segment = try LogSegment.create(
-        number, in: folder.path, groupCount: index.count, &spares)
+      let segment = try ballast.creatingFile { () throws(ReplicationError) in
+        try LogSegment.create(number, in: folder.path, groupCount: index.count, &spares)
+      }
       Files.disableReadahead(segment.descriptor)
       segments.append(segment)
-      writer = HeadWriter(segment, reactor: reactor)
+      writer = HeadWriter(segment, reactor: reactor, ballast: ballast)
       preparedThrough = segment.preparedThrough
     } catch {
-      return fail(error)
+      return Files.isOutOfSpace(error) ? waitForSpace() : fail(error)
     }
     head = 0
     writing = true
@@ -538,7 +571,8 @@ extension Log {
         records.append(LogRecord(group: group, content: drop))
       }
     }
-    pending.insert(contentsOf: records, at: 0)
+    // Those that a restart repeated may not have fitted into the last segment.
+    pending.replaceSubrange(..<repeatedPending, with: records)
     repeatedPending = records.count
   }
 
@@ -547,7 +581,11 @@ extension Log {
     if preparedThrough - head >= Log.zeroChunk / 2 { return }
     // The rest of the current page is zero already and is skipped. The page cache would write it
     // back whole, which could undo a direct write.
-    preparedThrough = LogEncoding.align(preparedThrough, Int(getpagesize()))
+    let start = LogEncoding.align(preparedThrough, Int(getpagesize()))
+    guard writer!.allocateIfFree(through: start + Log.zeroChunk, segmentBytes: segmentBytes) else {
+      return
+    }
+    preparedThrough = start
     zeroing = true
     reactor.write(
       [zeros], to: segment.descriptor, at: Int64(preparedThrough), durable: false, completion: self,
@@ -602,6 +640,13 @@ extension Log {
       index[group].drop(through: slot)
       owner.compacted(group: group, through: slot)
     }
+  }
+
+  /// Ends the last segment early if it has entries, so that it can be dropped.
+  func sealSegment() {
+    guard let last = segments.last, last.lastSlots.contains(where: { $0 > 0 }) else { return }
+    sealedThrough = last.number
+    if !writing, !failed, !isStopping { openSegment() }
   }
 
   /// Deletes the spare segments, to free disk space.

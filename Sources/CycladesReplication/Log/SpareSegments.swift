@@ -30,9 +30,10 @@ struct SpareSegments {
   /// Turns a segment's file into a spare, or deletes it if there are enough.
   mutating func keep(_ segment: LogSegment) throws(ReplicationError) {
     if numbers.count < Self.countMax,
-      try Files.size(segment.descriptor, segment.path) <= fileBytesMax
+      try Files.size(segment.descriptor, segment.path) <= fileBytesMax,
+      // On a full disk, there may be no room for the new name.
+      (try? Files.rename(segment.path, to: path(segment.number))) != nil
     {
-      try Files.rename(segment.path, to: path(segment.number))
       numbers.append(segment.number)
     } else {
       try Files.remove(segment.path)
@@ -41,8 +42,9 @@ struct SpareSegments {
 
   /// Renames a spare to `path`, for the next segment; false if there is none.
   mutating func become(_ path: String) throws(ReplicationError) -> Bool {
-    guard let number = numbers.popLast() else { return false }
+    guard let number = numbers.last else { return false }
     try Files.rename(self.path(number), to: path)
+    numbers.removeLast()
     return true
   }
 

@@ -9,7 +9,7 @@
 /// So a snapshot starts before the log takes the space for it. The rest is reserved for commands
 /// that free space, because deletions are logged too.
 struct DiskSpace {
-  /// Free and total bytes of the disk; unlimited until the first measurement.
+  /// Free and total bytes of the disk, with the `Ballast` as free; unlimited until the first measurement.
   var free = Int.max
   var total = Int.max
   /// The space that the next snapshot still needs, summed over the node's reactors.

@@ -55,8 +55,15 @@ final class FrameFile: FileCompletion {
     self.reactor = reactor
     self.owner = owner
     path = folder.path + "/" + name
-    descriptor = try Files.open(
-      path + SnapshotFormat.unfinished, O_WRONLY | O_CREAT | O_TRUNC)
+    let unfinished = path + SnapshotFormat.unfinished
+    func create() throws(ReplicationError) -> Int32 {
+      try Files.open(unfinished, O_WRONLY | O_CREAT | O_TRUNC)
+    }
+    if let ballast = folder.ballast {
+      descriptor = try ballast.creatingFile(create)
+    } else {
+      descriptor = try create()
+    }
   }
 
   /// Bytes appended and not yet written.
@@ -103,6 +110,10 @@ final class FrameFile: FileCompletion {
     let batch = Array(waiting.prefix(FrameFile.framesPerWrite))
     waiting.removeFirst(batch.count)
     inFlightBytes = batch.reduce(0) { $0 + $1.byteCount }
+    if let ballast = folder.ballast, ballast.isDiskShort {
+      // If this fails, so does the write.
+      _ = ballast.allocate(written..<written + inFlightBytes, of: descriptor, isForCompaction: true)
+    }
     isBusy = true
     reactor.write(
       batch, to: descriptor, at: Int64(written), durable: false, completion: self,

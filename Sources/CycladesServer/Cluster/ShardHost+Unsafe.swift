@@ -82,6 +82,7 @@ protocol ShardHost: AnyObject {
 
   /// The size and counters of this node's log.
   var logStatus: LogStatus { get }
+  var diskPressure: DiskPressure { get }
 
   /// The cluster time in milliseconds since 1970, by the clocks of a majority of nodes.
   var time: UInt64 { get }

@@ -133,7 +133,9 @@ struct Sessions {
   /// Validates a command for use in a session. Returns `nil` after responding with an error.
   private func sessionCommand(_ arguments: borrowing Arguments) -> Command? {
     guard let command = ServerCommands.nestedCommand(arguments, of: client) else { return nil }
-    if node.admission.exhausted != nil, !command.flags.isDisjoint(with: [.denyOOM, .script]) {
+    if node.admission.exhausted != nil,
+      command.flags.contains(.script) || node.admission.lacksSpace(for: command)
+    {
       node.admission.rejectForSpace(client)
       return nil
     }

@@ -8,7 +8,11 @@ import CycladesTransport
 /// PAUSE, and by the short write holds of backups and of a new cluster. Keys expire meanwhile.
 final class Admission: WriteGate {
   /// What the cluster can run out of.
-  enum Resource { case memory, disk }
+  enum Resource {
+    case memory, disk
+    /// The disk space that is kept for deletions.
+    case diskReserve
+  }
 
   /// Which commands are held back.
   enum Scope {
@@ -42,6 +46,17 @@ final class Admission: WriteGate {
 
   /// The number of clients that are being held back.
   var waitingCount: Int { heldBack == nil ? 0 : clients.byAge.count(where: \.isHeldBack) }
+
+  /// Whether a command is refused for lack of memory or disk space.
+  func lacksSpace(for command: Command) -> Bool {
+    guard exhausted == .diskReserve else {
+      return exhausted != nil && command.flags.contains(.denyOOM)
+    }
+    if command.flags.contains(.readOnly) || ["flushall", "flushdb"].contains(command.name) {
+      return false
+    }
+    return !command.flags.isDisjoint(with: [.denyOOM, .write, .script])
+  }
 
   /// Rejects the current command with an OOM error. Returns false, like `ClientConnection.reject`.
   @discardableResult

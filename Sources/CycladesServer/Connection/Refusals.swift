@@ -66,6 +66,9 @@ enum Refusals {
   static func outOf(_ resource: Admission.Resource?, _ reply: inout Reply) {
     if resource == .disk {
       reply.appendError("OOM command not allowed: the disk of a node is almost full.")
+    } else if resource == .diskReserve {
+      reply.appendError(
+        "OOM command not allowed: the disk of a node is full. Free some space there.")
     } else {
       reply.appendError("OOM command not allowed when used memory > 'maxmemory'.")
     }

@@ -79,9 +79,7 @@ extension StoreNode {
   private func admitsWhileRestricted(
     _ command: Command, _ arguments: borrowing Arguments, from client: ClientConnection
   ) -> Bool {
-    if admission.exhausted != nil, command.flags.contains(.denyOOM) {
-      return admission.rejectForSpace(client)
-    }
+    if admission.lacksSpace(for: command) { return admission.rejectForSpace(client) }
     guard let scope = admission.heldBack, client.port != .sentinel else { return true }
     if scope == .writes {
       let mayWrite =

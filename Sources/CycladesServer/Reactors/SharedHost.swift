@@ -249,6 +249,7 @@ extension SharedHost: RebalancerHost {
 
   /// The log of this reactor only.
   var logStatus: LogStatus { host.logStatus }
+  var diskPressure: DiskPressure { host.diskPressure }
 
   var time: UInt64 { host.time }
 

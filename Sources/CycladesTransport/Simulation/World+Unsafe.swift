@@ -51,6 +51,9 @@ internal import CCycladesReactor
   let raw: OpaquePointer
   /// The number of hosts.
   package let hostCount: Int
+  /// By host, the bytes that may still be allocated; unlimited without an entry. Deleting a file adds
+  /// none, as if another program took them at once.
+  package var freeBytes: [Int: Int] = [:]
 
   package init(_ options: Options) {
     precondition((1...65_536).contains(options.hosts), "a world has 1 to 65,536 hosts")

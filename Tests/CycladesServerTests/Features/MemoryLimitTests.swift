@@ -181,7 +181,7 @@ extension ServerTests {
       var isFull = false
       func look(_ seconds: Int) -> [UInt8]? {
         let now = start + .seconds(seconds)
-        limit.checkDisk(of: 1, now: now) { MemoryLimit.DiskReport(isFull: isFull) }
+        limit.checkDisk(of: 1, isFull ? .full : .normal, now: now) { MemoryLimit.DiskReport() }
         return limit.measure(0, now: now)
       }
       #expect(look(0) == nil && limit.shortage == nil)
@@ -205,7 +205,7 @@ extension ServerTests {
       /// Whether commands are refused after so many seconds.
       func refusesCommands(_ seconds: Int, full: [NodeID], away: Set<NodeID> = []) -> Bool {
         let now = start + .seconds(seconds)
-        for node in full { disks.note(node, isFull: true, now: now) }
+        for node in full { disks.note(node, .full, now: now) }
         disks.note(away: away, faultTolerance: 1, now: now)
         return disks.refusesCommands
       }
@@ -222,7 +222,7 @@ extension ServerTests {
       #expect(refusesCommands(33, full: [2, 1]))
       #expect(refusesCommands(50, full: [2, 1]))
       for node in [1, 2] as [NodeID] {
-        disks.note(node, isFull: false, now: start + .seconds(51))
+        disks.note(node, .normal, now: start + .seconds(51))
       }
       #expect(!disks.refusesCommands && disks.nodes.isEmpty)
     }

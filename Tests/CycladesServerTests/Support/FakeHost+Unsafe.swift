@@ -126,6 +126,7 @@ class FakeHost: ShardHost {
   }
 
   var logStatus: LogStatus { FakeStatus.log }
+  var diskPressure: DiskPressure { .normal }
 
   /// Answers what came in: the writes of the groups in reverse, the reads in the next turn.
   fileprivate func answer() {

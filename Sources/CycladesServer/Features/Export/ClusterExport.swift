@@ -1,6 +1,7 @@
-import DequeModule
+import CycladesReplication
 package import CycladesStore
 package import CycladesTransport
+import DequeModule
 
 /// The client's side of CYCLADES EXPORT: copies every hash slot once, while shards split, merge and
 /// move. It is a pure state machine, which backups, jobs and the simulator drive.
@@ -145,6 +146,7 @@ package struct ClusterExport {
     events += sources.filter { $0.scanner != nil }.compactMap(\.copy).map { .discarded($0.number) }
     (phase, sources, holders) = (.idle, [], [])
     entries.append(entries.removeFirst())
+    if failure.cause == Self.layoutChanged { Coverage.mark(.backupMetNewLayout) }
     let isPlanted = plantedBug == .backupFailsOnNewLayout && failure.cause == Self.layoutChanged
     guard !failure.isFinal, !isPlanted, budget.allowsRetry(now: now) else {
       return .fail(cause: failure.cause)

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesReplication
 import CycladesTransport
 
 /// Tracks which nodes' disks are almost full, and decides whether commands that may need space are
@@ -8,13 +9,14 @@ import CycladesTransport
 /// reserved for deletions and for the snapshots that let logs be truncated. But if one disk stays
 /// full while the others have space, it is smaller or something else fills it, and refusing
 /// commands does not help. So after a grace period the others go on, if they have a quorum without
-/// that node. It stops when its disk is exhausted, which they treat like any other failure, and it
-/// catches up once it is restarted with free space.
+/// that node. When its disk is exhausted it falls behind, but still forwards its clients' commands,
+/// and it catches up once there is room.
 struct FullDisks {
   /// Since when a node has reported a full disk, and when it last did.
   private struct Report {
     var since: Instant
     var heardAt: Instant
+    var pressure: DiskPressure
   }
 
   private var reports: [NodeID: Report] = [:]
@@ -26,6 +28,8 @@ struct FullDisks {
   private(set) var nodes: Set<NodeID> = []
   /// Whether commands are refused because of them.
   private(set) var refusesCommands = false
+  /// Whether deletions are refused too, because a quorum would need an exhausted disk.
+  private(set) var refusesDeletions = false
 
   /// How long a report holds; nodes repeat theirs once a second.
   private static let validity = Duration.seconds(3)
@@ -35,11 +39,11 @@ struct FullDisks {
   /// period each time.
   private static let retention = Duration.seconds(60)
 
-  /// Records whether a node's disk is almost full.
-  mutating func note(_ node: NodeID, isFull: Bool, now: Instant) {
-    if !isFull, reports[node] == nil { return }
-    reports[node] =
-      isFull ? Report(since: reports[node]?.since ?? now, heardAt: now) : nil
+  /// Records how full a node's disk is.
+  mutating func note(_ node: NodeID, _ pressure: DiskPressure, now: Instant) {
+    if pressure == .normal, reports[node] == nil { return }
+    let report = Report(since: reports[node]?.since ?? now, heardAt: now, pressure: pressure)
+    reports[node] = pressure == .normal ? nil : report
     update(now)
   }
 
@@ -59,5 +63,7 @@ struct FullDisks {
       !nodes.isEmpty
       && (nodes.union(away).count > faultTolerance
         || valid.values.contains { now - $0.since < Self.grace })
+    let exhausted = valid.filter { $0.value.pressure == .exhausted }.keys
+    refusesDeletions = !exhausted.isEmpty && away.union(exhausted).count > faultTolerance
   }
 }

@@ -20,6 +20,8 @@ struct MemoryLimit {
     case disk = 2
     /// Over the memory limit, but keys are being evicted.
     case evicting = 3
+    /// Release 0.2.0 takes this for no shortage, like a node that has stopped.
+    case diskExhausted = 4
   }
 
   /// Another node's latest report.
@@ -46,8 +48,9 @@ struct MemoryLimit {
   private var others: [NodeID: Report] = [:]
   private var broadcastAt: Instant?
   private var measuredAt: Instant?
-  /// Whether this node's disk was almost full at the last check.
-  private(set) var isDiskFull = false
+  /// Of this node's disk, at the last check.
+  private var diskPressure = DiskPressure.normal
+  var isDiskFull: Bool { diskPressure != .normal }
   private var diskCheckedAt: Instant?
   /// The disks of all nodes.
   private(set) var disks = FullDisks()
@@ -89,6 +92,7 @@ struct MemoryLimit {
 
   /// Why commands are refused.
   var shortage: Shortage? {
+    if disks.refusesDeletions { return .diskExhausted }
     if own == .memory || others.values.contains(where: { $0.shortage == .memory }) {
       return .memory
     }
@@ -106,20 +110,19 @@ struct MemoryLimit {
 
   /// The local inputs to `FullDisks`.
   struct DiskReport {
-    /// Whether this node's disk is almost full.
-    var isFull: Bool
-    /// See ``FullDisks``.
     var away: Set<NodeID> = []
     var faultTolerance = 0
   }
 
-  /// Calls `report` if a disk check is due; `node` is this node.
-  mutating func checkDisk(of node: NodeID, now: Instant, _ report: () -> DiskReport) {
-    if let diskCheckedAt, now - diskCheckedAt < Self.interval { return }
+  /// Calls `report` if a check is due or the pressure has changed; `node` is this node.
+  mutating func checkDisk(
+    of node: NodeID, _ pressure: DiskPressure, now: Instant, _ report: () -> DiskReport
+  ) {
+    if pressure == diskPressure, let diskCheckedAt, now - diskCheckedAt < Self.interval { return }
     diskCheckedAt = now
     let report = report()
-    isDiskFull = report.isFull
-    disks.note(node, isFull: report.isFull, now: now)
+    diskPressure = pressure
+    disks.note(node, pressure, now: now)
     disks.note(away: report.away, faultTolerance: report.faultTolerance, now: now)
   }
 
@@ -144,6 +147,7 @@ struct MemoryLimit {
     leastExcess = wasFull ? max(min(excess, leastExcess), 0) : excess
     let isTooMuch = excess >= (policy == .noEviction ? 0 : leastExcess + margin)
     own = isTooMuch ? .memory : isDiskFull ? .disk : excess >= 0 ? .evicting : nil
+    if diskPressure == .exhausted { own = .diskExhausted }
     guard own != before || own != nil && now - (broadcastAt ?? now) >= Self.interval else {
       return nil
     }
@@ -160,6 +164,7 @@ struct MemoryLimit {
     others[node] = shortage.map {
       Report(shortage: $0, policy: policy ?? .noEviction, time: now)
     }
-    disks.note(node, isFull: shortage == .disk, now: now)
+    disks.note(
+      node, shortage == .diskExhausted ? .exhausted : shortage == .disk ? .full : .normal, now: now)
   }
 }

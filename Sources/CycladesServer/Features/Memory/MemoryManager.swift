@@ -16,9 +16,9 @@ final class MemoryManager: Feature {
   private(set) var peakBytes = 0
   /// When the shards were last given their growth bounds.
   private var boundedAt = Instant(nanoseconds: 0)
-  /// Shards with an eviction in flight.
   /// The shards whose departing keys are being counted.
   private var splitting: [Int] = []
+  /// Shards with an eviction in flight.
   private var evicting: Set<UInt32> = []
 
   /// How often growth bounds are renewed when there is no limit.
@@ -95,7 +95,9 @@ final class MemoryManager: Feature {
   }
 
   private func publishShortage() {
-    admission.exhausted = state.value.shortage.map { $0 == .disk ? .disk : .memory }
+    admission.exhausted = state.value.shortage.map {
+      $0 == .memory ? .memory : $0 == .disk ? .disk : .diskReserve
+    }
     cluster.rebalancer?.fullDisks = fullDisks
   }
 
@@ -113,17 +115,18 @@ final class MemoryManager: Feature {
   private func checkDisk(_ now: Instant) {
     let wasFull = isDiskFull
     var hasChecked = false
-    state.value.checkDisk(of: cluster.id, now: now) {
+    state.value.checkDisk(of: cluster.id, cluster.host.diskPressure, now: now) {
       hasChecked = true
       return diskReport
     }
     guard hasChecked else { return }
     publishShortage()
-    guard isDiskFull, !wasFull else { return }
+    if isDiskFull == wasFull { return }
+    if wasFull { return cluster.logger.notice("the disk has room again") }
     cluster.logger.warning(
       """
       the disk is almost full: all nodes reject commands that may need more space, for at \
-      least ten seconds. Free some space, or stop this node if the others are a majority
+      least ten seconds. Free some space, or delete keys
       """,
       metadata: ["folder": "\(cluster.configuration.directory)"])
   }
@@ -136,7 +139,6 @@ final class MemoryManager: Feature {
     }
     let replicas = voters.reduce(min(ClusterMap.replicas, nodes.count), min)
     return MemoryLimit.DiskReport(
-      isFull: cluster.host.logStatus.isDiskFull,
       away: Set(nodes.filter { !cluster.directory.isConnected(to: $0) }),
       faultTolerance: (replicas - 1) / 2)
   }
