@@ -24,7 +24,7 @@ struct NodeSeeds {
     var crashes = 0
     var joins = 0, leaves = 0, losses = 0, moves = 0, splits = 0, thawed = 0
     var merges = 0, createdShards = 0, transactions = 0, commands = 0, upgrades = 0
-    var stopped = 0
+    var backups = 0, stopped = 0
     var tornWrites = 0
     var undecided = 0
     var slowest: UInt64 = 0
@@ -45,6 +45,7 @@ struct NodeSeeds {
       transactions += report.statistics.transactions
       commands += report.statistics.commands
       upgrades += report.statistics.upgrades
+      backups += report.statistics.backups
       stopped += report.statistics.stopped
       tornWrites += report.statistics.tornWrites
       undecided += report.statistics.isUndecided ? 1 : 0
@@ -84,6 +85,7 @@ struct NodeSeeds {
         + "\(tally.merges) merges, \(tally.createdShards) shards created, "
         + "\(tally.transactions) transactions and pipelined commands, "
         + "\(tally.commands) random commands, \(tally.upgrades) nodes upgraded, "
+        + "\(tally.backups) backups, "
         + "\(tally.stopped) nodes stopped by their disks, \(tally.tornWrites) torn writes; slowest "
         + "recovery \(tally.slowest / 1_000_000) ms; \(tally.detections)"
         + "\(Int(Double(count) / elapsed)) seeds/s, "
@@ -101,7 +103,7 @@ struct NodeSeeds {
   /// that finds it.
   func findBugs(named names: [String]) throws {
     try Restart.withDeterministicHashing()
-    let all = TransactionBug.allCases.map(\.rawValue) + HostBug.allCases.map(\.rawValue)
+    let all = TransactionBug.allCases.map(\.rawValue) + HostBug.ofStore.map(\.rawValue)
     if let unknown = names.first(where: { !all.contains($0) }) {
       throw ValidationError("unknown bug '\(unknown)'. Choose from \(all.joined(separator: ", "))")
     }

@@ -28,6 +28,7 @@ extension NodeCluster {
       breakDisk(index, .stalled, outage)
     case .brokenDisk:
       breakDisk(index, random.chance(500) ? .full : .failing, outage)
+    case .fullDisk: fillDisks(random.chance(300) ? Array(nodes.indices) : [index], outage)
     case .idleClients:
       if options.isSteady { return }
       note("the clients are idle for \(outage)")
@@ -117,11 +118,23 @@ extension NodeCluster {
     statistics.diskFaults += 1
     note("the disk of node \(index + 1) is \(disk) for \(outage)")
     world.setDisk(of: index, disk)
+    if disk != .stalled { brokenDisks.insert(index) }
     schedule(after: outage) { [unowned self] in world.setDisk(of: index, .well) }
+  }
+
+  /// Takes all free space, but leaves allocated blocks writable. The nodes must stay up.
+  private func fillDisks(_ indices: [Int], _ outage: Duration) {
+    statistics.diskFaults += 1
+    note("the disks of nodes \(indices.map { $0 + 1 }) have no free space for \(outage)")
+    for index in indices { world.freeBytes[index] = 0 }
+    schedule(after: outage) { [unowned self] in
+      for index in indices { world.freeBytes[index] = nil }
+    }
   }
 
   /// Ends all faults.
   func healAll() {
+    world.freeBytes = [:]
     for from in 0..<world.hostCount {
       for to in 0..<world.hostCount { world.block(from: from, to: to, false) }
     }

@@ -53,6 +53,8 @@ final class NodeCluster {
   var clientPause: Duration { max(extraPause, clientsIdleUntil - world.now) }
   /// The node whose clock jumps.
   var badClock: Int?
+  /// The nodes whose disks have failed writes at some time.
+  var brokenDisks: Set<Int> = []
   /// Splits that were cancelled when their slots were frozen.
   var frozenSplits: [SlotTable.Split] = []
   /// The rounds of the merges that were seen.
@@ -62,7 +64,7 @@ final class NodeCluster {
   private var clients: [RegisterClient] = []
   let workload: TransactionWorkload
   var transactionClients: [PipelineClient] = []
-  /// The clients of all data types and of exactly-once commands.
+  /// The clients of all data types, of exactly-once commands and of backups.
   private var otherWorkloads: OtherWorkloads?
   let admin: AdminClient
   /// Adds and removes nodes; `nil` in runs with a fixed set of nodes.
@@ -285,6 +287,9 @@ final class NodeCluster {
         return fail(.agreement, "node \(index + 1) detected diverged states: \(audits)")
       }
       guard let error = store.failure else { continue }
+      if error.code == .ioFailed, !brokenDisks.contains(index) {
+        return fail(.liveness, "node \(index + 1) stops although its disk works: \(error)")
+      }
       statistics.stopped += 1
       note("node \(index + 1) stops: \(error)")
       crash(index, isSilent: false, outage: .milliseconds(500))
@@ -330,6 +335,7 @@ final class NodeCluster {
     expectEventually("a node does not join or leave in time") { simulatedOperator?.isDone ?? true }
     expectEventually("the cluster version does not rise", isUpgraded)
     expectEventually("a shard is not split in time", areSplitsOver)
+    otherWorkloads?.endBackups()
     if swarm.replacesDisks, !options.isSteady { replaceDisks() }
     if options.isSteady { checkUnderLoad() }
     for client in clients { client.stop() }

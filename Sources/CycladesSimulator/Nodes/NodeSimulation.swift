@@ -9,7 +9,7 @@ package import CycladesStore
 /// tests everything around it: the same code that `cyclades serve` runs, from a client's bytes to a
 /// disk's sectors. Clients speak RESP over simulated connections and record a history, which must
 /// be linearizable. Others run transactions and pipelines, which must be strictly serializable,
-/// exactly-once commands, and random commands on every data type. Each seed draws its own tiny limits
+/// exactly-once commands, backups, and random commands on every data type. Each seed draws its own tiny limits
 /// and its own mix of faults.
 ///
 /// A run has two phases. The first injects random faults: crashes of processes and machines with
@@ -120,6 +120,8 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
     public var commands = 0
     /// Nodes that were restarted with a higher cluster version.
     public var upgrades = 0
+    /// Backups that were taken, restored and checked.
+    public var backups = 0
     /// Nodes that joined, that were switched off after draining, and that lost their data.
     public var joins = 0, leaves = 0, losses = 0
     /// Shard replicas that were seen to move to another node.
@@ -147,7 +149,7 @@ public struct NodeSimulationReport: Sendable, CustomStringConvertible {
       + "\(s.joins) joins, \(s.leaves) leaves, \(s.losses) losses, \(s.moves) moves, "
       + "\(s.splits) splits, \(s.thawed) cancelled splits, \(s.merges) merges, "
       + "\(s.transactions) transactions, \(s.commands) random commands, \(s.upgrades) upgrades, "
-      + "\(s.diskFaults) disk and \(s.clockFaults) clock faults, "
+      + "\(s.backups) backups, \(s.diskFaults) disk and \(s.clockFaults) clock faults, "
       + "\(s.tornWrites) torn writes, "
       + "recovered in \(s.recovery / 1_000_000) ms, trace \(String(traceHash, radix: 16))"
     guard let failure else { return "seed \(seed): \(counts)" }

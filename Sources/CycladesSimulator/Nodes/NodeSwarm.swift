@@ -9,8 +9,8 @@ import CycladesStore
 /// some. One kind can hide the bugs that another would show (swarm testing).
 struct NodeSwarm {
   enum Fault: CaseIterable {
-    case crash, powerCut, pause, isolation, oneWayCut, reset, stalledDisk, brokenDisk, idleClients,
-      wrongClock
+    case crash, powerCut, pause, isolation, oneWayCut, reset, stalledDisk, brokenDisk, fullDisk,
+      idleClients, wrongClock
   }
 
   private(set) var knobs = Knobs()
@@ -30,6 +30,7 @@ struct NodeSwarm {
   let firstVersion: ClusterVersion
   /// Whether the disks of the healed cluster are replaced, one after the other.
   let replacesDisks: Bool
+  let takesBackups: Bool
 
   init(seed: UInt64, hasFaults: Bool) {
     var random = SplitMix(seed: seed ^ 0x7377_6172_6d)
@@ -70,6 +71,7 @@ struct NodeSwarm {
     faultInterval = random.uniform(400...1_400)
     firstVersion = hasFaults && random.chance(250) ? random.chance(750) ? .v5 : .v4 : .latest
     replacesDisks = hasFaults && random.chance(200)
+    takesBackups = hasFaults && random.chance(400)
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

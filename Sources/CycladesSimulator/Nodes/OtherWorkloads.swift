@@ -3,12 +3,13 @@ import CycladesServer
 import CycladesStore
 import CycladesTransport
 
-/// The clients of a run that keep no history: those of all data types, and of exactly-once commands.
+/// The clients of a run for all data types, exactly-once commands and backups.
 final class OtherWorkloads {
   private unowned let cluster: NodeCluster
   private let commands: CommandWorkload
   private let sessions: SessionWorkload
   private let clients: [PipelineClient]
+  private let backups: SimulatedBackups
 
   /// Starts the clients.
   init(_ cluster: NodeCluster) {
@@ -28,13 +29,21 @@ final class OtherWorkloads {
         .microseconds(Int64(cluster.random.uniform(100...30_000))) + cluster.clientPause
       }
     }
+    backups = SimulatedBackups(cluster)
     for client in clients { client.start() }
+    if cluster.swarm.takesBackups { backups.scheduleNext() }
   }
 
   /// The first wrong reply.
   var failure: String? { commands.failure ?? sessions.failure }
 
   var commandCount: Int { commands.doneCount }
+
+  /// After healing, the current backup must complete.
+  func endBackups() {
+    backups.isEnded = true
+    cluster.expectEventually("a backup does not complete") { backups.isIdle }
+  }
 
   /// After healing, commands must succeed again.
   func end() {

@@ -106,7 +106,7 @@ final class RegisterClient: Endpoint {
     let code = error.prefix { $0 != " " }
     note("gets the error \(code)")
     switch code {
-    case "CLUSTERDOWN", "TRYAGAIN":
+    case "CLUSTERDOWN", "TRYAGAIN", "OOM":
       cluster.statistics.refused += 1
       cluster.history.abandon(current)
     case "UNKNOWNOUTCOME":

@@ -15,7 +15,7 @@ package final class TransactionWorkload: Workload {
     case other([String])
   }
 
-  package private(set) var history = AppendHistory()
+  package internal(set) var history = AppendHistory()
   /// The first wrong reply.
   package private(set) var failure: String?
   package private(set) var doneCount = 0
@@ -30,7 +30,8 @@ package final class TransactionWorkload: Workload {
   private(set) var existing: [Int] = []
   private var isExisting: Set<Int> = []
   private var active: [(key: Int, appends: Int)]
-  private var (keyCount, lastNumber) = (0, 0)
+  private(set) var keyCount = 0
+  private var lastNumber = 0
   /// Whether sessions are opened for a slot range, as those of jobs are.
   private let anchorsSessions: Bool
   /// Once the workload is ending: the keys whose final values are still to be read.
@@ -204,7 +205,9 @@ package final class TransactionWorkload: Workload {
 
   func outcome(of reply: StoreReply?) -> AppendHistory.Outcome {
     guard case .error(let error) = reply else { return reply == nil ? .unknown : .done }
-    if ["CLUSTERDOWN", "TRYAGAIN", "NOSESSION"].contains(error.kind) { return .notDone }
+    if ["CLUSTERDOWN", "TRYAGAIN", "NOSESSION", "OOM", "EXECABORT"].contains(error.kind) {
+      return .notDone
+    }
     if !["UNKNOWNOUTCOME", "REPLYLOST"].contains(error.kind) {
       fail("a client got an unexpected error: \(error)")
     }
@@ -239,7 +242,7 @@ package final class TransactionWorkload: Workload {
     history.end(number, outcome, operations)
   }
 
-  private static func values(_ reply: StoreReply) -> [Int] {
+  static func values(_ reply: StoreReply) -> [Int] {
     let digits = reply.bytes ?? []
     return stride(from: 0, to: digits.count, by: width).map {
       digits[$0...].prefix(width).reduce(0) { 10 * $0 + Int($1 & 15) }
