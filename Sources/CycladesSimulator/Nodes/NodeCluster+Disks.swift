@@ -8,10 +8,16 @@ extension NodeCluster {
   /// Afterwards, the logs of the groups name data folders that no longer exist. Shards then move, so
   /// that new replicas catch up on those memberships.
   func replaceDisks() {
-    let existing = nodes.indices.filter { nodes[$0].exists }.shuffled(using: &random)
     guard options.nodes >= 3 else { return }
-    for index in existing {
+    if swarm.keepsLogs { moveShardsOffFirstNode() }
+    let existing = existingNodes
+    for index in swarm.keepsLogs ? existing : existing.shuffled(using: &random) {
       expectEventually("the cluster is not whole before a disk is replaced", isWhole)
+      if swarm.keepsLogs, index == existing[1] {
+        // Leadership returns to the first node.
+        drive(until: world.now + .seconds(4))
+        expectEventually("the cluster does not stay whole", isWhole)
+      }
       guard failure == nil else { return }
       note("node \(index + 1) gets an empty disk")
       statistics.losses += 1
@@ -20,21 +26,32 @@ extension NodeCluster {
       decommission(index)
       world.revive(index)
       // It meets one peer last, as it would through a stale DNS entry.
-      let other = existing[random.index(below: existing.count)]
+      let other = existing[swarm.keepsLogs ? 0 : random.index(below: existing.count)]
       set([(index, other), (other, index)], for: .milliseconds(Int64(random.uniform(0...2_000))))
       add(index, peers: isFounder ? nil : existing)
       drive(until: world.now + .milliseconds(200))
     }
     expectEventually("the cluster is not whole after its disks were replaced", isWhole)
-    guard failure == nil else { return }
-    if let index = simulatedOperator?.takeUnusedNode() {
-      note("node \(index + 1) joins")
-      add(index, peers: existing)
-      expectEventually("a node does not join after disks were replaced", isWhole)
-    }
+    addUnusedNode()
     for weight in [1_000, 25] { ask("WEIGHT \(someNode() + 1) \(weight)", of: someNode()) }
     drive(until: world.now + .milliseconds(200))
     expectEventually("shards do not move after disks were replaced", isWhole)
+  }
+
+  private var existingNodes: [Int] { nodes.indices.filter { nodes[$0].exists } }
+
+  private func addUnusedNode() {
+    guard failure == nil, let index = simulatedOperator?.takeUnusedNode() else { return }
+    note("node \(index + 1) joins")
+    add(index, peers: existingNodes)
+    expectEventually("a node does not join the healed cluster", isWhole)
+  }
+
+  /// The logs of those shards then never learn of that node's next folder.
+  private func moveShardsOffFirstNode() {
+    if existingNodes.count == options.nodes { addUnusedNode() }
+    ask("WEIGHT \(existingNodes[0] + 1) 1", of: someNode())
+    drive(until: world.now + .milliseconds(200))
   }
 
   /// Whether any one disk may be lost: all replicas are placed, and vote with the disk that they have.

@@ -22,6 +22,26 @@ extension NodeCluster {
     }
   }
 
+  var newestTable: SlotTable? {
+    nodes.compactMap { $0.store?.map }.max { $0.epoch < $1.epoch }?.table
+  }
+
+  /// Splits a shard and then one of its halves, and lets all merge again. Under faults, a split is
+  /// usually undone before the next one.
+  func splitTwice() {
+    let slot = random.index(below: KeySlot.count)
+    for _ in 0..<2 {
+      drive(until: world.now + .milliseconds(200))
+      guard let table = newestTable,
+        let shard = table.shards.first(where: { table.slots(of: $0).contains(slot) })
+      else { return }
+      ask("SPLIT \(shard)", of: someNode())
+      drive(until: world.now + .seconds(2)) { newestTable?.shards != table.shards }
+    }
+    expectEventually("shards that were split twice do not merge", areSplitsOver)
+    drive(until: world.now + .milliseconds(200))
+  }
+
   /// Counts the merges that begin under faults.
   func watchMerges() {
     for node in nodes { mergeRounds.formUnion(node.store?.map?.layout?.merges.map(\.round) ?? []) }

@@ -335,6 +335,7 @@ final class NodeCluster {
     expectEventually("a node does not join or leave in time") { simulatedOperator?.isDone ?? true }
     expectEventually("the cluster version does not rise", isUpgraded)
     expectEventually("a shard is not split in time", areSplitsOver)
+    if mergesShards, swarm.splitsTwice, !options.isSteady { splitTwice() }
     otherWorkloads?.endBackups()
     if swarm.replacesDisks, !options.isSteady { replaceDisks() }
     if options.isSteady { checkUnderLoad() }

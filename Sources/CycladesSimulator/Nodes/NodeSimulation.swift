@@ -78,7 +78,7 @@ public struct NodeSimulation {
   /// environment variable `SWIFT_DETERMINISTIC_HASHING` is set; otherwise the order of Swift's
   /// dictionaries is random. Throws if a data folder cannot be created.
   public func run() throws -> NodeSimulationReport {
-    let swarm = NodeSwarm(seed: seed, hasFaults: options.hasFaults)
+    let swarm = NodeSwarm(seed: seed, hasFaults: options.hasFaults, isSteady: options.isSteady)
     return try swarm.withLimits {
       let cluster = try NodeCluster(seed: seed, options: options, swarm: swarm)
       defer { cluster.tearDown() }

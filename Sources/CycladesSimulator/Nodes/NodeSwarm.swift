@@ -30,9 +30,13 @@ struct NodeSwarm {
   let firstVersion: ClusterVersion
   /// Whether the disks of the healed cluster are replaced, one after the other.
   let replacesDisks: Bool
+  /// Whether logs are never compacted, so that new replicas replay all earlier memberships.
+  let keepsLogs: Bool
   let takesBackups: Bool
+  /// Whether the healed cluster, if its shards are automatic, goes through nested splits and merges.
+  let splitsTwice: Bool
 
-  init(seed: UInt64, hasFaults: Bool) {
+  init(seed: UInt64, hasFaults: Bool, isSteady: Bool) {
     var random = SplitMix(seed: seed ^ 0x7377_6172_6d)
     /// A number whose logarithm is about uniform.
     func tiny(_ range: ClosedRange<Int>) -> Int? {
@@ -51,6 +55,11 @@ struct NodeSwarm {
     knobs.clientSessionsMax = tiny(3...8) ?? knobs.clientSessionsMax
     knobs.clientReplyBytesMax = tiny(256...4096) ?? knobs.clientReplyBytesMax
     hostLimits.segmentBytes = tiny(131_072...262_144) ?? 512 << 10
+    if isSteady {
+      // Such a run bounds the log's size. Each part takes a disk write and each segment a tick, so
+      // with tiny ones the log would outgrow that bound during a single compaction.
+      (knobs.snapshotPartBytes, hostLimits.segmentBytes) = (Knobs().snapshotPartBytes, 512 << 10)
+    }
     hostLimits.logBytesTarget = 2 * hostLimits.segmentBytes
     hostLimits.requestBytesTarget = tiny(64...4096) ?? hostLimits.requestBytesTarget
     hostLimits.requestsInFlightMax = tiny(1...4) ?? hostLimits.requestsInFlightMax
@@ -72,6 +81,9 @@ struct NodeSwarm {
     firstVersion = hasFaults && random.chance(250) ? random.chance(750) ? .v5 : .v4 : .latest
     replacesDisks = hasFaults && random.chance(200)
     takesBackups = hasFaults && random.chance(400)
+    splitsTwice = hasFaults && !hasTinyShards && random.chance(600)
+    keepsLogs = replacesDisks && !isSteady && random.chance(400)
+    if keepsLogs { hostLimits.logBytesTarget = 1 << 30 }
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

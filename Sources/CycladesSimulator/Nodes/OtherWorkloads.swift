@@ -18,8 +18,7 @@ final class OtherWorkloads {
       Int64(cluster.clientReactor.wallClockMilliseconds)
     }
     sessions = SessionWorkload(seed: cluster.random.next()) { [unowned cluster] in
-      let maps = cluster.nodes.compactMap { $0.store?.map }
-      return maps.max { $0.epoch < $1.epoch }?.table.shards.count
+      cluster.newestTable.map { $0.shards.map($0.slots) }
     }
     let workloads: [any Workload] = [commands, commands, sessions]
     clients = workloads.map { workload in

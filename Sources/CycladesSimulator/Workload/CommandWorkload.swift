@@ -111,10 +111,11 @@ final class CommandWorkload: Workload {
     return Self.words(line)
   }
 
-  /// Wraps a command in a script that declares its keys, or now and then only another one.
+  /// Wraps a command in a script that declares its keys, or now and then only others.
   private func inScript(_ command: [[UInt8]]) -> [[UInt8]] {
     let named = command.dropFirst().filter { $0.contains(UInt8(ascii: ":")) }
-    let keys = [Array(key(somePool()).utf8)] + (random.chance(900) ? named : [])
+    let keys =
+      [Array(key(somePool()).utf8)] + (random.chance(900) ? named : [Array(key(somePool()).utf8)])
     return ["EVAL", Self.script, "\(keys.count)"].map { Array($0.utf8) } + keys + command
   }
 }
