@@ -9,6 +9,7 @@ export CYCLADES_STRICT := 1
 
 SWIFT_SOURCES := Package.swift Sources Tests Examples Benchmarks
 TOOLS := .build/tools
+EXAMPLES := .build/examples/debug
 # What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, TLS, HTTP.
 TRAITS := --traits Archives,Compression,HTTP,PCRE,S3,Scripts,TLS
 # SwiftPM passes traits on in the order of a hash table. In another order than the last time, it would build
@@ -156,7 +157,7 @@ dependent: setup ## Build and run the examples from a package that depends on th
 
 .PHONY: fencing
 fencing: build built-examples ## Check fencing tokens while leaders and lock holders are killed or paused FAULTS times.
-	python3 Tests/Fencing/fencing.py .build/release/cyclades .build/examples/debug/FencingWorker --kills $(FAULTS)
+	python3 Tests/Fencing/fencing.py .build/release/cyclades $(EXAMPLES)/FencingWorker --kills $(FAULTS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.
@@ -214,18 +215,35 @@ fixtures: tools build ## Open the first release's data files; check that results
 upgrade-test: tools build ## Run a rolling upgrade from the previous release under load, and check the results.
 	Tests/Upgrade/run.sh .build/release/cyclades
 
-# What takes too long for CI, or runs there only briefly. For a shorter run, lower CRASH_STATES, SEED_BLOCKS,
-# COMMANDS, NIGHTLY_SEEDS, STEADY_SEEDS, SEEDS, BUG_SEEDS and FUZZ_SECONDS (nine fuzzers run that long each).
-NIGHTLY := long-tests crash-states differential simulate-all simulate-steady simulate-nodes simulate-scale bugs \
-  upgrade-test import-sizes dependent fencing engines chart redis-tests redis-py-tests test-tooling test-bench \
-  applications growth histories fuzz fuzz-commands sanitize
+# What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
+NIGHTLY := sanitize upgrade-test dependent long-tests engines chart bugs redis-tests histories growth fuzz \
+  fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
+  redis-py-tests applications crash-states test-tooling test-bench
+
+# Sizes that fit into two hours on two cores. The command line overrides them.
+nightly: export FUZZ_SECONDS := 20
+nightly: export NIGHTLY_SEEDS := 200
+nightly: export STEADY_SEEDS := 2000
+nightly: export SEED_BLOCKS := 10
+nightly: export OPERATIONS := 100000
+nightly: export SCALE := 16 64
+nightly: export JOBS := 1
 
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
-	@# The two builds that most steps share: each leaves a core idle at times.
-	$(MAKE) -j 2 build built-tests
-	$(MAKE) --keep-going -o build -o built-tests $(NIGHTLY)
+	@# Now, because two steps cannot run apt at once.
+	@.ci/setup tcl installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
+	@# The builds of CI, whose tests include the examples.
+	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
+	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing
+	@$(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%)
 	@echo 'All nightly steps passed.'
+
+nightly/%:
+	@mkdir -p .build/nightly
+	@$(MAKE) -j 1 -o build -o built-tests -o built-examples EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
+	  || { tail -n 30 .build/$@.log; echo "==> FAILED after $$SECONDS s: $*; see .build/$@.log"; exit 1; }; \
+	  echo "==> passed in $$SECONDS s: $*"
 
 .PHONY: clients
 clients: tools build ## Test common Redis clients against a cluster and print a table of the results.
@@ -245,9 +263,10 @@ applications: build ## Test job queues, locks and caches built on Redis and prin
 redis-tests: build ## Run Redis' own test suite with each count of SHARDS; ARGS="type/hash scripting" selects files.
 	@.ci/setup redis tcl
 	@mkdir -p "$(TOOLS)"
+	@# In memory: the tests send one command at a time, and would mostly wait for fsync.
 	for shards in $(SHARDS); do \
 	  echo "Shards: $$shards"; \
-	  SHARDS=$$shards python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS); \
+	  TMPDIR=$${TMPDIR:-/dev/shm} SHARDS=$$shards python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS); \
 	done
 
 .PHONY: redis-py-tests

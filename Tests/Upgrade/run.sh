@@ -15,7 +15,8 @@ built() {
     echo "==> building the release $release" >&2
     mkdir -p "$tree"
     git archive "$release" | tar --extract --directory "$tree"
-    make -C "$tree" build BUILD_FLAGS="-debug-info-format none" >"$tree/build.log" 2>&1 \
+    # Optimising would take several times as long as the build and the test together.
+    make -C "$tree" build BUILD_FLAGS="-debug-info-format none -Xswiftc -Onone" >"$tree/build.log" 2>&1 \
       || { tail -n 40 "$tree/build.log" >&2; exit 1; }
   fi
   echo "$tree/.build/release/cyclades"
