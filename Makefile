@@ -52,11 +52,33 @@ FUZZ_SECONDS ?= 600
 COMMANDS ?= 200000
 OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
-API_BASELINE ?= f7f63ae
+API_BASELINE ?= c9e61bad
+
+CHECKS := applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
+  examples fencing fixtures growth histories import import-sizes jobs languages long-tests nodes operating \
+  packaging rdb-files redis-py-tests redis-tests sanitize sharding soak test-bench test-runner test-tooling \
+  upgrade-test vectors
+# The first word of ARGS may select a part of a target, which then gets the other words.
+NAME := $(firstword $(ARGS))
+run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
+list = echo '$(1)'; for name in $(2); do \
+  printf '  %-15s %s\n' $$name "$$(sed -n "s/^$$name:.*\#\# //p" Makefile)"; done
 
 .PHONY: help
-help: ## List the targets.
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
+help:
+	@$(call list,Use,demo build install package docs clean)
+	@$(call list,Test,test check simulate fuzz nightly)
+	@$(call list,Measure,bench profile)
+	@$(call list,Contribute,format lint lint-scripts api-check release)
+
+.PHONY: check
+check: ## Run one integration check, as in ARGS=backup; without ARGS, list them.
+ifneq ($(filter $(NAME),$(CHECKS)),)
+	@$(call run,$(NAME))
+else
+	@$(call list,Choose one with ARGS=NAME,$(CHECKS))
+	@test -z '$(NAME)' || { echo 'error: there is no check named $(NAME)' >&2; exit 64; }
+endif
 
 .PHONY: setup
 setup: ## Install the system libraries that are missing (apt, with sudo when not root).
@@ -178,8 +200,13 @@ fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for F
 	Tests/Fuzz/shuffle.sh $(FUZZ_SECONDS)
 
 .PHONY: simulate
-simulate: build ## Run SEEDS simulated clusters with faults.
+ifneq ($(filter $(NAME),nodes steady scale all),)
+simulate:
+	@$(call run,simulate-$(NAME))
+else
+simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, steady, scale or all.
 	.build/release/cyclades simulate --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
+endif
 
 .PHONY: simulate-nodes
 simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; check that a seed replays exactly.
@@ -388,7 +415,12 @@ fuzz-commands: setup ## Fuzz all commands on data, with sanitizers, for FUZZ_SEC
 	Tests/Fuzz/commands.sh $(FUZZ_SECONDS)
 
 .PHONY: fuzz
-fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run every fuzzer except fuzz-commands, which is slow to build.
+ifneq ($(filter $(NAME),ring shuffle client wire step store commands),)
+fuzz:
+	@$(call run,fuzz-$(NAME))
+else
+fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run the fuzzers; or ARGS=ring, shuffle, client, wire, step, store, or commands (not run otherwise).
+endif
 
 .PHONY: sanitize
 sanitize: setup ## Run the tests of transport and MapReduce under each of SANITIZERS.
@@ -412,9 +444,14 @@ built-benchmarks: setup
 	done
 
 .PHONY: bench
-bench: build built-benchmarks bench-tools ## Measure everything beside its peers, into a report; ARGS="--compare OLD.json".
+ifneq ($(filter $(NAME),store client shards scraping failover paxos propose ring transport mapreduce),)
+bench:
+	@$(call run,bench-$(NAME))
+else
+bench: build built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, scraping, failover, paxos, propose, ring, transport or mapreduce.
 	@.ci/setup etcd duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
+endif
 
 .PHONY: profile
 profile: build ## Draw a flame graph of the store under a load; ARGS="zadd --cluster three", or --help.
