@@ -54,6 +54,9 @@ OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
 API_BASELINE ?= c9e61bad
 
+# These check replies, not durability, and on a disk they would mostly wait for fsync.
+differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
+
 CHECKS := applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes jobs languages long-tests nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding soak test-bench test-runner test-tooling \
@@ -254,6 +257,7 @@ nightly: export STEADY_SEEDS := 2000
 nightly: export SEED_BLOCKS := 10
 nightly: export OPERATIONS := 100000
 nightly: export SCALE := 16 64
+nightly: export CRASH_STATES := 512
 nightly: export JOBS := 1
 
 .PHONY: nightly
@@ -290,10 +294,9 @@ applications: build ## Test job queues, locks and caches built on Redis and prin
 redis-tests: build ## Run Redis' own test suite with each count of SHARDS; ARGS="type/hash scripting" selects files.
 	@.ci/setup redis tcl
 	@mkdir -p "$(TOOLS)"
-	@# In memory: the tests send one command at a time, and would mostly wait for fsync.
 	for shards in $(SHARDS); do \
 	  echo "Shards: $$shards"; \
-	  TMPDIR=$${TMPDIR:-/dev/shm} SHARDS=$$shards python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS); \
+	  SHARDS=$$shards python3 Tests/RedisSuite/run.py .build/release/cyclades "$(TOOLS)" $(ARGS); \
 	done
 
 .PHONY: redis-py-tests
