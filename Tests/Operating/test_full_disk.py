@@ -1,7 +1,6 @@
 """Nodes stay up on a full disk, serve reads and deletions, and resume when there is room."""
 
 import contextlib
-import os
 import subprocess
 import unittest
 
@@ -25,7 +24,7 @@ def accepts(client, *command):
     return True
 
 
-@unittest.skipUnless(os.geteuid() == 0, "mounting a file system needs root")
+@unittest.skipIf(subprocess.call(["unshare", "--mount", "true"]), "mounting a file system needs CAP_SYS_ADMIN")
 class FullDiskTest(NodeTest):
     def cluster(self, on_disk, megabytes, *flags):
         """Three nodes with that much data. Those in `on_disk` share a small file system."""
