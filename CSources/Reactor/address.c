@@ -1,4 +1,4 @@
-// Addresses: between names, numbers and what the socket calls take.
+// Address resolution, formatting and sockaddr conversion.
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -54,7 +54,7 @@ socklen_t cyc_address_size(const struct sockaddr_storage *address) {
   }
 }
 
-// `in` was zeroed before the kernel filled it, so that a socket without a name has an empty path.
+// `in` must be zeroed before the kernel fills it, so that an unnamed socket has an empty path.
 void cyc_address_load(const struct sockaddr_storage *in, cyc_address *out) {
   *out = (cyc_address){0};
   if (in->ss_family == AF_INET6) {

@@ -1,28 +1,28 @@
 // Large messages on stream connections.
 //
-// What no lent block can hold would have to be gathered piece by piece. So a connection with such a
-// message receives from then on as framed ones do: straight into a block of its own, where the
-// message is whole without a copy. Between messages it holds no memory. It waits until there is
-// input, and only then takes a block, as large as the last message.
+// A message larger than a provided buffer would have to be reassembled by copying. After one such
+// message, a connection receives like a framed one: directly into its own block. Between messages
+// it holds no memory: it polls for input, and only then allocates a block the size of the last
+// message.
 //
-//      a message larger than a lent block, or kept              there is input
-//   lent --------------------------------------> awaiting -----------------> receiving in place
-//     ^                                          |      ^                    |
-//      `---- FEW_MAX times there was little ----'        `--- all consumed -'
+//            message larger than a buffer, or kept             readable
+//   provided -------------------------------------> polling --------------> receiving in place
+//   buffers                                         |     ^                    |
+//      ^------------ FEW_MAX small reads ----------'       `--- all consumed -'
 //
 // Invariants
-//   - one receive is in the kernel at a time: into lent blocks, a wait for input, or one in place.
-//   - while one in place is, the input stays where it is; slices of it may be shared, since nobody
-//     looks behind its end.
+//   - one receive is in flight at a time: into provided buffers, a poll, or in place.
+//   - the input does not move during an in-place receive. Slices of it may be shared, because none
+//     extends past input_end.
 //
-// Not with TLS, which decrypts into the input in any case.
+// TLS connections do not use this mode: they always decrypt into the input block.
 
 #include "driver.h"
 
 enum { FEW_MAX = 16 };
 
-// How large messages are is known from what is waited for, and from what was consumed at once. Who
-// kept a part of that needs room before it the next time, which lent blocks do not have.
+// Estimates message size from `needs` and from the bytes consumed at once. A reader that kept part
+// of the input needs headroom before the next message. Provided buffers have none.
 void cyc_bulk_note(const cyc_reactor *r, cyc_connection *c, uint32_t consumed) {
   const uint32_t few = r->options.receive_block_size;
   if (c->needs > few || r->current_is_kept || (c->is_bulky && consumed > few)) {
@@ -34,7 +34,7 @@ void cyc_bulk_note(const cyc_reactor *r, cyc_connection *c, uint32_t consumed) {
   }
 }
 
-// Room for all of the message that has begun, or as much as input.c has for it.
+// Makes room for the whole current message, up to cyc_input_credit.
 static bool make_room(cyc_reactor *r, cyc_connection *c) {
   uint32_t have = c->input_end - c->input_start;
   size_t size = c->needs > c->bulk ? c->needs : c->bulk;
@@ -52,7 +52,7 @@ bool cyc_bulk_serve(cyc_reactor *r, cyc_connection *c) {
     return c->awaits_input;
   }
   if (!make_room(r, c)) {
-    c->is_bulky = false;  // lent blocks may still do
+    c->is_bulky = false;  // fall back to provided buffers
     return r->driver->calls->receive_stream(r, c);
   }
   c->receives_in_place = r->driver->calls->receive_in_place(r, c);

@@ -1,13 +1,13 @@
-// Connection slots, and how connections begin and end.
+// Connection slots, set-up and teardown.
 //
-// Teardown never closes a descriptor that the kernel still works on: an armed multishot receive
-// keeps the socket alive after close(), while the descriptor's number is given to the next accept.
-// So CLOSING means: cancel by operation, shut the socket down, wait until `operations` is 0, only
-// then close it, tell the caller, and pass the slot on under the next generation.
+// Teardown never closes a descriptor with operations in flight: an armed multishot receive keeps
+// the socket alive after close(), while the next accept reuses the descriptor number. So CLOSING
+// cancels each operation, shuts the socket down and waits until `operations` is 0. Only then does
+// it close the descriptor, emit CLOSED and free the slot with the next generation.
 //
-// A flushing close sends what is queued, then our end of stream, and goes on discarding input until
-// the peer's end arrives: closing with unread input would make the kernel reset the connection, and
-// the peer could lose the last reply.
+// A flushing close sends the queued output, half-closes, and discards input until the peer's EOF.
+// Closing with unread input would make the kernel reset the connection, and the peer could lose the
+// last reply.
 
 #include "driver.h"
 
@@ -44,7 +44,7 @@ cyc_connection *cyc_connection_take(cyc_reactor *r, int fd, cyc_state state, uin
   return c;
 }
 
-// Gives back what a connection holds, once the kernel holds nothing of it.
+// Frees a connection's resources. No operation may be in flight.
 void cyc_connection_release(cyc_reactor *r, cyc_connection *c) {
   assert(c->operations == 0);
   if (c->fd >= 0) r->sockets->close(r, c->fd);
@@ -66,7 +66,7 @@ static void finish(cyc_reactor *r, cyc_connection *c) {
     event->reason = c->reason;
     event->result = c->error;
   } else {
-    // Nobody has heard of it, but who waits until nothing is left has to look again.
+    // The caller never saw this connection, but may be waiting for all of them to close.
     cyc_emit(r, CYC_EVENT_WAKE);
   }
 
@@ -100,7 +100,7 @@ static bool serve_input(cyc_reactor *r, cyc_connection *c) {
   return c->frame_max ? cyc_frames_serve(r, c) : cyc_stream_serve(r, c);
 }
 
-// Ends our direction. TLS says so first, that the peer may tell it from a connection that was cut.
+// Half-closes. TLS sends close_notify first, so the peer can rule out truncation.
 static bool finish_output(cyc_reactor *r, cyc_connection *c) {
   if (c->output_over) return true;
   if (CYC_IS_SECURED(c) && cyc_session_take_leave(c)) return cyc_send_serve(r, c);
@@ -126,14 +126,14 @@ static bool serve_flushing(cyc_reactor *r, cyc_connection *c) {
   return serve_input(r, c);
 }
 
-// The end of input is told after everything before it was shown, and not while paused.
+// INPUT_ENDED is emitted after all earlier input was offered, and never while paused.
 static bool serve_open(cyc_reactor *r, cyc_connection *c) {
   bool has_backlog = false;
   if (c->offer_again && !c->paused) {
     c->offer_again = false;
     if (c->input && c->input_end > c->input_start) {
       cyc_emit_for(r, c->frame_max ? CYC_EVENT_FRAMES : CYC_EVENT_READABLE, c);
-      // A caller that takes a little at each resume would otherwise get the whole socket each time.
+      // Otherwise a caller that consumes little per resume would drain the socket each time.
       has_backlog = !c->frame_max && c->input_end - c->input_start > r->options.receive_block_size;
     }
   }
@@ -149,7 +149,7 @@ static bool serve_open(cyc_reactor *r, cyc_connection *c) {
   return true;
 }
 
-// Starts what the state calls for. False when the kernel's queue is full: come again.
+// Starts the operations that the state needs. False if the submission queue is full: retry.
 bool cyc_connection_serve(cyc_reactor *r, cyc_connection *c) {
   switch ((cyc_state)c->state) {
     case CYC_CONNECTING:
@@ -204,7 +204,7 @@ void cyc_connection_on_connect(cyc_reactor *r, cyc_connection *c, int result) {
     return;
   }
   if (CYC_IS_SECURED(c)) {
-    c->state = CYC_GREETING;  // within the time that connecting has
+    c->state = CYC_GREETING;  // the connect timeout still applies
     cyc_session_greet(r, c);
   } else {
     cyc_connection_open(r, c);
@@ -220,11 +220,11 @@ void cyc_connection_open(cyc_reactor *r, cyc_connection *c) {
 }
 
 void cyc_connection_on_cancel(cyc_reactor *r, cyc_connection *c) {
-  // What was cancelled reports for itself; this only counts the operation down.
+  // The cancelled operation has its own completion. Only the operation count changed.
   cyc_mark_dirty(r, c);
 }
 
-// -------------------------------------------------------------------------------------- ending
+// ------------------------------------------------------------------------------------- closing
 
 static void count_reason(cyc_reactor_statistics *s, cyc_close_reason reason) {
   s->send_overflows += reason == CYC_CLOSE_SEND_OVERFLOW;
@@ -246,7 +246,7 @@ void cyc_connection_abort(cyc_reactor *r, cyc_connection *c, cyc_close_reason re
   cyc_mark_dirty(r, c);
 }
 
-// As an abort, but the peer is still told what is ready to be sent.
+// Like an abort, but first flushes pending output, such as a TLS alert.
 void cyc_connection_refuse(cyc_reactor *r, cyc_connection *c, cyc_close_reason reason, int error) {
   if (c->accepted && !c->opened) cyc_emit_for(r, CYC_EVENT_REFUSED, c)->result = error;
   c->reason = (uint8_t)reason;
@@ -272,7 +272,7 @@ void cyc_connection_close(cyc_reactor *r, uint64_t id, bool flush, cyc_close_rea
   cyc_mark_dirty(r, c);
 }
 
-// ------------------------------------------------------------------------------------ questions
+// -------------------------------------------------------------------------------------- queries
 
 bool cyc_connection_is_open(const cyc_reactor *r, uint64_t id) {
   return cyc_find_open(r, id) != NULL;
@@ -302,7 +302,7 @@ void cyc_connection_set_keepalive(const cyc_reactor *r, uint64_t id, uint32_t id
 bool cyc_connection_settle_end(cyc_reactor *r, uint64_t id) {
   cyc_connection *c = cyc_find_open(r, id);
   if (!c) return false;
-  // Resumed in the same turn, it is first shown once more what it left.
+  // A connection resumed in this turn gets its unconsumed input again first.
   bool is_settled = !c->paused && !c->offer_again;
   if (is_settled && c->input_cut) {
     cyc_connection_abort(r, c, CYC_CLOSE_RESET, 0);
@@ -332,7 +332,7 @@ void cyc_connection_resume(cyc_reactor *r, uint64_t id) {
   if (!c || !c->paused) return;
   c->paused = false;
   c->offer_again = true;
-  // The peer is not to blame for the pause.
+  // Paused time does not count towards the header timeout.
   if (c->header_at > 0) c->header_at = r->now;
   cyc_mark_dirty(r, c);
 }

@@ -1,16 +1,15 @@
-// Limits of time of a connection: one timer each, which is not moved when bytes are.
+// Connection timeouts: one timer per connection, which I/O does not reschedule.
 //
-// Receiving and sending only note the time. When the timer fires, what is due is worked out from
-// the notes, and the timer is set to the earliest moment at which anything can be due next. So a
-// busy connection pays two stores a message, and one timer per shortest limit.
+// Receives and sends only record a timestamp. When the timer fires, it checks the timestamps and is
+// re-armed for the earliest possible expiry. So a busy connection costs two stores per message, and
+// one timer per period of its shortest timeout.
 //
-//   CONNECTING   the connect timeout, and for TLS still in ...
-//   GREETING     ... where accepted connections have GREETING_NS
+//   CONNECTING   the connect timeout
+//   GREETING     outgoing: still the connect timeout; accepted: GREETING_NS
 //   OPEN         idle     since the last byte in either direction
-//                header   since a message is awaited (accepted connections) or incomplete, as long
-//                         as nobody knows how much it needs: the defence against dribbled requests.
-//                         Begins anew behind a pause
-//                stall    since the kernel took a byte of a queue that is not empty
+//                header   since the accept or the start of an incomplete message, while its size
+//                         is unknown. Defends against slowloris clients. Restarts after a pause
+//                stall    since the kernel last took a byte from a non-empty send queue
 //   FLUSHING     flush_ns of the reactor
 
 #include "internal.h"
@@ -18,7 +17,7 @@
 static const uint64_t NS_PER_MS = 1000000;
 
 static void set(cyc_reactor *r, cyc_connection *c, uint64_t at) {
-  // Without memory for a timer the connection goes on without limits.
+  // If no timer can be allocated, the connection continues without timeouts.
   c->timer = cyc_timers_add(r, at, CYC_TIMER_CONNECTION, cyc_connection_id(c));
 }
 
@@ -27,7 +26,7 @@ void cyc_deadlines_clear(cyc_reactor *r, cyc_connection *c) {
   c->timer = 0;
 }
 
-// Replaces all other limits.
+// Replaces all other timeouts.
 void cyc_deadlines_limit(cyc_reactor *r, cyc_connection *c, uint64_t duration_ns) {
   cyc_deadlines_clear(r, c);
   set(r, c, r->now + duration_ns);
@@ -35,7 +34,7 @@ void cyc_deadlines_limit(cyc_reactor *r, cyc_connection *c, uint64_t duration_ns
 
 static uint64_t earlier(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
-// When `limit_ms` is up that began at `since`; what has not begun cannot be due before it lasted.
+// The expiry of a timeout that began at `since`. If it has not begun, its earliest possible expiry.
 static uint64_t due(const cyc_reactor *r, uint32_t limit_ms, uint64_t since, bool has_begun) {
   if (limit_ms == 0) return UINT64_MAX;
   return (has_begun ? since : r->now) + limit_ms * NS_PER_MS;
@@ -57,7 +56,7 @@ static void check_open(cyc_reactor *r, cyc_connection *c) {
   cyc_connection_abort(r, c, CYC_CLOSE_TIMED_OUT, ETIMEDOUT);
 }
 
-// The connection is open from now on.
+// Starts the timeouts of the OPEN state.
 void cyc_deadlines_start(cyc_reactor *r, cyc_connection *c) {
   cyc_deadlines_clear(r, c);
   c->input_at = c->output_at = r->now;
@@ -65,7 +64,7 @@ void cyc_deadlines_start(cyc_reactor *r, cyc_connection *c) {
   check_open(r, c);
 }
 
-// A flush that only waits for the peer's end has done its work: it keeps its reason.
+// A flush that is only waiting for the peer's EOF has succeeded, and keeps its close reason.
 void cyc_deadlines_expire(cyc_reactor *r, uint64_t id) {
   cyc_connection *c = cyc_find(r, id);
   if (!c) return;

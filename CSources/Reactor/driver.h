@@ -1,7 +1,7 @@
 #pragma once
 
-// What the reactor asks of the kernel, and the two that answer: uring.c and epoll.c. Simulations
-// have no kernel; there World/driver.c answers.
+// The reactor's interface to the kernel, implemented by uring.c and epoll.c, and for simulations by
+// World/driver.c.
 //
 //   connection.c  stream.c  frames.c  send.c  files.c  listener.c  timers.c    what, and when
 //   ---------------------------------------------------------------------------------------
@@ -10,67 +10,67 @@
 //   uring.c: submit, complete                epoll.c: readiness, then the call itself
 //                                            workers.c: file operations on threads
 //
-// All state lives above the table, so an implementation knows operations, not connections' lives.
+// Connection state lives above the table: a driver sees operations, not connection lifecycles.
 //
-// The calls that start an operation return false, and start nothing, when the kernel's queue is
-// full; the caller keeps its request and comes again next turn. Completions come back during `wait`
-// through the cyc_*_on_* functions of internal.h, exactly one terminal one for each start. Starting
-// counts the operation, in the connection and in the reactor; the driver counts it down just before
-// its terminal completion is handed over. A cancellation may be an operation itself or not.
+// A call that starts an operation returns false, with no effect, if the submission queue is full;
+// the caller retries next turn. Completions are delivered during `wait` through the cyc_*_on_*
+// functions of internal.h, exactly one terminal completion per operation. The driver increments the
+// connection's and the reactor's operation counts at the start, and decrements them just before the
+// terminal completion. A cancellation may or may not count as an operation.
 
 #include "internal.h"
 
-/// The longest wait, which fits every clock: a reactor with nothing to do looks around that often.
+/// The longest wait, small enough for every clock. An idle reactor wakes this often.
 static const uint64_t CYC_WAIT_MAX_NS = 3600ull * 1000000000;
 
 typedef struct cyc_driver_calls {
-  /// On the owning thread, once, before anything else below. 0 or -errno.
+  /// Called once, on the owning thread, before any other call. 0 or -errno.
   int (*enable)(cyc_reactor *r);
-  /// Only when no operation is left.
+  /// No operation may be in flight.
   void (*destroy)(cyc_reactor *r);
-  /// Starts what has to be started, waits up to `timeout_ns` for a completion, reads the clock and
-  /// handles all there are. 0, or -errno when the driver itself failed.
+  /// Submits pending operations, waits up to `timeout_ns` for a completion, reads the clock and
+  /// handles all completions. 0, or -errno if the driver itself failed.
   int (*wait)(cyc_reactor *r, uint64_t timeout_ns);
-  /// Has what was started begin now, and handles no completion. NULL where only `wait` does that.
+  /// Submits pending operations without handling completions. NULL if only `wait` submits.
   void (*submit)(cyc_reactor *r);
 
   bool (*accept)(cyc_reactor *r, cyc_listener *l);
   bool (*cancel_accept)(cyc_reactor *r, cyc_listener *l);
   bool (*connect)(cyc_reactor *r, cyc_connection *c);
   bool (*cancel_connect)(cyc_reactor *r, cyc_connection *c);
-  /// Into lent blocks, until it is cancelled or fails.
+  /// Multishot receive into provided buffers, until cancelled or failed.
   bool (*receive_stream)(cyc_reactor *r, cyc_connection *c);
-  /// Once, into the room behind the connection's input_end.
+  /// One-shot receive into the free space after input_end.
   bool (*receive_in_place)(cyc_reactor *r, cyc_connection *c);
-  /// Receives nothing, but ends with a result above 0 when there is input or its end.
+  /// Polls for input or EOF without receiving; completes with a positive result.
   bool (*await_input)(cyc_reactor *r, cyc_connection *c);
   bool (*cancel_receive)(cyc_reactor *r, cyc_connection *c);
   bool (*send)(cyc_reactor *r, cyc_connection *c);
-  /// The operation's vectors, to or from its file.
+  /// Reads or writes the operation's iovecs.
   bool (*transfer)(cyc_reactor *r, cyc_file_operation *operation);
   bool (*sync)(cyc_reactor *r, cyc_file_operation *operation);
 
-  /// Receive blocks: lent ones are filled for stream connections and handed over with a
-  /// completion. `reclaim` takes one back; `lend` puts what was reclaimed at the kernel's disposal
-  /// and says how many are.
+  /// Provided buffers are filled for stream connections and delivered with a completion. `reclaim`
+  /// takes one back. `lend` provides reclaimed buffers to the kernel and returns the number
+  /// available.
   void (*reclaim)(cyc_reactor *r, cyc_block *block);
   uint32_t (*lend)(cyc_reactor *r);
 } cyc_driver_calls;
 
-/// How sockets are made, named and ended. The kernel's way is sockets.c.
+/// Opening, binding and closing sockets. sockets.c implements this for the kernel.
 typedef struct cyc_socket_calls {
-  /// A socket to connect with: its descriptor or -errno.
+  /// Opens a client socket. Returns its descriptor or -errno.
   int (*open)(cyc_reactor *r, const cyc_address *address);
-  /// One that listens at *bound: its descriptor or -errno.
+  /// Opens a listening socket and sets *bound. Returns its descriptor or -errno.
   int (*listen)(cyc_reactor *r, const cyc_listen_options *options, cyc_address *bound);
-  /// Nobody can connect any more, and whoever listens next may have the port or the name.
+  /// Refuses new connections and frees the port or path for another listener.
   void (*stop_listening)(cyc_reactor *r, int fd);
-  /// The descriptor, when no accept uses it.
+  /// Closes the descriptor. No accept may be in flight.
   void (*close_listening)(cyc_reactor *r, int fd);
   bool (*is_connected_to_itself)(const cyc_reactor *r, int fd);
   bool (*peer)(const cyc_reactor *r, int fd, cyc_address *out);
   bool (*has_ended)(const cyc_reactor *r, int fd);
-  /// NULL where sockets are not probed.
+  /// NULL if keepalive is unsupported.
   void (*set_keepalive)(int fd, uint32_t idle_s);
   /// As shutdown(2).
   void (*shut_down)(cyc_reactor *r, int fd, int how);
@@ -79,7 +79,7 @@ typedef struct cyc_socket_calls {
 
 extern const cyc_socket_calls cyc_kernel_sockets;
 
-/// The part that every driver begins with.
+/// The first member of every driver struct.
 struct cyc_driver {
   const cyc_driver_calls *calls;
 };
@@ -88,12 +88,12 @@ struct cyc_driver {
 cyc_driver *cyc_uring_create(const cyc_reactor_options *options, uint32_t *flags, int *error);
 cyc_driver *cyc_epoll_create(const cyc_reactor_options *options, int *error);
 
-/// The third that answers, for simulations: World/driver.c. It brings its own sockets, and clocks.
+/// The simulation driver, World/driver.c. It has its own sockets and clocks.
 cyc_driver *cyc_simulated_create(cyc_reactor *r, int *error);
 uint64_t cyc_world_clock(const cyc_world *world, uint32_t host);
 uint64_t cyc_world_wall_clock(const cyc_world *world, uint32_t host);
 
-/// What a completion or a readiness event carries: kind:8 | generation:24 | index:32.
+/// User data of a completion or readiness event: kind:8 | generation:24 | index:32.
 static inline uint64_t cyc_tag(uint32_t kind, uint32_t index, uint32_t generation) {
   return (uint64_t)kind << 56 | (uint64_t)(generation & 0xffffff) << 32 | index;
 }

@@ -1,28 +1,27 @@
-// The driver over epoll, for where io_uring is refused.
+// The epoll driver, used where io_uring is unavailable.
 //
-// It turns readiness into completions. An operation that was started is tried at once when its
-// descriptor is known to be ready, otherwise when epoll says so:
+// It turns readiness into completions. An operation is attempted at once if its descriptor is known
+// to be ready, and otherwise on the next epoll event:
 //
-//   start(op) -- descriptor ready? -- yes --> ready list --\
+//   start(op) -- descriptor ready? -- yes --> ready list --.
 //                     `- no: the next event puts it there --> system call --> completion
 //
-// Descriptors are registered once, edge-triggered, for both directions, so that a connection costs
-// one epoll_ctl in its life. The price is that readiness has to be remembered, as driver_state:
+// Descriptors are registered once, edge-triggered, for both directions, so a connection costs one
+// epoll_ctl in total. In return, readiness must be tracked in driver_state:
 //
-//   READABLE   an event said so, and no receive since came back short or empty. A hang-up keeps it:
-//              the end of the stream makes no further event.
-//   WRITABLE   no send since the last event was cut short
-//   QUEUED     on the ready list; then an operation is under way, so the slot stays
+//   READABLE   set by an event, cleared by a short or empty receive. Stays set after a hang-up,
+//              because EOF raises no further event.
+//   WRITABLE   no send has returned EAGAIN since the last event
+//   QUEUED     on the ready list; implies a pending operation, so the slot is not reused
 //
-// Nothing waits in the kernel here, so cancelling is a note that the next wait looks at, and
-// closing a descriptor ends its events. Events of a slot's former connection are known by their
-// generation.
+// No operation is pending in the kernel, so cancelling only sets a flag for the next wait, and
+// closing a descriptor stops its events. The generation identifies stale events of a reused slot.
 //
-// How long to wait is counted without the time that the machine sleeps: when it wakes up, a timer
-// may be late by what was left of one wait, and no more.
+// The epoll timeout does not count suspended time, so after a suspend a timer may be late by at
+// most the remainder of one wait.
 //
-// Listeners are level-triggered: accepting stops after a batch, and they say again what is left.
-// Receive blocks come from the pool one at a time; as many may be out as a ring would have lent.
+// Listeners are level-triggered, so accepting can stop after a batch. Provided buffers are
+// emulated: blocks come from the pool one at a time, up to the same limit as with io_uring.
 
 #include "driver.h"
 #include "workers.h"
@@ -41,8 +40,8 @@
 
 enum {
   EVENTS = 512,           // readiness events taken with one system call
-  ACCEPTS_PER_TURN = 64,  // of one listener
-  RECEIVES_PER_TURN = 4,  // of one connection, so that a fast sender delays nobody for long
+  ACCEPTS_PER_TURN = 64,  // per listener
+  RECEIVES_PER_TURN = 4,  // per connection, so that a fast sender cannot starve others
 };
 
 enum kind { LISTENER = 1, CONNECTION, WAKE, FILES };
@@ -97,7 +96,7 @@ static void destroy(cyc_reactor *r) {
   free(d);
 }
 
-// --------------------------------------------------------------------------------------- lending
+// ------------------------------------------------------------------------------ provided buffers
 
 static cyc_block *take_block(cyc_reactor *r) {
   epoll_driver *d = driver_of(r);
@@ -112,8 +111,8 @@ static void reclaim(cyc_reactor *r, cyc_block *block) {
   cyc_block_release(block);
 }
 
-// The spare block proves that there is memory for one; what is said beyond that is a guess, and a
-// connection armed in vain is starved again. None is armed without that proof.
+// Returns 0 unless one spare block can be allocated. Any count above 1 is an estimate; a re-armed
+// connection that gets no block starves again.
 static uint32_t lend(cyc_reactor *r) {
   if (!take_block(r)) return 0;
   return driver_of(r)->blocks_max - driver_of(r)->blocks_out;
@@ -136,7 +135,7 @@ static void enqueue(cyc_reactor *r, cyc_connection *c) {
   d->ready[d->ready_count++] = c->index;
 }
 
-// Without a registration no operation would ever end: then the connection does.
+// Registers on first use. Failure aborts the connection, because no operation could complete.
 static bool is_registered(cyc_reactor *r, cyc_connection *c) {
   if (c->driver_state & REGISTERED) return true;
   uint32_t events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET;
@@ -248,7 +247,7 @@ static void end_receive(cyc_reactor *r, cyc_connection *c, int result) {
   }
 }
 
-// The bytes received, 0 at the end of the stream, or -errno; -EAGAIN leaves the operation as it is.
+// Returns the bytes received, 0 at EOF, or -errno. -EAGAIN leaves the operation pending.
 static int receive(cyc_reactor *r, cyc_connection *c, uint8_t *bytes, size_t room) {
   ssize_t result;
   do {
@@ -322,7 +321,7 @@ static void try_connection(cyc_reactor *r, cyc_connection *c) {
   }
 }
 
-// One round over those that were ready when it began.
+// One pass over the connections now on the ready list.
 static void try_ready(cyc_reactor *r) {
   epoll_driver *d = driver_of(r);
   uint32_t count = d->ready_count;
@@ -353,7 +352,7 @@ static void end_accept(cyc_reactor *r, cyc_listener *l, int result) {
   cyc_listener_on_accept(r, l, result, false);
 }
 
-// A connection that failed while it waited to be accepted is no error of the listener.
+// A connection that failed in the backlog is not a listener error.
 static bool is_passing(int error) {
   return error == EINTR || error == ECONNABORTED || error == EPROTO || error == EPERM ||
          error == ENETDOWN || error == ENETUNREACH || error == EHOSTDOWN || error == EHOSTUNREACH;
@@ -425,14 +424,14 @@ static int wait_in_set(epoll_driver *d, struct epoll_event *events, uint64_t tim
                                .tv_nsec = (long)(timeout_ns % 1000000000)};
     // glibc has a wrapper only from 2.35 on.
     int count = (int)syscall(SYS_epoll_pwait2, d->set, events, EVENTS, &timeout, NULL, (size_t)0);
-    // Older kernels do not know the call; old seccomp profiles refuse it.
+    // Older kernels lack the call; old seccomp profiles deny it.
     if (count >= 0 || (errno != ENOSYS && errno != EPERM)) return count;
     d->waits_in_milliseconds = true;
   }
   return epoll_wait(d->set, events, EVENTS, (int)((timeout_ns + 999999) / 1000000));
 }
 
-// Trying what is ready may have completed enough for a turn to go on with.
+// Whether work is pending after try_ready, so that the wait must not block.
 static bool is_due(cyc_reactor *r) {
   return r->event_count > 0 || r->dirty_count > 0 || r->listeners_dirty || r->files_first ||
          driver_of(r)->ready_count > 0 || (r->starved_first && lend(r) > 0);

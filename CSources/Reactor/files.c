@@ -1,10 +1,9 @@
-// File operations: vectored writes and reads that are carried through to the end, and syncs.
+// File operations: vectored writes, reads and syncs.
 //
-// An operation owns its slices' references and its iovecs until it ends. The kernel may transfer
-// less than asked (a signal, a full quota); the rest is submitted again, so the caller learns one
-// result: all bytes, or the error that stopped them. What makes no progress, as a read at the end
-// of the file, ends with what it did. A read has one slice, a block of its own, which goes to the
-// caller with the event.
+// An operation owns its slices' references and its iovecs until it completes. After a short
+// transfer (a signal, a full quota) the rest is resubmitted, so the caller gets one result: the
+// full length or an error. A transfer that makes no progress, such as a read at EOF, completes with
+// the count so far. A read allocates one block, which the event passes to the caller.
 
 #include "driver.h"
 
@@ -94,7 +93,7 @@ static bool start(cyc_reactor *r, cyc_file_operation *operation) {
 bool cyc_files_serve(cyc_reactor *r) {
   while (r->files_first) {
     cyc_file_operation *operation = r->files_first;
-    cyc_file_operation *next = operation->next;  // once started it may end at any time
+    cyc_file_operation *next = operation->next;  // once started, it may complete at any time
     if (!start(r, operation)) return false;
     r->files_first = next;
     if (!next) r->files_last = NULL;
@@ -151,7 +150,7 @@ int cyc_file_allocate(int fd, int64_t offset, int64_t length) {
   return 0;
 }
 
-// Operations that never reached the kernel, when the reactor is shut down.
+// Frees unsubmitted operations at shutdown.
 void cyc_files_discard(cyc_reactor *r) {
   while (r->files_first) {
     cyc_file_operation *operation = r->files_first;

@@ -1,39 +1,38 @@
-// Input of framed connections: few and fat, so each receives into a block of its own, and a frame
-// is a slice of it, whole and contiguous.
+// Input of framed connections. They are few and high-volume, so each receives into its own block,
+// and a frame is a contiguous slice of that block.
 //
 //   input   [ taken frames | frame | frame | part of a frame | room ]
 //                          ^input_start            input_end^
 //
 // Invariants
-//   - nothing is received while something waits to be taken: behind a pause there may be more of it
-//     than the next frame has room for.
-//   - frames between input_start and input_end are not taken yet; one receive at a time writes
-//     behind input_end, where no slice looks.
-//   - before a receive is armed, the frame that has begun fits behind input_start in one piece, or
-//     as much of it as input.c has room for: when it does not, its beginning moves to a fresh block
-//     that is large enough. That copy, at most one part of a frame per block, is the only one; the
-//     block of a large frame grows without.
-//   - a block is written from the start again only when no slice of it is left.
+//   - without TLS, no receive starts while a frame waits to be taken: after a pause, the backlog
+//     may exceed the space allocated for the next frame.
+//   - frames between input_start and input_end are not taken yet. One receive at a time writes
+//     after input_end, which no slice covers.
+//   - before a receive is armed, the current frame (up to cyc_input_credit) must fit after
+//     input_start. Otherwise its received part moves to a large enough new block. This is the only
+//     copy, at most one partial frame per block; a large frame's block grows without copying.
+//   - a block is reused from its start only when no slice refers to it.
 
 #include "driver.h"
 
 static uint32_t available(const cyc_connection *c) { return c->input_end - c->input_start; }
 
-// The size at the head of the input, in little-endian order; 0 when it is not there yet.
+// The next frame's little-endian size prefix; 0 if not yet received.
 static uint32_t next_size(const cyc_connection *c) {
   if (available(c) < 4) return 0;
   const uint8_t *p = c->input->bytes + c->input_start;
   return p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
 }
 
-// Whether there is something to take: a whole frame, or a size for which the connection is closed.
+// Whether the input holds a complete frame, or an invalid size that will close the connection.
 static bool has_waiting(const cyc_connection *c) {
   if (available(c) < 4) return false;
   uint32_t size = next_size(c);
   return size <= available(c) || size < CYC_FRAME_MIN || size > c->frame_max;
 }
 
-// How much of a frame of `size` bytes there has to be room for when `have` of them are there.
+// The space to allocate for a frame of `size` bytes once `have` have arrived.
 static uint32_t believed(uint32_t size, uint32_t have) {
   size_t credit = cyc_input_credit(have);
   return size < credit ? size : (uint32_t)credit;
@@ -56,7 +55,7 @@ static bool make_room(cyc_reactor *r, cyc_connection *c) {
   return move_to_fresh_block(r, c, size);
 }
 
-// Room for `length` more bytes that are decrypted, and for all of the frame that has begun.
+// Makes room for `length` more decrypted bytes, and for the current frame.
 bool cyc_frames_make_room(cyc_reactor *r, cyc_connection *c, uint32_t length) {
   if (c->input && available(c) == 0 && c->input->references == 1) c->input_start = c->input_end = 0;
   uint32_t size = next_size(c), have = available(c) + length;
@@ -107,7 +106,7 @@ bool cyc_frames_next(cyc_reactor *r, uint64_t id, cyc_slice *frame) {
   cyc_connection *c = cyc_find_open(r, id);
   if (!c || c->paused) return false;
   if (!has_waiting(c)) {
-    cyc_mark_dirty(r, c);  // it may receive again
+    cyc_mark_dirty(r, c);  // re-arm the receive
     return false;
   }
   uint32_t size = next_size(c);

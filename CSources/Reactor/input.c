@@ -1,21 +1,19 @@
-// What streams and frames have in common: memory for input that waits to be consumed, receiving
-// straight into it, and its end.
+// Input handling shared by streams and frames: the buffer of unconsumed bytes, receiving directly
+// into it, and EOF.
 //
 //   input   [ consumed | unconsumed ............ | room ]
 //                      ^input_start    input_end^
 //
-// A stream's input begins CYC_INPUT_HEAD bytes behind the start of its block. Whoever keeps a large
-// value that was received has room there for what goes before it, and need not copy it.
+// A stream's input block has CYC_INPUT_HEAD bytes of headroom, so a reader that keeps a large value
+// can prepend a header without copying the value.
 //
-// Anybody may say that a gigabyte follows. So memory follows the bytes, not the words: what is
-// large gets 512 KiB at first, then 4 MiB, 32 MiB and so on, each when the one before is full, up
-// to what was said. A block that large grows by moving its pages, so a large value is still copied
-// once.
+// A declared size is untrusted, so the buffer grows with the bytes actually received: 512 KiB, then
+// 4 MiB, 32 MiB and so on as each fills, up to the declared size. Such blocks grow by remapping
+// pages, so a large value is still copied only once.
 //
-// Invariant: input maps nothing of the last quarter of the pool's budget. Clients may send as much
-// as they like: whoever needs more than there is, is closed, and the log, replies and receives go
-// on. Frames may use half of that quarter, since the log waits for those of its peers; the other
-// half is the pool's reserve.
+// Invariant: stream input never uses the last quarter of the pool's budget. A client that needs
+// more is closed, while the log, replies and receives continue. Frames may use half of that
+// quarter, because the log depends on frames from peers; the other half is the pool's reserve.
 
 #include "internal.h"
 
@@ -57,9 +55,8 @@ struct iovec cyc_input_room(const cyc_connection *c) {
   return (struct iovec){c->input->bytes + c->input_end, c->input->capacity - c->input_end};
 }
 
-// With TLS the peer says that it has finished. Without that, whoever is on the path may have ended
-// the connection. Only servers are held to it: many clients of Redis just close, and what they had
-// asked for in whole is still carried out.
+// Under TLS, an EOF without close_notify may be a truncation attack. Only servers must send
+// close_notify: many Redis clients just close, and their complete requests are still executed.
 void cyc_input_end(cyc_reactor *r, cyc_connection *c) {
   c->input_cut = CYC_IS_SECURED(c) && !c->accepted && !c->input_over;
   c->input_over = true;

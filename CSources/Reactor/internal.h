@@ -1,23 +1,22 @@
 #pragma once
 
-// What the files of the reactor share, and how they divide the work:
+// Declarations shared by the reactor's files:
 //
-//   reactor.c      life, turns, events                   timers.c    what is due when
-//   listener.c     accepting                             files.c     writes and syncs
-//   connection.c   slots, connecting, closing            address.c   names and numbers
-//   stream.c       input of stream connections           sockets.c   how the kernel makes sockets
-//   frames.c       input of framed connections           driver.h    what a kernel interface offers
-//   bulk.c         ... where messages are large          uring*.c    ... as io_uring does it
-//   input.c        what all of these have in common      epoll.c     ... as epoll does it, with
-//   send.c         output                                workers.c   file operations on threads
-//   deadlines.c    limits of time of a connection
-//   tls.c          encryption, between those and these   sealed.c    frames that prove to be whole
+//   reactor.c      lifecycle, turns, events              timers.c    timer wheel and heap
+//   listener.c     accepting                             files.c     reads, writes and syncs
+//   connection.c   slots, connecting, closing            address.c   address conversion
+//   stream.c       input of stream connections           sockets.c   socket system calls
+//   frames.c       input of framed connections           driver.h    driver interface
+//   bulk.c         large messages on streams             uring*.c    io_uring driver
+//   input.c        input buffers for all three           epoll.c     epoll driver
+//   send.c         output                                workers.c   file I/O threads for epoll
+//   deadlines.c    connection timeouts
+//   tls.c          encryption, above the driver          sealed.c    checksummed frames
 //
-// The rule that keeps this simple: nothing starts a kernel operation when it is asked for. A
-// request changes the state of a connection and puts it on the dirty list; once per turn
-// `cyc_*_serve` looks at every dirty connection and starts what its state calls for. When the
-// kernel cannot take more, the connection stays on the list. So no request is ever lost, and
-// everything asked for during a turn is seen together.
+// A request never starts a kernel operation directly. It changes the connection's state and puts it
+// on the dirty list. Once per turn, `cyc_*_serve` starts the operations that each dirty connection
+// needs. If the submission queue is full, the connection stays on the list. So no request is lost,
+// and all requests of a turn are batched.
 
 #include <assert.h>
 #include <errno.h>
@@ -33,28 +32,28 @@
 enum {
   CYC_IOVECS = 64,             // slices in one gathering send
   CYC_FRAME_MIN = 16,          // smallest frame
-  CYC_FRAMES_ROOM = 4096,      // a receive into less room than this is not worth a system call
-  CYC_INPUT_HEAD = 256,        // free bytes before a stream's gathered input, see input.c
+  CYC_FRAMES_ROOM = 4096,      // a receive into less space is not worth a system call
+  CYC_INPUT_HEAD = 256,        // headroom before a stream's buffered input, see input.c
   CYC_WHEEL_LEVELS = 7,
-  CYC_CONNECT_RESERVE = 1024,  // slots that accepting leaves to outgoing connections
+  CYC_CONNECT_RESERVE = 1024,  // slots reserved for outgoing connections
 };
 
-// A connection's life. Everything before FREE may still have operations in the kernel; the slot is
-// given on only when there are none, so a completion never meets a stranger.
+// Connection states. Any state but FREE may have operations in flight. A slot is reused only when
+// there are none, so a completion never reaches the wrong connection.
 //
 //   CONNECTING --> GREETING --> OPEN --> FLUSHING --> CLOSING --> FREE
 //        \_____________\__________\______________________/^
 typedef enum cyc_state {
   CYC_FREE = 0,
   CYC_CONNECTING,
-  CYC_GREETING,  // in the handshake of TLS; the caller knows nothing of it
+  CYC_GREETING,  // in the TLS handshake; not yet reported to the caller
   CYC_OPEN,
-  CYC_FLUSHING,  // closed by the caller: output goes out, input is discarded until the peer's end
-  CYC_CLOSING,   // waiting for the kernel to let go
+  CYC_FLUSHING,  // sending the remaining output and discarding input until the peer's EOF
+  CYC_CLOSING,   // waiting for in-flight operations
 } cyc_state;
 
-// What TLS keeps of a connection; see tls.c. Without the trait nothing of it is built, and also a
-// debug build drops what an `if` with one of these questions leads to; so ask them in no other way.
+// Per-connection TLS state, see tls.c. Its functions are not built without the TLS trait. Guard
+// calls only with an `if` on one of these macros: even a debug build removes such a branch.
 typedef struct cyc_session cyc_session;
 #ifdef CYCLADES_TLS
 #define CYC_HAS_TLS true
@@ -63,7 +62,7 @@ typedef struct cyc_session cyc_session;
 #endif
 #define CYC_IS_SECURED(c) (CYC_HAS_TLS && (c)->session != NULL)
 
-// A gathering send that the kernel holds. Kept apart from the connection, since few have one.
+// Arguments of an in-flight sendmsg. Allocated separately because few connections have one.
 typedef struct cyc_gather {
   struct cyc_gather *next;
   struct msghdr header;
@@ -78,12 +77,12 @@ typedef struct cyc_connection {
   uint8_t state;
   uint8_t reason;
   int32_t error;
-  uint32_t operations;  // in the kernel
-  uint8_t driver_state;  // the driver's own notes
+  uint32_t operations;  // in flight
+  uint8_t driver_state;  // private to the driver
   uint64_t timer;       // for the next deadline, 0 when there is none
   cyc_deadlines deadlines;
-  uint64_t input_at, output_at;  // when bytes last moved, or output began to wait
-  uint64_t header_at;            // since when a message is awaited or incomplete; 0: none is
+  uint64_t input_at, output_at;  // time of the last transfer, or when output began to wait
+  uint64_t header_at;            // start of the header timeout; 0: not running
   struct cyc_connection *next_free;
   struct cyc_connection *starved_next, *starved_previous;
   struct sockaddr_storage *peer;  // while connecting
@@ -91,52 +90,52 @@ typedef struct cyc_connection {
 
   bool dirty : 1;
   bool starved : 1;
-  bool receiving : 1;          // a receive is in the kernel
-  bool receive_cancelled : 1;  // ... and its cancellation, too
+  bool receiving : 1;          // a receive is in flight
+  bool receive_cancelled : 1;  // ... and is being cancelled
   bool sending : 1;
   bool connecting : 1;
   bool paused : 1;
-  bool offer_again : 1;  // resumed: show unconsumed input once more
+  bool offer_again : 1;  // resumed: redeliver unconsumed input
   bool input_over : 1;   // the peer finished sending
-  bool input_cut : 1;    // ... or so it seems: TLS did not say so
+  bool input_cut : 1;    // ... but without TLS close_notify
   bool input_over_told : 1;
   bool input_over_settled : 1;
-  bool finishing : 1;    // nothing may be queued any more; what is queued still goes out
+  bool finishing : 1;    // half-closing: takes no new output, but sends what is queued
   bool output_over : 1;  // we finished sending
   bool torn_down : 1;    // operations are being cancelled
   bool above_high : 1;
-  bool awaits_empty : 1;  // somebody wants to be told
+  bool awaits_empty : 1;  // emit DRAINED when the queue is empty
   bool accepted : 1;
-  bool opened : 1;  // the caller was told
-  bool greedy : 1;  // took more than its share of blocks in a turn
-  bool yields : 1;  // is being stopped for that
-  bool audited : 1;  // is to be looked at once more, see uring.c
+  bool opened : 1;  // ACCEPTED or CONNECTED was emitted
+  bool greedy : 1;  // exceeded its share of provided buffers in a turn
+  bool yields : 1;  // its receive is being cancelled for that
+  bool audited : 1;  // on the audit list, see uring.c
   bool is_bulky : 1;           // its messages are large, see bulk.c:
-  bool awaits_input : 1;       // ... the receive in the kernel only waits for input,
-  bool has_input_waiting : 1;  // ... which there is,
-  bool receives_in_place : 1;  // ... or it writes behind the input
+  bool awaits_input : 1;       // the in-flight receive is only a poll
+  bool has_input_waiting : 1;  // that poll reported input
+  bool receives_in_place : 1;  // the in-flight receive writes at input_end
 
-  uint32_t taken;       // receive blocks filled ...
+  uint32_t taken;       // provided buffers filled ...
   uint32_t taken_turn;  // ... in this turn
-  // Input: input->bytes[input_start ..< input_end] is not consumed yet. A framed connection
-  // receives right behind it; a stream connection gathers here what one block could not hold.
+  // Input: input->bytes[input_start ..< input_end] is unconsumed. A framed connection receives
+  // directly after it; a stream connection reassembles messages that span buffers here.
   cyc_block *input;
   uint32_t input_start, input_end;
   uint32_t needs;
-  uint32_t bulk;       // size of the last large message ...
-  uint32_t few;        // ... and how often there was little since
+  uint32_t bulk;       // size of the last large message
+  uint32_t few;        // small reads since then
   uint32_t frame_max;  // 0: stream
-  uint32_t listener;   // in GREETING, when accepted: the index of whose it is
+  uint32_t listener;   // index of the accepting listener, during GREETING
 
-  // Output: a ring of slices, the first of which the kernel may hold in part. Small copies go into
-  // the tail block, and grow the last slice while that ends where they start.
+  // Output: a ring of slices, whose head may be in flight. Small copies go into the tail block, and
+  // extend the last slice if they are contiguous with it.
   cyc_slice *queue;
   uint32_t queue_head, queue_count, queue_capacity;
   cyc_block *tail;
   uint32_t tail_used;
-  bool reserved;  // somebody writes behind the tail's used bytes
+  bool reserved;  // between cyc_send_reserve and cyc_send_commit
   uint64_t queued_bytes;
-  uint64_t offered;  // bytes of the send in the kernel
+  uint64_t offered;  // size of the in-flight send
   cyc_gather *gather;
 } cyc_connection;
 
@@ -163,7 +162,7 @@ typedef struct cyc_file_operation {
   uint64_t total, done;
   uint32_t count, first;  // slices, and the first not fully written
   uint32_t skip;          // bytes of that one already written
-  int result;             // of the system call, where a thread makes it
+  int result;             // set by a worker thread or the simulated disk
   uint32_t vector_count;
   struct iovec *vectors;
   cyc_slice slices[];
@@ -189,7 +188,7 @@ typedef struct cyc_timers {
   uint32_t *heap;
   uint32_t slot_count, slot_capacity, heap_count, first_free;
   uint64_t sequence;
-  uint64_t tick;  // the clock, as the wheel has seen it
+  uint64_t tick;  // the wheel's current time
   uint64_t in_use[CYC_WHEEL_LEVELS];
   uint32_t wheel[CYC_WHEEL_LEVELS * 64];  // the first timer of each slot in use
 } cyc_timers;
@@ -220,22 +219,22 @@ struct cyc_reactor {
   uint32_t *dirty;
   uint32_t dirty_count, dirty_capacity;
   cyc_connection *starved_first, *starved_last;
-  bool starved_lately;  // since connections were last served
+  bool starved_lately;  // a receive got ENOBUFS since connections were last served
 
   cyc_listener *listeners;
   uint32_t listener_capacity;
   bool listeners_dirty;
 
-  cyc_file_operation *files_first, *files_last;  // not yet in the kernel
+  cyc_file_operation *files_first, *files_last;  // not yet submitted
   cyc_timers timers;
 
   // Stream input between begin and end.
   cyc_slice current;
   bool current_is_direct;
-  bool current_is_kept;  // a large part of it
+  bool current_is_kept;  // cyc_stream_keep retained part of it
 
   cyc_gather *free_gathers;
-  cyc_slice *spare_queue;  // of the last connection that needed a long one
+  cyc_slice *spare_queue;  // a large send ring, cached for reuse
   uint32_t spare_capacity;
 };
 
@@ -279,7 +278,7 @@ void cyc_listener_on_accept(cyc_reactor *r, cyc_listener *l, int result, bool mo
 void cyc_listener_on_cancel(cyc_reactor *r, cyc_listener *l);
 void cyc_listeners_discard(cyc_reactor *r);
 
-// Open, and not finishing: takes output.
+// Finds a connection that still accepts output.
 static inline cyc_connection *cyc_find_writable(const cyc_reactor *r, uint64_t id) {
   cyc_connection *c = cyc_find_open(r, id);
   return c && !c->finishing ? c : NULL;
@@ -291,8 +290,8 @@ void cyc_deadlines_limit(cyc_reactor *r, cyc_connection *c, uint64_t duration_ns
 void cyc_deadlines_clear(cyc_reactor *r, cyc_connection *c);
 void cyc_deadlines_expire(cyc_reactor *r, uint64_t id);
 
-// input.c: how much memory the bytes received are good for; `move` gives the input a block of
-// `capacity` in which it begins at the start, or grows the one it has. False: there is no memory.
+// input.c: `credit` is the buffer size allowed after `received` bytes. `move` moves the input to
+// the start of a new block of `capacity`, or grows its block; false if out of memory.
 size_t cyc_input_credit(size_t received);
 bool cyc_input_move(cyc_reactor *r, cyc_connection *c, size_t capacity);
 struct iovec cyc_input_room(const cyc_connection *c);
@@ -326,19 +325,19 @@ struct iovec cyc_send_first(cyc_connection *c);
 void cyc_send_discard(cyc_connection *c);
 void cyc_send_free_spare(cyc_reactor *r);
 
-// tls.c: `begin` and `end` a session, `greet` until the connection is open, `take_leave` before our
-// direction ends; true when there is something to send for that.
+// tls.c: `greet` advances the handshake. `take_leave` writes close_notify before the half-close,
+// and returns true if that left bytes to send.
 bool cyc_session_begin(cyc_reactor *r, cyc_connection *c, const cyc_tls_use *use);
 void cyc_session_end(cyc_connection *c);
 bool cyc_session_greet(cyc_reactor *r, cyc_connection *c);
 bool cyc_session_take_leave(cyc_connection *c);
-// ... where framed connections receive, after `lend`, and what is done with any bytes received.
+// Input: `lend` allocates a framed connection's ciphertext buffer, and `room` returns it.
 bool cyc_session_lend(cyc_connection *c);
 struct iovec cyc_session_room(const cyc_connection *c);
 void cyc_session_on_receive(cyc_reactor *r, cyc_connection *c, const uint8_t *bytes,
                             uint32_t length);
-// ... encrypts for the next send, if there is anything; what leaves; how much of the queue is out
-// with it.
+// Output: `fill` encrypts for the next send, false if there is nothing to send. `leaving` returns
+// the ciphertext, and `on_sent` the number of plaintext bytes to dequeue.
 bool cyc_session_fill(cyc_reactor *r, cyc_connection *c);
 struct iovec cyc_session_leaving(const cyc_connection *c);
 uint64_t cyc_session_on_sent(cyc_connection *c, uint32_t sent);

@@ -1,12 +1,12 @@
 // Listeners: one multishot accept each, re-armed when the kernel ends it.
 //
-// Out of descriptors (EMFILE, ENFILE) or memory, accepting rests for a moment instead of spinning:
-// the waiting connections stay in the backlog and are taken when others have closed.
+// When out of descriptors (EMFILE, ENFILE) or memory, accepting backs off instead of spinning.
+// Pending connections stay in the backlog until others have closed.
 
 #include "driver.h"
 
 enum { REST_NS = 50 * 1000 * 1000 };
-static const uint64_t GREETING_NS = 10000000000;  // for the handshake of TLS
+static const uint64_t GREETING_NS = 10000000000;  // TLS handshake timeout
 
 static cyc_listener *find(const cyc_reactor *r, uint64_t id) {
   uint32_t index = (uint32_t)id;
@@ -56,7 +56,7 @@ int cyc_listener_open(cyc_reactor *r, const cyc_listen_options *o, uint64_t *id,
   return 0;
 }
 
-// The port is free at once; the descriptor goes when the accept has ended.
+// Frees the port at once. The descriptor is closed when the accept completes.
 void cyc_listener_close(cyc_reactor *r, uint64_t id) {
   cyc_listener *l = find(r, id);
   if (!l || l->closing) return;
@@ -65,7 +65,7 @@ void cyc_listener_close(cyc_reactor *r, uint64_t id) {
   r->listeners_dirty = true;
 }
 
-// When the reactor is shut down before it was ever enabled.
+// Closes the listeners of a reactor that was never enabled.
 void cyc_listeners_discard(cyc_reactor *r) {
   for (uint32_t i = 0; i < r->listener_capacity; i++) {
     cyc_listener *l = &r->listeners[i];
@@ -77,7 +77,7 @@ void cyc_listeners_discard(cyc_reactor *r) {
   }
 }
 
-// Nobody is left to hear of connections that are still in the handshake of TLS.
+// Aborts connections still in the TLS handshake: no listener is left to report them.
 static void drop_greeting(cyc_reactor *r, const cyc_listener *l) {
   for (uint32_t i = 0; i < r->connections_touched; i++) {
     cyc_connection *c = &r->connections[i];

@@ -1,6 +1,6 @@
-// Adaptive busy-polling, after the halt polling of KVM: while most waits are brief, a reactor polls
-// for that long before it sleeps. A client that sends one command after the other then does not
-// wait for the thread to be woken, and an idle reactor never polls.
+// Adaptive busy-polling, modelled on KVM's halt polling: while most waits are brief, a reactor
+// polls for that long before it sleeps. A client that sends commands one at a time avoids the
+// wake-up latency, and an idle reactor never polls.
 #ifndef CYC_POLLING_H
 #define CYC_POLLING_H
 
@@ -17,11 +17,11 @@ enum {
 
 typedef struct cyc_polling {
   bool is_adaptive;
-  uint8_t brief_waits;  // a bit for each of the last eight
+  uint8_t brief_waits;  // one bit for each of the last eight waits
   uint64_t resumes_at;
 } cyc_polling;
 
-// Until when to poll in a wait that begins now.
+// The polling deadline for a wait that begins now.
 static inline uint64_t cyc_polling_deadline(const cyc_polling *p, uint64_t now) {
   bool pays = __builtin_popcount(p->brief_waits) >= CYC_BRIEF_WAITS_MIN && now >= p->resumes_at;
   return pays ? now + CYC_BRIEF_WAIT_NS : 0;
@@ -31,8 +31,8 @@ static inline void cyc_polling_note_wait(cyc_polling *p, uint64_t duration) {
   p->brief_waits = (uint8_t)(p->brief_waits << 1 | (duration < CYC_BRIEF_WAIT_NS));
 }
 
-// A thread that yields to a busy one waits for a whole time slice, where a sleeping one would be
-// woken at once. So polling then stops for a multiple of the time that was lost.
+// Yielding to a busy thread costs a whole time slice, whereas a sleeping thread is woken at once.
+// After such a yield, polling backs off for a multiple of the time lost.
 static inline void cyc_polling_note_yield(cyc_polling *p, uint64_t duration, uint64_t now) {
   if (duration < CYC_POLL_PREEMPTED_NS) return;
   uint64_t backoff = duration * CYC_POLL_BACKOFF;

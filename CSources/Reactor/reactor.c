@@ -1,17 +1,17 @@
-// The reactor: its life, and its turn.
+// The reactor's lifecycle and event loop.
 //
-//   turn:  serve    dirty connections, listeners, file operations start what they are due
-//          wait     one enter submits all of it and, if the caller may park, sleeps until
-//                   something completes or the earliest deadline
-//          emit     completions and expired timers become events, in the order they came
+//   turn:  serve    start pending operations of dirty connections, listeners and files
+//          wait     one enter submits them and, if the caller may park, sleeps until a
+//                   completion or the earliest deadline
+//          emit     completions and expired timers become events, in arrival order
 //
-// Completions that mean nothing to the caller (a send that went out, a cancelled receive) make no
-// event; the turn then serves and waits again, and only returns with something to tell.
+// Internal completions (a finished send, a cancelled receive) emit no event. A parking turn serves
+// and waits again until it has an event to return.
 //
-// To wake a thread costs the waker some 5 us in a virtual machine, and the thread up to 70. So a
-// caller that expects something at any moment may have the turn poll instead of sleeping. Between
-// two looks it yields: whom it waits for may need this very processor. Without that, three
-// replicas on two processors did a seventh less than when they slept.
+// In a virtual machine a wake-up costs the waker about 5 us and the woken thread up to 70 us, so a
+// caller that expects an event soon may busy-poll instead. The loop yields between polls, because
+// the thread it waits for may need this processor. Without the yield, three replicas on two
+// processors had a seventh less throughput than with sleeping.
 
 #include "driver.h"
 
@@ -28,7 +28,7 @@ static uint64_t read_clock(clockid_t clock) {
   return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
 }
 
-// Time goes on while the machine sleeps: when it wakes, leases and timeouts must have run out.
+// CLOCK_BOOTTIME counts suspended time, so leases and timeouts expire across a suspend.
 uint64_t cyc_reactor_clock(const cyc_reactor *r) {
   const cyc_reactor_options *o = &r->options;
   return o->world ? cyc_world_clock(o->world, o->host) : read_clock(CLOCK_BOOTTIME);
@@ -36,7 +36,7 @@ uint64_t cyc_reactor_clock(const cyc_reactor *r) {
 
 void cyc_read_clock(cyc_reactor *r) { r->now = cyc_reactor_clock(r); }
 
-// --------------------------------------------------------------------------------------- life
+// ---------------------------------------------------------------------------------- lifecycle
 
 // LeakSanitizer does not scan mapped memory, so it would report the send queues of a reactor that
 // still runs at exit. These are null unless it is linked in.
@@ -61,8 +61,8 @@ static void unmap_connections(cyc_reactor *r) {
   munmap(r->connections, size);
 }
 
-// Whether another kernel interface may be let in where this one was refused. Out of descriptors or
-// of buffers, the other one would fare no better.
+// Whether to fall back to epoll after this io_uring error. Running out of descriptors or buffers
+// would affect epoll too.
 static bool may_step_down(const cyc_reactor *r, int error) {
   if (r->options.io != CYC_IO_AUTO || r->options.world) return false;
   return error != EMFILE && error != ENFILE && error != ENOBUFS;
@@ -115,7 +115,7 @@ cyc_reactor *cyc_reactor_create(const cyc_reactor_options *options, cyc_pool *po
 int cyc_reactor_enable(cyc_reactor *r) {
   assert(!r->enabled && !r->shut);
   int result = r->driver->calls->enable(r);
-  // A ring that can be made may still turn out to be unusable; nothing was started on it yet.
+  // A ring may prove unusable after creation. No operation has been started on it yet.
   if (result < 0 && r->backend.io == CYC_IO_URING && may_step_down(r, -result)) {
     r->driver->calls->destroy(r);
     int error = 0;
@@ -135,8 +135,8 @@ static void release_block(cyc_reactor *r, const cyc_event *event) {
   }
 }
 
-// Takes everything back from the kernel, without events: the caller is gone. Bounded by the disk
-// only: a write in progress has to end before its memory may go.
+// Drains all in-flight operations and discards their events. Only the disk bounds the wait: a write
+// must complete before its memory is freed.
 static void settle(cyc_reactor *r) {
   cyc_files_discard(r);
   cyc_reactor_close_all(r, false);
@@ -185,7 +185,7 @@ void cyc_reactor_destroy(cyc_reactor *r) {
 
 // -------------------------------------------------------------------------------------- events
 
-// The array grows to the largest turn and stays; an emitted event is valid until the next emit.
+// The array never shrinks. The returned pointer is valid until the next emit.
 cyc_event *cyc_emit(cyc_reactor *r, cyc_event_kind kind) {
   if (r->event_count == r->event_capacity) {
     uint32_t capacity = r->event_capacity ? 2 * r->event_capacity : 1024;
@@ -230,7 +230,7 @@ cyc_close_reason cyc_reason_of(int error) {
 
 // ---------------------------------------------------------------------------------------- turns
 
-// Moves the connections of frames before those of streams; returns how many they are.
+// Moves framed connections to the front of the dirty list and returns their count.
 static uint32_t put_peers_first(cyc_reactor *r) {
   uint32_t peers = 0;
   for (uint32_t i = 0; i < r->dirty_count; i++) {
@@ -242,9 +242,9 @@ static uint32_t put_peers_first(cyc_reactor *r) {
   return peers;
 }
 
-// Serves the first `count` connections that are due, or all; false when the submission queue is
-// full. Serving one may put it (an abort) on the list again: `dirty` is cleared before. So one that
-// cannot be served yet goes to the end, where it may be already, and is there once.
+// Serves up to `count` dirty connections; false if the submission queue is full. `dirty` is cleared
+// first because serving may requeue the connection (on abort). One that cannot be served yet moves
+// to the end of the list, without being duplicated.
 static bool serve_connections(cyc_reactor *r, uint32_t count) {
   bool is_served = true;
   uint32_t done = 0;
@@ -262,12 +262,12 @@ static bool serve_connections(cyc_reactor *r, uint32_t count) {
   return is_served;
 }
 
-// Serves everything that is due; false when that was not possible yet. What meets a full submission
-// queue stays on its list.
+// Starts all pending work. Returns false if the submission queue is full; the remaining work stays
+// on its list.
 //
-// Peers come first: behind a frame a whole batch of commands waits, behind a reply one client. They
-// even come before the disk. To tell a virtual one of a write took up to 90 us, by which a
-// follower's own write began later.
+// Peers go first: a whole batch of commands waits on a frame, but only one client on a reply. They
+// also precede the disk: submitting a write to a virtual disk took up to 90 us, which delayed the
+// follower's own write.
 static bool serve(cyc_reactor *r) {
   bool is_served = cyc_starved_serve(r) && cyc_listeners_serve(r) &&
                    serve_connections(r, put_peers_first(r)) && cyc_files_serve(r) &&
@@ -286,8 +286,8 @@ int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
   if (polls_until < r->polls_until) polls_until = r->polls_until;
   for (;;) {
     bool is_served = serve(r);
-    // Blocks went to those who waited longest, and these may have nothing to receive: as long as
-    // there are blocks, whoever waits behind them is armed in the next round, before we sleep.
+    // The longest-starved connections were re-armed, but may have nothing to receive. While buffers
+    // remain, loop to re-arm the others before sleeping.
     bool is_armed = !r->starved_first || r->driver->calls->lend(r) == 0;
     bool may_wait = park && is_served && is_armed && r->event_count == 0;
     bool polls = may_wait && r->now < polls_until;
@@ -306,8 +306,8 @@ int cyc_reactor_turn(cyc_reactor *r, bool park, const cyc_event **events) {
   return (int)r->event_count;
 }
 
-// The connections stay on the list, for all else that they may be due. Those with TLS are left out:
-// to encrypt may end one, which is not to happen in the middle of a turn.
+// Connections stay dirty for their other pending work. TLS connections are skipped: encryption can
+// abort a connection, which must not happen in the middle of a turn.
 void cyc_reactor_submit(cyc_reactor *r) {
   if (!r->driver->calls->submit) return;
   for (uint32_t i = 0; i < r->dirty_count; i++) {
@@ -318,7 +318,7 @@ void cyc_reactor_submit(cyc_reactor *r) {
   r->driver->calls->submit(r);
 }
 
-// Simulated time goes by only while all sleep.
+// No polling in a simulation: its time advances only while all reactors sleep.
 void cyc_reactor_poll(cyc_reactor *r, uint64_t duration_ns) {
   if (!r->options.world) r->polls_until = r->now + duration_ns;
 }
@@ -336,7 +336,7 @@ void cyc_reactor_close_all(cyc_reactor *r, bool flush) {
   }
 }
 
-// ----------------------------------------------------------------------------------- questions
+// ------------------------------------------------------------------------------------- queries
 
 cyc_reactor_statistics cyc_reactor_report(const cyc_reactor *r) { return r->statistics; }
 uint64_t cyc_reactor_now(const cyc_reactor *r) { return r->now; }

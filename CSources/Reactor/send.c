@@ -6,22 +6,22 @@
 //
 // Invariants
 //   - queued_bytes is the sum of the lengths of the slices.
-//   - at most one send is in the kernel, so bytes cannot overtake each other. What is queued during
-//     a turn leaves together; a short send is continued with the rest.
-//   - bytes that a slice covers are never written again, so the kernel may read them at any time.
-//   - the tail block is given up when the queue is empty: an idle connection holds no memory, and
-//     the pool hands the same, still cached block to the next one that writes.
-//   - what is copied for clients leaves the pool's reserve alone: they may ask for more than they
-//     read, and are closed when there is no more. Peers are not.
+//   - at most one send is in flight, so bytes stay in order. Output queued during a turn is sent
+//     together; a short send is continued.
+//   - queued bytes are immutable, so the kernel may read them at any time.
+//   - the tail block is released when the queue empties: an idle connection holds no buffer, and
+//     the next writer gets the same cache-warm block from the pool.
+//   - copies for clients never use the pool's reserve: a client that requests more than it reads is
+//     closed when the rest runs out. Copies for peers may use it.
 //
-// A send without wait goes out in the same io_uring_enter as everybody else's. Zero-copy send is
-// left out: on loopback the kernel copies anyway, and it measured 24 to 50 % slower.
+// The sends of all connections share one io_uring_enter. Zero-copy send is not used: on loopback
+// the kernel copies anyway, and it measured 24 to 50 % slower.
 
 #include "driver.h"
 
-enum { KEPT = 8 };  // slices that an idle connection's queue has room for, at most
+enum { KEPT = 8 };  // maximum queue capacity of an idle connection, in slices
 
-// A long queue is lent out: the next connection that needs one takes it over.
+// Allocates a queue, reusing the reactor's spare for a large one.
 static cyc_slice *take_queue(cyc_reactor *r, uint32_t *capacity) {
   if (*capacity <= KEPT || r->spare_capacity < *capacity) {
     return malloc(*capacity * sizeof(cyc_slice));
@@ -83,7 +83,7 @@ static void account(cyc_reactor *r, cyc_connection *c, size_t length) {
   cyc_mark_dirty(r, c);
 }
 
-// Takes over the slice's reference.
+// Consumes the slice's reference.
 static void push(cyc_reactor *r, cyc_connection *c, cyc_slice slice) {
   assert(!c->reserved);
   if (c->queue_count > 0) {
@@ -190,7 +190,7 @@ bool cyc_send_serve(cyc_reactor *r, cyc_connection *c) {
   return r->driver->calls->send(r, c);
 }
 
-// Describes the head of the queue.
+// Fills iovecs from the head of the queue.
 uint32_t cyc_send_peek(const cyc_connection *c, struct iovec vectors[CYC_IOVECS]) {
   uint32_t count = c->queue_count < CYC_IOVECS ? c->queue_count : CYC_IOVECS;
   for (uint32_t i = 0; i < count; i++) {
@@ -200,12 +200,12 @@ uint32_t cyc_send_peek(const cyc_connection *c, struct iovec vectors[CYC_IOVECS]
   return count;
 }
 
-// Whether what leaves next is more than one slice.
+// Whether the next send has more than one slice.
 bool cyc_send_is_split(const cyc_connection *c) {
   return !CYC_IS_SECURED(c) && c->queue_count > 1;
 }
 
-// Offers the first slice of that to the kernel ...
+// Prepares a send of the first slice only.
 struct iovec cyc_send_first(cyc_connection *c) {
   struct iovec first;
   if (CYC_IS_SECURED(c)) {
@@ -218,7 +218,7 @@ struct iovec cyc_send_first(cyc_connection *c) {
   return first;
 }
 
-// ... or as many as go into one send.
+// Prepares a send of up to CYC_IOVECS slices.
 uint32_t cyc_send_gather(cyc_connection *c, struct iovec vectors[CYC_IOVECS]) {
   if (!cyc_send_is_split(c)) {
     vectors[0] = cyc_send_first(c);
@@ -275,7 +275,7 @@ void cyc_send_on_done(cyc_reactor *r, cyc_connection *c, int result) {
   size_t done = (size_t)result;
   if (CYC_IS_SECURED(c)) {
     done = cyc_session_on_sent(c, (uint32_t)result);
-    cyc_mark_dirty(r, c);  // there may be more than the queue shows
+    cyc_mark_dirty(r, c);  // TLS may have output that is not in the queue
   }
   advance(c, done);
   if (c->queue_count > 0) {

@@ -1,5 +1,5 @@
-// Sockets as the kernel makes them: how they are opened, named and ended. What moves bytes through
-// them is the driver's; a driver without a kernel brings these calls with it (driver.h).
+// Opening, binding and closing kernel sockets. Data transfer is the driver's job. The simulation
+// driver has its own version of these calls (driver.h).
 
 #include "driver.h"
 
@@ -9,7 +9,7 @@
 
 enum { KEEPALIVE_PROBES = 3 };
 
-// A peer that vanished while idle is probed three times, in as long as it was idle before.
+// After `idle_s` of silence, three probes are sent over another `idle_s`.
 static void keep_alive(int fd, uint32_t idle_s) {
   uint32_t on = idle_s > 0, interval = (idle_s + KEEPALIVE_PROBES - 1) / KEEPALIVE_PROBES;
   uint32_t probes = KEEPALIVE_PROBES;
@@ -41,8 +41,8 @@ static int open_socket(cyc_reactor *r, const cyc_address *address) {
 
 // ------------------------------------------------------------------------------------- listening
 
-// A Unix socket leaves its name behind when its process is killed. It is free when nobody answers;
-// what is no socket, and refuses likewise, is somebody's file.
+// A killed process leaves its Unix socket's path behind. The path is stale if connecting is
+// refused. Other file types refuse too, but must not be removed.
 static void remove_stale_name(const cyc_address *address) {
   struct stat status;
   if (address->family != CYC_FAMILY_LOCAL) return;
@@ -65,8 +65,8 @@ static void remove_name(int fd) {
   if (address.family == CYC_FAMILY_LOCAL && address.path[0]) unlink(address.path);
 }
 
-// Listeners share a port when all have SO_REUSEPORT, of whatever server they are. So the first one
-// gets it only after it was bound without: that is refused when anybody listens there.
+// SO_REUSEPORT would share the port even with an unrelated server. So the first listener sets it
+// only after bind, which then fails if the port is in use.
 static int bind_socket(int fd, const cyc_listen_options *o) {
   struct sockaddr_storage storage;
   socklen_t size = cyc_address_store(&o->address, &storage);
@@ -95,7 +95,7 @@ static int open_listening(cyc_reactor *r, const cyc_listen_options *o, cyc_addre
   return fd;
 }
 
-// The name goes first: behind the shutdown, somebody else's socket may have it.
+// Unlink first: after the shutdown, the path may belong to another socket.
 static void stop_listening(cyc_reactor *r, int fd) {
   (void)r;
   remove_name(fd);
@@ -104,8 +104,8 @@ static void stop_listening(cyc_reactor *r, int fd) {
 
 // ------------------------------------------------------------------------------------- connected
 
-// TCP lets a socket connect to itself when it draws, as its own, the very port it connects to: a
-// client that keeps trying a dead server on this machine would one day talk to itself.
+// A TCP socket connects to itself if its ephemeral port equals the destination port. A client that
+// keeps retrying a dead local server eventually hits this.
 static bool is_connected_to_itself(const cyc_reactor *r, int fd) {
   (void)r;
   struct sockaddr_storage own = {0}, peer = {0};

@@ -1,38 +1,36 @@
 // Input of stream connections.
 //
-//   kernel fills a lent block --> READABLE event --> begin: the block itself, nothing copied
-//                                                    end: all consumed? give the block back
-//   not all consumed: the rest is gathered in the connection's own input block, later blocks are
-//   copied behind it, and begin shows that block from the first unconsumed byte on:
+//   provided buffer is filled --> READABLE event --> begin: the buffer itself, zero-copy
+//                                                    end: recycle the buffer
+//   Unconsumed bytes are copied into the connection's own input block, later buffers are
+//   appended, and begin offers that block from the first unconsumed byte:
 //
 //     input   [ consumed | unconsumed ............ | room ]
 //                        ^input_start    input_end^
 //
 // Invariants
-//   - the shown bytes are contiguous, start at the first unconsumed byte and are shown only when
-//     there are at least `needs` of them.
-//   - a lent block goes back with its event: nothing holds it but a slice the caller shared. Then
-//     the kernel gets another block for it.
-//   - when `needs` is known, the input block is taken at that size as soon as enough has come to
-//     believe it, see input.c; so a large value is copied once, not log n times.
-//   - while paused nothing is shown; what the kernel had already received is gathered. After a
-//     resume, a backlog is shown before more is received.
+//   - offered bytes are contiguous, start at the first unconsumed byte and number at least `needs`.
+//   - a provided buffer is recycled once its event is handled. If the caller kept a slice of it,
+//     the kernel gets a replacement.
+//   - if `needs` is known, the input block gets that size as soon as enough bytes have arrived to
+//     trust it (see input.c), so a large value is copied once, not log n times.
+//   - a paused connection is offered nothing; completed receives are buffered. After a resume, a
+//     backlog is offered before more is received.
 //
-// Where messages are larger than lent blocks, bulk.c receives.
+// bulk.c handles messages larger than a provided buffer.
 //
-// Starvation: a receive that finds no lent block ends with ENOBUFS, and arming it again before one
-// is back would end at once, even on an idle socket. The connection waits in a queue; as many
-// are armed again per turn as blocks have come back, the longest waiting first. Whoever took more
-// than a quarter of the blocks in a turn in which others starved is stopped, and waits behind them:
-// the kernel would go on filling blocks for it as long as its socket has data. The same when it
-// took the last one and starved itself: armed before those it took them from, it would take all of
-// them again, for ever.
+// Starvation: a receive that finds no provided buffer fails with ENOBUFS. Re-arming it before one
+// is recycled would fail at once, even on an idle socket. So starved connections wait in a FIFO
+// queue, and each turn re-arms one per available buffer. A connection that took more than a quarter
+// of the buffers in a turn in which others starved is stopped and queued after them, because the
+// kernel would keep filling buffers while its socket has data. This also applies if it took the
+// last buffer and starved itself: re-armed first, it would take them all again, indefinitely.
 
 #include "driver.h"
 
 enum {
   SHARES = 4,
-  KEPT_SHARE = 4,  // of a block must be used by what keeps it
+  KEPT_SHARE = 4,  // a kept slice must cover at least 1/KEPT_SHARE of its block
   SMALL = CYC_BLOCK_SMALL - CYC_INPUT_HEAD,  // input that a small block holds
 };
 
@@ -74,7 +72,7 @@ static bool stop_receiving(cyc_reactor *r, cyc_connection *c) {
   return true;
 }
 
-// Notes who takes more than its share of the blocks in one turn.
+// Flags a connection that exceeds its share of the buffers in one turn.
 static void count_taken(cyc_reactor *r, cyc_connection *c) {
   uint32_t turn = (uint32_t)r->statistics.turns;
   if (c->taken_turn != turn) {
@@ -157,7 +155,7 @@ void cyc_stream_on_receive(cyc_reactor *r, cyc_connection *c, int result, cyc_bl
   }
 }
 
-// ------------------------------------------------------------------------------------ gathering
+// ----------------------------------------------------------------------------------- reassembly
 
 static uint32_t unconsumed(const cyc_connection *c) { return c->input_end - c->input_start; }
 
@@ -167,8 +165,8 @@ static void drop_input(cyc_connection *c) {
   c->input_start = c->input_end = 0;
 }
 
-// How large a block to take for `total` bytes: a small one while they fit, then what is needed and
-// a receive's worth of what may follow, or, when that is not known, twice as much.
+// The block size for `total` bytes: a small block if they fit, else `needs` plus one receive, or
+// twice `total` if `needs` is unknown.
 static size_t room_for(const cyc_reactor *r, const cyc_connection *c, size_t total) {
   if (total <= SMALL) return SMALL;
   size_t target = c->needs > total ? (size_t)c->needs + r->options.receive_block_size : 2 * total;
@@ -177,8 +175,7 @@ static size_t room_for(const cyc_reactor *r, const cyc_connection *c, size_t tot
   return target <= CYC_BLOCK_MAX - CYC_INPUT_HEAD ? target : total;
 }
 
-// Makes room for `length` more bytes behind the unconsumed ones. The block is only shifted when
-// nobody shares it.
+// Makes room to append `length` bytes. The block is compacted in place only if it is unshared.
 bool cyc_stream_make_room(cyc_reactor *r, cyc_connection *c, uint32_t length) {
   uint32_t have = unconsumed(c);
   if (c->input && c->input->capacity - c->input_end >= length) return true;
@@ -193,14 +190,14 @@ bool cyc_stream_make_room(cyc_reactor *r, cyc_connection *c, uint32_t length) {
   return true;
 }
 
-// Input that was large once does not keep its large block for a few bytes of what follows.
+// Frees an empty input block, and shrinks a large one that holds only a few bytes.
 static void settle_rest(cyc_reactor *r, cyc_connection *c) {
   if (c->receives_in_place) return;
   uint32_t have = unconsumed(c);
   if (have == 0) {
     drop_input(c);
   } else if (c->input->capacity > CYC_BLOCK_LARGE && have <= SMALL && c->needs <= SMALL) {
-    cyc_input_move(r, c, SMALL);  // without memory for that it stays as it is
+    cyc_input_move(r, c, SMALL);  // keeps the large block if allocation fails
   }
 }
 
@@ -215,7 +212,7 @@ static bool gather(cyc_reactor *r, cyc_connection *c, const uint8_t *bytes, uint
   return true;
 }
 
-// ------------------------------------------------------------------------------------- showing
+// ------------------------------------------------------------------------------------ delivery
 
 static const uint8_t *show(cyc_reactor *r, cyc_slice slice, bool is_direct, uint32_t *length) {
   r->current = slice;
@@ -247,7 +244,7 @@ const uint8_t *cyc_stream_begin(cyc_reactor *r, const cyc_event *event, uint32_t
   return show(r, (cyc_slice){c->input, c->input_start, have}, false, length);
 }
 
-// For the header deadline: whether a message has begun of which nobody knows yet how much it needs.
+// The header timeout runs while a message is incomplete and its size is unknown.
 static void note_message(cyc_reactor *r, cyc_connection *c, bool has_consumed, bool has_rest) {
   if (has_rest && c->needs == 0) {
     if (has_consumed || c->header_at == 0) c->header_at = r->now;
@@ -263,7 +260,7 @@ void cyc_stream_end(cyc_reactor *r, const cyc_event *event, uint32_t consumed, u
   cyc_connection *c = cyc_find_open(r, event->id);
   uint32_t rest = shown.length - consumed;
   if (c) {
-    // One byte more than there is, is any more: nobody knows yet how much it needs.
+    // Asking for just one more byte means that the size is still unknown.
     c->needs = needs > rest + 1 ? needs : 0;
     note_message(r, c, consumed > 0, rest > 0);
     cyc_bulk_note(r, c, consumed);

@@ -1,4 +1,4 @@
-// Timers: a wheel for what is far, a heap for what is near.
+// Timers: a hierarchical wheel for far deadlines, a heap for near ones.
 //
 //   far    LEVELS wheels of 64 slots, 67 ms (2^26 ns) a slot on the lowest level, 64 times as much
 //          on each one above. A timer is on the level of the highest digit (base 64) in which its
@@ -6,18 +6,17 @@
 //   near   a binary heap ordered by (deadline, sequence): due within the clock's tick, so exact to
 //          the nanosecond and in the order of scheduling
 //
-// When the clock reaches a slot, its timers move to a lower level or into the heap. Most timers are
-// deadlines that are taken back or moved while they are far, and that costs O(1); so tens of
-// thousands of connections may each have one. The next slot or the top of the heap, whichever comes
-// first, is the wait timeout of a turn.
+// When the clock reaches a slot, its timers cascade to a lower level or into the heap. Most timers
+// are cancelled or rescheduled while still far, in O(1), so tens of thousands of connections can
+// each have one. A turn waits until the next slot or the top of the heap, whichever is earlier.
 //
 //   slot.place   0 ..< heap_count   near: heap[place] is this slot
 //                PLACE_FAR          in the list of its wheel's slot, `home`
-//                PLACE_FIRED        its event is in the caller's hands, not settled
+//                PLACE_FIRED        its event is emitted but not yet acknowledged
 //                PLACE_FREE         on the free list; its generation is already the next one
 //
-// Invariant: the slots in use on a level all lie behind the clock's own digit of that level. So
-// nothing wraps, and the lowest level in use holds what comes next.
+// Invariant: every occupied slot of a level comes after the clock's digit for that level. So
+// nothing wraps, and the lowest occupied level holds the next timer.
 
 #include "internal.h"
 
@@ -127,7 +126,7 @@ static uint32_t next_home(const cyc_timers *t, uint64_t *tick) {
   return NONE;
 }
 
-// Moves the clock: what has come near goes into the heap.
+// Advances the wheel and cascades the slots that it reaches.
 static void advance(cyc_timers *t, uint64_t now) {
   uint64_t tick;
   for (;;) {
@@ -226,7 +225,7 @@ bool cyc_timer_settle(cyc_reactor *r, uint64_t id) {
   return true;
 }
 
-// Nanoseconds until something is due or has come near; UINT64_MAX without timers.
+// Nanoseconds until the next expiry or cascade; UINT64_MAX without timers.
 uint64_t cyc_timers_wait(const cyc_reactor *r) {
   const cyc_timers *t = &r->timers;
   uint64_t at = UINT64_MAX;

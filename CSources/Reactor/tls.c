@@ -1,23 +1,24 @@
-// TLS between a connection and the kernel, by OpenSSL.
+// The TLS layer between a connection and its driver, using OpenSSL.
 //
 //   kernel --> ciphertext, in a block --> SSL_read  --> input      [ unconsumed | room ]
 //   kernel <-- leaving <-- ready      <-- SSL_write <-- queue      [ slice | slice | tail slice ]
 //
-// Everything above and below stays as it is: `input` is consumed as if the kernel had filled it,
-// and drivers send what cyc_send_gather shows them.
+// The layer is transparent: `input` is consumed as if the kernel had filled it, and drivers send
+// what cyc_send_gather returns.
 //
 // Invariants
-//   - OpenSSL reads and writes through one BIO, which copies from `in`, the bytes that just came,
-//     and to `ready`, which the kernel never holds. It waits for nothing but more input.
-//   - `leaving` is what the kernel may hold. Only when it is out, what is queued is encrypted, at
-//     most SEALED_MAX bytes, and leaves next. The queue keeps those, `covered`, until then: so an
-//     empty queue and `queued_bytes` mean what they mean without TLS.
-//   - small slices share a record, since each costs 22 bytes and a run of the cipher's set-up.
-//   - the endpoint hears of the connection once the handshake has succeeded. A failed one is
-//     answered with TLS' own alert, so that the peer can say what it did wrong.
-//   - a peer that asks for answers of TLS' own, as for new keys, and does not read them is cut off.
+//   - OpenSSL uses one BIO, which reads from `in`, the bytes just received, and writes to `ready`,
+//     which is never in flight. Only reads can ask for a retry.
+//   - `leaving` is the ciphertext that may be in flight. Only once it is sent is more of the queue
+//     encrypted, up to SEALED_MAX bytes. That plaintext (`covered`) stays queued until sent, so an
+//     empty queue and `queued_bytes` mean the same as without TLS.
+//   - small slices share a record, because each record costs 22 bytes and a cipher set-up.
+//   - a connection is reported as open only after the handshake succeeds. A failed handshake sends
+//     a TLS alert, so that the peer can report the cause.
+//   - a peer that triggers TLS responses, such as key updates, without reading them is
+//     disconnected.
 //
-// Resumption, renegotiation and compression are off: they save little here and have been trouble.
+// Resumption, renegotiation and compression are off: they save little and have a history of flaws.
 
 #ifdef CYCLADES_TLS
 
@@ -37,16 +38,16 @@
 #include <unistd.h>
 
 enum {
-  RECORD = 16 << 10,         // plaintext in one record, at most
-  SEALED_MAX = 15 * RECORD,  // ... and in one send: with its overhead it fits a large block
-  ANSWERS_MAX = 64 << 10,    // bytes of TLS' own that wait for an open connection's peer to read
-  VERDICT = 1 << 20,         // marks X509_V_ERR_* among results
+  RECORD = 16 << 10,         // maximum plaintext per record
+  SEALED_MAX = 15 * RECORD,  // ... and per send: the ciphertext fits a large block
+  ANSWERS_MAX = 64 << 10,    // limit on unsent TLS protocol responses of an open connection
+  VERDICT = 1 << 20,         // flags a result as X509_V_ERR_*
 };
 
 struct cyc_tls {
-  pthread_mutex_t lock;  // of context, stamp and looked_at: several threads begin sessions
+  pthread_mutex_t lock;  // guards context, stamp and looked_at: several threads begin sessions
   SSL_CTX *context;
-  uint64_t stamp;      // of the files that the context was made of
+  uint64_t stamp;      // fingerprint of the loaded files
   time_t looked_at;
   char *certificate, *key, *roots;  // paths, or NULL
   uint32_t references;
@@ -62,14 +63,14 @@ struct cyc_session {
   uint32_t ready_used;
   cyc_slice leaving;
   uint64_t covered;
-  cyc_block *received;  // for the next receive, of a framed connection
-  bool is_over;         // nothing is said any more, not even goodbye
+  cyc_block *received;  // ciphertext buffer of a framed connection
+  bool is_over;         // write no more records, not even close_notify
 };
 
 // ------------------------------------------------------------------------------------ contexts
 
 static void explain(char *error, size_t capacity, const char *what, const char *path) {
-  // Of a file that is not there, OpenSSL only says "system lib".
+  // For a missing file, OpenSSL only reports "system lib".
   const char *why = access(path, R_OK) < 0 ? strerror(errno)
                                            : ERR_reason_error_string(ERR_peek_last_error());
   snprintf(error, capacity, "%s %s: %s", what, path,
@@ -143,7 +144,7 @@ static bool load(SSL_CTX *context, const cyc_tls *tls, char *error, size_t capac
     explain(error, capacity, "cannot use the roots", tls->roots);
     return false;
   }
-  // Those who connect are told whose certificates are asked for.
+  // Tell clients which CAs are accepted.
   if (tls->roots) SSL_CTX_set_client_CA_list(context, SSL_load_client_CA_file(tls->roots));
   if (!tls->roots) SSL_CTX_set_default_verify_paths(context);
   return true;
@@ -166,7 +167,7 @@ static SSL_CTX *make_context(const cyc_tls *tls, char *error, size_t capacity) {
   return NULL;
 }
 
-// Changes with any of the files, also when another one takes a name's place.
+// A fingerprint that changes when any of the files is modified or replaced.
 static uint64_t stamp_of(const cyc_tls *tls) {
   const char *paths[] = {tls->certificate, tls->key, tls->roots};
   uint64_t stamp = 0;
@@ -179,8 +180,8 @@ static uint64_t stamp_of(const cyc_tls *tls) {
   return stamp;
 }
 
-// Looks whether the files have changed, and takes over what fits together: a renewed certificate
-// needs no restart, and one that is being written does no harm.
+// Reloads changed files if they are consistent: a renewed certificate needs no restart, and a
+// half-written one does no harm.
 static void refresh(cyc_tls *tls, char *error, size_t capacity) {
   uint64_t stamp = stamp_of(tls);
   if (stamp == tls->stamp) return;
@@ -194,7 +195,7 @@ static void refresh(cyc_tls *tls, char *error, size_t capacity) {
 static SSL *new_ssl(cyc_tls *tls) {
   pthread_mutex_lock(&tls->lock);
   time_t now = time(NULL);
-  char error[1];  // cyc_tls_refresh tells
+  char error[1];  // discarded; cyc_tls_refresh reports errors
   if (now != tls->looked_at) refresh(tls, error, sizeof error);
   tls->looked_at = now;
   SSL *ssl = SSL_new(tls->context);
@@ -348,18 +349,18 @@ static BIO *make_bio(cyc_session *s) {
   return bio;
 }
 
-// ---------------------------------------------------------------------------- begin and end
+// ---------------------------------------------------------------------- set-up and teardown
 
 static bool is_address(const char *name) {
   struct in6_addr address;
   return inet_pton(AF_INET, name, &address) == 1 || inet_pton(AF_INET6, name, &address) == 1;
 }
 
-// Whom the other side's certificate has to name. A Unix socket has no address, and needs none.
+// Sets the name or IP that the peer's certificate must match. A Unix socket needs none.
 static bool expect(SSL *ssl, const cyc_tls_use *use, const struct sockaddr_storage *peer) {
   if (use->is_any) return true;
   if (use->name) {
-    // An address has no place in this extension (RFC 6066, section 3).
+    // SNI does not allow IP addresses (RFC 6066, section 3).
     if (!is_address(use->name)) SSL_set_tlsext_host_name(ssl, use->name);
     return SSL_set1_host(ssl, use->name) == 1;
   }
@@ -409,7 +410,7 @@ void cyc_session_end(cyc_connection *c) {
   c->session = NULL;
 }
 
-// OpenSSL has written an alert by now. In the handshake it is sent: then it helps who reads it.
+// OpenSSL has already written an alert. It is sent only in the handshake, to help diagnosis.
 static void fail(cyc_reactor *r, cyc_connection *c) {
   cyc_session *s = c->session;
   long verdict = SSL_get_verify_result(s->ssl);
@@ -456,7 +457,7 @@ bool cyc_session_lend(cyc_connection *c) {
   return s->received != NULL;
 }
 
-// Reads one record, or a part of one, to the end of the input; false when there is no more.
+// Decrypts up to one record and appends it to the input; false if there is no more.
 static bool decrypt(cyc_reactor *r, cyc_connection *c) {
   cyc_session *s = c->session;
   uint32_t pending = (uint32_t)SSL_pending(s->ssl);
@@ -496,7 +497,7 @@ void cyc_session_on_receive(cyc_reactor *r, cyc_connection *c, const uint8_t *by
   }
   s->in = NULL;
   s->in_left = 0;
-  if (s->ready_used > 0) cyc_mark_dirty(r, c);  // an answer to the peer's TLS
+  if (s->ready_used > 0) cyc_mark_dirty(r, c);  // a TLS protocol response
   if (s->ready_used > ANSWERS_MAX && c->state == CYC_OPEN) {
     cyc_connection_abort(r, c, CYC_CLOSE_SEND_OVERFLOW, 0);
   }
@@ -507,7 +508,7 @@ void cyc_session_on_receive(cyc_reactor *r, cyc_connection *c, const uint8_t *by
 
 // -------------------------------------------------------------------------------------- output
 
-// Encrypts slices, small ones together; the bytes encrypted, or 0 when that failed.
+// Encrypts slices, coalescing small ones. Returns the plaintext size, or 0 on failure.
 static size_t encrypt(SSL *ssl, const struct iovec *slices, uint32_t count) {
   uint8_t record[RECORD];
   size_t used = 0, total = 0;

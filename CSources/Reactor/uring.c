@@ -1,49 +1,48 @@
-// The driver over io_uring.
+// The io_uring driver.
 //
-// One ring, one issuer, completions run when we enter (DEFER_TASKRUN), so nothing interrupts the
-// reactor and a batch of completions costs one system call. Multishot accept and receive stay armed
-// in the kernel; received bytes land in blocks lent through one provided-buffer ring:
+// One ring with a single issuer. Completions run only on enter (DEFER_TASKRUN), so nothing
+// interrupts the reactor and a batch costs one system call. Multishot accept and receive stay
+// armed, and received bytes land in the blocks of one provided-buffer ring:
 //
-//   lent ring   [ id | id | id | ... ]   a power of two of entries, entry = one block
-//   blocks[id]  the block behind an entry: lent, or out with a completion, or NULL when the pool
-//               could not replace one that the caller kept
-//   reclaimed   ids that are to be lent again
+//   lent_ring   [ id | id | id | ... ]   one block per entry; the size is a power of two
+//   blocks[id]  the block: provided to the kernel, or delivered with a completion, or NULL if
+//               unallocated (the caller kept it and the pool has not replaced it)
+//   reclaimed   ids to provide again
 //
 //   user_data   cyc_tag                                  a file operation: its address | kind FILE
 //
 // Invariants
-//   - a slot's index is not reused while one of its operations is in the kernel, so a completion
-//     always meets the slot it was started for; the generation only proves it.
-//   - all state changes follow the completion of the operation itself; what its cancellation
-//     returned (0, ENOENT, EALREADY, by kernel) is ignored.
+//   - a slot is not reused while it has an operation in flight, so a completion always finds the
+//     right connection. The generation is only asserted.
+//   - state changes only on the operation's own completion. The result of cancelling it (0, ENOENT
+//     or EALREADY, depending on the kernel) is ignored.
 //
-// A busy turn is one enter: it submits the answers to the last one and brings what has come since.
-// When nothing has, it takes a second one to sleep, since sends complete while they are submitted,
-// and that ends the first one. Dropped: waiting for one completion more than there are sends. One
-// that the socket takes in part has to be continued at once, so that sleep has to be short; a timer
-// to bound it costs more than an enter, and without one the gain was 1 % at 50 connections.
+// A busy turn takes one enter, which submits the previous turn's replies and reaps new completions.
+// Sleeping takes a second one, because sends complete inline and make the first return. Rejected:
+// waiting for sends + 1 completions. A short send must be continued at once, so that wait needs a
+// timeout, which costs more than an enter. Without one the gain was 1 % at 50 connections.
 //
-// While the kernel takes a batch of submissions it holds the disk's queue back: a log write leaves
-// behind all sends that it was submitted with, 235 us later where there were 50. Dropped: an enter
-// of its own. The log was free sooner and took fewer commands at a time; three replicas and 64
-// clients on two processors did up to 5 % less. Also dropped: to write the log with a blocking
-// call. It wakes no worker, and gathers while it waits: 8 to 10 % more. But a disk that stalls
-// would then stall every connection. Also dropped: peers and files in a ring of their own, so that
-// clients wake no reactor that waits for these, and to have the kernel gather for up to 200 us
-// while the log writes (Linux 6.12): half as many switches each, and no clear gain.
+// The kernel plugs the block queue while it processes a submission batch, so a log write is issued
+// after all sends of its batch: 235 us late with 50 sends. Rejected alternatives:
+//   - a separate enter for the write. The log was free sooner and batched fewer commands: up to 5 %
+//     less throughput with three replicas and 64 clients on two processors.
+//   - a blocking log write. It wakes no worker, and commands accumulate meanwhile: 8 to 10 % more
+//     throughput. But a stalled disk would stall every connection.
+//   - a separate ring for peers and files, so that clients do not wake a reactor waiting on those;
+//     or kernel batching of completions for up to 200 us during a log write (Linux 6.12). Each
+//     halved the context switches, with no clear gain.
 //
-// Time limits do not come with the enter: starting and stopping a kernel timer in each one cost 5 %
-// of a single connection's processor time. One timer, the alarm, is kept in the ring. It is moved
-// only to be earlier; one that goes off too early costs a turn with nothing in it.
+// An enter has no timeout: starting and stopping a kernel timer each time cost 5 % of the CPU time
+// with a single connection. Instead one timeout operation, the alarm, stays in the ring. It is only
+// ever moved earlier; firing too early costs an empty turn.
 //
-// The kernel can keep the end of a connection to itself. A receive that is tried in vain, then goes
-// to wait, and finds data and a reset as it starts to wait, takes the data and is not told of the
-// reset: a multishot receive looks once per wake-up. (Seen on Linux 6.18, 3 to 6 times in 100,000
-// connections that come, send a byte and reset; with IORING_RECVSEND_POLL_FIRST, which is therefore
-// not used, every time.) So connections that received are looked at again AUDIT_NS later, all with
-// one poll(2): where the peer has ended, the receive is cancelled, and its completion starts it
-// anew. An idle reactor has none to look at, a busy one pays about 100 ns for each connection that
-// received, once in AUDIT_NS.
+// A multishot receive can miss a reset, because it checks the socket once per wake-up. If its first
+// attempt finds nothing, and both data and a reset are there when it arms its poll, it reports only
+// the data. (On Linux 6.18: 3 to 6 of 100,000 connections that connect, send a byte and reset; all
+// of them with IORING_RECVSEND_POLL_FIRST, which is therefore not used.) So connections that
+// received data are audited AUDIT_NS later with a batched poll(2). If the peer has disconnected,
+// the receive is cancelled and then re-armed. The audit costs an idle reactor nothing, and a busy
+// one about 100 ns per active connection every AUDIT_NS.
 
 #include "uring.h"
 
@@ -51,8 +50,8 @@
 
 enum {
   AUDIT_BATCH = 256,
-  DRAIN_ROUNDS = 16,  // further enters for completions the kernel holds back, per wait
-  KERNEL_BATCH = 20,  // deferred completions that it hands over in one enter, since Linux 6.13
+  DRAIN_ROUNDS = 16,  // maximum extra enters per wait, to reap deferred completions
+  KERNEL_BATCH = 20,  // deferred completions delivered per enter, since Linux 6.13
 };
 
 enum kind {
@@ -160,8 +159,8 @@ static cyc_gather *take_gather(cyc_reactor *r) {
   return gather;
 }
 
-// A single slice needs no message header that would have to live as long as the operation. Without
-// memory for one, the first slice goes alone.
+// A single slice uses send, which needs no msghdr kept alive during the operation. If no msghdr can
+// be allocated, only the first slice is sent.
 static bool start_send(cyc_reactor *r, cyc_connection *c) {
   struct io_uring_sqe *entry = next_entry(cyc_uring_of(r));
   if (!entry) return false;
@@ -212,7 +211,7 @@ static bool start_sync(cyc_reactor *r, cyc_file_operation *operation) {
 
 // ------------------------------------------------------------------------------------- auditing
 
-// Has the connection looked at once more. Without memory for that it is not.
+// Adds the connection to the audit list, unless out of memory.
 static void note_receive(cyc_reactor *r, cyc_connection *c) {
   cyc_uring *d = cyc_uring_of(r);
   if (c->audited) return;
@@ -228,9 +227,8 @@ static void note_receive(cyc_reactor *r, cyc_connection *c) {
   d->audited[d->audit_count++] = c->index;
 }
 
-// Looks at up to AUDIT_BATCH of the connections noted, the last ones first; false when a receive
-// that has to start anew cannot be cancelled now. Input that only waits to be received is no
-// reason.
+// Audits up to AUDIT_BATCH connections, newest first. Only a disconnect restarts a receive; pending
+// input does not. Returns false if a cancellation could not be queued.
 static bool audit_batch(cyc_reactor *r) {
   cyc_uring *d = cyc_uring_of(r);
   struct pollfd waiting[AUDIT_BATCH];
@@ -259,8 +257,7 @@ static bool audit_batch(cyc_reactor *r) {
   return is_done;
 }
 
-// Looks at all connections noted, so that under load, too, it is done once in AUDIT_NS and not in
-// every turn.
+// Audits the whole list, so that even under load this runs once per AUDIT_NS, not every turn.
 static void audit(cyc_reactor *r) {
   cyc_uring *d = cyc_uring_of(r);
   while (d->audit_count > 0) {
@@ -360,18 +357,18 @@ static unsigned reap(cyc_reactor *r) {
 
 // -------------------------------------------------------------------------------------- waiting
 
-// Whether the kernel has completions that did not fit into the last enter's batch. Those that have
-// come since wait for the next turn.
+// Whether the kernel has completions that did not fit into the last enter's batch. Newer
+// completions wait for the next turn.
 static bool holds_back(const struct io_uring *ring, unsigned handed_over) {
   if (handed_over < KERNEL_BATCH) return false;
   unsigned flags = __atomic_load_n(ring->sq.kflags, __ATOMIC_RELAXED);
   return flags & (IORING_SQ_TASKRUN | IORING_SQ_CQ_OVERFLOW);
 }
 
-// Has the ring's own timer end a sleep by `at`; false when the submission queue is full. The timer
-// holds nothing of ours and is not counted as an operation: it ends with the ring. It runs by the
-// reactor's clock, which goes on while the machine sleeps. It is told how long, not until when: the
-// kernel takes a moment for one of the host, whose clock is another in a namespace of time.
+// Sets the alarm to fire no later than `at`; false if the submission queue is full. The alarm holds
+// no resources and dies with the ring, so it is not counted as an operation. It uses the reactor's
+// clock, which runs during suspend. The timeout is relative, because the kernel reads an absolute
+// one by the host's clock, which differs from ours in a time namespace.
 static bool set_alarm(cyc_reactor *r, uint64_t at) {
   cyc_uring *d = cyc_uring_of(r);
   if (d->alarm_at > 0 && d->alarm_at <= at) return true;
@@ -385,7 +382,7 @@ static bool set_alarm(cyc_reactor *r, uint64_t at) {
     io_uring_prep_timeout(entry, &d->alarm_time, 0, IORING_TIMEOUT_BOOTTIME);
     entry->user_data = alarm;
   } else {
-    // It keeps its clock. When it goes off just now it cannot be moved, but then it ends the sleep.
+    // An update keeps the clock. It fails if the alarm is firing, but that ends the sleep too.
     io_uring_prep_timeout_update(entry, &d->alarm_time, alarm, 0);
     entry->user_data = cyc_tag(ALARM_MOVED, 0, 0);
   }
@@ -419,14 +416,13 @@ static int wait_for(cyc_reactor *r, uint64_t timeout_ns) {
     count = reap(r);
   }
   if (d->audit_count > 0 && r->now >= d->audit_at) audit(r);
-  // Busy, out of memory for a moment, interrupted: what could not be submitted stays in the queue
-  // and goes with the next enter.
+  // These errors are transient: unsubmitted entries stay queued for the next enter.
   bool passes = result >= 0 || result == -EINTR || result == -EAGAIN || result == -EBUSY ||
                 result == -ENOMEM;
   return passes ? 0 : result;
 }
 
-// What the kernel does not take now stays in the queue, and goes with the next enter.
+// Entries that the kernel does not take now stay queued for the next enter.
 static void submit(cyc_reactor *r) {
   r->statistics.enters++;
   io_uring_submit(&cyc_uring_of(r)->ring);

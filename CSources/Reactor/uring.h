@@ -1,7 +1,7 @@
 #pragma once
 
-// What the files of the driver over io_uring share: uring.c has its design, uring_setup.c makes the
-// ring and lends it memory.
+// Shared state of the io_uring driver. uring.c describes the design; uring_setup.c creates the ring
+// and manages its provided buffers.
 
 #include "driver.h"
 
@@ -13,21 +13,21 @@ typedef struct cyc_uring {
   cyc_driver base;
   struct io_uring ring;
   bool enabled, waker_armed;
-  uint64_t wake_count;  // where the waker's counter is read to
-  uint64_t alarm_at;    // when the timer in the ring goes off; 0: there is none
+  uint64_t wake_count;  // read buffer for the waker's eventfd
+  uint64_t alarm_at;    // expiry of the ring's timeout; 0: none
   struct __kernel_timespec alarm_time;
 
   struct io_uring_buf_ring *lent_ring;
   uint32_t lent_entries;
   uint32_t block_count;
   uint32_t lent;
-  uint32_t lend_target, lent_before;  // how many are to be lent; how many were, last time
-  uint32_t lend_turns, taken_peak;    // since the target was last judged
+  uint32_t lend_target, lent_before;  // buffers to provide; `lent` after the last refill
+  uint32_t lend_turns, taken_peak;    // since the target was last adjusted
   cyc_block **blocks;
   uint32_t *reclaimed;
   uint32_t reclaimed_count;
 
-  uint32_t *audited;  // connections that are to be looked at, all at `audit_at`
+  uint32_t *audited;  // connections to check for a missed disconnect at `audit_at`
   uint32_t audit_count, audit_capacity;
   uint64_t audit_at;
 } cyc_uring;

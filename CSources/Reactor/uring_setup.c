@@ -1,6 +1,6 @@
-// The ring of the driver over io_uring: made, checked, lent memory, and given up.
+// The io_uring driver's ring: set-up, self-test, provided buffers and teardown.
 //
-// Set-up asks for the best flags and steps down when the kernel knows fewer (EINVAL). The ring
+// Set-up tries the best flags first and falls back if the kernel rejects them (EINVAL). The ring
 // starts disabled and is enabled on its thread. Debian's liburing 2.3 declares
 // io_uring_enable_rings but does not export it, hence the raw register call.
 
@@ -12,7 +12,7 @@ enum {
   SUBMISSIONS = 1024,
   COMPLETIONS = 8192,
   LENT_MIN = 32,
-  JUDGED_TURNS = 8192,  // how long the peak of blocks taken in a turn is remembered
+  JUDGED_TURNS = 8192,  // window for the peak number of buffers used per turn
 };
 
 // --------------------------------------------------------------------------------------- set-up
@@ -56,8 +56,8 @@ static int set_up_lending(cyc_reactor *r) {
   return cyc_uring_lend(r) == d->lend_target ? 0 : -ENOBUFS;
 }
 
-// A ring that can be made may still be of no use: a seccomp profile may refuse to enter it, an old
-// kernel may not know a multishot receive. So one byte is received the way all others will be.
+// A new ring may still be unusable: seccomp may deny io_uring_enter, or an old kernel may lack
+// multishot receive. So test it by receiving one byte the normal way.
 static int receive_one(cyc_uring *d, int from, int to) {
   struct io_uring_sqe *entry = io_uring_get_sqe(&d->ring);
   io_uring_prep_recv_multishot(entry, from, NULL, 0, 0);
@@ -117,11 +117,11 @@ void cyc_uring_destroy(cyc_reactor *r) {
   free(d);
 }
 
-// --------------------------------------------------------------------------------------- lending
+// ------------------------------------------------------------------------------ provided buffers
 
-// The kernel fills lent blocks in turn, so the more of them are lent, the colder is the memory that
-// a receive copies into: twice of what the busiest turn took lately is enough. (Messages of 64 KiB
-// on 16 connections: 13.0 us with 64 blocks lent, 15.3 us with 1024.)
+// The kernel uses provided buffers round-robin, so more buffers mean colder caches. Twice the
+// recent peak per turn is enough. (64 KiB messages on 16 connections: 13.0 us with 64 buffers, 15.3
+// us with 1024.)
 static void judge_target(cyc_uring *d) {
   uint32_t taken = d->lent_before - d->lent;
   if (taken > d->taken_peak) d->taken_peak = taken;
@@ -140,7 +140,7 @@ uint32_t cyc_uring_lend(cyc_reactor *r) {
     uint32_t id = d->reclaimed[d->reclaimed_count - 1];
     if (!d->blocks[id]) {
       cyc_block *block = cyc_block_take(r->pool, r->options.receive_block_size);
-      if (!block) break;  // over budget for now: fewer are lent, and this is tried every turn
+      if (!block) break;  // pool over budget: provide fewer buffers and retry next turn
       block->mark = id;
       d->blocks[id] = block;
     }

@@ -1,16 +1,16 @@
-// File operations on threads: epoll says nothing about files, and a sync on the reactor's thread
-// would stall every connection for as long as the disk takes.
+// File operations on threads: epoll does not support regular files, and a sync on the reactor's
+// thread would stall every connection.
 //
 //   reactor    submit --> [ queue ] --> worker: pwritev2(RWF_DSYNC) or fdatasync
-//              collect <-- [ done ] <-- ... rings the bell once for all that is not collected yet
+//              collect <-- [ done ] <-- ... signals `bell` when the list becomes non-empty
 //
-// The calls are the ones that io_uring makes for us, with the same flags, so what a completion
-// promises is the same. Threads start when work waits and none is idle: a reactor that writes no
-// files has none, a log alone has one, and a large snapshot does not hold up the log's sync.
-// Operations may overtake each other, as they may in a ring.
+// The calls and flags match the io_uring driver's, so completions give the same guarantees. A
+// thread starts when work is queued and none is idle: a reactor without file I/O has none, a log
+// alone has one, and a large snapshot does not delay the log's sync. As with io_uring, operations
+// may complete out of order.
 //
-// The lock is taken twice an operation, beside a system call that takes a thousand times as long.
-// There is one other in the reactor, for the certificates that threads share, see tls.c.
+// Locking is negligible: each operation's system call takes a thousand times as long. The reactor's
+// only other lock guards shared certificates, see tls.c.
 
 #include "workers.h"
 
@@ -115,7 +115,7 @@ void cyc_workers_destroy(cyc_workers *w) {
   free(w);
 }
 
-// Signals are for the process's own threads: one that ended up here would find nobody to handle it.
+// Workers block all signals, so that the application's own threads handle them.
 static void start_thread(cyc_workers *w) {
   sigset_t all, usual;
   sigfillset(&all);
@@ -132,7 +132,7 @@ void cyc_workers_submit(cyc_workers *w, cyc_file_operation *operation) {
     w->waiting_count++;
     pthread_cond_signal(&w->work);
   } else {
-    // Not one thread can be had: better slow than not at all.
+    // No thread could be started: run the operation inline.
     operation->result = carry_out(operation);
     append(&w->done, operation);
     cyc_waker_wake(w->bell);

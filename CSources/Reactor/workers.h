@@ -1,20 +1,19 @@
 #pragma once
 
-// Threads that make the system calls of file operations, for a driver whose kernel interface cannot
-// wait for a disk.
+// A thread pool that runs file operations for drivers without asynchronous file I/O.
 
 #include "internal.h"
 
 typedef struct cyc_workers cyc_workers;
 
-/// `bell`: an eventfd that is rung when operations are done. No thread is started yet.
+/// `bell` is an eventfd, signalled when operations complete. Threads start on demand.
 cyc_workers *cyc_workers_create(int bell);
 
-/// Ends the threads. Only when every operation has been collected.
+/// Joins the threads. Every operation must have been collected.
 void cyc_workers_destroy(cyc_workers *workers);
 
-/// Hands an operation over until it is collected.
+/// The pool owns the operation until it is collected.
 void cyc_workers_submit(cyc_workers *workers, cyc_file_operation *operation);
 
-/// All operations that are done, linked by `next`, the one done first in front.
+/// Returns the completed operations in completion order, linked by `next`.
 cyc_file_operation *cyc_workers_collect(cyc_workers *workers);

@@ -1,15 +1,14 @@
-// Disks of the world: operations on real files that take time, fail, and are forgotten in a crash.
+// Simulated disks: operations on real files, with latency, errors and data loss in a crash.
 //
-//   write   done when its time has come; from then on reads see it
-//           durable: it survives from then on           else: it is on the list `unsynced` until a
-//                                                             sync that began later has ended
-//   crash   of a write on its way, and of every unsynced one, each 4 KiB sector is there or is not;
+//   write   takes effect, and is visible to reads, when it completes. A durable write then
+//           survives crashes; any other is listed in `unsynced` until a sync begun later completes
+//   crash   each 4 KiB sector of an in-flight or unsynced write is either kept or lost;
 //           a sector that was being written may be destroyed, with whatever else it held;
 //           with `loses_sectors`, so may one sector of the last durable write
 //
-// What stood there before an unsynced write is kept beside it, so that a crash can put it back; a
-// durable write over it takes the place of that, too. The files are patched before anybody reads
-// them again: what recovery finds is what a power cut left.
+// An unsynced write saves the previous contents for a crash to restore; an overlapping durable
+// write updates that copy too. A crash patches the files before they are read again, so recovery
+// sees what a power failure would leave.
 
 #include "world.h"
 
@@ -28,7 +27,7 @@ static void schedule(cyc_world *w, uint32_t host, cyc_file_operation *operation)
                                   .operation = operation});
 }
 
-// What a sync covers is what was done when it began: that number travels in its offset.
+// A sync covers the writes completed before it began. Its `offset` holds that sequence number.
 void world_start_file(cyc_world *w, uint32_t host, cyc_file_operation *operation) {
   if (operation->kind == CYC_FILE_SYNC) operation->offset = (int64_t)w->numbers;
   w->statistics.disk_operations++;
@@ -55,7 +54,7 @@ static void remember(cyc_world *w, uint32_t host, const cyc_file_operation *oper
                   .length = length_of(operation)};
   u->before = calloc(1, u->length);
   if (!u->before || u->copy < 0) abort();
-  // Behind the end of the file there were zeros.
+  // Bytes past EOF count as zeros.
   if (pread(u->copy, u->before, u->length, u->offset) < 0) memset(u->before, 0, u->length);
   w->unsynced = u;
 }
@@ -66,7 +65,7 @@ static bool is_same_file(int a, int b) {
   return one.st_dev == other.st_dev && one.st_ino == other.st_ino;
 }
 
-// A write of `length` bytes has become durable: no crash goes back behind it.
+// Updates the saved contents under a durable write, so that a crash cannot undo it.
 static void supersede(cyc_world *w, const cyc_file_operation *operation, int64_t length) {
   int64_t start = operation->offset + (int64_t)operation->done;
   for (unsynced *u = w->unsynced; u; u = u->next) {
@@ -111,7 +110,7 @@ void world_free_disks(cyc_world *w) {
   }
 }
 
-// --------------------------------------------------------------------------------- carrying out
+// ------------------------------------------------------------------------------------ execution
 
 static void note_durable(world_host *h, const cyc_file_operation *operation, int length) {
   forget_durable(h);
@@ -195,7 +194,7 @@ static void destroy_sector(cyc_world *w, int fd, off_t offset) {
   write_sector(fd, zeros, sizeof zeros, offset - offset % CYC_WORLD_SECTOR);
 }
 
-// Writes that were on their way: a disk may have begun anywhere, or not at all.
+// Tears an in-flight write: any subset of its sectors may have reached the disk.
 static void tear(cyc_world *w, const cyc_file_operation *operation) {
   uint64_t length = length_of(operation);
   uint8_t *bytes = malloc(length);

@@ -1,11 +1,10 @@
-// The driver of a reactor that lives in a world (driver.h says what a driver is).
+// The simulation driver (see driver.h).
 //
-// As over epoll, an operation that was started is tried when its socket may have something for it:
-// the world says so by putting the connection on the ready list. Nothing ever waits here: a turn
-// looks at what is due at this instant of the world, and whoever runs the world advances it when no
-// reactor has anything left to do.
+// As with epoll, an operation is attempted when its socket may be ready, which the world signals by
+// putting the connection on the ready list. Nothing blocks: a turn handles the work due at the
+// current instant, and the simulator advances the clock when all reactors are idle.
 //
-// On a host that crashed every operation ends as cancelled, so that its reactor can be taken down.
+// On a crashed host, sends fail and other operations are cancelled, so its reactor can shut down.
 
 #include "world.h"
 
@@ -13,7 +12,7 @@ enum state { QUEUED = 1, CANCELLED_CONNECT = 2, CANCELLED_RECEIVE = 4 };
 
 static world_driver *driver_of(cyc_reactor *r) { return (world_driver *)r->driver; }
 
-// Nothing is waited for: the host crashed, or its reactor is being shut down.
+// Whether the host crashed or its reactor is shutting down, so no operation may wait.
 static bool is_gone(const world_driver *d) {
   return d->world->hosts[d->host].is_gone || d->reactor->shut;
 }
@@ -191,7 +190,7 @@ static void try_connection(cyc_reactor *r, cyc_connection *c) {
   }
 }
 
-// One round over those that were ready when it began.
+// One pass over the connections now on the ready list.
 static void try_ready(cyc_reactor *r) {
   world_driver *d = driver_of(r);
   uint32_t count = d->ready_count;
@@ -247,7 +246,7 @@ static void finish_files(cyc_reactor *r) {
   }
 }
 
-// Operations on files are done at once, and what their events say later is nothing.
+// File operations are cancelled at once, and their scheduled events become no-ops.
 static void cancel_everything(cyc_reactor *r) {
   world_driver *d = driver_of(r);
   cyc_world *w = d->world;
@@ -275,7 +274,7 @@ static int wait_for(cyc_reactor *r, uint64_t timeout_ns) {
   return 0;
 }
 
-// ------------------------------------------------------------------------------------------ life
+// ------------------------------------------------------------------------------------- lifecycle
 
 static int enable(cyc_reactor *r) {
   (void)r;

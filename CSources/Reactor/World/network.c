@@ -1,15 +1,14 @@
-// Sockets of the world, and the streams between them.
+// Simulated sockets and the streams between them.
 //
 //   send --> peer's wire [ chunk | chunk | END ] --(latency; held while the link is cut)--> input
-//            one delivery at a time is scheduled per wire, so nothing overtakes
+//            one delivery at a time is scheduled per wire, which preserves order
 //
-// Connecting takes two journeys: the wish to the listener's host, the answer back. Where the other
-// side of a stream is gone, whatever is sent to it is answered with a reset, as TCP does; while its
-// machine is gone, with silence.
+// Connecting takes one round trip. As in TCP, sending to a socket that no longer exists causes a
+// reset; while the peer's machine is down, there is no response.
 
 #include "world.h"
 
-static const uint64_t RETRY_NS = 200000000;       // of what a blocked link did not let through
+static const uint64_t RETRY_NS = 200000000;       // retransmission delay on a blocked link
 static const uint64_t CONNECT_RETRY_NS = 1000000000;
 
 // --------------------------------------------------------------------------------------- slots
@@ -34,7 +33,7 @@ static world_socket *peer_of(cyc_world *w, const world_socket *s) {
   return peer && peer->state == SOCKET_JOINED ? peer : NULL;
 }
 
-// May move the sockets: take no pointer across it.
+// May reallocate the sockets, invalidating pointers to them.
 static uint32_t make(cyc_world *w, uint32_t host, socket_state state) {
   uint32_t slot = w->free_socket;
   uint32_t generation = 0;
@@ -236,7 +235,7 @@ int world_send(cyc_world *w, world_socket *s, const struct iovec *vectors, uint3
   for (uint32_t i = 0; i < count; i++) offered += vectors[i].iov_len;
   world_socket *peer = peer_of(w, s);
   if (!peer) {
-    // Nobody is there any more: that comes back.
+    // The peer is gone: respond with a reset.
     put_mark(w, s, CHUNK_RESET);
     return (int)offered;
   }
@@ -324,7 +323,7 @@ int world_accept(world_socket *s) {
   return CYC_WORLD_FD + (int)slot;
 }
 
-// -------------------------------------------------------------------------- as the kernel does it
+// ----------------------------------------------------------------------------------- socket calls
 
 static cyc_world *world_of(const cyc_reactor *r) { return r->options.world; }
 
@@ -424,7 +423,7 @@ const cyc_socket_calls world_sockets = {
     .close = close_socket,
 };
 
-// ----------------------------------------------------------------------------------- accidents
+// -------------------------------------------------------------------------------------- faults
 
 void cyc_world_reset(cyc_world *w, uint32_t a, uint32_t b) {
   for (uint32_t i = 0; i < w->socket_count; i++) {
@@ -436,13 +435,13 @@ void cyc_world_reset(cyc_world *w, uint32_t a, uint32_t b) {
   }
 }
 
-// The slots stay until their reactor is taken down.
+// The slots stay allocated until their reactor shuts down.
 void world_cut_sockets(cyc_world *w, uint32_t host, bool is_silent) {
   for (uint32_t i = 0; i < w->socket_count; i++) {
     world_socket *s = &w->sockets[i];
     if (s->host != host || s->state == SOCKET_FREE) continue;
     world_socket *peer = peer_of(w, s);
-    if (peer && is_silent) drop(&peer->wire);  // nobody sends it again
+    if (peer && is_silent) drop(&peer->wire);  // a dead machine does not retransmit
     if (peer && !is_silent) put_mark(w, peer, CHUNK_RESET);
     s->state = SOCKET_CUT;
     drop(&s->wire);

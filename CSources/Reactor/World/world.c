@@ -1,4 +1,4 @@
-// The world's clock, its choices, its events and its hosts.
+// The world's clock, random numbers, events and hosts.
 
 #include <stdio.h>
 #include <time.h>
@@ -11,7 +11,7 @@
 static const uint64_t BEGIN_NS = 1000000000ull;
 static const uint64_t WALL_BEGIN_NS = 1700000000ull * 1000000000;
 
-// Out of memory a simulation is over: nothing real is lost.
+// Aborts if out of memory, which is harmless in a simulation.
 void *world_grow(void *array, uint32_t count, uint32_t *capacity, size_t size) {
   if (count < *capacity) return array;
   *capacity = *capacity ? 2 * *capacity : 64;
@@ -20,7 +20,7 @@ void *world_grow(void *array, uint32_t count, uint32_t *capacity, size_t size) {
   return grown;
 }
 
-// ------------------------------------------------------------------------------------- choices
+// ---------------------------------------------------------------------------------- randomness
 
 // SplitMix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators", 2014).
 uint64_t cyc_world_random(cyc_world *w) {
@@ -34,7 +34,7 @@ uint64_t world_below(cyc_world *w, uint64_t bound) {
   return bound == 0 ? 0 : cyc_world_random(w) % bound;
 }
 
-// Mostly near the least, rarely much later.
+// `least` plus uniform jitter up to `spread`; 1 % of delays add up to 10 * `spread`.
 uint64_t world_delay(cyc_world *w, uint64_t least, uint64_t spread) {
   uint64_t more = world_below(w, spread + 1);
   if (world_below(w, 100) == 0) more += world_below(w, 10 * spread + 1);
@@ -149,8 +149,7 @@ void cyc_world_revive(cyc_world *w, uint32_t host) {
   h->disk = CYC_DISK_WELL;
 }
 
-// A clock that runs fast or slow never stands still or goes back: its rate is not changed while its
-// reactor lives.
+// A drifting clock stays monotonic, provided its rate is not changed while the host has a reactor.
 uint64_t cyc_world_clock(const cyc_world *w, uint32_t host) {
   int64_t drift = (int64_t)(w->now / 1000) * w->hosts[host].drift_ppm / 1000;
   return w->now + (uint64_t)drift;
@@ -160,7 +159,7 @@ uint64_t cyc_world_wall_clock(const cyc_world *w, uint32_t host) {
   return WALL_BEGIN_NS + cyc_world_clock(w, host) + (uint64_t)w->hosts[host].wall_offset;
 }
 
-// ---------------------------------------------------------------------------------------- life
+// ----------------------------------------------------------------------------------- lifecycle
 
 cyc_world *cyc_world_create(const cyc_world_options *options) {
   cyc_world *w = calloc(1, sizeof *w);

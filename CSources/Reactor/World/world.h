@@ -1,6 +1,6 @@
 #pragma once
 
-// What the files of the world share:
+// Declarations shared by the simulation's files:
 //
 //   world.c     clock, random numbers, events, hosts          driver.c    the reactor's side
 //   network.c   sockets, and streams between them             disk.c      operations on files
@@ -8,24 +8,24 @@
 // Everything that takes time is an event in one heap, ordered by time and then by number, so that
 // events of one instant come in the order in which they were scheduled.
 //
-// A stream is two queues at its receiving socket: `wire`, what was sent and has not arrived, and
-// `input`, what has arrived and was not received. Sockets are slots with generations; a slot is
-// named by (slot, generation) wherever it may be gone by then.
+// A stream is two queues at the receiving socket: `wire` holds bytes in transit, and `input` bytes
+// that have arrived but are unread. A reference that may outlive its socket is a pair
+// (slot, generation).
 
 #include "../driver.h"
 #include "CCycladesWorld.h"
 
 enum {
-  CYC_WORLD_FD = 1 << 30,          // descriptors of sockets begin here: no file's is as high
-  CYC_WORLD_WINDOW = 256 << 10,    // bytes of a stream that were sent and not received, at most
+  CYC_WORLD_FD = 1 << 30,          // first socket descriptor, above those of all real files
+  CYC_WORLD_WINDOW = 256 << 10,    // maximum sent but unread bytes per stream
   CYC_WORLD_SECTOR = 4096,
 };
 
 typedef enum world_event_kind {
   WORLD_DELIVER,    // the first bytes of a socket's wire are due
-  WORLD_CONNECT,    // a wish to connect reaches its host
-  WORLD_CONNECTED,  // ... and the answer comes back
-  WORLD_FILE,       // a disk is done
+  WORLD_CONNECT,    // a connection request reaches its host
+  WORLD_CONNECTED,  // ... and the response arrives
+  WORLD_FILE,       // a disk operation completes
 } world_event_kind;
 
 typedef struct world_event {
@@ -57,7 +57,7 @@ typedef enum socket_state {
   SOCKET_MADE,
   SOCKET_LISTENING,
   SOCKET_JOINED,
-  SOCKET_CUT,  // of a host that crashed
+  SOCKET_CUT,  // its host crashed
 } socket_state;
 
 typedef struct world_socket {
@@ -67,12 +67,12 @@ typedef struct world_socket {
   uint32_t peer, peer_generation;
   cyc_address local, remote;
   chunk_queue wire, input;
-  uint64_t last_due;       // nothing overtakes
+  uint64_t last_due;       // keeps delivery in order
   bool is_armed;           // a delivery is scheduled
-  bool has_ended;          // the peer's end has arrived
+  bool has_ended;          // the peer's EOF has arrived
   bool is_reset;
   bool output_ended;
-  bool is_answered;        // the wish to connect was
+  bool is_answered;        // the connect has completed
   int32_t answer;
   bool is_attached;        // to the connection below
   uint32_t connection;
@@ -81,7 +81,7 @@ typedef struct world_socket {
   uint32_t next_free;
 } world_socket;
 
-// A write that was done and not synced: what stood there before, zeros when `before` is NULL.
+// A completed but unsynced write. `before` holds the previous contents.
 typedef struct unsynced {
   struct unsynced *next;
   uint32_t host;
@@ -94,7 +94,7 @@ typedef struct unsynced {
 
 // A durable write; none when `length` is 0.
 typedef struct durable_write {
-  int copy;  // of the writer's descriptor
+  int copy;  // dup of the writer's descriptor
   int64_t offset;
   uint64_t length;
 } durable_write;
@@ -104,13 +104,13 @@ typedef struct world_driver world_driver;
 typedef struct world_host {
   world_driver *driver;
   bool is_gone;    // crashed
-  bool is_silent;  // ... with its machine
+  bool is_silent;  // ... and sends no resets
   cyc_disk_state disk;
   int64_t wall_offset;
   int32_t drift_ppm;
   cyc_file_operation *stalled;
   durable_write last_durable;
-  uint32_t last_listener;  // the socket that was connected to last, and is looked at first
+  uint32_t last_listener;  // cached result of the last listener lookup
 } world_host;
 
 struct cyc_world {
@@ -156,12 +156,12 @@ void world_on_deliver(cyc_world *w, const world_event *event);
 void world_on_connect(cyc_world *w, const world_event *event);
 void world_on_connected(cyc_world *w, const world_event *event);
 void world_start_connect(cyc_world *w, world_socket *s, const cyc_address *to);
-/// Whether there is something to receive, be it the end.
+/// Whether data, EOF or a reset is pending.
 bool world_has_input(const world_socket *s);
-/// Bytes taken, 0 at the end of the stream, -EAGAIN when there is nothing yet, or another -errno.
+/// Returns the bytes transferred, 0 at EOF, -EAGAIN if it would block, or another -errno.
 int world_receive(cyc_world *w, world_socket *s, uint8_t *bytes, size_t room);
 int world_send(cyc_world *w, world_socket *s, const struct iovec *vectors, uint32_t count);
-/// The descriptor of a connection that waits to be accepted, or -EAGAIN.
+/// The descriptor of the next connection in the backlog, or -EAGAIN.
 int world_accept(world_socket *s);
 void world_cut_sockets(cyc_world *w, uint32_t host, bool is_silent);
 void world_free_sockets(cyc_world *w);

@@ -10,10 +10,10 @@
 //   events[0..<n]  <-------------- one array per turn
 //   for each event: stream_begin/end, frames_next, send, close, ...
 //
-// Every function but cyc_waker_wake belongs to the one thread that called cyc_reactor_enable.
-// Connections, listeners and timers are named by 64-bit ids (slot | generation << 32): a stale id
-// is recognised and ignored, so callers need no bookkeeping of what closed in the meantime.
-// Functions that can fail return a negative errno. Nothing here calls back.
+// Call every function but cyc_waker_wake on the thread that called cyc_reactor_enable. Connections,
+// listeners and timers have 64-bit ids (slot | generation << 32). Stale ids are ignored, so callers
+// need not track what has closed. Functions that can fail return a negative errno. There are no
+// callbacks.
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -32,8 +32,8 @@ typedef enum cyc_family { CYC_FAMILY_IPV4, CYC_FAMILY_IPV6, CYC_FAMILY_LOCAL } c
 
 enum { CYC_PATH_BYTES = 108 };
 
-/// An IPv4 or IPv6 address with port, in network order where bytes, host order where numbers; or
-/// the path of a Unix socket, terminated, empty for a socket without a name.
+/// An IPv4 or IPv6 address (network byte order) with port and scope (host byte order), or the
+/// NUL-terminated path of a Unix socket, which is empty for an unnamed socket.
 typedef struct cyc_address {
   cyc_family family;
   uint8_t bytes[16];  ///< IPv4 uses the first four
@@ -50,57 +50,57 @@ void cyc_address_format(const cyc_address *address, char *out, size_t capacity);
 
 // ------------------------------------------------------------------------------------ reactor
 
-/// How to reach the kernel.
+/// The I/O backend.
 typedef enum cyc_io {
   CYC_IO_AUTO,   ///< io_uring, or epoll where the kernel refuses it
-  CYC_IO_URING,  ///< io_uring or nothing
+  CYC_IO_URING,  ///< io_uring, without fallback
   CYC_IO_EPOLL,
-  CYC_IO_SIMULATED,  ///< chosen by a world in the options, and only so
+  CYC_IO_SIMULATED,  ///< selected only by setting `world` in the options
 } cyc_io;
 
 typedef struct cyc_reactor_options {
   cyc_io io;
   uint32_t connections_max;     ///< accepted connections at a time; more are closed at once
-  uint32_t receive_blocks;      ///< blocks that may be lent to the kernel for streams
+  uint32_t receive_blocks;      ///< maximum number of provided buffers for stream connections
   uint32_t receive_block_size;  ///< <= CYC_BLOCK_LARGE
   uint32_t input_limit;         ///< unconsumed input of one stream connection, bytes
-  uint64_t send_high;           ///< a queue above this is reported drained ...
-  uint64_t send_low;            ///< ... when it has fallen to this
+  uint64_t send_high;           ///< high watermark: a send queue that exceeds it gets DRAINED ...
+  uint64_t send_low;            ///< ... when it falls to this low watermark
   uint64_t send_cap;            ///< a queue above this closes the connection
-  uint64_t flush_ns;            ///< how long a flushing close may take
+  uint64_t flush_ns;            ///< timeout of a flushing close
   uint32_t socket_send_buffer;  ///< SO_SNDBUF of every connection; 0 leaves it to the system
   uint32_t socket_receive_buffer;
   uint32_t keepalive_s;        ///< TCP_KEEPIDLE; 0: idle connections are not probed
   uint32_t unacknowledged_ms;  ///< TCP_USER_TIMEOUT; 0 leaves it to the system
-  cyc_world *world;  ///< NULL: the real one
-  uint32_t host;     ///< of the world
+  cyc_world *world;  ///< NULL unless simulated
+  uint32_t host;     ///< the simulated host
 } cyc_reactor_options;
 
 typedef struct cyc_reactor_statistics {
   uint64_t turns, enters, events;
   uint64_t receives, received_bytes, frames;
   uint64_t sends, sent_bytes, short_sends;
-  uint64_t copied_in_bytes;   ///< received bytes that had to be gathered
+  uint64_t copied_in_bytes;   ///< received bytes that were copied for reassembly
   uint64_t copied_out_bytes;  ///< sent bytes that were copied into tail blocks
   uint64_t accepted, refused_accepts, connects, closes;
-  // Reasons to wait.
-  uint64_t starved;        ///< receives that found no block
-  uint64_t capped;         ///< receives stopped since others starved while they took most blocks
+  // Backpressure and delays.
+  uint64_t starved;        ///< receives that found no provided buffer
+  uint64_t capped;         ///< receives stopped for exceeding their share while others starved
   uint64_t held_back;      ///< send queues that passed the high watermark
-  uint64_t queue_full;     ///< turns in which the kernel's queue could not take everything
-  uint64_t accept_rests;   ///< times accepting rested for want of descriptors or memory
-  uint64_t missed_ends;    ///< ends of connections that the kernel told of only when asked
-  // Reasons to close that are ours, or the peer's fault.
+  uint64_t queue_full;     ///< turns in which the submission queue was full
+  uint64_t accept_rests;   ///< accept backoffs for lack of descriptors or memory
+  uint64_t missed_ends;    ///< peer disconnects found only by polling, see uring.c
+  // Abnormal closes, by reason.
   uint64_t send_overflows, input_overflows, protocol_violations, out_of_buffers, resets;
   uint64_t tls_failures;
   uint64_t connect_timeouts, idle_timeouts, header_timeouts, stall_timeouts, flush_timeouts;
   uint64_t file_writes, file_bytes, file_reads, file_syncs;
   uint64_t wakes;
-  // Gauges: what is alive now. All zero after a stop.
+  // Gauges. All zero after shutdown.
   uint64_t connections, listeners, timers, operations;
 } cyc_reactor_statistics;
 
-/// Makes a reactor, not enabled yet. NULL with *error = errno of the failed step.
+/// Creates a disabled reactor. On failure returns NULL and sets *error to an errno.
 cyc_reactor *cyc_reactor_create(const cyc_reactor_options *options, cyc_pool *pool, int *error);
 
 /// Enables it on the calling thread, which owns the reactor from here on. 0 or -errno.
@@ -118,7 +118,7 @@ cyc_reactor_statistics cyc_reactor_report(const cyc_reactor *reactor);
 typedef struct cyc_backend {
   cyc_io io;       ///< URING, EPOLL or SIMULATED
   uint32_t flags;  ///< the ring's set-up flags that the kernel accepted (IORING_SETUP_*)
-  int refusal;     ///< errno of the refused io_uring when AUTO became EPOLL, else 0
+  int refusal;     ///< io_uring's errno if AUTO fell back to EPOLL, else 0
 } cyc_backend;
 
 /// The I/O backend; final once the reactor is enabled.
@@ -145,7 +145,7 @@ uint64_t cyc_reactor_next(const cyc_reactor *reactor);
 /// The descriptor that wakes a parked reactor; it lives until cyc_reactor_destroy.
 int cyc_reactor_waker(const cyc_reactor *reactor);
 
-/// Wakes the reactor of a waker: a WAKE event follows. The only function for any thread.
+/// Wakes the reactor; a WAKE event follows. The only function callable from any thread.
 void cyc_waker_wake(int waker);
 
 typedef enum cyc_event_kind {
@@ -157,10 +157,10 @@ typedef enum cyc_event_kind {
   CYC_EVENT_DRAINED,       ///< the send queue fell to the low watermark
   CYC_EVENT_CLOSED,        ///< last event of a connection; reason and result say why
   CYC_EVENT_LISTENER_CLOSED,  ///< last event of a listener
-  CYC_EVENT_REFUSED,       ///< an accepted connection failed in TLS; there is no other event of it
-  CYC_EVENT_FILE,          ///< a file operation ended; user = the operation's
+  CYC_EVENT_REFUSED,       ///< an accepted connection failed the TLS handshake; its only event
+  CYC_EVENT_FILE,          ///< a file operation completed; user = the operation's
   CYC_EVENT_TIMER,         ///< id = the timer
-  CYC_EVENT_WAKE,          ///< cyc_waker_wake was called, or a connection ended that never opened
+  CYC_EVENT_WAKE,          ///< cyc_waker_wake was called, or a connection closed before ACCEPTED
 } cyc_event_kind;
 
 typedef enum cyc_close_reason {
@@ -179,11 +179,11 @@ typedef enum cyc_close_reason {
 
 typedef struct cyc_event {
   uint64_t id;    ///< connection or timer
-  uint64_t user;  ///< what the caller gave with the listener, connection, timer or operation
+  uint64_t user;  ///< user data of the listener, connection, timer or operation
   cyc_block *block;
   uint32_t offset;
   uint32_t length;
-  int64_t result;  ///< FILE: bytes or -errno; CLOSED and REFUSED: the error behind it
+  int64_t result;  ///< FILE: bytes or -errno; CLOSED and REFUSED: the underlying error
   uint16_t kind;
   uint16_t reason;
 } cyc_event;
@@ -210,16 +210,16 @@ void cyc_reactor_poll_adaptively(cyc_reactor *reactor);
 /// connection as timed out.
 typedef struct cyc_deadlines {
   uint32_t idle_ms;    ///< without a byte in either direction
-  uint32_t header_ms;  ///< from accepting, or a message's first byte, until it is consumed or it is
-                       ///< known how much it needs; a paused connection is not measured
+  uint32_t header_ms;  ///< from accept, or a message's first byte, until the message is consumed or
+                       ///< its size is known; does not run while paused
   uint32_t stall_ms;   ///< with bytes queued, and none taken by the kernel
 } cyc_deadlines;
 
-/// Who else may listen on the address.
+/// Whether listeners share the address (SO_REUSEPORT).
 typedef enum cyc_sharing {
   CYC_SHARING_NONE,
-  CYC_SHARING_FIRST,   ///< nobody yet: refused when it is in use. Others may join afterwards
-  CYC_SHARING_JOINED,  ///< whoever shares it, too: the kernel spreads connections over them
+  CYC_SHARING_FIRST,   ///< fails if the address is in use; others may join later
+  CYC_SHARING_JOINED,  ///< joins other listeners; the kernel balances connections across them
 } cyc_sharing;
 
 typedef struct cyc_listen_options {
@@ -232,11 +232,11 @@ typedef struct cyc_listen_options {
   uint64_t user;
 } cyc_listen_options;
 
-/// Listens. *id names the listener, *bound is its address (the port that 0 became). 0 or -errno.
+/// Opens a listener. Sets *id, and *bound to its address with the actual port. 0 or -errno.
 int cyc_listener_open(cyc_reactor *reactor, const cyc_listen_options *options, uint64_t *id,
                       cyc_address *bound);
 
-/// Stops accepting; accepted connections stay, but for those still in the handshake of TLS.
+/// Stops accepting. Accepted connections stay open, except those still in the TLS handshake.
 /// LISTENER_CLOSED follows.
 void cyc_listener_close(cyc_reactor *reactor, uint64_t id);
 
@@ -245,7 +245,7 @@ typedef struct cyc_connect_options {
   cyc_deadlines deadlines;
   uint64_t timeout_ns;
   uint32_t frame_max;
-  cyc_tls_use security;  ///< needed during the call alone
+  cyc_tls_use security;  ///< read only during the call
   uint64_t user;
 } cyc_connect_options;
 
@@ -268,12 +268,12 @@ void cyc_connection_set_keepalive(const cyc_reactor *reactor, uint64_t id, uint3
 /// The peer's address; false when the connection is gone.
 bool cyc_connection_peer(const cyc_reactor *reactor, uint64_t id, cyc_address *out);
 
-/// Closes: at once, or after the send queue has gone out and the peer has seen the end (at most
-/// `flush_ns`). CLOSED follows in a later turn. The first reason given stays.
+/// Closes at once or, with `flush`, after the send queue is sent and the peer's EOF arrives (at
+/// most `flush_ns`). CLOSED follows in a later turn. The first reason given wins.
 void cyc_connection_close(cyc_reactor *reactor, uint64_t id, bool flush, cyc_close_reason reason);
 
-/// Ends our direction once the send queue is out, and goes on receiving. What is queued after this
-/// is dropped. When the peer's end has been settled, too, the connection closes as END_OF_INPUT.
+/// Half-closes once the send queue is sent, and keeps receiving. Later output is dropped. When the
+/// peer's EOF is also acknowledged, the connection closes with END_OF_INPUT.
 void cyc_connection_finish_output(cyc_reactor *reactor, uint64_t id);
 
 /// Closes everything and stops accepting; the events still come through turns.
@@ -291,17 +291,17 @@ void cyc_connection_resume(cyc_reactor *reactor, uint64_t id);
 
 // -------------------------------------------------------------------------------------- input
 
-/// Opens the input of a READABLE event: contiguous bytes from the first unconsumed one. NULL when
-/// there is nothing to offer (closed, paused, or fewer bytes than were asked for); otherwise
-/// stream_end must follow before any other event is looked at.
+/// Begins reading a READABLE event: returns contiguous bytes from the first unconsumed one, or NULL
+/// if the connection is closed, paused or has fewer than `needs` bytes. Unless NULL is returned,
+/// call stream_end before handling another event.
 const uint8_t *cyc_stream_begin(cyc_reactor *reactor, const cyc_event *event, uint32_t *length);
 
-/// Ends it: `consumed` bytes are done with; nothing is offered again before `needs` unconsumed
-/// bytes are there (0: any more). A `needs` above the input limit closes the connection.
+/// Ends the read and drops `consumed` bytes. Input is next offered when `needs` unconsumed bytes
+/// are buffered (0: on any new input). A `needs` above the input limit closes the connection.
 void cyc_stream_end(cyc_reactor *reactor, const cyc_event *event, uint32_t consumed,
                     uint32_t needs);
 
-/// Between begin and end: a slice of the offered bytes that outlives them, without a copy.
+/// Between begin and end: a zero-copy slice of the offered bytes that stays valid after end.
 cyc_slice cyc_stream_share(cyc_reactor *reactor, uint32_t offset, uint32_t length);
 
 /// Like cyc_stream_share, for arbitrary bytes. The slice has no block if the bytes are not part of
@@ -321,28 +321,28 @@ enum { CYC_SEALED_HEADER = 16, CYC_SEALED_VERSION = 1 };
 
 typedef enum cyc_sealed_fault {
   CYC_SEALED_WHOLE = 0,
-  CYC_SEALED_SIZE,             ///< shorter than a header, or not of the size it gives
+  CYC_SEALED_SIZE,             ///< shorter than a header, or the size field does not match
   CYC_SEALED_VERSION_UNKNOWN,  ///< not CYC_SEALED_VERSION
-  CYC_SEALED_DAMAGED,          ///< the checksum is another
+  CYC_SEALED_DAMAGED,          ///< checksum mismatch
 } cyc_sealed_fault;
 
-/// Writes the 16 bytes of header that go in front of a payload.
+/// Writes the 16-byte header for a payload.
 void cyc_sealed_write(uint8_t *to, uint16_t kind, const uint8_t *payload, size_t length);
 
-/// Verifies a whole frame; *kind is set when it is whole. The payload starts at CYC_SEALED_HEADER.
+/// Verifies a complete frame and sets *kind if it is valid. The payload is at CYC_SEALED_HEADER.
 cyc_sealed_fault cyc_sealed_check(const uint8_t *frame, size_t size, uint16_t *kind);
 
 // ------------------------------------------------------------------------------------- output
 
-/// Queues a slice and takes over its reference, also when the connection is gone.
+/// Queues a slice and consumes its reference, even if the connection is gone.
 void cyc_send_slice(cyc_reactor *reactor, uint64_t id, cyc_slice slice);
 
 /// Queues a copy, made in the connection's tail block.
 void cyc_send_copy(cyc_reactor *reactor, uint64_t id, const void *bytes, size_t length);
 
-/// Room for `length` contiguous bytes at the end of the queue; NULL when the connection is gone or
-/// memory is short (which closes it). cyc_send_commit queues the first `used` of them, and nothing
-/// else may be queued on the connection in between.
+/// Reserves `length` contiguous bytes at the end of the queue. NULL if the connection is gone or
+/// allocation fails (which closes it). cyc_send_commit queues the first `used` bytes; nothing else
+/// may be queued on the connection in between.
 uint8_t *cyc_send_reserve(cyc_reactor *reactor, uint64_t id, size_t length);
 void cyc_send_commit(cyc_reactor *reactor, uint64_t id, size_t used);
 
@@ -354,13 +354,13 @@ uint64_t cyc_send_queued(const cyc_reactor *reactor, uint64_t id);
 
 // -------------------------------------------------------------------------------------- files
 
-/// Writes slices in order at `offset` as one vectored write, durable (RWF_DSYNC) when asked for,
-/// continued when the kernel writes less. Takes over the slices' references. FILE follows.
+/// Writes slices in order at `offset` as one vectored write, with RWF_DSYNC if `durable`. Short
+/// writes are continued. Consumes the slices' references. FILE follows.
 int cyc_file_write(cyc_reactor *reactor, int fd, const cyc_slice *slices, uint32_t count,
                    int64_t offset, bool durable, uint64_t user);
 
-/// Reads up to `length` bytes, fewer only at the end of the file. FILE follows; unless it failed,
-/// with a block that holds them from its start and one reference to it for the caller.
+/// Reads `length` bytes, or fewer at EOF. FILE follows. On success its block holds the bytes from
+/// offset 0, and the caller owns one reference to it.
 int cyc_file_read(cyc_reactor *reactor, int fd, uint32_t length, int64_t offset, uint64_t user);
 
 /// fdatasync. FILE follows.
@@ -371,15 +371,15 @@ int cyc_file_allocate(int fd, int64_t offset, int64_t length);
 
 // ------------------------------------------------------------------------------------- timers
 
-/// Schedules a TIMER event at a monotonic time. Timers that are due together come in the order of
-/// their deadlines, then of their scheduling. 0 when memory is short.
+/// Schedules a TIMER event at a monotonic time. Timers fire in deadline order, with ties in
+/// scheduling order. Returns 0 if out of memory.
 uint64_t cyc_timer_add(cyc_reactor *reactor, uint64_t deadline_ns, uint64_t user);
 
-/// Cancels a timer, even one whose event is collected but not yet settled. Returns false if it was
-/// already settled or cancelled, or never existed.
+/// Cancels a timer, even one whose event is emitted but not yet acknowledged. Returns false if it
+/// was already acknowledged or cancelled, or never existed.
 bool cyc_timer_cancel(cyc_reactor *reactor, uint64_t id);
 
-/// Settles a TIMER event; false when the timer was cancelled since the event was collected.
+/// Acknowledges a TIMER event. False if the timer was cancelled after the event was emitted.
 bool cyc_timer_settle(cyc_reactor *reactor, uint64_t id);
 
 /// Names the calling thread, for debuggers and perf; cut to 15 bytes.

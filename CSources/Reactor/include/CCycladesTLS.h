@@ -1,7 +1,7 @@
 #pragma once
 
-// TLS for the connections of a reactor: 1.2 and 1.3, by OpenSSL. A package that is built without
-// the trait TLS has no OpenSSL; then cyc_tls_create refuses, and nothing else here is called.
+// TLS 1.2 and 1.3 for reactor connections, using OpenSSL. A build without the TLS trait has no
+// OpenSSL: cyc_tls_create fails, and nothing else here is called.
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@ typedef struct cyc_tls cyc_tls;
 /// certificate that chains to them. With NULL, clients need none and servers are verified against
 /// the system's roots.
 ///
-/// The files are read again when they have changed, once a second at most, for new connections.
+/// Changed files are reloaded for new connections, at most once a second.
 ///
 /// Returns one reference, or NULL with a one-line reason in `error`.
 cyc_tls *cyc_tls_create(const char *certificate, const char *key, const char *roots, char *error,
@@ -27,7 +27,7 @@ void cyc_tls_release(cyc_tls *tls);
 /// in use and `error` gets a one-line reason; otherwise `error` becomes empty.
 void cyc_tls_refresh(cyc_tls *tls, char *error, size_t capacity);
 
-/// When the first of the certificate in use and its intermediates expires, in seconds since 1970;
+/// The earliest expiry of the current certificate and its intermediates, in seconds since 1970;
 /// 0 without a certificate.
 int64_t cyc_tls_expiry(cyc_tls *tls);
 
@@ -37,9 +37,9 @@ void cyc_tls_require_mutual(cyc_tls *tls, char *error, size_t capacity);
 
 /// How an outgoing connection is secured.
 typedef struct cyc_tls_use {
-  cyc_tls *tls;      ///< NULL: not at all
-  bool is_any;       ///< whatever the certificate names
-  const char *name;  ///< the host that it has to name; NULL: the address connected to
+  cyc_tls *tls;      ///< NULL: plaintext
+  bool is_any;       ///< skip hostname verification
+  const char *name;  ///< hostname to verify; NULL: the address connected to
 } cyc_tls_use;
 
 /// Writes the message for the result of an event that reports a failed handshake.

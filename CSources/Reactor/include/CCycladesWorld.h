@@ -6,15 +6,15 @@
 // unchanged, on one thread and at full speed. One seed determines all random choices, so a run
 // repeats to the byte; `cyc_world_digest` verifies that.
 //
-//   advance ----> the next event of the world is due: bytes arrive, a disk is done, ...
-//   turn(s) ----> the reactors that this concerns, and those whose timers are due, take turns
-//                 until nobody has anything to do at this instant
+//   advance ----> runs the world's next event: bytes arrive, a disk operation completes, ...
+//   turn(s) ----> the affected reactors, and those whose timers are due, take turns
+//                 until none has work left at this instant
 //
-// A host has one reactor at a time, and the address 10.0.(host / 256).(host % 256). Streams between
-// hosts are as TCP's: in order and whole, or reset. Files are real ones; what was written to them
-// and not synced, or was on its way, may be lost in a crash, in sectors of 4 KiB.
+// A host has one reactor at a time, and the address 10.0.(host / 256).(host % 256). Streams behave
+// like TCP: reliable and ordered, or reset. Files are real. A crash may lose unsynced and in-flight
+// writes, in 4 KiB sectors.
 //
-// Not modelled: names of files (they are durable at once) and Unix sockets.
+// Not modelled: directory entries (they are durable at once) and Unix sockets.
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,20 +24,20 @@ typedef struct cyc_world cyc_world;
 typedef struct cyc_world_options {
   uint64_t seed;
   uint32_t hosts;             ///< hosts are numbered from 0
-  uint64_t latency_ns;        ///< of the network, one way: at least this ...
-  uint64_t latency_spread_ns; ///< ... and up to this much more; once in a hundred ten times that
-  uint64_t disk_ns;           ///< likewise for one operation of a disk
+  uint64_t latency_ns;        ///< minimum one-way network latency
+  uint64_t latency_spread_ns; ///< maximum jitter; 1 % of delays add up to ten times as much
+  uint64_t disk_ns;           ///< likewise for one disk operation
   uint64_t disk_spread_ns;
-  uint32_t short_ppm;         ///< sends that are taken in part, in millionths
-  bool disks_lie;             ///< what is called durable is not: a simulation must find that
+  uint32_t short_ppm;         ///< rate of short sends, in ppm
+  bool disks_lie;             ///< durable writes are left unsynced; a simulation must detect this
   bool loses_sectors;         ///< a crash may also destroy a sector of the last durable write
 } cyc_world_options;
 
 typedef enum cyc_disk_state {
   CYC_DISK_WELL,
-  CYC_DISK_FULL,     ///< writes end with ENOSPC
-  CYC_DISK_FAILING,  ///< writes and syncs end with EIO
-  CYC_DISK_STALLED,  ///< nothing ends until it is well again
+  CYC_DISK_FULL,     ///< writes fail with ENOSPC
+  CYC_DISK_FAILING,  ///< writes and syncs fail with EIO
+  CYC_DISK_STALLED,  ///< no operation completes until the state changes
 } cyc_disk_state;
 
 typedef struct cyc_world_statistics {
@@ -45,7 +45,7 @@ typedef struct cyc_world_statistics {
   uint64_t disk_operations, torn_writes, lost_sectors;
 } cyc_world_statistics;
 
-/// NULL when memory is short.
+/// Returns NULL if out of memory.
 cyc_world *cyc_world_create(const cyc_world_options *options);
 
 /// Call it only after all the world's reactors are destroyed.
@@ -58,15 +58,15 @@ uint64_t cyc_world_now(const cyc_world *world);
 /// false, with the clock at `until`, if there was none.
 bool cyc_world_advance(cyc_world *world, uint64_t until);
 
-/// A random number of the world's one sequence.
+/// The next number of the world's seeded sequence.
 uint64_t cyc_world_random(cyc_world *world);
 
-/// A hash over all that happened, in order, with all bytes that were sent.
+/// A hash of all events, in order, and of all bytes sent.
 uint64_t cyc_world_digest(const cyc_world *world);
 
 cyc_world_statistics cyc_world_report(const cyc_world *world);
 
-/// Whether what `from` sends reaches `to`. What is sent meanwhile arrives later.
+/// Blocks or unblocks the link `from` -> `to`. Blocked data is delayed, not lost.
 void cyc_world_block(cyc_world *world, uint32_t from, uint32_t to, bool is_blocked);
 
 /// Resets every connection between two hosts.
@@ -77,7 +77,7 @@ void cyc_world_set_disk(cyc_world *world, uint32_t host, cyc_disk_state state);
 /// Sets a host's clock errors: an offset of the wall clock, and a drift of both clocks in ppm.
 void cyc_world_set_clock(cyc_world *world, uint32_t host, int64_t offset_ns, int32_t drift_ppm);
 
-/// Kills the host's processes. Its reactor can only be shut down now: every operation completes as
+/// Kills the host's processes. Its reactor can only be shut down now: every operation fails or is
 /// cancelled. With `is_silent` the machine fails too, so that peers get no reset.
 void cyc_world_crash(cyc_world *world, uint32_t host, bool is_silent);
 
