@@ -30,9 +30,9 @@ extension NodesCommand {
       } else {
         let join = "join \(id) ?" + (zone.map { " \($0)" } ?? "")
         terminal.line(Plan.describe(try await target.plan([join]).placed(as: report)))
+        terminal.line("Node \(id) has not joined yet. If it is already starting, just wait.")
         terminal.line(
-          "Node \(id) has not joined yet. Unless it is starting, start it on its machine: "
-            + "cyclades serve --id \(id) --join \(target.connect)"
+          "Start it on its machine: cyclades serve --id \(id) --join \(target.connect)"
             + (zone.map { " --zone \($0)" } ?? "")
             + " --listen HOST:PORT --plain HOST:PORT --peer-listen HOST:PORT --data FOLDER")
       }
