@@ -38,8 +38,6 @@ extension NodeCluster {
     expectEventually("shards do not move after disks were replaced", isWhole)
   }
 
-  private var existingNodes: [Int] { nodes.indices.filter { nodes[$0].exists } }
-
   private func addUnusedNode() {
     guard failure == nil, let index = simulatedOperator?.takeUnusedNode() else { return }
     note("node \(index + 1) joins")

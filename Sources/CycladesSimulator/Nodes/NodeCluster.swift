@@ -139,9 +139,11 @@ final class NodeCluster {
     World.address(of: index, port: Self.plainPort)
   }
 
-  /// One of the nodes that have a machine, whether it runs or not.
+  /// The nodes that have a machine, whether they run or not.
+  var existingNodes: [Int] { nodes.indices.filter { nodes[$0].exists } }
+
   func someNode() -> Int {
-    let existing = nodes.indices.filter { nodes[$0].exists }
+    let existing = existingNodes
     return existing[random.index(below: existing.count)]
   }
 
@@ -409,7 +411,7 @@ final class NodeCluster {
   }
 
   private func state() -> String {
-    nodes.indices.filter { nodes[$0].exists }.map { index in
+    existingNodes.map { index in
       guard let store = nodes[index].store else { return "\n  node \(index + 1) is down" }
       let report = store.status
       let plan = (report.shards + (report.spares ?? [])).map { "\($0.id) on \($0.planned ?? [])" }

@@ -19,8 +19,8 @@ final class SimulatedBackups: Endpoint {
   var isEnded = false
   private unowned let cluster: NodeCluster
   private var export: ClusterExport?
-  /// The node that the backup was given, until it has learned of the others.
-  private var entry: Int?
+  /// The nodes that the backup has asked for the layout. It knows no others.
+  private var known: Set<SocketAddress> = []
   private var record: (([String: [UInt8]]) -> Void)?
   private var parts: [Int: [[UInt8]]] = [:]
   private var connections: [ConnectionID: Connection] = [:]
@@ -44,7 +44,7 @@ final class SimulatedBackups: Endpoint {
     let (node, isConsistent) = (cluster.someNode(), cluster.random.chance(500))
     cluster.note(
       "a \(isConsistent ? "consistent" : "shard-by-shard") backup begins at node \(node + 1)")
-    entry = node
+    known = []
     export = ClusterExport(
       through: cluster.plainAddress(node), isConsistent: isConsistent, now: reactor.now,
       plantedBug: cluster.options.plantedBug)
@@ -67,7 +67,10 @@ final class SimulatedBackups: Endpoint {
     case .retry(let delay, let cause):
       cluster.note("the backup retries: \(cause)")
       closeAll()
-      if let entry, !cluster.nodes[entry].exists { return scheduleNext() }
+      guard cluster.existingNodes.map(cluster.plainAddress).contains(where: known.contains) else {
+        cluster.note("all nodes that the backup knows are gone")
+        return scheduleNext()
+      }
       reactor.schedule(after: delay) { [weak self] in self?.advance([]) }
     case .finish(let copies):
       closeAll()
@@ -105,7 +108,9 @@ final class SimulatedBackups: Endpoint {
 
   private func ask(_ requests: [ClusterExport.Request], within limit: Duration) {
     (self.requests, answers) = (requests, requests.map { _ in nil })
-    if Set(requests.map(\.link.address)).count > 2 { entry = nil }
+    for request in requests where request.words.last == "STATUS" {
+      known.insert(request.link.address)
+    }
     // A longer wait for a machine that is off would outlast the run.
     timeout = reactor.schedule(after: min(limit, .seconds(5))) { [weak self] in
       guard let self else { return }
