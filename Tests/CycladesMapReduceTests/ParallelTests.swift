@@ -18,10 +18,15 @@ struct Witness: ReducingJob {
     quorum = Int(arguments[1]) ?? 1
   }
 
-  private func begin(_ phase: String) {
-    let name = "\(folder)/\(phase)-\(UInt64.random(in: 0...(.max)))"
+  private func mark(_ event: String) {
+    let name = "\(folder)/\(event)-\(UInt64.random(in: 0...(.max)))"
     close(unsafe open(name, O_CREAT | O_WRONLY, 0o600))
+  }
+
+  private func begin(_ phase: String) {
+    mark(phase)
     for _ in 0..<3000 where Witness.count(phase, in: folder) < quorum { usleep(10_000) }
+    if Witness.count(phase, in: folder) < quorum { mark("alone") }
   }
 
   static func count(_ phase: String, in folder: String) -> Int {
@@ -64,11 +69,10 @@ struct ParallelTests {
     var configuration = try configuration(folder, quorum: 2)
     configuration.threads = 2
     configuration.workers = workers
-    let start = ContinuousClock.now
     let summary = try MapReduce.run(
       configuration, jobs: customJobs, launch: testLaunch, logger: quiet)
-    // Nobody waited in vain, which takes thirty seconds.
-    #expect(.now - start < .seconds(25) && summary.outputRecords == 48_000)
+    #expect(Witness.count("alone", in: folder.file("seen")) == 0)
+    #expect(summary.outputRecords == 48_000)
   }
 
   @Test("without failures every map and reduce runs once", arguments: [0, 2])
