@@ -8,6 +8,9 @@ import Testing
 struct ClusterTests {
   /// Copies of a text of 300 KB, and what their words count to: so many times what those of one do.
   private func text(_ folder: TemporaryFolder, copies: Int = 10) throws -> [UInt8] {
+    // A large input only keeps a job running while a fault strikes. Under ThreadSanitizer, each
+    // megabyte takes a second.
+    let copies = isSanitized ? min(copies, 40) : copies
     let (licenses, text) = ("/usr/share/common-licenses/*", folder.file("text"))
     _ = try shell("for i in $(seq \(copies)); do cat \(licenses); done > '\(text)'")
     let counts = try folder.write("counts", coreutilsWordCount(licenses))
