@@ -250,7 +250,7 @@ NIGHTLY := sanitize upgrade-test dependent long-tests engines chart bugs redis-t
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
   redis-py-tests applications crash-states test-tooling test-bench
 
-# Sizes that fit into two hours on two cores. The command line overrides them.
+# Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
 nightly: export NIGHTLY_SEEDS := 200
 nightly: export STEADY_SEEDS := 2000
