@@ -15,7 +15,7 @@ built() {
     echo "==> building the release $release" >&2
     mkdir -p "$tree"
     git archive "$release" | tar --extract --directory "$tree"
-    # Optimising would take several times as long as the build and the test together.
+    # Unoptimised, which builds faster: the test checks compatibility, not speed.
     make -C "$tree" build BUILD_FLAGS="-debug-info-format none -Xswiftc -Onone" >"$tree/build.log" 2>&1 \
       || { tail -n 40 "$tree/build.log" >&2; exit 1; }
   fi
