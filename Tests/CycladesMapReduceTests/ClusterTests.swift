@@ -143,6 +143,20 @@ struct ClusterTests {
     #expect(try outputLines(folder.file("out")) == expected)
   }
 
+  @Test("a job that overwrites its output waits for a leader like any other")
+  func overwriteWaits() throws {
+    let folder = try TemporaryFolder()
+    let expected = try text(folder, copies: 1)
+    let cluster = try TestCluster(workers: 1)
+    for node in cluster.nodes.dropFirst() { kill(node, SIGSTOP) }
+    _ = try startJob(folder, cluster, "--overwrite")
+    _ = try shell("until grep -q -e leader -e ^exit '\(folder.file("log"))'; do sleep 0.1; done")
+    for node in cluster.nodes.dropFirst() { kill(node, SIGCONT) }
+    let log = try waitForEnd(folder)
+    #expect(log.hasSuffix("exit 0\n"), "\(log)")
+    #expect(try outputLines(folder.file("out")) == expected)
+  }
+
   @Test("a stopped worker is worked around")
   func stoppedWorker() throws {
     let folder = try TemporaryFolder()
@@ -161,10 +175,12 @@ struct ClusterTests {
   }
 
   /// Starts a job in the background; its process, which writes to the file "log".
-  private func startJob(_ folder: TemporaryFolder, _ cluster: TestCluster) throws -> pid_t {
+  private func startJob(_ folder: TemporaryFolder, _ cluster: TestCluster, _ more: String = "")
+    throws -> pid_t
+  {
     let log = folder.file("log")
     let output = try shell(
-      "('\(program)' mapreduce \(wordcount(folder)) --cluster \(cluster.addresses) & echo $!; "
+      "('\(program)' mapreduce \(wordcount(folder, more)) --cluster \(cluster.addresses) & echo $!; "
         + "wait $!; echo exit $? >> '\(log)') > '\(log)' 2>&1 & sleep 0.1; head -n 1 '\(log)'")
     return try #require(pid_t(String(decoding: output, as: UTF8.self).filter(\.isNumber)))
   }

@@ -34,6 +34,7 @@ final class ClusterDriver {
   private static let warningTicks = 40
   private static let timeoutTicks = 600
   private static let heartbeatTicks = 10
+  static let leaderTimeout = Duration.milliseconds(100 * timeoutTicks)
 
   init(
     _ job: PlannedJob, id: UInt64, build: UInt64, folder: any JobOutput, nodes: [SocketAddress],

@@ -34,6 +34,20 @@ public struct JobCluster: Sendable {
   public func cancel(_ job: UInt64, logger: Logger) throws -> Bool {
     try LeaderRequest(Frame(.cancelJob, job: job), .cancelled).send(nodes, logger).extra == 1
   }
+
+  /// Waits for a leader as long as a driver does, but only while some node is running.
+  fileprivate func awaitLeader(_ cancellation: JobCancellation, _ logger: Logger) throws {
+    let deadline = Instant.current() + ClusterDriver.leaderTimeout
+    while true {
+      let request = LeaderRequest(Frame(.listJobs, job: 0), .jobs)
+      do {
+        _ = try request.send(nodes, logger, cancellation)
+        return
+      } catch  where request.foundNoLeader && Instant.current() < deadline {
+        logger.warning("the cluster has no reachable leader yet; waiting")
+      }
+    }
+  }
 }
 
 /// A single request to the leader.
@@ -41,13 +55,17 @@ private final class LeaderRequest {
   private let frame: Frame
   private let kind: FrameKind
   private var result: Result<Frame, MapReduceError>?
+  /// Whether it timed out although some node was running.
+  private(set) var foundNoLeader = false
 
   init(_ frame: Frame, _ kind: FrameKind) {
     self.frame = frame
     self.kind = kind
   }
 
-  func send(_ nodes: [SocketAddress], _ logger: Logger) throws -> Frame {
+  func send(
+    _ nodes: [SocketAddress], _ logger: Logger, _ cancellation: JobCancellation = JobCancellation()
+  ) throws -> Frame {
     guard !nodes.isEmpty else {
       throw MapReduceError(
         .usage, "no cluster address given; specify at least one node with --cluster")
@@ -70,8 +88,14 @@ private final class LeaderRequest {
               : MapReduceError(.protocolViolation, "unexpected '\(answer.kind)' reply from a node"))
       )
     }
+    func watch() {
+      if cancellation.isCancelled { return end(.failure(JobCancellation.error)) }
+      _ = reactor.schedule(after: .milliseconds(100), watch)
+    }
     link.start()
+    _ = reactor.schedule(after: .zero, watch)
     _ = reactor.schedule(after: .seconds(5)) {
+      self.foundNoLeader = link.wasConnected
       let reason = link.connectionFailure.map { " (\($0))" } ?? ""
       end(
         .failure(
@@ -110,7 +134,7 @@ extension MapReduce {
     }
     return try PlannedJob.run(configuration, jobs: jobs, cancellation: cancellation) { job in
       // Make sure the cluster is reachable before removing the old output.
-      if configuration.overwrites { _ = try cluster.jobs(logger: logger) }
+      if configuration.overwrites { try cluster.awaitLeader(cancellation, logger) }
       let build = try WorkerProcess.buildDigest(of: "/proc/self/exe")
       let id = job.jobLogID(build: build, exactly: true)
       return try job.withOutput(jobLogID: id, logger: logger) { folder in

@@ -31,6 +31,8 @@ final class NodeLink: Endpoint {
   private var isServed = false
   /// Whether a leader has ever answered.
   private(set) var wasServed = false
+  /// Whether any node has ever accepted a connection.
+  private(set) var wasConnected = false
 
   /// The delay between connection attempts, and the timeout in ticks of 250 ms. Nodes send a
   /// heartbeat twice a second.
@@ -81,6 +83,7 @@ final class NodeLink: Endpoint {
   func opened(_ connection: ConnectionID) {
     guard connection == self.connection else { return }
     isOpen = true
+    wasConnected = true
     silentTicks = 0
     greet()
   }
