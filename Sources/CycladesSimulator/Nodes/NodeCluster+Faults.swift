@@ -126,6 +126,7 @@ extension NodeCluster {
   private func fillDisks(_ indices: [Int], _ outage: Duration) {
     statistics.diskFaults += 1
     note("the disks of nodes \(indices.map { $0 + 1 }) have no free space for \(outage)")
+    workload.mayLackSpace = true
     for index in indices { world.freeBytes[index] = 0 }
     schedule(after: outage) { [unowned self] in
       for index in indices { world.freeBytes[index] = nil }

@@ -106,7 +106,8 @@ final class RegisterClient: Endpoint {
     let code = error.prefix { $0 != " " }
     note("gets the error \(code)")
     switch code {
-    case "CLUSTERDOWN", "TRYAGAIN", "OOM":
+    case "CLUSTERDOWN", "TRYAGAIN",
+      "OOM" where cluster.workload.mayLackSpace:
       cluster.statistics.refused += 1
       cluster.history.abandon(current)
     case "UNKNOWNOUTCOME":

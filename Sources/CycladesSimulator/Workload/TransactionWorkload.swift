@@ -21,6 +21,8 @@ package final class TransactionWorkload: Workload {
   package private(set) var doneCount = 0
   /// Whether to check the hold of a backup, which stops all writes only while there are several shards.
   package var checksHolds = false
+  /// Whether a disk has been full, so that writes may be refused.
+  package var mayLackSpace = false
   /// Of a thousand requests, how many read all keys.
   package var scanRate = 40
   package var trace: ((String) -> Void)?
@@ -205,9 +207,8 @@ package final class TransactionWorkload: Workload {
 
   func outcome(of reply: StoreReply?) -> AppendHistory.Outcome {
     guard case .error(let error) = reply else { return reply == nil ? .unknown : .done }
-    if ["CLUSTERDOWN", "TRYAGAIN", "NOSESSION", "OOM", "EXECABORT"].contains(error.kind) {
-      return .notDone
-    }
+    if ["CLUSTERDOWN", "TRYAGAIN", "NOSESSION"].contains(error.kind) { return .notDone }
+    if mayLackSpace, ["OOM", "EXECABORT"].contains(error.kind) { return .notDone }
     if !["UNKNOWNOUTCOME", "REPLYLOST"].contains(error.kind) {
       fail("a client got an unexpected error: \(error)")
     }
