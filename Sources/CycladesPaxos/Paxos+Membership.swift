@@ -216,6 +216,10 @@ extension Paxos {
   /// Whether a change is proposed and not yet in force.
   var isChanging: Bool { schedule.next != nil || proposer.change > commit }
 
+  /// Whether this leader may be the only replica that durably knows the current membership to be in
+  /// force. Without this leader, the others would still need the votes of the previous members.
+  package var isMembershipUnconfirmed: Bool { role == .leader && commit < proposer.opening }
+
   /// Handles a membership that was just decided in slot `commit`.
   mutating func decided(_ membership: Membership) {
     let window = mutation.contains(.ignoreAlpha) ? 1 : configuration.window

@@ -61,6 +61,22 @@ import Testing
     #expect(node.persisted.contains { $0.commit >= 5 })
   }
 
+  @Test("a membership is unconfirmed until a quorum has logged that it is in force")
+  func confirmation() throws {
+    var node = try leader()
+    _ = try node.propose(members: four)
+    _ = node.sync()
+    _ = node.receive(.accepted(ballot(1, 1), through: 2), from: 2)
+    _ = node.receive(.promise(ballot(1, 1), from: 6, commit: 2, entries: []), from: 2)
+    _ = node.sync()
+    _ = node.receive(.accepted(ballot(1, 1), through: node.core.last), from: 2)
+    _ = node.sync()
+    #expect(node.core.schedule.current.number == 1)
+    #expect(node.core.isMembershipUnconfirmed, "only the leader's log says so")
+    _ = node.receive(.accepted(ballot(1, 1), through: node.core.last), from: 2)
+    #expect(!node.core.isMembershipUnconfirmed)
+  }
+
   @Test("one change at a time, only by a leader, only to members with a live quorum")
   func refusals() throws {
     func code(_ body: () throws -> Void) -> PaxosError.Code? {

@@ -31,6 +31,8 @@ public struct GroupStatus: Sendable {
   /// How far log time is ahead of the cluster's clock, in seconds, after clocks were wrong.
   /// Absolute deadlines expire that much too early.
   public var secondsAhead = 0
+  /// Whether this node leads, and no quorum has logged yet that `membership` is in force.
+  package var isMembershipUnconfirmed = false
 }
 
 /// One peer as this node sees it.

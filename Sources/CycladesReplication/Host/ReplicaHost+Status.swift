@@ -17,7 +17,8 @@ extension ReplicaHost {
       ballot: core?.ballot ?? .zero, commit: core?.commit ?? 0, applied: core?.applied ?? 0,
       last: core?.last ?? 0, isQuiet: core?.isQuiet ?? true,
       forgetful: core.map { forgetful($0.schedule.newest) } ?? [],
-      secondsAhead: member(index)?.secondsAhead ?? 0)
+      secondsAhead: member(index)?.secondsAhead ?? 0,
+      isMembershipUnconfirmed: core?.isMembershipUnconfirmed ?? false)
   }
 
   /// Why the last handshake with a peer was refused, and its announcement if that was readable;

@@ -84,6 +84,7 @@ final class ChangeProposer {
     if [.done, .refused].contains(response.state), !replica.hasPassed(call.barrier) {
       return ChangeResponse(state: .waiting, reason: "the leader has not heard from a quorum")
     }
+    if response.state == .done, replica.core.isMembershipUnconfirmed { return Self.notInForce }
     return response
   }
 

@@ -135,6 +135,9 @@ struct ClusterStatus {
         usedBytes: parts.total(\.usedBytes), limitBytes: store.memory.limit,
         residentBytes: residentBytes()),
       mapPlanned: map?.voters())
+    if parts.contains(where: { $0.groups.contains(where: \.isMembershipUnconfirmed) }) {
+      report.hasUnconfirmedMembership = true
+    }
     if cluster.rebalancer?.isWaitingToJoin == true { report.waits = [report.joinWait] }
     report.waits = report.correctedWaits
     return report

@@ -158,7 +158,8 @@ public struct StatusReport: Codable, Sendable, Equatable {
   /// release.
   public var mapLeader: UInt32?
   /// In a report merged from several nodes: whether the members of every shard and of the map come
-  /// from their leaders. Other nodes may lag, or have no replica and guess.
+  /// from their leaders, and a quorum has logged them. Other nodes may lag, or have no replica and
+  /// guess.
   public var isConfirmed: Bool?
   /// The reporting node's log.
   public var log: Log
@@ -166,6 +167,9 @@ public struct StatusReport: Codable, Sendable, Equatable {
   public var memory: Memory?
   /// The nodes that should vote on the cluster map; `nil` without a map, and from older releases.
   package var mapPlanned: [UInt32]?
+  /// `true` if the reporting node leads a group in which no quorum has logged yet that the
+  /// membership is in force. The previous members may still be needed.
+  package var hasUnconfirmedMembership: Bool?
   /// What joins, moves, splits and merges wait for; `nil` if nothing waits, and from older releases.
   package var waits: [Wait]?
 

@@ -44,7 +44,7 @@ extension StatusReport {
     spares = spares?.map(corrected)
     let mapLeading = reports.first { $0.mapLeader == $0.node }
     isConfirmed =
-      mapLeading != nil
+      mapLeading != nil && !reports.contains { $0.hasUnconfirmedMembership == true }
       && (shards + (spares ?? [])).allSatisfy { reports.views(of: $0.id).last?.role == "leader" }
     // A node that has no copy of the map yet may know who leads it, and knows no voter.
     if let best = mapLeading

@@ -63,6 +63,9 @@ struct StatusReportTests {
     leader.shards[0].role = "leader"
     survey.correct(by: [asked, wiped, leader])
     #expect(survey.isConfirmed == true)
+    leader.hasUnconfirmedMembership = true
+    survey.correct(by: [asked, wiped, leader])
+    #expect(survey.isConfirmed == false, "the followers may still need the drained node's vote")
   }
 
   @Test("what is not a report is a typed error", arguments: ["", "{}", "-ERR no", "[1]"])

@@ -38,7 +38,7 @@ struct GroupReport: Codable {
   /// The members in force, in order of preference.
   var voters: [UInt32]
   var learners: [UInt32]
-  /// Whether another membership is decided and not yet in force.
+  /// Whether a membership is decided, and no quorum has logged yet that it is in force.
   var isChanging: Bool
   /// The epoch of the leader's map.
   var epoch: UInt64

@@ -121,7 +121,8 @@ extension GroupReport {
     self.init(
       leader: host.configuration.node.rawValue, voters: voters.map(\.rawValue),
       learners: members.filter { !$0.kind.votes }.map(\.id.rawValue),
-      isChanging: status.nextMembership != nil, epoch: tracker.map.epoch,
+      isChanging: status.nextMembership != nil || status.isMembershipUnconfirmed,
+      epoch: tracker.map.epoch,
       unreachable: awaited.filter { !host.reachableNodes.contains($0) }.map(\.rawValue))
   }
 }
