@@ -5,13 +5,13 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
 import flame
 import store_parts
 from figures import CPU, RATIO, Change, Figure, Run, read_run
+from harness import wait_for
 from loads import LOADS
 from servers import Failure
 
@@ -45,8 +45,7 @@ class SuiteTests(unittest.TestCase):
     def test_an_interrupt_leaves_nothing_behind(self):
         command = [*BENCH, "--only", "memory", "--output", self.folder]
         with subprocess.Popen(command, stderr=subprocess.PIPE) as bench:
-            while bench.poll() is None and not list(self.folder.glob("data-*/*/appendonlydir")):
-                time.sleep(0.01)
+            wait_for(lambda: bench.poll() is not None or list(self.folder.glob("data-*/*/appendonlydir")))
             servers = Path(f"/proc/{bench.pid}/task/{bench.pid}/children").read_text().split()
             bench.send_signal(signal.SIGTERM)
             self.assertNotIn(b"Traceback", bench.communicate()[1])

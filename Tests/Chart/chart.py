@@ -12,11 +12,12 @@ import unittest
 import boto3
 import redis
 from control_plane import start_control_plane
+from harness import wait_for
 from kubelet import GATEWAY, UNVERIFIED, Kubelet, api
 from nodes import ROOT, NodeTest, get
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from support import CYCLADES, wait_for
+from support import CYCLADES
 
 CHART = ROOT / "Packaging/helm"
 NAME = "db-cyclades"
@@ -92,7 +93,7 @@ class ChartTest(NodeTest):
 
     def wait(self, condition):
         try:
-            wait_for(lambda: self.assertEqual(self.kubelet.failures, []) or condition(), 180)
+            wait_for(lambda: self.assertEqual(self.kubelet.failures, []) or condition(), seconds=180)
         except AssertionError:
             for pod in list(self.kubelet.pods.values())[-8:]:
                 probe = get(pod.address, 7301, "/readyz", tls=UNVERIFIED)

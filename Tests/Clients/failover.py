@@ -4,22 +4,21 @@
 Each runs twice: with the plain ports as its sentinels, and with the sentinel ports. Prints two rows of the table of
 clients.
 
-usage: failover.py CYCLADES JARS FIRST_PORT
+usage: failover.py CYCLADES JARS
 
-JARS is a folder with Jedis and its dependencies. Twelve ports from FIRST_PORT on are used.
+JARS is a folder with Jedis and its dependencies.
 """
 
 import contextlib
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import redis
+from harness import Node, Processes, free_port, peers, wait_for
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from redis.sentinel import Sentinel
@@ -29,36 +28,22 @@ NODES = range(3)
 FAULTS = {"killed": signal.SIGKILL, "stopped": signal.SIGTERM, "paused": signal.SIGSTOP}
 
 
-def wait_for(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 30
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"not within 30 s: {what}")
-        time.sleep(0.02)
-
-
 def end(process: subprocess.Popen[str]) -> None:
     process.kill()
     process.wait()
 
 
 class Cluster:
-    def __init__(self, cyclades: str, first_port: int, folder: str, cleanup: contextlib.ExitStack) -> None:
-        self.cyclades, self.folder, self.cleanup = cyclades, folder, cleanup
-        self.listen, self.plain, self.peer, self.sentinel = (
-            [first_port + 3 * kind + node for node in NODES] for kind in range(4)
-        )
+    def __init__(self, cyclades: str, processes: Processes) -> None:
+        self.cyclades = cyclades
+        self.nodes = [Node(processes, node + 1) for node in NODES]
+        self.plain, self.sentinel = [node.plain for node in self.nodes], [free_port() for _ in NODES]
         self.processes = [self.start(node) for node in NODES]
-        wait_for("the cluster serves", self.is_whole)
+        wait_for(self.is_whole, "the cluster serves")
 
     def start(self, node: int) -> subprocess.Popen[str]:
-        peers = ",".join(f"{other + 1}=127.0.0.1:{self.peer[other]}" for other in NODES)
-        command = [self.cyclades, "serve", f"--id={node + 1}", f"--peers={peers}", f"--data={self.folder}/{node}"]
-        ports = {"listen": self.listen, "plain": self.plain, "sentinel": self.sentinel}
-        command += [f"--{name}=127.0.0.1:{numbers[node]}" for name, numbers in ports.items()]
-        process = subprocess.Popen([*command, "--log-level=error"], stdout=subprocess.DEVNULL, text=True)
-        self.cleanup.callback(end, process)
-        return process
+        sentinel = f"--sentinel=127.0.0.1:{self.sentinel[node]}"
+        return self.nodes[node].serve(self.cyclades, peers(self.nodes), sentinel).process
 
     def is_whole(self) -> bool:
         """Whether every node serves, and knows the two others as sentinels."""
@@ -78,7 +63,7 @@ class Cluster:
         else:
             self.processes[node].wait()
             self.processes[node] = self.start(node)
-        wait_for(f"node {node + 1} is back", self.is_whole)
+        wait_for(self.is_whole, f"node {node + 1} is back")
 
 
 class Writer:
@@ -99,8 +84,8 @@ class Writer:
         """The node in use, once the client has made some more writes there."""
         count = len(self.writes) + 10
         wait_for(
-            f"{self.name} writes",
             lambda: len(self.writes) > count and len({port for _, port in self.writes[-10:]}) == 1,
+            f"{self.name} writes",
         )
         return cluster.plain.index(self.writes[-1][1])
 
@@ -110,7 +95,7 @@ class Writer:
         def times() -> list[float]:
             return [at for at, port in self.writes if at > start and port != lost_port]
 
-        wait_for(f"{self.name} leaves its node", lambda: bool(times()))
+        wait_for(lambda: bool(times()), f"{self.name} leaves its node")
         return times()[0] - start
 
 
@@ -124,8 +109,8 @@ def write_with_redis_py(ports: list[str]) -> None:
         time.sleep(0.02)
 
 
-def check(cyclades: str, jars: str, first_port: int, cleanup: contextlib.ExitStack) -> None:
-    cluster = Cluster(cyclades, first_port, cleanup.enter_context(tempfile.TemporaryDirectory()), cleanup)
+def check(cyclades: str, jars: str, cleanup: Processes) -> None:
+    cluster = Cluster(cyclades, cleanup)
     (jedis,) = Path(jars).glob("jedis-*.jar")
     clients = [
         ("Jedis", jedis.stem.removeprefix("jedis-"), ["java", "-cp", f"{jars}/*", f"{Path(__file__).parent}/Languages/Failover.java"]),
@@ -154,5 +139,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "write":
         write_with_redis_py(sys.argv[2:])
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    with contextlib.ExitStack() as stack:
-        check(sys.argv[1], sys.argv[2], int(sys.argv[3]), stack)
+    with Processes() as stack:
+        check(sys.argv[1], sys.argv[2], stack)

@@ -10,10 +10,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
+
+from harness import wait_for
 
 TIMEOUT = 120
 
@@ -21,15 +22,6 @@ TIMEOUT = 120
 def expect(actual, expected):
     if actual != expected:
         sys.exit(f"error: expected {expected!r}, got {actual!r}")
-
-
-def eventually(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            sys.exit(f"error: timed out waiting for {what}")
-        time.sleep(0.05)
-    return result
 
 
 def output(program):
@@ -74,7 +66,7 @@ def visits(program):
         def texts():
             return [(folder / f"{node}.out").read_text() for node in processes]
 
-        eventually("three visits at every node", lambda: all('["/home": 3]' in text for text in texts()))
+        wait_for(lambda: all('["/home": 3]' in text for text in texts()), "three visits at every node")
         expect(sorted(text.splitlines()[:2] for text in texts()), [[f"visit number {n}", "pages: 1"] for n in (1, 2, 3)])
 
 
@@ -89,9 +81,9 @@ def scheduled_job(program):
                 for second, token in re.findall(r"job (\d+), token (\d+)\n", (folder / f"{node}.out").read_text())
             )
 
-        _, token, leader = eventually("two runs", lambda: runs()[1:])[-1]
+        _, token, leader = wait_for(lambda: runs()[1:], "two runs")[-1]
         processes[leader].kill()
-        eventually("a run by another instance", lambda: [run for run in runs() if run[2] != leader and run[1] > token])
+        wait_for(lambda: [run for run in runs() if run[2] != leader and run[1] > token], "a run by another instance")
         seconds = [run[0] for run in runs()]
         expect(seconds, sorted(set(seconds)))
 
@@ -113,7 +105,7 @@ def bank_server(program):
 
     with instances(program) as (processes, _):
         for node in processes:
-            eventually(f"node {node}", lambda node=node: call(node, "GET", "accounts/nobody") == "HTTP 404")
+            wait_for(lambda node=node: call(node, "GET", "accounts/nobody") == "HTTP 404", f"node {node}")
         expect(call(1, "PUT", "accounts/alice", {"deposit": 100}), 100)
         expect(call(2, "PUT", "accounts/Zo%C3%AB%20B", {"deposit": 0}), 0)
         expect(call(3, "PUT", "accounts/alice", {"deposit": 1}), "HTTP 409")

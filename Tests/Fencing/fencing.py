@@ -18,24 +18,21 @@ store node is killed or paused too. The run fails if:
 
 import argparse
 import collections
-import contextlib
 import dataclasses
 import json
-import random
 import signal
-import socket
 import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
+
+from harness import Node, Processes, free_port, peers, wait_for
 
 KINDS = ("replica", "election", "lock")
 NODES = (1, 2, 3)
 TIMEOUT = 120
 
 
-class Violation(Exception):
+class Violation(AssertionError):
     pass
 
 
@@ -110,16 +107,6 @@ class Resource:
         }
 
 
-def free_addresses(count):
-    """Ports below the ephemeral range, so that no outgoing connection takes one while its process is down."""
-    ports = set()
-    while len(ports) < count:
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("127.0.0.1", random.randrange(10000, 30000)))
-            ports.add(probe.getsockname()[1])
-    return [f"127.0.0.1:{port}" for port in ports]
-
-
 class Process:
     def __init__(self, command, log, output=None):
         self.command, self.log, self.output = [str(word) for word in command], log, output or log
@@ -157,13 +144,12 @@ class Run:
         writes = folder / "writes"
         writes.touch()
         self.writes, self.unread = stack.enter_context(writes.open()), ""
-        addresses = free_addresses(12)
-        cluster, plain, peers, replicas = (addresses[start::4] for start in range(4))
-        members = ",".join(f"{node}={peer}" for node, peer in zip(NODES, peers, strict=True))
+        stores = {node: Node(stack, node) for node in NODES}
+        cluster = [f"127.0.0.1:{store.cluster}" for store in stores.values()]
+        replicas = [f"127.0.0.1:{free_port()}" for _ in NODES]
         self.stores, self.workers = {}, {}
         for node in NODES:
-            serve = [options.cyclades, "serve", "--id", node, "--peers", members, "--data", folder / f"store-{node}"]
-            serve += ["--listen", cluster[node - 1], "--plain", plain[node - 1], "--shards", 4]
+            serve = stores[node].command(options.cyclades, peers(stores.values()), "--shards=4")
             self.stores[node] = Process(serve, folder / f"store-{node}.log")
             work = [options.worker, node, folder / f"worker-{node}", ",".join(replicas), ",".join(cluster)]
             self.workers[node] = Process([*work, round(self.lease * 1000)], folder / f"worker-{node}.log", writes)
@@ -179,15 +165,13 @@ class Run:
             self.resources[kind].record(int(node), *rest)
 
     def wait(self, what, condition):
-        deadline = time.monotonic() + TIMEOUT
-        while True:
+        def holds():
             self.read()
-            if condition():
-                return
             for process in self.processes:
                 process.check()
-            require(time.monotonic() < deadline, f"timed out waiting for {what}")
-            time.sleep(0.02)
+            return condition()
+
+        wait_for(holds, what, TIMEOUT)
 
     def settle(self):
         """Waits until each resource takes another write, and every holder that was refused has stopped."""
@@ -246,11 +230,11 @@ def main():
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     start, failure = time.monotonic(), None
-    with tempfile.TemporaryDirectory(prefix="fencing-") as folder, contextlib.ExitStack() as stack:
-        run = Run(options, Path(folder), stack)
+    with Processes() as stack:
+        run = Run(options, stack.folder, stack)
         try:
             run.run(options.kills)
-        except Violation as violation:
+        except AssertionError as violation:
             failure = str(violation)
             for process in run.processes:
                 print(f"--- {process.log.name}", *process.log.read_text().splitlines()[-8:], sep="\n", file=sys.stderr)

@@ -3,33 +3,20 @@
 The source is the program that REDIS_SERVER names, by default redis-server; valkey-server works too.
 """
 
-import contextlib
+import functools
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
+import harness
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "Benchmarks"))
-from servers import free_ports
-
 REDIS_SERVER = os.environ.get("REDIS_SERVER", "redis-server")
-
-
-def wait_for(condition: Callable[[], object], what: str) -> None:
-    deadline = time.monotonic() + 90
-    while time.monotonic() < deadline:
-        with contextlib.suppress(redis.RedisError):
-            if condition():
-                return
-        time.sleep(0.05)
-    raise TimeoutError(f"waited in vain for {what}")
+wait_for = functools.partial(harness.wait_for, ignoring=redis.RedisError)
 
 
 class Client(redis.Redis):
@@ -43,29 +30,20 @@ class Client(redis.Redis):
         self.url = f"redis://{self.address}"
 
 
-class Servers(contextlib.ExitStack):
+class Servers(harness.Processes):
     """Starts servers in a temporary folder; leaving the context stops them."""
 
     def __init__(self, cyclades: str) -> None:
         super().__init__()
         self.cyclades = os.path.abspath(cyclades)
-        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="import-")))
-
-    def start(self, *words: object, **options: object) -> subprocess.Popen:
-        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        process = subprocess.Popen([str(word) for word in words], **(quiet | options))
-        self.callback(process.communicate)
-        # `cyclades cluster` has to stop its nodes.
-        self.callback(process.terminate if words[1] == "cluster" else process.kill)
-        return process
 
     def source(self, *settings: object, **login: object) -> Client:
-        """Starts a Redis. `{port}` in a setting stands for its port, `{bus}` for the next one."""
-        port = free_ports(2)
+        """Starts a Redis. `{port}` in a setting stands for its port, `{bus}` for another one."""
+        port, bus = harness.free_port(), harness.free_port()
         folder = tempfile.mkdtemp(dir=self.folder)
         self.start(REDIS_SERVER, "--port", port, "--bind", "127.0.0.1", "--dir", folder, "--save", "",
                    "--repl-diskless-sync-delay", 0,
-                   *(str(setting).format(port=port, bus=port + 1) for setting in settings))
+                   *(str(setting).format(port=port, bus=bus) for setting in settings))
         client = self.enter_context(Client(port, **login))
         client.folder = pathlib.Path(folder)
         wait_for(client.ping, "the source to start")
@@ -73,10 +51,8 @@ class Servers(contextlib.ExitStack):
 
     def target(self, *settings: object, nodes: int = 1) -> Client:
         """Starts a cluster, and returns a client of its first node's plain port."""
-        port = free_ports(420)
-        self.start(self.cyclades, "cluster", "--nodes", nodes, "--port", port,
-                   "--data", tempfile.mkdtemp(dir=self.folder), *settings)
-        client = self.enter_context(Client(port + 101))
+        ports = self.start_cluster(self.cyclades, nodes, *settings)
+        client = self.enter_context(Client(ports[0]))
         wait_for(lambda: client.dbsize() == 0, "the target to start")
         return client
 

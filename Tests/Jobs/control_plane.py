@@ -2,7 +2,7 @@
 
 import json
 
-from support import wait_for
+from harness import wait_for
 
 
 def start_control_plane(test, address, controllers):

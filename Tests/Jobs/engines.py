@@ -25,7 +25,8 @@ import networkx
 import pyarrow.dataset
 import pyspark
 from control_plane import start_control_plane
-from support import CYCLADES, JobTest, free_port, parse, table, wait_for
+from harness import Node, free_port, wait_for
+from support import CYCLADES, JobTest, parse, table
 
 ADDRESS = socket.gethostbyname(socket.gethostname())
 MEGABYTES = int(os.environ.get("MEGABYTES", "64"))
@@ -173,9 +174,7 @@ class EngineTest(JobTest):
         self.assertEqual(self.objects("."), {})
 
     def store(self, name):
-        port = str(free_port())
-        ports = [f"--plain=127.0.0.1:{port}", "--listen=127.0.0.1:0", f"--peer-listen=127.0.0.1:{free_port()}"]
-        self.start(CYCLADES, "serve", "--data", name, "--shards=2", *ports)
+        port = str(Node(self.processes, data=name).serve(CYCLADES, "--shards=2").plain)
         wait_for(lambda: self.run_program("redis-cli", "-p", port, "dbsize") == "0\n")
         return port
 
@@ -248,7 +247,7 @@ class EngineTest(JobTest):
         self.write("cgroup.conf", "CgroupPlugin=cgroup/v1\n")
         self.start("slurmctld", "-D")
         self.start("slurmd", "-D")
-        wait_for(lambda: "idle" in self.run_program("sinfo"), 40)
+        wait_for(lambda: "idle" in self.run_program("sinfo"), seconds=40)
 
         def workers():
             return self.run_program("pgrep", "-f", "mapreduce worker").split()
@@ -261,7 +260,7 @@ class EngineTest(JobTest):
 
         flags = "--input text --partitions 1 --split 1 --launch slurm --workers 3"
         job = self.start_job(f"wordcount {flags} --output out --json")
-        os.kill(int(wait_for(lambda: next(filter(has_read, workers()), None), 40)), signal.SIGKILL)
+        os.kill(int(wait_for(lambda: next(filter(has_read, workers()), None), seconds=40)), signal.SIGKILL)
         self.assertEqual(job.wait(120), 0, job.log.read_text())
         self.assertTrue(self.parts("out") == self.expected)
         self.assertIn('"workersLost":1', job.log.read_text())

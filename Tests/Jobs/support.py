@@ -4,12 +4,12 @@ import csv
 import io
 import os
 import shlex
-import socket
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
+
+from harness import Processes, wait_for
 
 CYCLADES = str(Path(os.environ["CYCLADES"]).resolve())
 csv.field_size_limit(1 << 30)
@@ -25,20 +25,6 @@ def table(rows):
     return text.getvalue()
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
-def wait_for(condition, seconds=120):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(0.05)
-    return result
-
-
 class JobTest(unittest.TestCase):
     maxDiff = 2000
 
@@ -46,6 +32,7 @@ class JobTest(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "KUBE"))}
         self.env = dict(inherited, HOME=str(self.folder), TMPDIR=str(self.folder), no_proxy="*", NO_PROXY="*")
+        self.processes = self.enterContext(Processes(self.folder, cwd=self.folder, env=self.env))
 
     def write(self, name, content):
         path = self.folder / name
@@ -92,11 +79,8 @@ class JobTest(unittest.TestCase):
 
     def start(self, *command, **options):
         """A process that ends with the test. Its `log` is the file with its output."""
-        with tempfile.NamedTemporaryFile(dir=self.folder, suffix=".log", delete=False) as log:
-            defaults = {"cwd": self.folder, "env": self.env, "stdout": log, "stderr": log, "stdin": subprocess.DEVNULL}
-            process = subprocess.Popen([str(word) for word in command], **(defaults | options))
-        process.log = Path(log.name)
-        self.addCleanup(process.wait)
+        process = self.processes.start(*command, **options)
+        # Before the clean-ups of what it is connected to.
         self.addCleanup(process.kill)
         return process
 

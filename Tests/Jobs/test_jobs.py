@@ -4,7 +4,8 @@ import json
 import random
 import subprocess
 
-from support import CYCLADES, JobTest, free_port, parse, table, wait_for
+from harness import Node, wait_for
+from support import CYCLADES, JobTest, parse, table
 
 SALES = "city,item,amount\nOslo,a,10.50\nBern,b,NA\nOslo,b,4.00\nOslo,a,2\nRome,=1+1,-3\n"
 
@@ -58,21 +59,7 @@ class JobsTest(JobTest):
         self.assertEqual(len(parse(self.job("join --left people --right people --on id --output -"))), 5)
 
     def test_join_with_a_store(self):
-        port = free_port()
-        self.start(
-            CYCLADES,
-            "serve",
-            "--id",
-            1,
-            "--peers",
-            f"1=127.0.0.1:{free_port()}",
-            "--data",
-            "store",
-            "--listen",
-            f"127.0.0.1:{port}",
-            "--plain",
-            f"127.0.0.1:{free_port()}",
-        )
+        port = Node(self.processes).serve(CYCLADES).cluster
         command = ["redis-cli", "-p", str(port), "SET", "c:1", 'a,"\nb']
         wait_for(lambda: subprocess.run(command, capture_output=True, check=False).stdout == b"OK\n")
         self.write("orders", "id;item\n1;book\n2;pen\n")

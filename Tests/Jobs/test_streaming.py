@@ -4,7 +4,8 @@ import json
 import signal
 from pathlib import Path
 
-from support import JobTest, wait_for
+from harness import wait_for
+from support import JobTest
 
 TEXT = "".join(f"w{n * n % 97} {'x' * 100}{n % 5}\r\n" for n in range(25000))
 
@@ -50,7 +51,7 @@ class StreamingTest(JobTest):
         program = Path(f"/proc/{wait_for(pid.read_text).strip()}/exe")
         job.send_signal(signal.SIGINT)
         self.assertEqual(job.wait(60), 1)
-        wait_for(lambda: not program.exists(), 30)
+        wait_for(lambda: not program.exists(), seconds=30)
         self.assertFalse((self.folder / "out").exists())
 
     def test_pipe(self):

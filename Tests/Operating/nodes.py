@@ -4,13 +4,14 @@ import base64
 import contextlib
 import http.client
 import json
-import socket
 import ssl
 import subprocess
 from pathlib import Path
 
+import harness
 import redis
-from support import CYCLADES, JobTest, wait_for
+from harness import wait_for
+from support import CYCLADES, JobTest
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -31,24 +32,17 @@ def get(host, port, path, login=None, tls=None):
             return 0, str(error)
 
 
-class Node:
+class Node(harness.Node):
     def __init__(self, test, number):
-        self.test, self.id, self.tls = test, number, None
-        self.plain, self.cluster, self.peer, self.http = (test.port() for _ in range(4))
-        self.data = test.folder / f"node-{number}"
+        super().__init__(test.processes, number)
+        self.test, self.tls, self.http = test, None, harness.free_port()
 
     def start(self, *flags):
         self.flags = flags or self.flags
-        ports = {"plain": self.plain, "listen": self.cluster, "peer-listen": self.peer, "http": self.http}
-        addresses = [f"--{name}=127.0.0.1:{port}" for name, port in ports.items()]
-        self.process = self.test.start(CYCLADES, "serve", "--id", self.id, "--data", self.data, *addresses, *self.flags)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+        self.serve(CYCLADES, f"--http=127.0.0.1:{self.http}", *self.flags)
 
     def get(self, path, login=None):
-        assert self.process.poll() is None, self.process.log.read_text()
+        self.check_running()
         return get("127.0.0.1", self.http, path, login, self.tls)
 
     def text(self, path, login=None):
@@ -67,19 +61,11 @@ class Node:
 
 
 class NodeTest(JobTest):
-    def port(self):
-        """A port that stays bound, so that no connection takes it while its node is down."""
-        holder = self.enterContext(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return holder.getsockname()[1]
-
     def nodes(self, count, *flags, tls=None):
         nodes = [Node(self, number) for number in range(1, count + 1)]
-        peers = ",".join(f"{node.id}=127.0.0.1:{node.peer}" for node in nodes)
         for node in nodes:
             node.tls = tls
-            node.start("--peers", peers, "--request-timeout=60", *flags)
+            node.start(harness.peers(nodes), "--request-timeout=60", *flags)
         for node in nodes:
             node.text("/readyz")
         return nodes

@@ -5,8 +5,8 @@ import subprocess
 import unittest
 
 import redis
+from harness import wait_for
 from nodes import Node, NodeTest
-from support import wait_for
 
 
 def fill(disk):

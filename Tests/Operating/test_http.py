@@ -8,8 +8,9 @@ import socket
 import time
 
 import redis
+from harness import wait_for
 from nodes import NodeTest
-from support import CYCLADES, wait_for
+from support import CYCLADES
 
 PROTECTED = ["/", "/page.js", "/page.css", "/metrics", "/status.json", "/other", "/livez/../metrics"]
 
@@ -133,7 +134,7 @@ class HTTPTest(NodeTest):
                     connection.send(b"G")
             return not slow
 
-        wait_for(are_ended, 60)
+        wait_for(are_ended, seconds=60)
 
     def test_settings_and_json_log(self):
         name = 'a"b'

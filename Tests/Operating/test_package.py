@@ -3,8 +3,8 @@
 import re
 import socket
 
+from harness import free_port, wait_for
 from nodes import ROOT, NodeTest, get
-from support import wait_for
 
 
 class PackageTest(NodeTest):
@@ -30,8 +30,8 @@ class PackageTest(NodeTest):
         systemd.settimeout(60)
         self.env["NOTIFY_SOCKET"] = str(self.folder / "notify")
         systemd.bind(self.env["NOTIFY_SOCKET"])
-        plain, http = self.port(), self.port()
-        ports = {"plain": plain, "http": http, "listen": self.port(), "peer-listen": self.port()}
+        plain, http = free_port(), free_port()
+        ports = {"plain": plain, "http": http, "listen": free_port(), "peer-listen": free_port()}
         flags = [f"--{name}=127.0.0.1:{port}" for name, port in ports.items()]
         node = self.start(binary, "serve", "--config=etc/cyclades.conf", "--data=data", *flags)
         self.assertEqual(systemd.recv(1000).split()[0], b"READY=1")

@@ -4,9 +4,9 @@ import shutil
 import sys
 import time
 
+from harness import free_port, wait_for
 from nodes import NodeTest, get
 from selenium import webdriver
-from support import wait_for
 
 
 class BrowserTest(NodeTest):
@@ -15,7 +15,7 @@ class BrowserTest(NodeTest):
         for flag in ("headless", "no-sandbox", "no-proxy-server", "disable-dev-shm-usage", "disable-gpu"):
             options.add_argument(f"--{flag}")
         options.add_argument("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
-        service = webdriver.ChromeService(shutil.which("chromedriver"), port=self.port(), env=self.env)
+        service = webdriver.ChromeService(shutil.which("chromedriver"), port=free_port(), env=self.env)
         self.browser = self.enterContext(webdriver.Chrome(options, service))
         self.browser.get(url)
 
@@ -52,7 +52,7 @@ class PageTest(BrowserTest):
         wait_for(lambda: "does not answer" in self.texts("#problems li")[0])
 
     def test_mapreduce(self):
-        http, cluster = self.port(), f"127.0.0.1:{self.port()}"
+        http, cluster = free_port(), f"127.0.0.1:{free_port()}"
         self.start_job(f"node --ledger ledger --listen {cluster} --http 127.0.0.1:{http}")
         wait_for(lambda: get("127.0.0.1", http, "/readyz")[0] == 200)
         self.open(f"http://127.0.0.1:{http}/")

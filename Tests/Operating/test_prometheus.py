@@ -4,8 +4,8 @@ import json
 import re
 from urllib.parse import urlencode
 
+from harness import free_port, wait_for
 from nodes import ROOT, NodeTest, get
-from support import wait_for
 
 RULES = ROOT / "Packaging/alerts.yml"
 
@@ -36,7 +36,7 @@ class PrometheusTest(NodeTest):
         }
         times = {"scrape_interval": "2s", "evaluation_interval": "1s"}
         self.write("prometheus.yml", json.dumps({"global": times, "rule_files": [str(RULES)], "scrape_configs": [job]}))
-        self.prometheus = self.port()
+        self.prometheus = free_port()
         paths = ["--config.file=prometheus.yml", "--storage.tsdb.path=series"]
         self.start("prometheus", *paths, f"--web.listen-address=127.0.0.1:{self.prometheus}")
         wait_for(lambda: len(self.query("cyclades_server_has_quorum == 1")) == 3)
@@ -44,7 +44,7 @@ class PrometheusTest(NodeTest):
             for target in panel["targets"]:
                 expression = target["expr"].replace("$job", "store").replace("$__rate_interval", "1m")
                 with self.subTest(expression):
-                    wait_for(lambda expression=expression: self.query(expression), 30)
+                    wait_for(lambda expression=expression: self.query(expression), seconds=30)
         self.assertEqual(self.query('ALERTS{alertstate="firing"}'), [])
 
         nodes[1].kill()

@@ -13,14 +13,12 @@ import os
 import pathlib
 import subprocess
 import sys
-import tempfile
 from xml.etree import ElementTree
 
 import redis
+from harness import Processes, free_port, wait_for
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[1] / "Benchmarks"))
-import servers
 
 FILES = [f"tests/test_{name}.py" for name in ("commands", "pipeline", "scripting", "pubsub")]
 # These need a Redis Cluster, modules or a second server.
@@ -44,35 +42,32 @@ def fetch(folder):
     return source
 
 
-class Reference(servers.Server):
-    program = None
-
-    def start(self):
-        self.port = servers.free_ports(1)
-        self.spawn(self.program, "--port", self.port, "--bind", "127.0.0.1", "--save", "")
-        self.wait(self.answers)
+def start_reference(processes):
+    port = free_port()
+    processes.start(sys.argv[2], "--port", port, "--bind", "127.0.0.1", "--save", "", "--dir", processes.folder)
+    return port
 
 
-def run(kind, source, version=None):
+def start_cyclades(processes):
+    return processes.start_cluster(sys.argv[1], 3, "--shards", 1)[0]
+
+
+def run(start, source, version=None):
     """Returns the version that the tests took the server for, and each test's failure: None if it passed."""
-    with tempfile.TemporaryDirectory(prefix="redis-py-") as folder:
-        server = kind(folder)
-        server.start()
-        try:
-            url = f"redis://localhost:{server.port}/0"
-            with redis.Redis.from_url(url) as client:
-                client.flushall()
-                version = version or client.info()["redis_version"]
-            environment = {
-                **os.environ, "PYTHONPATH": f"{source / 'packages'}:{HERE}", "PYTHONDONTWRITEBYTECODE": "1",
-                "TESTED_PORT": str(server.port), "TESTED_VERSION": version}
-            tests = subprocess.run(
-                [sys.executable, "-m", "pytest", "-p", "confine", "-q", "--tb=line", "-m", MARKS, "--redis-url", url,
-                 "--redis-mod-url", url, "--deselect", MOCKED, f"--junitxml={folder}/report.xml", *FILES,
-                 *sys.argv[4:]],
-                cwd=source, env=environment, capture_output=True, text=True, check=False)
-        finally:
-            server.stop()
+    with Processes() as processes:
+        folder, port = processes.folder, start(processes)
+        url = f"redis://localhost:{port}/0"
+        with redis.Redis.from_url(url) as client:
+            wait_for(client.flushall, "the server to start", ignoring=redis.RedisError)
+            version = version or client.info()["redis_version"]
+        environment = {
+            **os.environ, "PYTHONPATH": f"{source / 'packages'}:{HERE}", "PYTHONDONTWRITEBYTECODE": "1",
+            "TESTED_PORT": str(port), "TESTED_VERSION": version}
+        tests = subprocess.run(
+            [sys.executable, "-m", "pytest", "-p", "confine", "-q", "--tb=line", "-m", MARKS, "--redis-url", url,
+             "--redis-mod-url", url, "--deselect", MOCKED, f"--junitxml={folder}/report.xml", *FILES,
+             *sys.argv[4:]],
+            cwd=source, env=environment, capture_output=True, text=True, check=False)
         # 1 means that some tests failed.
         if tests.returncode not in (0, 1):
             sys.exit(f"{tests.stdout[-2000:]}{tests.stderr[-2000:]}error: pytest did not run the tests")
@@ -85,17 +80,16 @@ def run(kind, source, version=None):
 
 
 def main():
-    servers.Cyclades.program, Reference.program = os.path.abspath(sys.argv[1]), sys.argv[2]
     source = fetch(pathlib.Path(sys.argv[3]).resolve())
-    version, ours = run(servers.CycladesThree, source, os.environ.get("TESTED_VERSION"))
-    _, theirs = run(Reference, source, version)
+    version, ours = run(start_cyclades, source, os.environ.get("TESTED_VERSION"))
+    _, theirs = run(start_reference, source, version)
     lines = (HERE / "explained.txt").read_text().splitlines()
     explained = dict(line.split(": ", 1) for line in lines if line and not line.startswith("#"))
     passing = [name for name, failure in theirs.items() if failure is None]
     failing = [name for name in passing if ours[name] is not None]
     for name in failing:
         print(f"{name}: {explained.get(name) or 'UNEXPLAINED: ' + ' '.join(ours[name].split())[:300]}")
-    print(f"Of {len(passing):,} tests for Redis {version} that pass on {Reference.program}, {len(failing)} fail here.")
+    print(f"Of {len(passing):,} tests for Redis {version} that pass on {sys.argv[2]}, {len(failing)} fail here.")
     if not passing or not explained.keys() >= set(failing):
         sys.exit("error: tests of redis-py fail that explained.txt does not list")
 

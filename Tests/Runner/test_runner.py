@@ -5,9 +5,10 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 from pathlib import Path
+
+from harness import wait_for
 
 RUNNER = Path(__file__).with_name("run.py")
 EXECUTABLE = sys.argv.pop(1)
@@ -60,9 +61,7 @@ class RunnerTests(unittest.TestCase):
 
     def test_interrupt_leaves_no_process(self):
         runner = self.start("hangs")
-        while not (self.hung_pid.exists() and self.hung_pid.read_text().endswith("\n")):
-            self.assertIsNone(runner.poll())
-            time.sleep(0.01)
+        wait_for(lambda: self.hung_pid.exists() and self.hung_pid.read_text().endswith("\n"))
         runner.send_signal(signal.SIGINT)
         output = self.finish(runner, 130, "0 passed, 0 failed")
         self.assertNotIn("Traceback", output)

@@ -6,7 +6,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
-from support import wait_for
+from harness import wait_for
 
 ACCOUNTS = [f"account:{number}" for number in range(200)]
 

@@ -11,8 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import redis
 from bank import connect
+from harness import wait_for
 from nodes import Node, NodeTest
-from support import CYCLADES, wait_for
+from support import CYCLADES
 
 KEYS = {f"in:{number}": f"w{number % 10} " + "x" * 2000 for number in range(1000)}
 

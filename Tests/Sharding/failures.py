@@ -5,8 +5,9 @@ import shutil
 import unittest
 
 from bank import connect
+from harness import wait_for
 from nodes import Node, NodeTest
-from support import CYCLADES, wait_for
+from support import CYCLADES
 
 KEYS = {f"key:{number}": str(number).encode() for number in range(200)}
 
@@ -37,7 +38,7 @@ class FailuresTest(NodeTest):
 
     def test_empty_folder_with_automatic_shards(self):
         nodes = self.filled(3, "--shards=4", "--spare-shards=2")
-        automatic = [*nodes[2].flags[:2], "--shards=auto"]
+        automatic = [*nodes[2].flags[:1], "--shards=auto"]
         for are_others_up in True, False:
             for node in nodes[2:] if are_others_up else nodes:
                 node.kill()

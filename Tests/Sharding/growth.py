@@ -6,8 +6,8 @@ import time
 import unittest
 
 from bank import ACCOUNTS, connect, load, total, transfer
+from harness import wait_for
 from nodes import Node, NodeTest
-from support import wait_for
 
 KEYS = 200_000
 KEPT = KEYS // 20

@@ -7,8 +7,9 @@ import unittest
 
 import redis
 from bank import ACCOUNTS, connect, load, total
+from harness import wait_for
 from nodes import Node, NodeTest
-from support import CYCLADES, wait_for
+from support import CYCLADES
 
 
 class WholeTest(NodeTest):

@@ -106,7 +106,7 @@ def write_snapshots(cluster):
         return all(len(now - then) >= 2 for now, then in zip(snapshots(), before, strict=True))
 
     before = snapshots()
-    wait_for("snapshots", fill, seconds=300)
+    wait_for(fill, "snapshots", seconds=300)
 
 
 def upgrade(old, new, folder, shards):
@@ -118,20 +118,20 @@ def upgrade(old, new, folder, shards):
             node.start(old)
         first.ready()
         cluster.await_health()
-        wait_for("cluster version 5", lambda: cluster.versions() == [5, 5, 5])
+        wait_for(lambda: cluster.versions() == [5, 5, 5], "cluster version 5")
         for mover in cluster.writers:
             mover.fill()
             mover.start()
             stack.callback(mover.stopping.set)
         if shards == "auto":
             threading.Thread(target=split_often, args=(first, cluster.writers[0].stopping), daemon=True).start()
-            wait_for("a split", lambda: len(first.status()["shards"]) > 1)
+            wait_for(lambda: len(first.status()["shards"]) > 1, "a split")
         write_snapshots(cluster)
 
         for node in cluster.nodes:
             assert cluster.versions() == [5, 5, 5]
             cluster.replace(node, new)
-        wait_for("the cluster version to rise", lambda: min(cluster.versions()) > 5)
+        wait_for(lambda: min(cluster.versions()) > 5, "the cluster version to rise")
         # The audits have resumed, and must find nothing after further restarts.
         write_snapshots(cluster)
         for node in cluster.nodes:

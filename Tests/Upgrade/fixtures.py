@@ -10,7 +10,7 @@ from servers import Node, contents, functions, run, wait_for
 
 def expect_same(node, expected, what):
     # Libraries come with the cluster map, which a node may read after it has begun to serve keys.
-    wait_for(f"the functions of {what}", lambda: functions(node) == expected["functions"])
+    wait_for(lambda: functions(node) == expected["functions"], f"the functions of {what}")
     found = contents(node)
     different = sorted(key for key in found.keys() | expected.keys() if found.get(key) != expected.get(key))
     assert expected and not different, f"{what}: these differ: {different}"
@@ -25,17 +25,17 @@ def check_folder(binary, folder, shards, is_first_release):
 
         # The old entry was replayed by its own rules. Those of the first release cut this list short.
         assert client.llen("log:restored") == (4 if is_first_release else 100)
-        wait_for("the cluster version to rise", lambda: node.status()["clusterVersion"] > 1)
+        wait_for(lambda: node.status()["clusterVersion"] > 1, "the cluster version to rise")
         payload = (folder / "list.dump").read_bytes()
-        wait_for("a whole list", lambda: client.restore("new", 0, payload, replace=True) and client.llen("new") == 100)
+        wait_for(lambda: client.restore("new", 0, payload, replace=True) and client.llen("new") == 100, "a whole list")
 
         expected = contents(node)
         node.kill()
         node.start(binary).ready()
         expect_same(node, expected, f"{shards} shards, restarted")
 
-        wait_for("automatic shards", lambda: node.client().execute_command("CYCLADES", "NODES", "AUTO", "ON"))
-        wait_for("small shards to merge", lambda: len(node.status()["shards"]) == 1, seconds=180)
+        wait_for(lambda: node.client().execute_command("CYCLADES", "NODES", "AUTO", "ON"), "automatic shards")
+        wait_for(lambda: len(node.status()["shards"]) == 1, "small shards to merge", seconds=180)
         node.kill()
         node.flags[-1] = "auto"
         node.start(binary).ready()

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 import redis
-from servers import Node, contents, free_ports, run, wait_for, write_all_types
+from servers import Node, contents, run, wait_for, write_all_types
 
 # Its last bits differ between cluster versions: a replica that switches at another entry than the rest diverges.
 SCRIPT = "redis.call('SET', KEYS[1], string.format('%.17g', math.sinh(ARGV[1])))"
@@ -51,21 +51,18 @@ class Writer(threading.Thread):
 class Cluster:
     def __init__(self, folder, new, flags, stack):
         self.new = new
-        ports = free_ports(9)
-        peers = {number: ports[3 * number - 1] for number in (1, 2, 3)}
-        self.nodes = [
-            stack.enter_context(Node(folder / f"node-{n}", *flags, number=n, peers=peers, ports=ports[3 * n - 3 : 3 * n]))
-            for n in peers
-        ]
+        self.nodes = [stack.enter_context(Node(folder / f"node-{n}", *flags, number=n)) for n in (1, 2, 3)]
+        for node in self.nodes:
+            node.members = self.nodes
         self.writers = [Writer(self.nodes, f"counter:{number}") for number in range(4)]
 
     def await_health(self):
         check = [self.new, "status", "--check", "--all-nodes", "--connect", self.nodes[0].address]
-        wait_for("all nodes to vote", lambda: subprocess.run(check, capture_output=True, check=False).returncode == 0)
+        wait_for(lambda: subprocess.run(check, capture_output=True, check=False).returncode == 0, "all nodes to vote")
 
     def await_writes(self):
         goal = [writer.acknowledged + 200 for writer in self.writers]
-        wait_for("writes", lambda: all(w.acknowledged >= n for w, n in zip(self.writers, goal, strict=True)))
+        wait_for(lambda: all(w.acknowledged >= n for w, n in zip(self.writers, goal, strict=True)), "writes")
 
     def stop(self, node):
         node.stop()
@@ -92,8 +89,8 @@ def check_no_way_back(cluster, old):
     assert "needs a Cyclades that supports cluster version" in last.refusal(old)
     shutil.move(last.data, f"{last.data}.kept")
     last.start(old)
-    wait_for("the old node to be refused", lambda: "unknown version" in last.log.read_text())
-    wait_for("the others to name it", lambda: "upgrade Cyclades on node 3" in first.log.read_text())
+    wait_for(lambda: "unknown version" in last.log.read_text(), "the old node to be refused")
+    wait_for(lambda: "upgrade Cyclades on node 3" in first.log.read_text(), "the others to name it")
     cluster.await_writes()
     last.stop()
     shutil.rmtree(last.data)
@@ -124,7 +121,7 @@ def upgrade(old, new, folder, flags):
         assert cluster.versions() == [1, 1, 1]
         assert "cluster version 1, until node 3 supports" in run(new, "status", "--connect", first.address)
         cluster.replace(third, new)
-        wait_for("the cluster version to rise", lambda: min(cluster.versions()) > 1)
+        wait_for(lambda: min(cluster.versions()) > 1, "the cluster version to rise")
         cluster.await_writes()
         check_no_way_back(cluster, old)
 

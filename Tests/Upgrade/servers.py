@@ -1,35 +1,15 @@
 """Nodes as real processes on loopback, and what a client can read of their data."""
 
-import contextlib
+import functools
 import json
 import os
-import random
-import socket
 import subprocess
-import time
 from pathlib import Path
 
+import harness
 import redis
 
-
-def free_ports(count):
-    """Ports below the ephemeral range, so that no outgoing connection takes one while its node restarts."""
-    ports = set()
-    while len(ports) < count:
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("127.0.0.1", random.randrange(10000, 30000)))
-            ports.add(probe.getsockname()[1])
-    return list(ports)
-
-
-def wait_for(what, condition, seconds=60):
-    deadline = time.monotonic() + seconds
-    while True:
-        with contextlib.suppress(redis.RedisError):
-            if result := condition():
-                return result
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
+wait_for = functools.partial(harness.wait_for, ignoring=redis.RedisError)
 
 
 def run(*command):
@@ -38,38 +18,28 @@ def run(*command):
     return done.stdout
 
 
-class Node:
-    """One `cyclades serve`. `peers` maps node numbers to peer ports; by default the node is alone."""
+class Node(harness.Node):
+    """A node that runs one release after another. It is alone unless `members` is set."""
 
-    def __init__(self, data, *flags, number=1, peers=None, ports=None):
-        self.data = Path(data)
-        self.log = Path(f"{data}.log")
-        self.number = number
-        self.port, cluster_port, peer_port = ports or free_ports(3)
-        self.address = f"127.0.0.1:{self.port}"
-        listed = ",".join(f"{node}=127.0.0.1:{port}" for node, port in (peers or {number: peer_port}).items())
-        self.flags = ["--id", str(number), "--peers", listed, "--data", str(data), "--plain", self.address]
-        self.flags += ["--listen", f"127.0.0.1:{cluster_port}", *flags]
-        self.process = None
+    def __init__(self, data, *flags, number=1):
+        super().__init__(harness.Processes(Path(data).parent), number, data)
+        self.address = f"127.0.0.1:{self.plain}"
+        self.flags, self.members = list(flags), [self]
 
     def start(self, binary, **environment):
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(
-                [binary, "serve", *self.flags], stdout=log, stderr=log, env=os.environ | environment
-            )
-        return self
+        return self.serve(binary, harness.peers(self.members), *self.flags, env=os.environ | environment)
 
     def client(self, database=0):
         """A client that never repeats a command by itself."""
         retry = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
-        return redis.Redis(host="127.0.0.1", port=self.port, db=database, protocol=2, socket_timeout=20, retry=retry)
+        return redis.Redis(host="127.0.0.1", port=self.plain, db=database, protocol=2, socket_timeout=20, retry=retry)
 
     def ready(self):
         def answers():
-            assert self.process.poll() is None, f"node {self.number} ended: {self.log.read_text()}"
+            self.check_running()
             return self.client().dbsize() >= 0
 
-        wait_for(f"node {self.number} to serve", answers)
+        wait_for(answers, f"node {self.id} to serve")
         return self.client()
 
     def status(self):
@@ -80,20 +50,11 @@ class Node:
         assert self.start(binary).process.wait(30) != 0
         return self.log.read_text()
 
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait(60) == 0, self.log.read_text()
-
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        self.kill()
+        self.processes.close()
 
 
 def plain(reply):

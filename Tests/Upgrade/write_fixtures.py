@@ -7,17 +7,18 @@ import tempfile
 from pathlib import Path
 
 import redis
-from servers import Node, contents, free_ports, run, wait_for, write_all_types
+from harness import free_port
+from servers import Node, contents, run, wait_for, write_all_types
 
 
 def dump_with_long_element(folder):
     """Redis 7.0's DUMP of a list of which cluster version 1 restores only a part."""
-    [port] = free_ports(1)
+    port = free_port()
     command = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", folder, "--save", ""]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as server:
         try:
             client = redis.Redis(host="127.0.0.1", port=port)
-            wait_for("Redis", client.ping)
+            wait_for(client.ping, "Redis")
             client.rpush("list", *range(100))
             client.lset("list", 3, "x" * 16378)
             return client.dump("list")
@@ -34,10 +35,10 @@ def write_folder(binary, folder, shards, payload):
         while not list(node.data.glob("*snapshot*")):
             client.set("filler", bytes(1 << 20))
         client.delete("filler")
-        wait_for("compaction", lambda: node.status()["log"]["bytes"] <= 128 << 20)
+        wait_for(lambda: node.status()["log"]["bytes"] <= 128 << 20, "compaction")
         write_all_types(node, "log")
         client.restore("log:restored", 0, payload)
-        wait_for("the cluster's origin", lambda: node.status().get("origin"))
+        wait_for(lambda: node.status().get("origin"), "the cluster's origin")
         if shards > 1:
             run(binary, "backup", "--connect", node.address, "--output", folder / "backup")
         (folder / f"shards-{shards}.json").write_text(json.dumps(contents(node), sort_keys=True))
@@ -53,7 +54,7 @@ def write_automatic_folder(binary, folder):
         once = ["CYCLADES", "ONCE", session, 1, 1, "INCR", "once"]
         client.execute_command(*once)
         for prefix in ("merged", "split"):
-            wait_for("a merge", lambda: len(node.status()["shards"]) == 1, seconds=180)
+            wait_for(lambda: len(node.status()["shards"]) == 1, "a merge", seconds=180)
             run(binary, "nodes", "split", 0, "--connect", node.address)
             client.sadd(f"{{a}}{prefix}", *(f"m{i}" for i in range(2000)))
             client.sunionstore(f"{{b}}{prefix}", f"{{a}}{prefix}")
