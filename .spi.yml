@@ -17,3 +17,5 @@ builder:
         - CycladesPaxos
         - CycladesStore
         - CycladesSimulator
+        - CycladesTesting
+        - CycladesStatus

@@ -81,6 +81,8 @@ let package = Package(
     .library(name: "CycladesMapReduce", targets: ["CycladesMapReduce"]),
     .library(name: "CycladesJobs", targets: ["CycladesJobs"]),
     .library(name: "CycladesSimulator", targets: ["CycladesSimulator"]),
+    .library(name: "CycladesStatus", targets: ["CycladesStatus"]),
+    .library(name: "CycladesTesting", targets: ["CycladesTesting"]),
     .executable(name: "cyclades", targets: ["CycladesCommand"]),
   ],
   traits: [
@@ -183,6 +185,8 @@ let package = Package(
     library(
       "CycladesTransport",
       ["CCycladesBuffer", "CCycladesReactor", logging, deque, lifecycle, metrics]),
+    // Helpers that the server, MapReduce and the tools share.
+    library("CycladesSupport", ["CycladesTransport"]),
     library("CycladesPaxos", ["CCycladesWire"]),
     library("CycladesStateMachine"),
     library("CycladesState", ["CycladesStateMachine", "CycladesPaxos", lifecycle]),
@@ -193,22 +197,28 @@ let package = Package(
         deque, lifecycle,
       ]),
     library(
+      "CycladesSharding", ["CycladesTransport", "CycladesPaxos", "CycladesReplication", logging]),
+    library(
       "CycladesReplicated",
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", "CycladesRing", logging, lifecycle,
+        "CycladesReplication", "CycladesSharding", "CycladesRing", logging, lifecycle,
       ]),
     library(
       "CycladesStore",
       [
-        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
+        "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesStateMachine",
         "CCycladesRESP", "CCycladesScript", "CCycladesTable", deque,
       ]),
+    library(
+      "CycladesStatus",
+      ["CycladesStateMachine", "CycladesTransport", "CycladesStore", deque, logging]),
     library(
       "CycladesServer",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", logging, deque, lifecycle,
+        "CycladesSharding", "CycladesStore", "CycladesStatus", "CycladesSupport", logging, deque,
+        lifecycle,
       ]),
     library(
       "CycladesClient", ["CycladesTransport", "CCycladesRESP", logging, deque, lifecycle, tracing]),
@@ -216,20 +226,28 @@ let package = Package(
       "CycladesMapReduce",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CCycladesShuffle", "CCycladesRows", zlib, zstd, archive, curl, pcre, logging, deque,
+        "CycladesSupport", "CCycladesShuffle", "CCycladesRows", zlib, zstd, archive, curl, pcre,
+        logging, deque,
       ]),
     // Connects MapReduce to the store, so that neither has to import the other.
     library(
       "CycladesJobs",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", logging,
+        "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesSupport",
+        logging,
+      ]),
+    library(
+      "CycladesTesting",
+      [
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
+        "CCycladesReplay", logging, heap,
       ]),
     library(
       "CycladesSimulator",
       [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
-        "CycladesStore", "CycladesServer", "CycladesClient", "CCycladesReplay", logging, heap,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesTesting",
+        "CycladesStore", "CycladesServer", "CycladesClient", logging,
       ]),
     library(
       "Cyclades",
@@ -238,43 +256,55 @@ let package = Package(
         "CycladesReplicated", "CycladesStore", "CycladesServer", "CycladesClient",
         "CycladesMapReduce", "CycladesJobs",
       ]),
-    .executableTarget(
-      name: "CycladesCommand",
+    // The subcommands that run no node of the store, which compile beside the server.
+    .target(
+      name: "CycladesTools",
       dependencies: [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
-        "CycladesSimulator", "CCycladesHTTP", logging, deque, arguments,
+        "CycladesStore", "CycladesStatus", "CycladesClient", "CycladesMapReduce", "CycladesJobs",
+        "CycladesSupport", "CCycladesHTTP", logging, deque, arguments,
       ],
       resources: ["html", "css", "js"].map { .embedInCode("Monitor/Page/page." + $0) },
       swiftSettings: swiftSettings),
+    .executableTarget(
+      name: "CycladesCommand",
+      dependencies: [
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
+        "CycladesServer", "CycladesClient", "CycladesMapReduce", "CycladesSimulator",
+        "CycladesJobs", "CycladesStatus", "CycladesSupport", "CycladesTools", logging, arguments,
+      ],
+      swiftSettings: swiftSettings),
 
     tests("CycladesRing"),
-    tests("CycladesTransport", ["CCycladesTesting", logging]),
-    tests("CycladesPaxos", ["CycladesSimulator"]),
+    tests("CycladesTransport", ["CycladesSupport", "CCycladesTesting", logging]),
+    tests("CycladesPaxos", ["CycladesSimulator", "CycladesTesting"]),
     tests("CycladesState", ["CycladesPaxos"]),
-    tests("CycladesReplication", ["CycladesTransport", "CycladesPaxos", "CCycladesWire", logging]),
+    tests(
+      "CycladesReplication",
+      ["CycladesTransport", "CycladesPaxos", "CycladesSupport", "CCycladesWire", logging]),
     tests(
       "CycladesReplicated",
       [
         "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
-        "CycladesReplication", logging, lifecycle, metrics, metricsTestKit,
+        "CycladesReplication", "CycladesSupport", logging, lifecycle, metrics, metricsTestKit,
       ]),
-    tests("CycladesSimulator", ["CycladesTransport", "CycladesState", logging]),
+    tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
     tests(
       "CycladesStore",
-      ["CycladesRing", "CycladesPaxos", "CycladesReplication", "CycladesSimulator"]),
+      ["CycladesRing", "CycladesPaxos", "CycladesSimulator", "CycladesStateMachine"]),
     tests(
       "CycladesServer",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesStore",
-        "CycladesClient", logging, tracing, inMemoryTracing,
+        "CycladesClient", "CycladesSharding", "CycladesSupport", "CycladesStatus", logging, tracing,
+        inMemoryTracing,
       ]),
     tests("CycladesClient"),
     tests(
       "CycladesMapReduce",
       [
-        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CCycladesShuffle",
-        "CCycladesTesting", logging,
+        "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesSupport",
+        "CCycladesShuffle", "CCycladesTesting", logging,
       ]),
     tests(
       "CycladesJobs",
@@ -286,7 +316,8 @@ let package = Package(
       "CycladesCommand",
       [
         "CycladesRing", "CycladesTransport", "CycladesPaxos", "CycladesReplication",
-        "CycladesStore", "CycladesServer", logging, arguments,
+        "CycladesStore", "CycladesServer", "CycladesSupport", "CycladesTools", "CycladesJobs",
+        "CycladesStatus", logging, arguments,
       ]),
   ],
   cLanguageStandard: .gnu17
@@ -319,7 +350,7 @@ if Context.environment["CYCLADES_EXAMPLES"] != nil {
       name: "BankInMemory", dependencies: ["BankState", "CycladesState"],
       path: "Examples/Bank/InMemory"),
     .testTarget(
-      name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesSimulator"],
+      name: "BankTests", dependencies: ["BankState", "CycladesState", "CycladesTesting"],
       path: "Examples/BankTests"),
   ]
 }

@@ -10,6 +10,7 @@ set of traits, and the digester's unfiltered output counts changes to `package` 
 
 import io
 import json
+import re
 import subprocess
 import sys
 import tarfile
@@ -93,14 +94,19 @@ def reexports(root: Node) -> set[str]:
     return {node["name"] for node in root.get("children", []) if node["kind"] == "Import"}
 
 
-def with_reexports(name: str, libraries: dict[str, Node], names: set[str]) -> Node | None:
-    """A library together with those of `names` that it re-exports, to which its declarations may have moved."""
-    if (root := libraries.get(name)) is None:
+def with_reexports(name: str, before: dict[str, Node], after: dict[str, Node]) -> Node | None:
+    """A library together with its declarations that have moved to libraries which it re-exports."""
+    if (root := after.get(name)) is None:
         return None
     children = list(root.get("children", []))
-    for other in sorted(reexports(root) & names):
-        moved = json.dumps(libraries[other].get("children", [])).replace(f"{other}.", f"{name}.")
-        for node in json.loads(moved):
+    old_names = {node["name"] for node in before[name].get("children", [])}
+    spellings: list[tuple[str, str]] = []
+    for other in sorted(reexports(root) & after.keys()):
+        stayed = {node["name"] for node in before.get(other, {}).get("children", [])}
+        for node in after[other].get("children", []):
+            if node["name"] not in old_names - stayed:
+                continue
+            spellings.append((rf"\b{other}\.{re.escape(node['name'])}\b", f"{name}.{node['name']}"))
             # Each library has its own node for its extensions of another module's type.
             twin = next((own for own in children if own.get("isExternal") and own["usr"] == node.get("usr")), None)
             if twin is not None:
@@ -109,7 +115,10 @@ def with_reexports(name: str, libraries: dict[str, Node], names: set[str]) -> No
                 children.append(base | {"children": twin.get("children", []) + node.get("children", [])})
             elif node["kind"] != "Import":
                 children.append(node)
-    return root | {"children": children} if children else root
+    text = json.dumps(children)
+    for new, old in spellings:
+        text = re.sub(new, old, text)
+    return root | {"children": json.loads(text)} if children else root
 
 
 def breaks(old: Node, new: Node | None) -> list[str]:
@@ -135,7 +144,7 @@ def main(revision: str) -> None:
         before = public_api(Modules(old, old_traits, old.folder / label, dependencies))
         after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
         for name, api in before.items():
-            current = with_reexports(name, after, after.keys() - before.keys())
+            current = with_reexports(name, before, after)
             errors += [f"error: {name} ({label}): {line}" for line in breaks(api, current) if line not in COMPATIBLE]
     if errors:
         sys.exit("\n".join([*errors, f"Code written for {revision} may no longer compile. Restore these declarations."]))

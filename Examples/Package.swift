@@ -33,7 +33,7 @@ let package = Package(
       name: "BankTests",
       dependencies: [
         "BankState", .product(name: "CycladesState", package: "cyclades"),
-        .product(name: "CycladesSimulator", package: "cyclades"),
+        .product(name: "CycladesTesting", package: "cyclades"),
       ], path: "BankTests"),
     example(
       "ReplicatedCounter", "CycladesReplication", "CycladesPaxos", "CycladesTransport", "Logging"),

@@ -6,58 +6,85 @@
 #include <emmintrin.h>
 #endif
 
+// Each entry point gets its own copy of the scanner, in which the syntax's constants are folded.
+#define SPECIALISED static inline __attribute__((always_inline))
+
+typedef struct {
+  cyc_csv_dialect dialect;
+  uint8_t quote;
+  bool ends_at_lf;
+  // A table's text has slack after it, a CR ends its rows, and blanks may surround its quotes.
+  bool is_table;
+} syntax;
+
 typedef struct {
   uint64_t wanted;
   uint64_t stops; // quotes, line ends, and the end of the text
 } masks;
 
-static inline masks classify(const uint8_t *text, uint32_t left, uint8_t wanted) {
+static inline bool is_blank(uint8_t byte) { return byte == ' ' || byte == '\t'; }
+
+SPECIALISED bool is_line_end(uint8_t byte, syntax s) {
+  return (s.ends_at_lf && byte == '\n') || (s.is_table && byte == '\r');
+}
+
+SPECIALISED bool is_padding(uint8_t byte, syntax s) {
+  return s.is_table && byte != s.dialect.separator && is_blank(byte);
+}
+
+// Classifies the 64 bytes from `from` on.
+SPECIALISED masks classify(
+  const uint8_t *text, uint32_t length, uint32_t from, uint8_t wanted, syntax s) {
+  uint32_t left = length - from, count = s.is_table || left > 64 ? 64 : left, at = 0;
   masks found = {0, left < 64 ? ~(uint64_t)0 << left : 0};
+  const bool finds_quotes = s.is_table || s.dialect.quotes;
+  text += from;
 #if defined(__SSE2__)
-  for (int at = 0; at < 64; at += 16) {
-    __m128i v = _mm_loadu_si128((const __m128i *)(text + at));
-    __m128i stops = _mm_or_si128(
-      _mm_or_si128(_mm_cmpeq_epi8(v, _mm_set1_epi8('\n')), _mm_cmpeq_epi8(v, _mm_set1_epi8('\r'))),
-      _mm_cmpeq_epi8(v, _mm_set1_epi8('"')));
+  for (; at < count && (s.is_table || length >= 16); at += 16) {
+    // Without slack, the last load overlaps the bytes before it.
+    uint32_t back = at + 16 > count ? at + 16 - count : 0;
+    __m128i v = _mm_loadu_si128((const __m128i *)(text + at - back)), stops = _mm_setzero_si128();
+    if (finds_quotes) stops = _mm_cmpeq_epi8(v, _mm_set1_epi8((char)s.quote));
+    if (s.ends_at_lf) stops = _mm_or_si128(stops, _mm_cmpeq_epi8(v, _mm_set1_epi8('\n')));
+    if (s.is_table) stops = _mm_or_si128(stops, _mm_cmpeq_epi8(v, _mm_set1_epi8('\r')));
     __m128i hits = _mm_cmpeq_epi8(v, _mm_set1_epi8((char)wanted));
-    found.stops |= (uint64_t)_mm_movemask_epi8(stops) << at;
-    found.wanted |= (uint64_t)_mm_movemask_epi8(hits) << at;
+    found.stops |= (uint64_t)_mm_movemask_epi8(stops) >> back << at;
+    found.wanted |= (uint64_t)_mm_movemask_epi8(hits) >> back << at;
   }
-#else
-  for (int at = 0; at < 64; at++) {
-    found.stops |= (uint64_t)(text[at] == '\n' || text[at] == '\r' || text[at] == '"') << at;
+#endif
+  for (; at < count; at++) {
+    bool is_stop = is_line_end(text[at], s) || (finds_quotes && text[at] == s.quote);
+    found.stops |= (uint64_t)is_stop << at;
     found.wanted |= (uint64_t)(text[at] == wanted) << at;
     if ((found.stops >> at) & 1) break;
   }
-#endif
   return found;
 }
 
-static inline bool is_blank(uint8_t byte) { return byte == ' ' || byte == '\t'; }
-static inline bool is_line_end(uint8_t byte) { return byte == '\n' || byte == '\r'; }
-
-// Whether only blanks lie between the start of a field and `at`.
-static inline bool begins_field(const uint8_t *text, uint32_t at, uint8_t separator) {
-  while (at > 0 && text[at - 1] != separator && is_blank(text[at - 1])) at--;
-  return at == 0 || text[at - 1] == separator;
+// Whether only padding lies between the start of a field and `at`.
+SPECIALISED bool begins_field(const uint8_t *text, uint32_t at, syntax s) {
+  while (at > 0 && is_padding(text[at - 1], s)) at--;
+  return at == 0 || text[at - 1] == s.dialect.separator;
 }
 
 // Returns the end of the field whose opening quote is before `at`.
-static inline uint32_t skip_quoted(
-  const uint8_t *text, uint32_t length, uint32_t at, cyc_csv_dialect dialect, cyc_row *row) {
+SPECIALISED uint32_t skip_quoted(
+  const uint8_t *text, uint32_t length, uint32_t at, syntax s, cyc_row *row, bool *has_escapes) {
   while (at < length) {
-    masks found = classify(text + at, length - at, '\\');
-    uint64_t stops = found.stops | (dialect.backslashes ? found.wanted : 0);
+    masks found = classify(text, length, at, '\\', s);
+    uint64_t stops = found.stops | (s.dialect.backslashes ? found.wanted : 0);
     at += stops == 0 ? 64 : (uint32_t)__builtin_ctzll(stops);
     if (stops == 0 || at >= length) continue;
     uint8_t byte = text[at++], next = at < length ? text[at] : 0;
-    if (is_line_end(byte)) {
+    if (is_line_end(byte, s)) {
       row->lines += byte == '\n' || next != '\n';
-    } else if (next == '"' || (byte == '\\' && next == '\\')) {
+    } else if (next == s.quote || (byte == '\\' && next == '\\')) {
+      *has_escapes = true;
       at++;
-    } else if (byte == '"') {
-      while (at < length && text[at] != dialect.separator && is_blank(text[at])) at++;
-      row->is_malformed |= at < length && text[at] != dialect.separator && !is_line_end(text[at]);
+    } else if (byte == s.quote) {
+      while (at < length && is_padding(text[at], s)) at++;
+      row->is_malformed |=
+        at < length && text[at] != s.dialect.separator && !is_line_end(text[at], s);
       return at;
     }
   }
@@ -73,19 +100,22 @@ static uint64_t separating_spaces(
     uint32_t place = at + (uint32_t)__builtin_ctzll(spaces);
     if (place == 0 || text[place - 1] == ' ') continue;
     while (place < length && text[place] == ' ') place++;
-    if (place < length && !is_line_end(text[place])) kept |= spaces & -spaces;
+    if (place < length && text[place] != '\n' && text[place] != '\r') kept |= spaces & -spaces;
   }
   return kept;
 }
 
-cyc_row cyc_csv_row(
-  const uint8_t *text, uint32_t length, cyc_csv_dialect dialect, uint32_t *ends, uint32_t limit) {
+SPECIALISED cyc_row scan_row(
+  const uint8_t *text, uint32_t length, syntax s, uint32_t *ends, uint32_t limit) {
+  const cyc_csv_dialect dialect = s.dialect;
   cyc_row row = {.lines = 1};
   uint32_t at = 0, count = 0;
   while (true) {
-    masks found = classify(text + at, length - at, dialect.separator);
+    masks found = classify(text, length, at, dialect.separator, s);
     uint64_t separators = found.wanted & ((found.stops & -found.stops) - 1);
-    if (dialect.separator == ' ') separators = separating_spaces(text, length, at, separators);
+    if (s.is_table && dialect.separator == ' ') {
+      separators = separating_spaces(text, length, at, separators);
+    }
     uint32_t *end = ends + (count < limit ? count : limit);
     count += (uint32_t)__builtin_popcountll(separators);
     while (separators != 0) {
@@ -98,10 +128,10 @@ cyc_row cyc_csv_row(
       continue;
     }
     at += (uint32_t)__builtin_ctzll(found.stops);
-    if (at == length || text[at] != '"') break;
-    if (dialect.quotes && begins_field(text, at, dialect.separator)) {
-      at = skip_quoted(text, length, at + 1, dialect, &row);
-      if (at == length || is_line_end(text[at])) break;
+    if (at == length || text[at] != s.quote) break;
+    if (dialect.quotes && begins_field(text, at, s)) {
+      at = skip_quoted(text, length, at + 1, s, &row, &(bool){false});
+      if (at == length || is_line_end(text[at], s)) break;
     } else {
       row.has_stray_quote = dialect.quotes;
       at++;
@@ -114,6 +144,40 @@ cyc_row cyc_csv_row(
     row.next += 1u + (text[at] == '\r' && at + 1 < length && text[at + 1] == '\n');
   }
   return row;
+}
+
+cyc_row cyc_csv_row(
+  const uint8_t *text, uint32_t length, cyc_csv_dialect dialect, uint32_t *ends, uint32_t limit) {
+  const syntax s = {dialect, '"', .ends_at_lf = true, .is_table = true};
+  return scan_row(text, length, s, ends, limit);
+}
+
+cyc_row cyc_csv_record(const uint8_t *text, uint32_t length, uint8_t separator) {
+  const syntax s = {{separator, .quotes = true}, '"', .ends_at_lf = true};
+  uint32_t ends[CYC_ROWS_SLACK];
+  return scan_row(text, length, s, ends, 0);
+}
+
+uint32_t cyc_csv_fields(
+  const uint8_t *text, uint32_t length, uint8_t separator, uint8_t quote, uint32_t *spans,
+  uint32_t limit) {
+  const syntax s = {{separator, .quotes = quote != 0 && quote != separator}, .quote = quote};
+  uint32_t count = scan_row(text, length, s, spans, limit).fields, end = length;
+  if (count > limit) count = limit;
+  // Backwards, because the spans replace the ends from which they are made.
+  for (size_t i = count; i-- > 0;) {
+    uint32_t start = i == 0 ? 0 : spans[i - 1] + 1, from = start;
+    bool has_escapes = false;
+    if (s.dialect.quotes && start < length && text[start] == quote) {
+      cyc_row row = {0};
+      end = skip_quoted(text, length, ++from, s, &row, &has_escapes);
+      end -= !row.is_open;
+    }
+    spans[2 * i] = from;
+    spans[2 * i + 1] = (end - from) | (has_escapes ? CYC_FIELD_DOUBLED : 0);
+    end = start - 1;
+  }
+  return count;
 }
 
 uint32_t cyc_csv_cells(

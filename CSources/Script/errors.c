@@ -22,7 +22,8 @@ static const char *const version1_messages[] = {
 };
 
 const char *cyc_script_message(const run_state *run, cyc_script_error error) {
-  return (run->script && run->script->version < 2 ? version1_messages : messages)[error];
+  bool is_old = run->script && run->script->version < GATE_REWORDED_ERRORS;
+  return (is_old ? version1_messages : messages)[error];
 }
 
 #endif

@@ -177,7 +177,7 @@ static void push_loading_globals(lua_State *L) {
   lua_pushcfunction(L, register_function);
   lua_setfield(L, -2, "register_function");
   cyc_script_seal(L, cyc_script_no_such_name);
-  if (run_of(L)->script->version >= 3) {
+  if (run_of(L)->script->version >= GATE_REDIS74_LIBRARIES) {
     lua_pushvalue(L, -1);
     lua_setfield(L, -3, "server");
   }
@@ -276,7 +276,7 @@ bool cyc_script_read_library(cyc_script_bytes text, uint32_t version, void *cont
   reading given = {context, found, error};
   const cyc_script script = {.source = text, .version = version};
   cyc_script_try(read_library, script, &given,
-                 version < 3 ? LOADING_STEPS : VERSION3_LOADING_STEPS, error);
+                 version < GATE_HIGHER_LIMITS ? LOADING_STEPS : VERSION3_LOADING_STEPS, error);
   return error[0] == 0;
 }
 

@@ -64,7 +64,8 @@ static const TString *operand_string(lua_State *L, lua_Debug *here, uint32_t ope
   if (operand < BITRK) return string_of(&L->base[operand]);
   // Without loadstring, a constant is no longer than the script, and most scripts are short.
   const cyc_script *script = run_of(L)->script;
-  bool may_be_long = script->version >= 3 || script->source.length >= CYC_SCRIPT_LONG_STRING;
+  bool may_be_long =
+    script->version >= GATE_REDIS74_LIBRARIES || script->source.length >= CYC_SCRIPT_LONG_STRING;
   return may_be_long ? constant_string(L, here, operand - BITRK) : NULL;
 }
 

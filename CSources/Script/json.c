@@ -175,7 +175,7 @@ int cyc_script_open_json(lua_State *L) {
 static int wrap_module(lua_State *L) {
   static const luaL_Reg later[] = {{"new", new_module}, {"encode_sparse_array", allow_sparse}};
   for (size_t i = 0; i < sizeof later / sizeof *later; i++) {
-    if (run_of(L)->script->version >= 3) {
+    if (run_of(L)->script->version >= GATE_REDIS74_LIBRARIES) {
       cyc_script_wrap(L, later[i].name, later[i].func);
     } else {
       lua_pushnil(L);

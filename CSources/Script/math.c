@@ -31,7 +31,7 @@ enum {
 };
 
 static bool is_portable(const run_state *run) {
-  return run && run->script && run->script->version >= 2;
+  return run && run->script && run->script->version >= GATE_EXACT_MATH;
 }
 
 // Rounds the library's error away first: a power that lies exactly between two doubles, as 3^34
@@ -55,7 +55,7 @@ static bool rounds_safely(long double value, double *result) {
   return fabs(*result) > 0x1p-1000 && fabs(*result) < 0x1p1000 && abs(dropped - 0x400) > LONG_ERROR;
 }
 #define TRY_LONG(call, result) \
-  (cyc_script_running->script->version >= 3 && rounds_safely(call, result))
+  (cyc_script_running->script->version >= GATE_FAST_MATH && rounds_safely(call, result))
 #else
 #define TRY_LONG(call, result) false
 #endif

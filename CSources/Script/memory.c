@@ -191,7 +191,7 @@ static arena *make(bool is_extended) {
 }
 
 lua_State *cyc_script_begin(run_state run) {
-  const bool is_extended = run.script->version >= 3;
+  const bool is_extended = run.script->version >= GATE_HIGHER_LIMITS;
   pthread_mutex_lock(&lock);
   arena *a = idle[is_extended];
   if (a) idle[is_extended] = a->next;
@@ -224,7 +224,7 @@ void cyc_script_end(lua_State *L) {
     assert(code == 0);
   }
   while (a->extension_count > 0) munmap(a->extensions[--a->extension_count], ARENA_BYTES);
-  const bool is_extended = a->run.script->version >= 3;
+  const bool is_extended = a->run.script->version >= GATE_HIGHER_LIMITS;
   pthread_mutex_lock(&lock);
   a->next = idle[is_extended];
   idle[is_extended] = a;

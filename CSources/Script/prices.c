@@ -28,7 +28,7 @@ static const cyc_script_prices version3 = {
 };
 
 const cyc_script_prices *cyc_script_prices_of(uint32_t cluster_version) {
-  return cluster_version < 3 ? &version1 : &version3;
+  return cluster_version < GATE_HIGHER_LIMITS ? &version1 : &version3;
 }
 
 #endif

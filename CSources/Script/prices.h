@@ -4,6 +4,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gates.h"
+
 // What work costs, in steps. An instruction costs one. A field named `_bytes` holds the bytes that
 // one step pays for.
 typedef struct cyc_script_prices {

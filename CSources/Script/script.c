@@ -372,7 +372,7 @@ static int compile(lua_State *L) {
 
 void cyc_script_try(lua_CFunction body, cyc_script script, void *given, uint64_t steps,
                     char *error) {
-  size_t memory = script.version < 3 ? CHECK_MEMORY : VERSION3_CHECK_MEMORY;
+  size_t memory = script.version < GATE_HIGHER_LIMITS ? CHECK_MEMORY : VERSION3_CHECK_MEMORY;
   lua_State *L = cyc_script_begin((run_state){.script = &script, .steps = steps, .memory = memory});
   if (lua_cpcall(L, body, given) != 0) {
     const run_state *run = run_of(L);
@@ -418,7 +418,7 @@ uint8_t *cyc_script_to_bytecode(cyc_script_bytes text, bool is_library, size_t *
 bool cyc_script_check(cyc_script_bytes text, uint32_t version, char *error) {
   error[0] = 0;
   cyc_script_try(compile, (cyc_script){.source = text, .version = version}, error,
-                 version < 3 ? CHECK_STEPS : VERSION3_CHECK_STEPS, error);
+                 version < GATE_HIGHER_LIMITS ? CHECK_STEPS : VERSION3_CHECK_STEPS, error);
   return error[0] == 0;
 }
 

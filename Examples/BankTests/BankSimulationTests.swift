@@ -1,5 +1,5 @@
 import BankState
-import CycladesSimulator
+import CycladesTesting
 import Testing
 
 @Test func moneyIsConserved() {

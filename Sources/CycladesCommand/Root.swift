@@ -1,3 +1,5 @@
+import CycladesTools
+import CycladesStatus
 import ArgumentParser
 import CycladesMapReduce
 import CycladesTransport
@@ -13,7 +15,7 @@ struct RootCommand: AsyncParsableCommand {
       Start with 'cyclades demo': it runs three nodes on this machine, kills one under load, \
       verifies every write, and runs a word count.
       """,
-    version: version,
+    version: ServerVersion.cyclades,
     subcommands: [
       DemoCommand.self, ClusterCommand.self, ServeCommand.self, StatusCommand.self,
       NodesCommand.self, ImportCommand.self, BackupCommand.self, RestoreCommand.self,
@@ -21,8 +23,6 @@ struct RootCommand: AsyncParsableCommand {
       MapReduceCommand.self, RingCommand.self, SimulateCommand.self, SoakCommand.self,
       HistoriesCommand.self, ElasticityCommand.self, VersionCommand.self,
     ])
-
-  static let version = "0.1.0"
 }
 
 /// Prints the version: the same as `--version`, for those who type a word.
@@ -30,7 +30,7 @@ struct VersionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "version", abstract: "Print the version.")
 
-  func run() { print(RootCommand.version) }
+  func run() { print(ServerVersion.cyclades) }
 }
 
 /// Parses, runs, and turns every failure into one line on standard error and an exit code.
@@ -88,11 +88,4 @@ enum EntryPoint {
     }
     return words.joined(separator: " ")
   }
-}
-
-/// A failure of a command, described by the one line that the user reads.
-struct CommandFailure: Error, CustomStringConvertible {
-  var description: String
-
-  init(_ description: String) { self.description = description }
 }

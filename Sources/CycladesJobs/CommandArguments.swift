@@ -59,8 +59,10 @@ struct CommandArguments {
   }
 
   /// The value of an option as a non-negative integer, or `fallback` if it is absent.
-  func number(_ name: String, or fallback: Int) throws -> Int {
-    guard let text = value(name) else { return fallback }
+  func number(_ name: String, or fallback: Int) throws -> Int { try number(name) ?? fallback }
+
+  func number(_ name: String) throws -> Int? {
+    guard let text = value(name) else { return nil }
     guard let number = Int(text), number >= 0 else {
       throw MapReduceError(.usage, "--\(name): '\(text)' is not a non-negative integer")
     }

@@ -37,31 +37,41 @@ enum JobOptions {
     guard let job = arguments.rest.first else {
       throw MapReduceError(.usage, "no job name given; use --help to list the jobs")
     }
-    var configuration = JobConfiguration(
-      job: job, arguments: Array(arguments.rest.dropFirst()), inputs: arguments.all("input"),
-      output: try output ?? arguments.required("output"))
-    configuration.workers = try arguments.number("workers", or: 0)
-    configuration.threads = try arguments.number("threads", or: 0)
-    if arguments.has("partitions") {
-      configuration.partitions = try arguments.number("partitions", or: 0)
-    }
-    configuration.splitBytes = try mebibytes(arguments, "split", or: configuration.splitBytes)
-    configuration.memoryBytes = try mebibytes(arguments, "memory", or: configuration.memoryBytes)
-    configuration.badRecordLimit = try arguments.number("bad-records", or: 0)
-    try configuration.setFormat(
-      arguments.value("format"), namesColumns: false,
-      escapesFormulas: arguments.has("escape-formulas"))
-    configuration.encoding = arguments.value("encoding")
+    var configuration = try Values(
+      input: arguments.all("input"), output: output ?? arguments.required("output"),
+      compress: arguments.value("compress") ?? JobOptionDefaults.compress,
+      memory: arguments.value("memory") ?? JobOptionDefaults.memory,
+      format: arguments.value("format"), encoding: arguments.value("encoding"),
+      trace: arguments.value("trace"), badRecords: arguments.number("bad-records", or: 0),
+      threads: arguments.number("threads", or: 0),
+      split: arguments.number("split", or: JobOptionDefaults.split),
+      partitions: arguments.number("partitions"), workers: arguments.number("workers"),
+      escapeFormulas: arguments.has("escape-formulas"), overwrite: arguments.has("overwrite"),
+      compressShuffle: arguments.has("compress-shuffle"), noSync: arguments.has("no-sync")
+    ).configuration(job: job, defaultWorkers: 0, namesColumns: false)
+    configuration.arguments = Array(arguments.rest.dropFirst())
     configuration.table = try table(arguments)
     configuration.note = { printToStandardError($0) }
-    if let name = arguments.value("compress") {
-      configuration.compression = try choice(name, of: "compress")
-    }
-    configuration.compressesShuffle = arguments.has("compress-shuffle")
-    configuration.overwrites = arguments.has("overwrite")
-    configuration.syncs = !arguments.has("no-sync")
-    configuration.trace = arguments.value("trace")
     return configuration
+  }
+
+  private struct Values: JobOptionValues {
+    let input: [String]
+    let output: String
+    let compress: String
+    let memory: String
+    let format: String?
+    let encoding: String?
+    let trace: String?
+    let badRecords: Int
+    let threads: Int
+    let split: Int
+    let partitions: Int?
+    let workers: Int?
+    let escapeFormulas: Bool
+    let overwrite: Bool
+    let compressShuffle: Bool
+    let noSync: Bool
   }
 
   private static func table(_ arguments: CommandArguments) throws -> TableOptions {
@@ -72,9 +82,7 @@ enum JobOptions {
     if arguments.has("header") || arguments.has("no-header") {
       table.hasHeader = arguments.has("header")
     }
-    if arguments.has("title-lines") {
-      table.titleLines = try arguments.number("title-lines", or: 0)
-    }
+    table.titleLines = try arguments.number("title-lines")
     table.isVerbatim = arguments.has("verbatim")
     return table
   }
@@ -86,19 +94,6 @@ enum JobOptions {
       volumes: arguments.all("volume"))
     if arguments.has("driver") { plan?.driver = try driverAddress(arguments) }
     return plan
-  }
-
-  /// A number of mebibytes, as bytes.
-  static func mebibytes(
-    _ arguments: CommandArguments, _ name: String, or fallback: Int
-  ) throws -> Int {
-    guard arguments.has(name) else { return fallback }
-    let (bytes, isTooLarge) = try arguments.number(name, or: 0)
-      .multipliedReportingOverflow(by: 1 << 20)
-    guard !isTooLarge else {
-      throw MapReduceError(.usage, "--\(name): the size in MiB is too large")
-    }
-    return bytes
   }
 
   /// The address at which the driver serves workers. `--home` is another name for `--driver`.

@@ -75,7 +75,7 @@ public enum MapReduceMain {
             Run a job.
         node --ledger DIR [--node ID --peers ID=HOST:PORT,...] [--listen HOST:PORT]
             Run a cluster node that keeps its job log in DIR.
-        worker --cluster HOST:PORT [--listen HOST:PORT] [--memory MIB] [--spill DIR]
+        worker --cluster HOST:PORT [--listen HOST:PORT] [--memory SIZE] [--spill DIR]
                [--shared DIR]... [--max-jobs N] [--allow-commands]
             Run a cluster worker.
         pipe map|reduce JOB [ARGUMENT...]
@@ -111,7 +111,7 @@ public enum MapReduceMain {
                              (default: 127.0.0.1, any port). Alias: --home.
         --launch ENGINE      Start --workers N on slurm, or on kubernetes with --image NAME
                              and --volume CLAIM:PATH. --launch-option=ARG goes to srun or kubectl.
-        --memory MIB         Memory for data, per process (default: 2048).
+        --memory SIZE        Memory for data, per process: MiB, or as in 4GB (default: 2048).
         --split MIB          Input per map task (default: 32).
         --compress-shuffle   Compress the traffic between workers.
         --rounds N           Run N rounds of the job (default: 1).
@@ -195,8 +195,7 @@ public enum MapReduceMain {
     var configuration = ClusterWorkerConfiguration()
     configuration.listen = try JobOptions.address(
       arguments.value("listen") ?? "127.0.0.1:0", "listen")
-    configuration.memoryBytes = try JobOptions.mebibytes(
-      arguments, "memory", or: configuration.memoryBytes)
+    if let size = arguments.value("memory") { configuration.memoryBytes = try memoryBudget(size) }
     if let spill = arguments.value("spill") { configuration.spillFolder = spill }
     configuration.sharedFolders = arguments.all("shared")
     configuration.allowsCommands = arguments.has("allow-commands")

@@ -58,7 +58,7 @@ extension Paxos {
     election.preVoteToken = 0
   }
 
-  /// Lets other nodes go first while the state is suspect, because a peer on release f7f63ae
+  /// Lets other nodes go first while the state is suspect, because a peer on release 0.1.0
   /// ignores `Audit.doubtFlag` and would grant this node's pre-vote.
   private var suspectDelay: UInt64 {
     isStateSuspect ? configuration.timing.electionTimeout : 0

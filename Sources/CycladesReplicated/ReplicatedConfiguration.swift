@@ -40,6 +40,9 @@ public struct ReplicatedConfiguration: Sendable {
   public var electionTimeout = Duration.milliseconds(500)
   /// How long a command or read waits before it fails as *not done* or *unknown*.
   public var requestTimeout = Duration.seconds(10)
+  /// For `Sharded`: how long a node may be unreachable before its shards are re-replicated elsewhere;
+  /// `nil` means never. A node that returns gets them back.
+  public var evictionGrace: Duration? = .seconds(300)
   /// The largest encoded command, in bytes.
   public var commandBytesMax = HostLimits().commandBytesMax
   /// The logged commands that are answered *not done* instead of being applied, because `apply`

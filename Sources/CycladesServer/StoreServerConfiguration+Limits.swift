@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesReplication
 import CycladesStore
 import CycladesTransport

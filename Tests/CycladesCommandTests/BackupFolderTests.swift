@@ -3,7 +3,8 @@ import Foundation
 import Testing
 
 @testable import CycladesCommand
-@testable import CycladesServer
+@testable import CycladesTools
+@testable import CycladesStatus
 @testable import CycladesStore
 
 @Suite("Folders of backups")

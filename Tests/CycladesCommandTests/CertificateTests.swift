@@ -1,3 +1,4 @@
+import CycladesSupport
 import ArgumentParser
 import CycladesPaxos
 import CycladesServer

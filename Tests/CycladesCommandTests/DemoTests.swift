@@ -1,8 +1,10 @@
+import CycladesSupport
 import CycladesTransport
 import FoundationEssentials
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 /// A folder that lasts as long as a test.
 private final class TemporaryFolder {
@@ -71,8 +73,8 @@ struct InputFilesTests {
       atPath: deep + "/up", withDestinationPath: folder.path)
     try FileManager.default.createSymbolicLink(
       atPath: deep + "/link", withDestinationPath: files[0])
-    #expect(Set(try inputFiles(at: [folder.path])) == Set(files + [deep + "/link"]))
-    #expect(throws: CommandFailure.self) { try inputFiles(at: [folder.path + "/none"]) }
+    #expect(Set(try demoFiles(at: [folder.path])) == Set(files + [deep + "/link"]))
+    #expect(throws: CommandFailure.self) { try demoFiles(at: [folder.path + "/none"]) }
   }
 }
 

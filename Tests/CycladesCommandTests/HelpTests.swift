@@ -2,6 +2,7 @@ import ArgumentParser
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("Help and option aliases")
 struct HelpTests {

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("URLs of source servers")
 struct RedisURLTests {

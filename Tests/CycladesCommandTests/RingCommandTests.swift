@@ -4,6 +4,7 @@ import FoundationEssentials
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("cyclades ring")
 struct RingCommandTests {

@@ -1,3 +1,4 @@
+import CycladesSupport
 import ArgumentParser
 import CycladesPaxos
 import CycladesServer
@@ -7,6 +8,7 @@ import Logging
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("Settings of serve")
 struct ServeSettingsTests {

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("Changes that a server tells")
 struct ServerChangesTests {

@@ -1,3 +1,4 @@
+import CycladesJobs
 import ArgumentParser
 import CycladesServer
 import CycladesStore

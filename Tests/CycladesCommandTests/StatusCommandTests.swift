@@ -2,6 +2,7 @@ import ArgumentParser
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 @testable import CycladesServer
 
 @Suite("Status for probes")

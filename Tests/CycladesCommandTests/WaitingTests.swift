@@ -1,6 +1,7 @@
 import Testing
 
 @testable import CycladesCommand
+@testable import CycladesTools
 
 @Suite("Waiting for others", .timeLimit(.minutes(1)))
 struct WaitingTests {

@@ -20,6 +20,10 @@ struct CommandArgumentsTests {
     #expect(job.job == "grep" && job.arguments == ["the"])
     #expect(job.inputs == ["a", "b", "c"] && job.output == "o")
     #expect(job.partitions == 7 && job.overwrites && job.format == .jsonLines && job.syncs)
+    for size in ["4096", "4GB"] {
+      let sized = try self.words("grep --input a --output o --memory \(size)")
+      #expect(try JobOptions.configuration(sized).memoryBytes == 4 << 30)
+    }
   }
 
   @Test(
@@ -39,7 +43,7 @@ struct CommandArgumentsTests {
       ("grep --input a --output o --cluster here", "--cluster"),
       ("grep --input a --output o --driver here", "--driver: invalid address 'here'"),
       ("grep --input a --output o --home here", "--home: invalid address 'here'"),
-      ("grep --input a --output o --memory 9223372036854775807", "--memory: the size in MiB"),
+      ("grep --input a --output o --memory 4XB", "--memory: '4XB' is neither"),
     ])
   func nonsense(text: String, complaint: String) async throws {
     await #expect {

@@ -158,7 +158,7 @@ struct BadInputTests {
       path: path, offset: 0, byteCount: text.count, fileByteCount: text.count)
     let reader = SplitReader(
       InputSplit(segments: [segment]), format: format,
-      region: try Region(reserving: TaskMemory.recordLimit + (8 << 20)), windowBytes: 64 << 10,
+      region: try Region(reserving: MemoryShare.recordLimit + (8 << 20)), windowBytes: 64 << 10,
       recordLimit: 256 << 10)
     #expect {
       while try unsafe reader.withNextWindow({ _ in }) {}

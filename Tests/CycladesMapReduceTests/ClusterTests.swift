@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesTransport
 import Glibc
 import Testing
@@ -71,7 +72,7 @@ struct ClusterTests {
     let zipped = try cluster.run(
       "wordcount --input '\(folder.file("text")).gz' --output '\(folder.file("zipped"))'"
         + " --compress zstd --compress-shuffle --json")
-    if InputCoding.isCompressionBuilt {
+    if OutputCompression.isBuilt {
       #expect(zipped.hasSuffix("}\n0\n"), "\(zipped)")
       #expect(try shell("zstd -dcq '\(folder.file("zipped"))'/part-* | sort") == expected)
     }

@@ -185,7 +185,7 @@ struct DriverServerTests {
         if reader == nil {
           reader = SplitReader(
             InputSplit(segments: [segment]), format: .line,
-            region: try Region(reserving: TaskMemory.recordLimit + (8 << 20)),
+            region: try Region(reserving: MemoryShare.recordLimit + (8 << 20)),
             access: InputAccess(files: files))
         }
         while try unsafe reader!.withNextWindow({ windows.append($0.count) }) {}

@@ -259,7 +259,7 @@ struct FormatTests {
 
   @Test(
     "compressed input is read, and compressed output is what it should be",
-    .enabled(if: InputCoding.isCompressionBuilt), arguments: ["gzip", "zstd"])
+    .enabled(if: OutputCompression.isBuilt), arguments: ["gzip", "zstd"])
   func compression(_ tool: String) throws {
     let folder = try TemporaryFolder()
     let suffix = tool == "gzip" ? "gz" : "zst"
@@ -291,7 +291,7 @@ struct FormatTests {
   }
 
   @Test(
-    "zeros behind gzip are none of its content", .enabled(if: InputCoding.isCompressionBuilt),
+    "zeros behind gzip are none of its content", .enabled(if: OutputCompression.isBuilt),
     arguments: [1, 7, 600_000])
   func padding(count: Int) throws {
     let folder = try TemporaryFolder()
@@ -304,7 +304,7 @@ struct FormatTests {
     #expect(throws: MapReduceError.self) { try run(Lines.self, [path], folder) }
   }
 
-  @Test("a compressed standard input is read", .enabled(if: InputCoding.isCompressionBuilt))
+  @Test("a compressed standard input is read", .enabled(if: OutputCompression.isBuilt))
   func compressedPipe() throws {
     let output = try shell(
       "echo a | gzip | '\(program)' mapreduce wordcount --input - --output - 2>/dev/null")

@@ -9,7 +9,7 @@ struct InputTests {
   private func records(_ path: String, size: Int, cuts: Int, _ format: RecordFormat) throws
     -> [[UInt8]]
   {
-    let region = try Region(reserving: TaskMemory.recordLimit + (8 << 20))
+    let region = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
     var found: [[UInt8]] = []
     var offset = 0
     while offset < size {
@@ -145,7 +145,7 @@ struct InputTests {
     let split = InputPlan([file], format: .line, splitBytes: 1 << 16).splits[0]
     func read() throws -> [UInt8] {
       var found: [UInt8] = []
-      let region = try Region(reserving: TaskMemory.recordLimit + (8 << 20))
+      let region = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
       let reader = SplitReader(split, format: .line, region: region)
       while try unsafe reader.withNextWindow({ unsafe found += $0 }) {}
       return found
@@ -167,7 +167,7 @@ struct InputTests {
     _ = try shell("touch -d 2001-01-01 '\(path)'")
     let split = InputPlan(try InputFiles.find([path]), format: .line, splitBytes: 1 << 16).splits[0]
     for _ in 0..<2 {
-      let region = try Region(reserving: TaskMemory.recordLimit + (8 << 20))
+      let region = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
       let reader = SplitReader(split, format: .line, region: region)
       #expect {
         while try unsafe reader.withNextWindow({ _ in try folder.write("text", "new\n") }) {}

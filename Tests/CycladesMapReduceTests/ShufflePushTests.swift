@@ -73,7 +73,7 @@ private final class PushTable {
 struct ShufflePushTests {
   @Test(
     "blocks arrive as they were sealed before anybody asks, packed or not",
-    arguments: InputCoding.isCompressionBuilt ? [false, true] : [false])
+    arguments: OutputCompression.isBuilt ? [false, true] : [false])
   func arrives(packed: Bool) throws {
     let table = try PushTable(packed: packed, room: 1 << 30)
     try table.run()

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSimulator
+import CycladesTesting
 import Testing
 
 /// Replicas compare their states, and one that a quorum disagrees with is found out.

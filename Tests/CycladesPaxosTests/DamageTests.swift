@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSimulator
+import CycladesTesting
 import Testing
 
 /// Records that were there and cannot be read: neither accepted nor "nothing accepted".

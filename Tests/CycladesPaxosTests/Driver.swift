@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSimulator
+import CycladesTesting
 
 /// One replica in the hands of a test, which plays its disk, its clock and its peers.
 ///

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSimulator
+import CycladesTesting
 import Testing
 
 @Suite struct LeaseTests {

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesSimulator
+import CycladesTesting
 import Testing
 
 /// Whole groups through one story each. Times are virtual milliseconds.

@@ -1,4 +1,5 @@
 import CycladesPaxos
+import CycladesTesting
 import CycladesSimulator
 import Testing
 

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesReplicated
 import CycladesTransport
 import FoundationEssentials

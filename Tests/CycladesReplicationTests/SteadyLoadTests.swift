@@ -7,7 +7,7 @@ import Testing
 @testable import CycladesReplication
 
 /// Counts commands. A test can change the count behind the log's back, and give it things that expire.
-private final class Tally: StateMachine, ExpiringMachine, LendingMachine {
+private final class Tally: StateMachine, ExpiringMachine, ExportingMachine {
   var value: UInt64 = 0
   /// Expired items; each entry removes one.
   var expired = 0
@@ -15,7 +15,7 @@ private final class Tally: StateMachine, ExpiringMachine, LendingMachine {
   var isTicking = false
   /// Whether this copy goes wrong whenever it applies the hundredth command.
   var isFaulty: () -> Bool = { false }
-  var isLent = false
+  var isExporting = false
   private var time: UInt64 = 0
 
   func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
@@ -165,7 +165,7 @@ private final class Tally: StateMachine, ExpiringMachine, LendingMachine {
       try load(trio, for: .milliseconds(100))
       tally(trio, 1)?.value += Self.error
       // Without a snapshot, the state stays wrong for as long as this leader lives.
-      tally(trio, 0)?.isLent = true
+      tally(trio, 0)?.isExporting = true
       #expect(try load(trio, for: .seconds(1)) { trio.hosts[1].counters.audits.begunAnew > 0 })
       trio.world.block(from: 0, to: 2, true)
       let goal = trio.times.count + 100

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesPaxos
 import CycladesTransport
 import Glibc

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore
@@ -97,7 +97,7 @@ struct ClientSessionTests {
   @Test("unacknowledged commands have a bound, and so have the bytes of their replies")
   func bounds() {
     let session = open()
-    let far = ClientSessions.windowMax + 1
+    let far = StoreLimits.sessionWindowMax + 1
     #expect(once(session, far, "INCR n").hasPrefix("-WINDOWFULL"))
     _ = call.run([Array("SET".utf8), Array("v".utf8), [UInt8](repeating: 120, count: 3 << 20)])
     var lost = 0

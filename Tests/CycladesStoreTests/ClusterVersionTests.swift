@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Glibc
 import Testing
 
@@ -51,7 +51,7 @@ struct ClusterVersionTests {
   @Test("errors keep the bytes of the first release below version 2")
   func errorTexts() {
     let (old, new) = (Harness(clusterVersion: .v1), Harness(clusterVersion: .v2))
-    let key = String(repeating: "k", count: StoreShard.keyBytesMax + 1)
+    let key = String(repeating: "k", count: StoreLimits.keyBytesMax + 1)
     #expect(old("SET", key, "v") == "-ERR a key may have 512 KiB, and this one has more\r\n")
     #expect(new("SET", key, "v") == "-ERR the key is longer than the limit of 512 KiB\r\n")
     guard Script.isSupported else { return }

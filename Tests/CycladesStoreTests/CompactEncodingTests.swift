@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore
@@ -76,7 +76,9 @@ struct DumpFileTests {
       if reply.starts(with: "$-1".utf8) { break }
       try #require(reply.first == UInt8(ascii: "$"))
       scanner.take(try #require(Node(parsing: reply)?.leaves.first))
-      if number == 0 { call.shard.surrender(Handover(slots: 0..<KeySlot.count, round: 0)) }
+      if number == 0 {
+        KeyReassigner(store: call.shard).surrender(Reassignment(slots: 0..<KeySlot.count, round: 0))
+      }
     }
     #expect(scanner.foreignKeyCount == keyCount && keyCount > 0 && !call.shard.hasSlots)
   }

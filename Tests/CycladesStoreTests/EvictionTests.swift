@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Foundation
 import Testing
 

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 
 @testable import CycladesStore
 

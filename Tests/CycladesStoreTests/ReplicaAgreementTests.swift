@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import CycladesSimulator
 import Testing
 
@@ -115,13 +115,14 @@ struct ReplicaAgreementTests {
     #expect(lent(Self.keys[0], by: original) != lent(Self.keys[0], by: restored))
     for call in [original, restored] {
       let values = Self.keys.flatMap { lent($0, by: call) }
-      call.shard.shard.transactions.record(
-        Decision(writeBacks: [WriteBack(keys: Self.keys, values: values)]))
+      var state = TransactionState()
+      state.record(Decision(writeBacks: [WriteBack(keys: Self.keys, values: values)]))
+      call.shard.participant.restore(state)
       #expect(!call.shard.isComparable)
       #expect(apply(PackedCommand.upgrade(to: .v6), to: call).restartsDigest)
       #expect(call.shard.isComparable)
       #expect(!apply(PackedCommand.upgrade(to: .v6), to: call).restartsDigest)
-      let recut = call.shard.resolve(TransactionID()).writeBacks[0].values
+      let recut = call.shard.participant.resolve(TransactionID()).writeBacks[0].values
       #expect(recut == Self.keys.flatMap { lent($0, by: original) })
     }
     let isSame = snapshot(of: original) == snapshot(of: restored)

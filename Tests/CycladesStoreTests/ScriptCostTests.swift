@@ -49,10 +49,10 @@ struct ScriptCostTests {
   func work(body: String, least: Int) {
     let harness = Harness(clusterVersion: .v2)
     func steps(_ rounds: Int) -> Int {
-      let before = harness.shard.shard.scriptBytes
+      let before = harness.shard.shard.scripts.spentBytes
       let loop = "local function f(...) for i = 1, \(rounds) do \(body) end end f(unpack(list))"
       #expect(eval(harness, Self.start + loop) == "$-1\\r\\n")
-      return (harness.shard.shard.scriptBytes - before) / Shard.scriptStepBytes
+      return (harness.shard.shard.scripts.spentBytes - before) / Shard.scriptStepBytes
     }
     let each = (steps(11) - steps(1)) / 10
     #expect(each >= least, "\(each)")

@@ -42,10 +42,10 @@ struct ScriptPriceTests {
   /// The steps of one round.
   private func steps(_ body: String, rounds: Int) -> Int {
     func steps(_ rounds: Int) -> Int {
-      let before = call.shard.shard.scriptBytes
+      let before = call.shard.shard.scripts.spentBytes
       let reply = call("EVAL", Self.start + "for i = 1, \(rounds) do \(body) end", "0")
       #expect(reply == "$-1\r\n", "\(body)")
-      return (call.shard.shard.scriptBytes - before) / Shard.scriptStepBytes
+      return (call.shard.shard.scripts.spentBytes - before) / Shard.scriptStepBytes
     }
     return (steps(rounds + 1) - steps(1)) / rounds
   }

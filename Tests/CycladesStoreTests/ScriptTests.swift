@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore
@@ -500,11 +500,11 @@ struct ScriptTests {
   func compiling() {
     let harness = Harness(clusterVersion: .v2)
     func steps(_ script: String) -> Int? {
-      let before = harness.shard.shard.scriptBytes
+      let before = harness.shard.shard.scripts.spentBytes
       let reply = eval(harness, script)
       guard !reply.hasPrefix("-ERR the script exceeded its step limit") else { return nil }
       #expect(reply == "$-1\\r\\n", "\(reply.prefix(200))")
-      return (harness.shard.shard.scriptBytes - before) / Shard.scriptStepBytes
+      return (harness.shard.shard.scripts.spentBytes - before) / Shard.scriptStepBytes
     }
     let choice = "return " + String(repeating: "x or ", count: 50_000) + "y"
     #expect(steps(choice) == nil)

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import Testing
 
 @testable import CycladesStore
@@ -50,7 +50,7 @@ struct StoredScriptTests {
       let reply =
         run < 4
         ? harness.run(bytes(["EVAL", source, "1", "key", "5"])) : apply(call(source), to: harness)
-      return "\(String(decoding: reply, as: UTF8.self)) \(harness.shard.shard.scriptBytes)"
+      return "\(String(decoding: reply, as: UTF8.self)) \(harness.shard.shard.scripts.spentBytes)"
     }
     #expect(Set(results).count == 1)
   }

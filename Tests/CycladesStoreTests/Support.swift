@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesReplication
+import CycladesStateMachine
 
 @testable import CycladesStore
 
@@ -91,7 +91,7 @@ final class Harness {
       seed: 7, valueBytesMax: valueBytesMax, memoryBytesMax: memoryBytesMax, isAlone: isAlone)
     shard.shard.clusterVersion = clusterVersion
     // So that an endless script ends soon.
-    shard.shard.scriptLimits = ScriptLimits(steps: 20_000_000, memoryBytes: 64 << 20...64 << 20)
+    shard.shard.scripts.limits = ScriptLimits(steps: 20_000_000, memoryBytes: 64 << 20...64 << 20)
   }
 
   /// A request with the names that keys have in the database.

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import CycladesRing
 import Testing
 
@@ -161,7 +161,7 @@ struct TransactionTests {
   func longScripts() {
     let script = bytes(["EVAL", "for i = 1, 5e5 do local x = i end return 1", "0"])
     let call = Harness()
-    call.shard.shard.scriptLimits = ScriptLimits()
+    call.shard.shard.scripts.limits = ScriptLimits()
     let reply = text(call.transaction([[[UInt8]]](repeating: script, count: 100)))
     #expect(reply.hasPrefix("*100") && !reply.contains("-ERR"))
   }

@@ -1,4 +1,4 @@
-import CycladesReplication
+import CycladesStateMachine
 import CycladesSimulator
 import Testing
 
@@ -35,7 +35,8 @@ struct UndoTests {
       for key in UndoTests.keys { call.shard.await(key) }
       call.shard.shard.table.countDeparting(from: 8000)
       _ = call.shard.shard.table.countDeparting(.max)
-      call.shard.shard.scriptLimits = ScriptLimits(steps: 3_000_000, memoryBytes: 8 << 20...8 << 20)
+      call.shard.shard.scripts.limits = ScriptLimits(
+        steps: 3_000_000, memoryBytes: 8 << 20...8 << 20)
     }
 
     /// The state, and what was announced since the last call.
@@ -108,7 +109,7 @@ struct UndoTests {
       bytes(["RPUSH", "l"] + (0..<2000).map { "\($0)" + String(repeating: "x", count: 99) }))
     let digest = call.shard.digest
     // Too little memory for a copy of either.
-    call.shard.shard.scriptLimits = ScriptLimits(steps: 1_000_000, memoryBytes: 100_000...100_000)
+    call.shard.shard.scripts.limits = ScriptLimits(steps: 1_000_000, memoryBytes: 100_000...100_000)
     let changes = """
       local R = redis.call
       R('rpush', 'l', 'x') R('lpop', 'l') R('setbit', 's', 77, 1) R('expire', 's', 9)
@@ -143,8 +144,8 @@ struct UndoTests {
   func boundedMemory(body: String, error: String) {
     let call = Harness()
     call.stateBytesMax = 1 << 20
-    call.shard.shard.scriptLimits.memoryBytes = 4 << 20...4 << 20
-    if error != "-OOM" { call.shard.shard.scriptLimits.growthBytes = 1 << 20 }
+    call.shard.shard.scripts.limits.memoryBytes = 4 << 20...4 << 20
+    if error != "-OOM" { call.shard.shard.scripts.limits.growthBytes = 1 << 20 }
     let script = "local s = ('x'):rep(1e5) for i = 1, 1e9 do \(body) end"
     #expect(call("EVAL", script, "0").hasPrefix(error) && call.shard.keyCount == 0)
   }
@@ -152,7 +153,7 @@ struct UndoTests {
   @Test("the scripts of a transaction share one budget")
   func sharedBudget() {
     let call = Harness()
-    call.shard.shard.scriptLimits.steps = 100_000
+    call.shard.shard.scripts.limits.steps = 100_000
     let script = bytes(["EVAL", "for i = 1, 3e4 do end return redis.call('incr', 'n')", "0"])
     #expect(text(call.transaction([script, script, script])).hasPrefix("*3"))
     #expect(text(call.transaction([script, script, script, script])).hasPrefix("-EXECABORT"))

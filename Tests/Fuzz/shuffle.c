@@ -11,8 +11,8 @@
 #include "CCycladesShuffle.h"
 
 static void fields(const uint8_t *text, uint32_t length) {
-  cyc_text_span spans[64];
-  uint32_t count = cyc_text_fields(text, length, ',', 0, spans, 64), start = 0;
+  cyc_text_span spans[64 + CYC_ROWS_SLACK / 2];
+  uint32_t count = cyc_csv_fields(text, length, ',', 0, &spans[0].start, 64), start = 0;
   for (uint32_t i = 0; i < count; i++) {
     assert(spans[i].start == start && spans[i].start + spans[i].length <= length);
     uint32_t end = start + spans[i].length;
@@ -20,10 +20,10 @@ static void fields(const uint8_t *text, uint32_t length) {
     else assert(end == length);
     start = end + 1;
   }
-  count = cyc_text_fields(text, length, ',', '"', spans, 64);
+  count = cyc_csv_fields(text, length, ',', '"', &spans[0].start, 64);
   assert(count >= 1 && count <= 64);
   for (uint32_t i = 0; i < count; i++) {
-    assert(spans[i].start + (uint64_t)(spans[i].length & ~CYC_TEXT_DOUBLED) <= length);
+    assert(spans[i].start + (uint64_t)(spans[i].length & ~CYC_FIELD_DOUBLED) <= length);
   }
 }
 
@@ -45,7 +45,8 @@ static size_t record_end(const uint8_t *text, size_t length) {
 
 static void records(const uint8_t *text, size_t length) {
   for (size_t at = 0, next; at < length; at += next) {
-    next = cyc_text_csv_skip(text + at, length - at, ',', '"');
+    cyc_row row = cyc_csv_record(text + at, (uint32_t)(length - at), ',');
+    next = row.is_terminated ? row.next : 0;
     assert(next == record_end(text + at, length - at));
     if (next == 0) break;
   }

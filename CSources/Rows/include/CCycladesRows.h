@@ -50,6 +50,18 @@ uint32_t cyc_csv_cells(
 // Writes a cell without its escapes, and returns the length, which does not grow.
 uint32_t cyc_csv_unescape(cyc_cell cell, cyc_csv_dialect dialect, uint8_t *out);
 
+// The same scanner for jobs on records, whose text needs no slack. Blanks and CR are content.
+//
+// Scans the record at the start of `text`, which ends at the first LF outside quotes.
+cyc_row cyc_csv_record(const uint8_t *text, uint32_t length, uint8_t separator);
+// Cuts a whole record into 1 to `limit` fields, of which the last takes the rest. Stores the start
+// and length of each in turn; `spans` has room for 2 * `limit` + CYC_ROWS_SLACK entries. Unless
+// `quote` is 0, a field that begins with it is what lies between its quotes.
+uint32_t cyc_csv_fields(
+  const uint8_t *text, uint32_t length, uint8_t separator, uint8_t quote, uint32_t *spans,
+  uint32_t limit);
+#define CYC_FIELD_DOUBLED 0x80000000u // in the length of a field that has doubled quotes
+
 // Validates a JSON object, and stores name and value of up to `limit` members in turn. Returns the
 // number of members, or -1 - the offset of the error. NaN is null, as Python writes it.
 int32_t cyc_json_members(const uint8_t *text, uint32_t length, cyc_cell *members, uint32_t limit);

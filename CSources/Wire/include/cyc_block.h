@@ -11,7 +11,7 @@
 // stored twice.
 //
 // The content is padded to whole blocks, so that it shares no physical sector with what restores
-// it. Release f7f63ae left the padding out of `length`, and padded content and parity to 512 B.
+// it. Release 0.1.0 left the padding out of `length`, and padded content and parity to 512 B.
 
 #include <stddef.h>
 #include <stdint.h>

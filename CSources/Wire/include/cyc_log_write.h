@@ -13,7 +13,7 @@
 //
 // Disks write and lose physical sectors of 4 KiB, called blocks here. The writer therefore pads
 // start and length to whole blocks, which makes n = 8 and gives the parity a block of its own. The
-// reader accepts any multiple of 512, because release f7f63ae wrote those.
+// reader accepts any multiple of 512, because release 0.1.0 wrote those.
 //
 // The position of a damaged run is unknown. The non-zero columns give the error pattern; repair
 // tries each possible position in or around the first record that fails its checksum, until the

@@ -1,3 +1,4 @@
+import CycladesTools
 import CycladesReplication
 import CycladesServer
 import FoundationEssentials

@@ -1,3 +1,4 @@
+import CycladesTools
 import ArgumentParser
 import CycladesPaxos
 import CycladesReplication

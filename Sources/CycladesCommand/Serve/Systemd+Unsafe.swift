@@ -1,3 +1,4 @@
+import CycladesTools
 import Glibc
 
 /// Sends a state such as `READY=1` to the service manager, if there is one; see sd_notify(3).

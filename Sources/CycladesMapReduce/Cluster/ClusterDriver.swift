@@ -134,7 +134,7 @@ final class ClusterDriver {
         let partition = try $0.readCount()
         let attempt = try $0.readCount()
         return (
-          partition, JobRecord.CommittedPart(attempt: attempt, info: try PartInfo($0.readBytes()))
+          partition, CommittedPart(attempt: attempt, info: try PartInfo($0.readBytes()))
         )
       }
     ) { $1 }

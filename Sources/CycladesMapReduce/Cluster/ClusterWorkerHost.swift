@@ -1,33 +1,5 @@
 public import CycladesTransport
-internal import Logging
-
-/// The settings of a cluster worker.
-public struct ClusterWorkerConfiguration: Sendable {
-  /// The address from which other workers pull this one's map output. With a wildcard host, they
-  /// use the address from which this worker connects to the leader.
-  public var listen = SocketAddress.loopback()
-  /// The memory budget for data, at least 300 MiB.
-  ///
-  /// With less, this worker would cut its map output into different blocks than the others, and
-  /// repeated tasks would look nondeterministic.
-  public var memoryBytes = 2 << 30
-  /// The folder for spill files.
-  public var spillFolder = "/tmp"
-  /// Whether to read input through file descriptors from a driver on the same machine, instead of
-  /// over the network.
-  public var usesLocalFiles = true
-  /// Folders of a shared file system, in which this worker reads input and writes output itself,
-  /// with its own permissions. Drivers must see them under the same paths.
-  public var sharedFolders: [String] = []
-  /// Whether to run streaming jobs. If true, anyone who can submit a job can run any command here.
-  public var allowsCommands = false
-  /// The number of jobs to work on at once, as far as each gets 300 MiB. A cluster runs as many as
-  /// all its workers take.
-  public var jobsMax = 4
-
-  /// Makes a configuration with defaults.
-  public init() {}
-}
+public import Logging
 
 /// A cluster worker. It works for the current leader and keeps its results across a failover.
 final class ClusterWorkerHost {
@@ -124,5 +96,36 @@ final class ClusterWorkerHost {
     case .dismissed: tasks.leave(frame.job)
     default: try tasks[frame.job]?.handle(frame)
     }
+  }
+}
+
+extension MapReduceWorker {
+  /// Works for a cluster, blocking the calling thread.
+  ///
+  /// `nodes` needs only some of the cluster's nodes; the rest are discovered.
+  ///
+  /// A record that traps crashes this process, so run it under a supervisor that restarts it. The
+  /// job continues without the worker, and skips the record if its bad record limit allows.
+  ///
+  /// Returns when cancelled. Throws if the address or spill folder is unusable, or if the nodes run
+  /// a different build.
+  public static func serve(
+    nodes: [SocketAddress], configuration: ClusterWorkerConfiguration = .init(),
+    jobs: JobRegistry, logger: Logger, cancellation: JobCancellation = JobCancellation()
+  ) throws {
+    guard !nodes.isEmpty else {
+      throw MapReduceError(
+        .usage, "no cluster address given; specify at least one node with --cluster")
+    }
+    try MemoryShare.check(budget: configuration.memoryBytes, least: MemoryShare.ample)
+    CrashReport.install()
+    let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
+    let host = ClusterWorkerHost(
+      on: reactor, nodes: nodes, configuration, jobs: jobs,
+      build: try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret,
+      cancellation: cancellation)
+    try host.start()
+    try reactor.run()
+    if let failure = host.failure { throw failure }
   }
 }

@@ -1,3 +1,4 @@
+internal import CycladesSupport
 internal import CycladesPaxos
 internal import CycladesReplication
 package import CycladesTransport

@@ -166,7 +166,7 @@ import Glibc
 
   /// Writes everything that is left as one run, in whole blocks.
   func writeRun(to output: MapOutput, valueBytes: Int, blockSize: Int) throws {
-    let staging = try Region(reserving: TaskMemory.recordLimit)
+    let staging = try Region(reserving: MemoryShare.recordLimit)
     var staged = StagedRecords(region: staging, count: 0, byteCount: 0)
     output.beginRun()
     while try hasRecord() {

@@ -128,8 +128,3 @@ final class MapOutput {
     byteCount += buffer.byteCount
   }
 }
-
-/// Folds a hash into an ordered digest.
-func mix(_ digest: UInt64, _ hash: UInt64) -> UInt64 {
-  (digest &* 0x9E37_79B9_7F4A_7C15 ^ hash) &* 0xC2B2_AE3D_27D4_EB4F
-}

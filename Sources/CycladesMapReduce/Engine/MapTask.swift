@@ -95,3 +95,13 @@ struct JobSetup: Hashable, Sendable {
   var output = ""
   var partSuffix = ""
 }
+
+/// What a map attempt reports when its output is sealed.
+struct MapReport: Hashable, Sendable {
+  var counters = MapCounters()
+  var badRecords: [BadRecord] = []
+  var shuffledRecords = 0
+  var shuffledBytes = 0
+  /// A hash of all its blocks in order. It is the same for every attempt of a deterministic job.
+  var digest: UInt64 = 0
+}

@@ -102,8 +102,3 @@ struct PairWriter: ~Copyable {
     return key.overflowed || value.overflowed
   }
 }
-
-/// An attempt failed in a way that another attempt may not.
-struct AttemptFailed: Error {
-  let reason: MapReduceError
-}

@@ -16,16 +16,13 @@ final class TaskMemory {
   /// It shrinks while the worker has other jobs, but never so far that a map writes other blocks.
   var share: MemoryShare
 
-  /// The most bytes of one record, and of the lines that reduce writes in one step.
-  static let recordLimit = 1 << 30
-
   init(pool: BufferPool, store: BlockStore, share: MemoryShare) throws {
     self.pool = pool
     self.store = store
     self.share = share
     pairs = try PairMemory()
-    window = try Region(reserving: TaskMemory.recordLimit + (8 << 20))
-    text = try Region(reserving: TaskMemory.recordLimit)
+    window = try Region(reserving: MemoryShare.recordLimit + (8 << 20))
+    text = try Region(reserving: MemoryShare.recordLimit)
     keyText = try Region(reserving: PairMemory.limit)
     guard text.ensure(1 << 16), keyText.ensure(1 << 16) else { throw outOfMemory(1 << 16) }
   }

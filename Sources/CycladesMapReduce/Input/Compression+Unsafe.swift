@@ -13,14 +13,6 @@ enum InputCoding: Int, Hashable, Sendable {
     self = end.hasSuffix(".gz") ? .gzip : end == ".zst" ? .zstd : .plain
   }
 
-  /// Whether this build has the Compression trait.
-  static var isCompressionBuilt: Bool {
-    #if Compression
-      true
-    #else
-      false
-    #endif
-  }
 }
 
 #if Compression

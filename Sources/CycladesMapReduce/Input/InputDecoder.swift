@@ -52,7 +52,7 @@ final class InputDecoder {
     self.access = access
     self.isText = isText && !segment.isFromStore
     let source = try access.files.open(segment.isWhole ? segment : segment.range(0..<1))
-    suspends = source is RemoteStream
+    suspends = source is any SuspendingStream
     file = PeekedStream(source, end: segment.fileByteCount)
     expansion = ExpansionLimit(of: segment)
     layer = Layer(name: segment.path, stream: file)

@@ -1,21 +1,3 @@
-/// A regular file to be read.
-struct InputFile: Hashable, Sendable {
-  var path: String
-  var byteCount: Int
-  var identity = FileIdentity()
-  /// The index of the input path that led to the file.
-  var source = 0
-
-  /// The whole file.
-  var segment: InputSegment {
-    InputSegment(
-      path: path, offset: 0, byteCount: byteCount, fileByteCount: byteCount, identity: identity,
-      source: source)
-  }
-
-  static func isFromStore(_ path: String) -> Bool { path.hasSuffix(".cyclades-store") }
-}
-
 /// Expands input paths to files.
 ///
 /// A path is a file, a folder (all regular files below it, in byte order of their paths) or a
@@ -64,9 +46,9 @@ enum InputFiles {
     return try PathPattern.expand(pattern).filter { match in
       let cut = match.lastIndex(of: "/")
       let folder = cut.map { String(match[..<$0]) } ?? "."
-      if folders.insert(folder).inserted { try OutputFolder.checkFinished(in: folder) }
+      if folders.insert(folder).inserted { try OutputLayout.checkFinished(in: folder) }
       let name = String(cut.map { match[match.index(after: $0)...] } ?? match[...])
-      return !OutputFolder.isIgnoredInput(name, in: folder)
+      return !OutputLayout.isIgnoredInput(name, in: folder)
     }
   }
 
@@ -106,11 +88,11 @@ enum InputFiles {
     _ folder: String, _ ancestors: [UInt64], to files: inout [InputFile]
   ) throws {
     // Check before listing: a job that finishes in between could leave the listing incomplete.
-    try OutputFolder.checkFinished(in: folder)
+    try OutputLayout.checkFinished(in: folder)
     guard let names = Files.names(in: folder) else {
       throw Files.failed(.input, "read input folder", folder)
     }
-    for name in names where !OutputFolder.isIgnoredInput(name, in: folder) {
+    for name in names where !OutputLayout.isIgnoredInput(name, in: folder) {
       let path = folder.hasSuffix("/") ? folder + name : folder + "/" + name
       let status = try status(path)
       if status.isRegular {

@@ -31,6 +31,9 @@ protocol InputStream: AnyObject {
   func finish() throws
 }
 
+/// A stream whose bytes arrive through the event loop, so that a read may throw `InputNotReady`.
+protocol SuspendingStream: InputStream {}
+
 /// A file read by `pread`.
 final class PlainStream: InputStream {
   private let segment: InputSegment

@@ -1,3 +1,4 @@
+internal import CCycladesRows
 internal import CCycladesShuffle
 import Glibc
 
@@ -46,7 +47,7 @@ import Glibc
   static let tail = 64 << 10
   /// In a small cgroup, an endless record must be refused before the kernel kills the process.
   static let affordableRecordLimit = min(
-    TaskMemory.recordLimit, MemoryShare.affordable(processes: 1))
+    MemoryShare.recordLimit, MemoryShare.affordable(processes: 1))
   private let windowBytes: Int
 
   init(
@@ -196,7 +197,10 @@ import Glibc
     case .line, .lines, .text:
       past = unsafe cyc_text_cut(text + from, to - from, format.endsAtAnySpace ? 1 : 0)
     case .separated(let separator):
-      past = lastSkip { unsafe cyc_text_csv_skip(text + $0, $1, separator, UInt8(ascii: "\"")) }
+      past = lastSkip {
+        let row = unsafe cyc_csv_record(text + $0, UInt32(Int32(clamping: $1)), separator)
+        return row.is_terminated ? Int(row.next) : 0
+      }
     case .fixed(let byteCount): past = (to - from) / byteCount * byteCount
     case .lengthPrefixed:
       past = lastSkip { index, count in

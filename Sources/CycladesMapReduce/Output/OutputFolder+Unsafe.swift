@@ -20,10 +20,8 @@ final class OutputFolder: JobOutput {
   private let madeHere: Bool
   private let lock: Int32
 
-  private static let signature = OutputLayout.signature
   private static let marker = OutputLayout.marker
   private static let success = OutputLayout.success
-  private static let lostAndFound = CycladesReplication.Files.lostAndFound
   private let layout: OutputLayout
 
   /// Claims the folder for a job. Throws without changing anything if it is not available.
@@ -169,7 +167,7 @@ final class OutputFolder: JobOutput {
   ///   - parts: The committed parts to keep.
   ///   - areSynced: Whether they were fsynced before they were committed.
   /// - Returns: The partitions whose part was found.
-  func clear(keeping parts: [Int: JobRecord.CommittedPart], areSynced: Bool = true) -> Set<Int> {
+  func clear(keeping parts: [Int: CommittedPart], areSynced: Bool = true) -> Set<Int> {
     let found = files(of: parts, areSynced: areSynced)
     let kept = Set(found.values.map { String($0.dropFirst(path.count + 1)) })
       .union([OutputFolder.marker])
@@ -181,7 +179,7 @@ final class OutputFolder: JobOutput {
   }
 
   /// Returns the path, temporary or final, of each given part that is intact.
-  func files(of parts: [Int: JobRecord.CommittedPart], areSynced: Bool) -> [Int: String] {
+  func files(of parts: [Int: CommittedPart], areSynced: Bool) -> [Int: String] {
     var found: [Int: String] = [:]
     for (partition, part) in parts {
       found[partition] = [
@@ -247,36 +245,11 @@ final class OutputFolder: JobOutput {
     guard let all = Files.names(in: path) else {
       throw Files.failed(.output, "use output folder", path)
     }
-    let names = all.filter { ($0 != marker || !isNew) && $0 != lostAndFound }
+    let names = all.filter { ($0 != marker || !isNew) && $0 != OutputLayout.lostAndFound }
     try OutputLayout.checkClaim(path, names, overwrites: overwrites) {
-      hasSignature("\(path)/\($0)")
+      OutputLayout.hasSignature("\(path)/\($0)")
     }
     return names
-  }
-
-  /// Whether an entry of an input folder is skipped: a hidden name or a job's metadata.
-  static func isIgnoredInput(_ name: String, in folder: String) -> Bool {
-    if PathPattern.isHidden(name[...]) { return true }
-    // Only root can read lost+found, which must not stop the root of a volume from being an input.
-    if name == lostAndFound { return unsafe access("\(folder)/\(name)", R_OK) != 0 }
-    return name == "MANIFEST" && hasSignature("\(folder)/\(name)")
-  }
-
-  /// Throws if a folder belongs to a running or unfinished job, whose parts may be incomplete.
-  static func checkFinished(in folder: String) throws {
-    // Without the signature the job has not started; with the success marker it is complete.
-    guard hasSignature("\(folder)/\(marker)"), Files.status("\(folder)/\(success)") == nil else {
-      return
-    }
-    throw OutputLayout.unfinished(folder)
-  }
-
-  private static func hasSignature(_ path: String) -> Bool {
-    let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { return false }
-    defer { close(file) }
-    var start = [UInt8](repeating: 0, count: signature.utf8.count)
-    return unsafe read(file, &start, start.count) == start.count && start == Array(signature.utf8)
   }
 
   /// Replaces a small file atomically.

@@ -53,20 +53,3 @@ private final class Writes: Sendable {
     return left == 0
   }
 }
-
-extension JobSetup {
-  /// Whether the parts go into a store, and not into a folder.
-  var goesIntoStore: Bool { !store.isEmpty }
-}
-
-extension JobRegistry {
-  /// The store that the parts of a job go into; nil when that is a folder.
-  func store(of setup: JobSetup) throws -> (any PartStore)? {
-    guard setup.goesIntoStore else { return nil }
-    guard let openStore else {
-      throw MapReduceError(
-        .usage, "this program cannot write to a store; pass 'jobs.withStores' as its job registry")
-    }
-    return try openStore(setup.store)
-  }
-}

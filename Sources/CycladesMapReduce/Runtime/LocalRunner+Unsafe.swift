@@ -1,3 +1,4 @@
+internal import CycladesSupport
 internal import CycladesTransport
 import Glibc
 import Synchronization

@@ -1,4 +1,4 @@
-public import CycladesTransport
+internal import CycladesTransport
 internal import Glibc
 public import Logging
 internal import Synchronization
@@ -34,36 +34,7 @@ public enum MapReduceWorker {
   static var hasAsked: Bool { asked.load(ordering: .relaxed) }
   private static let asked = Atomic(false)
 
-  /// Works for a cluster, blocking the calling thread.
-  ///
-  /// `nodes` needs only some of the cluster's nodes; the rest are discovered.
-  ///
-  /// A record that traps crashes this process, so run it under a supervisor that restarts it. The
-  /// job continues without the worker, and skips the record if its bad record limit allows.
-  ///
-  /// Returns when cancelled. Throws if the address or spill folder is unusable, or if the nodes run
-  /// a different build.
-  public static func serve(
-    nodes: [SocketAddress], configuration: ClusterWorkerConfiguration = .init(),
-    jobs: JobRegistry, logger: Logger, cancellation: JobCancellation = JobCancellation()
-  ) throws {
-    guard !nodes.isEmpty else {
-      throw MapReduceError(
-        .usage, "no cluster address given; specify at least one node with --cluster")
-    }
-    try MemoryShare.check(budget: configuration.memoryBytes, least: MemoryShare.ample)
-    CrashReport.install()
-    let reactor = try makeReactor(memoryBytes: configuration.memoryBytes, logger)
-    let host = ClusterWorkerHost(
-      on: reactor, nodes: nodes, configuration, jobs: jobs,
-      build: try WorkerProcess.buildDigest(of: "/proc/self/exe") ^ JobCluster.inheritedSecret,
-      cancellation: cancellation)
-    try host.start()
-    try reactor.run()
-    if let failure = host.failure { throw failure }
-  }
-
-  private static func makeReactor(memoryBytes: Int, _ logger: Logger) throws -> Reactor {
+  static func makeReactor(memoryBytes: Int, _ logger: Logger) throws -> Reactor {
     var configuration = try ReactorConfiguration.ofJobs()
     configuration.poolBudgetBytes = max(1 << 30, memoryBytes * 2)
     return try Reactor(configuration, logger: logger)

@@ -46,12 +46,12 @@ final class WorkerTasks {
     case map(MapTask, reducers: [PeerSource], Attempt)
     case fetch(ReduceTask, ShuffleFetch, path: String, Attempt)
     case write(ReduceTask, PartWriter, any PartFile, Attempt)
-    case handOver(RemotePart, PartInfo, Attempt)
+    case deliver(RemotePart, PartInfo, Attempt)
 
     var attempt: Attempt {
       switch self {
       case .map(_, _, let attempt), .fetch(_, _, _, let attempt), .write(_, _, _, let attempt),
-        .handOver(_, _, let attempt):
+        .deliver(_, _, let attempt):
         attempt
       }
     }
@@ -288,7 +288,7 @@ final class WorkerTasks {
       case .write(let task, let writer, let file, let attempt):
         if try (file as? RemotePart)?.hasRoom() == false { return }
         if try !task.step(into: writer) { try finish(task, writer, file, attempt) }
-      case .handOver(let remote, let info, let attempt):
+      case .deliver(let remote, let info, let attempt):
         guard try remote.isKept() else { return }
         report(done: info, attempt)
       }
@@ -393,7 +393,7 @@ final class WorkerTasks {
   ) throws {
     let info = try task.finish(writer)
     if let remote = file as? RemotePart {
-      running = .handOver(remote, info, attempt)
+      running = .deliver(remote, info, attempt)
       return
     }
     if let part = file as? KeptPart, let kept = session?.kept {

@@ -205,7 +205,7 @@ struct LayoutDetector {
     // A name that no row has is reported with the columns of the likeliest header.
     let expected: Bool? =
       options.hasHeader ?? (request.wantedNames.isEmpty && request.extra != .own ? nil : true)
-    let isAllText = !reading.rows[candidate].cells.contains(where: TableLayout.isNumber)
+    let isAllText = !reading.rows[candidate].cells.contains(where: CellText.isNumber)
     let fallback: Bool? = request.hasNames ?? (request.extra == .numeric && isAllText ? true : nil)
     guard let isHeader = expected ?? looks ?? fallback else {
       let row = sample.bytes[reading.rows[candidate].start...].prefix(

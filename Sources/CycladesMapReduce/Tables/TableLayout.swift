@@ -25,10 +25,6 @@ struct TableLayout {
     rows.compactMap { column < $0.count ? $0[column] : nil }
   }
 
-  static func isNumber(_ cell: [UInt8]) -> Bool {
-    (BigDecimal(cell) ?? BigDecimal(cell, mark: .comma)) != nil
-  }
-
   static func describe(separator: UInt8) -> String {
     separator == .tab ? "tabs" : separator == .space ? "spaces" : [separator].excerpt()
   }

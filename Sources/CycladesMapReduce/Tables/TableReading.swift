@@ -49,7 +49,7 @@ struct TableReading {
   }
 
   var hasCommasOnlyInNumbers: Bool {
-    data.allSatisfy { $0.cells.allSatisfy { !$0.contains(.comma) || TableLayout.isNumber($0) } }
+    data.allSatisfy { $0.cells.allSatisfy { !$0.contains(.comma) || CellText.isNumber($0) } }
   }
 
   /// Whether the rows above, back to a blank one, are comments or have fewer cells.
@@ -86,11 +86,11 @@ struct TableReading {
     let cells = rows[index].cells
     let below = rows[(index + 1)...].prefix(50).map(\.cells)
     if cells.count(where: { hints.contains(ColumnNames.fold($0.text)) }) >= 2 { return true }
-    let numbers = cells.filter(TableLayout.isNumber)
+    let numbers = cells.filter(CellText.isNumber)
     let namesNumbers = cells.indices.contains { column in
       let values = below.compactMap { $0.dropFirst(column).first }.filter { !missing.contains($0) }
-      return !missing.contains(cells[column]) && !TableLayout.isNumber(cells[column])
-        && values.count(where: TableLayout.isNumber) * 2 > values.count
+      return !missing.contains(cells[column]) && !CellText.isNumber(cells[column])
+        && values.count(where: CellText.isNumber) * 2 > values.count
     }
     let recurs = cells.indices.contains { column in
       !cells[column].isEmpty

@@ -211,7 +211,7 @@ internal import CCycladesRows
       )
     }
     if let number = point ?? comma { return number }
-    if let mark, TableLayout.isNumber(text) {
+    if let mark, CellText.isNumber(text) {
       throw fault(index, "is not a number with a decimal \(mark) (see --decimal)")
     }
     let isLong = BigDecimal(text, digitLimit: .max) != nil
@@ -254,7 +254,7 @@ internal import CCycladesRows
     let labels = ["total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal"]
     return row.count > 1
       && labels.contains(ColumnNames.fold(row[0].prefix { $0 != UInt8(ascii: ":") }.text))
-      && row.dropFirst().allSatisfy(TableLayout.isNumber) && layout.rows.count > 1
+      && row.dropFirst().allSatisfy(CellText.isNumber) && layout.rows.count > 1
       && !layout.rows.dropLast().contains { $0.contains(row[0]) }
   }
 }

@@ -46,7 +46,8 @@ extension Sharded {
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
         skipping: configuration.skippedCommands,
-        acceptsChangedResults: configuration.acceptsChangedResults, reactor: reactor,
+        acceptsChangedResults: configuration.acceptsChangedResults,
+        evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
     return Sharded(node: configuration.node, agreed, thread)

@@ -15,7 +15,7 @@ enum Founders {
       + "`isJoining` and without `founders`, or with the group's original `founders`"
   }
 
-  /// Why a data folder is refused. `stored` is `nil` if release f7f63ae wrote it last.
+  /// Why a data folder is refused. `stored` is `nil` if release 0.1.0 wrote it last.
   static func mismatch(_ given: [NodeID], stored: [NodeID]?, in path: String) -> String {
     let problem =
       switch stored {
@@ -32,7 +32,7 @@ enum Founders {
   }
 }
 
-/// What a `Replica` says in its hellos. Release f7f63ae says nothing.
+/// What a `Replica` says in its hellos. Release 0.1.0 says nothing.
 ///
 /// ```
 ///   u32 magic  u8 version  u8 has seen a leader  u8 count  count x u32 founder

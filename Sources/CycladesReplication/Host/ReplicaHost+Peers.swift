@@ -154,3 +154,5 @@ extension ReplicaHost: PeerHost {
     return true
   }
 }
+
+extension ReplicaHost: PeerDialer {}

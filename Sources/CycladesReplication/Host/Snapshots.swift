@@ -219,7 +219,7 @@ final class Snapshots: SnapshotWriterOwner {
     guard let group = log.pinning(covered) else { return log.dropOldest(covered) }
     // Aborting one shard's export makes a backup restart with all shards.
     let mayWait = !isDamaged && !space.isShort && log.byteCount <= 2 * bytesMax
-    if mayWait, isLent(group) { return }
+    if mayWait, isExporting(group) { return }
     if now >= writeAgainAt, isDue || space.isLogLong { write(group, now) }
   }
 
@@ -233,8 +233,8 @@ final class Snapshots: SnapshotWriterOwner {
     return false
   }
 
-  private func isLent(_ group: Int) -> Bool {
-    (host.replica(group)?.machine as? any LendingMachine)?.isLent == true
+  private func isExporting(_ group: Int) -> Bool {
+    (host.replica(group)?.machine as? any ExportingMachine)?.isExporting == true
   }
 
   private func write(_ group: Int, _ now: UInt64) {
@@ -322,7 +322,7 @@ final class Snapshots: SnapshotWriterOwner {
       offer(group, to: peer)
       return true
     }
-    if writer == nil, now >= writeAgainAt, !isLent(group) { write(group, now) }
+    if writer == nil, now >= writeAgainAt, !isExporting(group) { write(group, now) }
     guard let writer, writer.id.group == UInt32(group), writer.id.slot >= slot else { return false }
     waiting.insert(peer)
     return true

@@ -29,7 +29,7 @@ struct Identity: Equatable {
   var requiredVersion: UInt32 = 1
   /// The architecture that applied the log, if that matters to its state machines.
   var architecture: Architecture?
-  /// See `HostConfiguration`. Release f7f63ae drops this and the addresses.
+  /// See `HostConfiguration`. Release 0.1.0 drops this and the addresses.
   var founders: [NodeID]?
   /// The addresses of a `Replica`'s peers, and its own as it was last configured.
   var addresses: [NodeID: AddressRecord] = [:]

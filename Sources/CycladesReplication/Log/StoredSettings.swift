@@ -35,7 +35,7 @@ extension ReplicaConfiguration {
     guard let content = Superblock.peek(in: directory), !content.isUnused else { return nil }
     let identity = content.identity
     if let founders = identity.founders { return founders }
-    // Release f7f63ae stored only a digest.
+    // Release 0.1.0 stored only a digest.
     func fits(_ members: [NodeID]) -> Bool {
       let group = GroupConfiguration(id: 0, members: members, acceptances: acceptances)
       return DataFolder.placement(of: [group]) == identity.placement

@@ -9,13 +9,9 @@ import Logging
 /// handshake checks which node is really there.
 final class AddressBook {
   private let host: ReplicaHost
-  private let resolver: NameResolver
-  /// The names in this node's configuration.
-  private let names: [NodeID: String]
+  private let resolver: PeerResolver
   private let ownAddress: String
   private(set) var records: [NodeID: AddressRecord]
-  /// The address that was last passed to the host for each peer.
-  private var dialled: [NodeID: SocketAddress]
   private var gossipAt: Instant
   private var dialAt: Instant
 
@@ -25,11 +21,9 @@ final class AddressBook {
 
   init(_ host: ReplicaHost, names: [NodeID: String], resolver: NameResolver) {
     self.host = host
-    self.resolver = resolver
-    self.names = names
-    dialled = host.configuration.peers
+    self.resolver = PeerResolver(host, names: names, dialled: host.configuration.peers, resolver)
     (gossipAt, dialAt) = (host.reactor.now, host.reactor.now)
-    let configured = dialled.mapValues(\.description).merging(names) { $1 }
+    let configured = host.configuration.peers.mapValues(\.description).merging(names) { $1 }
       .filter { AddressRecord.isWellFormed($0.value) }
     ownAddress = configured[host.node] ?? "unknown"
     let identity = host.folder.identity
@@ -80,9 +74,9 @@ final class AddressBook {
       dialAt = now + Self.dialInterval
       let wanted = wanted
       // The host may forget a node that was dialled only in the search for a leader.
-      for peer in dialled.keys where host.configuration.peers[peer] == nil && !wanted.contains(peer)
-      {
-        dialled[peer] = nil
+      for peer in resolver.dialled.keys
+      where host.configuration.peers[peer] == nil && !wanted.contains(peer) {
+        resolver.forget(peer)
         host.peerDirectory[addressesOf: peer].configured = nil
       }
       for peer in wanted where !host.peerDirectory.canServeRequests(peer) { dial(peer) }
@@ -92,26 +86,21 @@ final class AddressBook {
   /// The configured names and the members. A node that knows no leader may have missed membership
   /// changes, so it wants every node that it has heard of.
   private var wanted: [NodeID] {
-    var nodes = Set(names.keys).union(host.members(0))
+    var nodes = Set(resolver.names.keys).union(host.members(0))
     if host.knownLeader(of: 0) == nil { nodes.formUnion(records.keys) }
     return nodes.subtracting([host.node]).sorted()
   }
 
   private func dial(_ peer: NodeID) {
-    let recorded = records[peer].flatMap { try? resolver.resolve($0.text)?.get() }
-    let named = names[peer].flatMap { try? resolver.resolve($0)?.get() }
-    // Only a changed address is set, because the link may have found a better one.
-    if let address = named ?? host.configuration.peers[peer] ?? recorded, dialled[peer] != address {
-      dialled[peer] = address
-      host.logger.debug("dialling a peer", metadata: ["peer": "\(peer)", "address": "\(address)"])
-      host.setPeer(peer, address)
-    }
-    if let recorded { host.suggest(recorded, for: peer) }
+    let recorded = resolver.address(of: records[peer]?.text)
+    let fallback = host.configuration.peers[peer] ?? recorded
+    guard let address = resolver.dial(peer, fallback: fallback, reported: recorded) else { return }
+    host.logger.debug("dialling a peer", metadata: ["peer": "\(peer)", "address": "\(address)"])
   }
 
   /// Stops dialling the address at which a node was to be added, and returns to the one before.
   func restore(_ peer: NodeID) {
-    if let address = dialled[peer] ?? host.peerDirectory[addressesOf: peer].advertised {
+    if let address = resolver.dialled[peer] ?? host.peerDirectory[addressesOf: peer].advertised {
       host.setPeer(peer, address)
     } else {
       host.removePeer(peer)

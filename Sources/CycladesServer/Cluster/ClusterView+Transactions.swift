@@ -2,11 +2,6 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 
-extension UInt32 {
-  /// In place of a group: the command goes to the transaction coordinator.
-  static let severalShards = UInt32.max
-}
-
 extension ClusterView: TransactionHost {
   var time: UInt64 { host.time }
   var now: Instant { reactor.now }

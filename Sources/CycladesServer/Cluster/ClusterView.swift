@@ -131,11 +131,16 @@ final class ClusterView {
   func write(
     _ command: [UInt8], to group: UInt32, _ completion: @escaping InternalRequests.Completion
   ) {
-    if group == .severalShards {
-      return coordinator.run(command) { completion($0.completion.outcome, $0.completion.reply) }
-    }
     let context = requests.register(completion)
     host.write(group, context, command.rawSpan)
+  }
+
+  func write(
+    _ command: [UInt8], to destination: Destination,
+    _ completion: @escaping InternalRequests.Completion
+  ) {
+    if case .shard(let group) = destination { return write(command, to: group, completion) }
+    coordinator.run(command) { completion($0.completion.outcome, $0.completion.reply) }
   }
 
   /// Submits a query on the node's own behalf.
@@ -169,15 +174,15 @@ final class ClusterView {
 
   /// Whether all replicas of a shard know the entries of a cluster version. Until this node has a
   /// map, its replica tells.
-  func hasReached(_ version: ClusterVersion, in group: UInt32) -> Bool {
-    hasTransactions && version <= .v5
-      || map?.version ?? host.shard(group == .severalShards ? 0 : group)?.clusterVersion ?? .v1
-        >= version
+  func hasReached(_ gate: VersionGate, in destination: Destination) -> Bool {
+    hasTransactions && VersionGate.transactions.version.has(gate)
+      || map?.version ?? host.shard(destination.group ?? 0)?.clusterVersion ?? .v1
+        >= gate.version
   }
 
-  /// Records the cluster version, and whether version 5 may already be in force elsewhere.
+  /// Records the cluster version, and whether transactions may already be in force elsewhere.
   func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
-    hasTransactions = hasTransactions || version >= .v5
+    hasTransactions = hasTransactions || version.has(.transactions)
     isOneKeyspace = hasTransactions || mayHaveTransactions
     table.shardsAdaptCursors = isOneKeyspace
   }
@@ -231,7 +236,8 @@ final class ClusterView {
     }
     tableEpoch = map.epoch
     (isLarge, host.hasSparseHeartbeats) = (map.isLarge, map.isLarge)
-    host.add(map.layout?.groups(from: host.groupCount) ?? [])
+    host.add(
+      map.layout?.groups(from: host.groupCount).map(GroupConfiguration.init(id:founders:)) ?? [])
     host.expectedMembers = { [mapGroup, plan = map.plan, voters = map.voters()] group in
       group == mapGroup
         ? voters.map { NodeID($0) } : plan.members(of: Int(group)).map(NodeID.init(member:))

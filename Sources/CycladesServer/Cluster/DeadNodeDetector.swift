@@ -1,3 +1,5 @@
+import CycladesPaxos
+import CycladesSharding
 import CycladesStore
 import CycladesTransport
 
@@ -7,7 +9,7 @@ import CycladesTransport
 /// likely the one at fault. The decision is a change of the map, committed by a majority. A wrong
 /// one costs no safety, only the work of moving shards.
 struct DeadNodeDetector {
-  private var unreachableSince: [UInt32: Instant] = [:]
+  private var unreachable = UnreachableNodes()
   private var lastChangeAt: Instant?
 
   /// The minimum time between two changes, so that the first is applied before the next.
@@ -18,12 +20,8 @@ struct DeadNodeDetector {
     _ map: ClusterMap, own: UInt32, connected: Set<UInt32>, now: Instant, grace: Duration
   ) -> String? {
     let others = map.nodes.filter { $0.id != own }
-    unreachableSince = unreachableSince.filter { id, _ in
-      others.contains { $0.id == id } && !connected.contains(id)
-    }
-    for node in others where !connected.contains(node.id) && unreachableSince[node.id] == nil {
-      unreachableSince[node.id] = now
-    }
+    let missing = others.map(\.id).filter { !connected.contains($0) }.map { NodeID($0) }
+    let dead = unreachable.note(missing, now: now, lasting: grace)
     guard 2 * (connected.intersection(others.map(\.id)).count + 1) > map.nodes.count,
       lastChangeAt.map({ now - $0 >= Self.changeInterval }) ?? true
     else { return nil }
@@ -32,9 +30,7 @@ struct DeadNodeDetector {
         lastChangeAt = now
         return "back \(node.id)"
       }
-      if !node.isAway, let begin = unreachableSince[node.id], now - begin >= grace,
-        map.canSpare(node.id)
-      {
+      if !node.isAway, dead.contains(NodeID(node.id)), map.canSpare(node.id) {
         lastChangeAt = now
         return "away \(node.id)"
       }

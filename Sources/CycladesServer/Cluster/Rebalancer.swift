@@ -1,3 +1,4 @@
+import CycladesSharding
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore
@@ -5,11 +6,7 @@ import CycladesTransport
 import Logging
 
 /// The operations of `ReplicaHost` that the rebalancer needs.
-protocol RebalancerHost: ShardHost {
-  func setPeer(_ peer: NodeID, _ address: SocketAddress)
-  func suggest(_ address: SocketAddress, for peer: NodeID)
-  func propose(members: [Member], of group: UInt32) throws(ReplicationError)
-  func transferLeadership(of group: UInt32, to node: NodeID) throws(ReplicationError)
+protocol RebalancerHost: ShardHost, ShardMoverHost, PeerDialer {
   func favour(_ node: NodeID?, for group: UInt32)
   func machine(of group: UInt32) -> (any StateMachine)?
   var origin: UInt64? { get }
@@ -22,11 +19,8 @@ extension ReplicaHost: RebalancerHost {
   var replicaHost: ReplicaHost? { self }
 }
 
-/// Moves the shards that this node leads to the nodes that the cluster map assigns them to.
-///
-/// There is no coordinator. Every node has a copy of the map and its plan; a shard's leader
-/// compares the plan with the shard's members and takes the next step. After a failover the new
-/// leader sees the same plan and continues.
+/// Follows the cluster map: connects to its nodes, reports dead ones, and gives the `ShardMover` its
+/// plan. Every node has a copy of the map, so all leaders see the same plan.
 final class Rebalancer {
   /// The Paxos group of the cluster map, which follows those of the first shards.
   let group: UInt32
@@ -35,7 +29,7 @@ final class Rebalancer {
   private let reactor: Reactor
   private let isFirstReactor: Bool
   private let logger: Logger
-  private var refusals: [UInt32: String] = [:]
+  private let mover: ShardMover
   /// By shard, the download for which a transfer of its leadership has last waited.
   private var awaitedDownloads: [UInt32: Int64] = [:]
   private var announcedAt: Instant?
@@ -81,8 +75,10 @@ final class Rebalancer {
     isFirstReactor = reactorIndex == 0
     self.logger = logger
     group = UInt32(configuration.shardGroups)
+    mover = ShardMover(
+      host, node: configuration.node, movesMax: Self.movesMax, logger: logger, level: .info)
     resolver = PeerResolver(
-      configuration.peerNames, configuration.peers, host, reactor: reactor, logger: logger)
+      host, names: configuration.peerNames, dialled: configuration.peers, NameResolver(reactor))
     if configuration.leadsNearClients || configuration.shards == 1 {
       shardLoad = ShardLoad(
         configuration.node, reactor: reactorIndex, shardCount: configuration.shardGroups,
@@ -120,7 +116,7 @@ final class Rebalancer {
   private func tick() {
     if isStopped { return }
     announce()
-    resolver.tick()
+    resolveNames()
     if let notice = shardLoad?.measure(now: reactor.now) { host.remind(notice.rawSpan) }
     if let map {
       connectToNodes(map)
@@ -132,6 +128,16 @@ final class Rebalancer {
       if hasJoinedMap { setPreferredLeaders(map) }
     }
     reactor.schedule(after: Self.interval) { [self] in tick() }
+  }
+
+  private func resolveNames() {
+    for peer in resolver.names.keys
+    where peer != configuration.node && host.peer(peer)?.isConnected != true {
+      guard let address = resolver.dial(peer) else { continue }
+      logger.info(
+        "peer's host name resolves to a new address",
+        metadata: ["peer": "\(peer)", "address": "\(address)"])
+    }
   }
 
   /// The peer address that this node announces.
@@ -258,30 +264,13 @@ final class Rebalancer {
 
   /// Takes the next step of the first led group that has one; false if none has.
   private func takeStep(_ map: ClusterMap) -> Bool {
-    let led = host.heldGroups.filter { $0.leader == configuration.node && $0.role == .leader }
-    let connected = Set(host.connectedPeers)
-    // A disconnected learner does not count: it receives nothing, and may never return.
-    var moving = led.count { status in
-      status.nextMembership != nil
-        || status.membership?.members.contains {
-          $0.kind == .learner && connected.contains($0.id)
-        } == true
-    }
-    for status in led {
+    let steps = mover.dueSteps(of: host.heldGroups, connected: Set(host.connectedPeers)) {
       // After a restart, the map may be older than the group.
-      if status.id > group, status.id >= map.layout?.groupCount ?? 0 { continue }
-      guard status.nextMembership == nil, let members = status.membership?.members,
-        let move = ShardMove.next(
-          members, wanted: wanted(status.id, current: members, map), leader: configuration.node,
-          connected: connected)
-      else { continue }
-      if case .propose(let proposed) = move, proposed.count > members.count {
-        if moving >= Self.movesMax { continue }
-        // Counts even if it is refused: the same change may be proposed but not yet committed.
-        moving += 1
-      }
-      if case .transfer = move, awaitsDownload(of: status.id) { continue }
-      if take(move, status.id) { return true }
+      $0 > group && $0 >= map.layout?.groupCount ?? 0 ? nil : wanted($0, current: $1, map)
+    }
+    for step in steps {
+      if case .transfer = step.move, awaitsDownload(of: step.group) { continue }
+      if mover.take(step) { return true }
     }
     return false
   }
@@ -346,27 +335,4 @@ final class Rebalancer {
       }
   }
 
-  /// Starts a step; false if the host refuses it.
-  private func take(_ move: ShardMove, _ group: UInt32) -> Bool {
-    do {
-      switch move {
-      case .propose(let members):
-        try host.propose(members: members, of: group)
-        logger.info("moving a shard", metadata: ["shard": "\(group)", "members": "\(members)"])
-      case .transfer(let node):
-        try host.transferLeadership(of: group, to: node)
-        logger.info(
-          "transferring a shard's leadership", metadata: ["shard": "\(group)", "to": "\(node)"])
-      }
-      refusals[group] = nil
-      return true
-    } catch {
-      // It will be retried, so each reason is logged once.
-      if refusals[group] != error.message {
-        logger.info("shard move postponed", metadata: ["shard": "\(group)", "reason": "\(error)"])
-      }
-      refusals[group] = error.message
-      return false
-    }
-  }
 }

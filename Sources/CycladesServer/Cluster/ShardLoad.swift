@@ -46,7 +46,6 @@ struct ShardLoad {
 
   /// Counts a command for a shard.
   mutating func note(_ shard: UInt32, isPinned: Bool) {
-    if shard == .severalShards { return }
     while counts.count <= shard { counts.append(Rate()) }
     if isPinned { counts[Int(shard)].pinned &+= 1 } else { counts[Int(shard)].redirectable &+= 1 }
   }

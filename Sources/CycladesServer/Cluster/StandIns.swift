@@ -1,3 +1,4 @@
+import CycladesSharding
 import CycladesPaxos
 import CycladesRing
 import CycladesStore
@@ -9,7 +10,7 @@ import CycladesTransport
 /// A stand-in is an ordinary member. It is replaced when the planned node returns or the plan changes.
 struct StandIns {
   private var connected: Set<NodeID> = []
-  private var unreachableSince: [NodeID: Instant] = [:]
+  private var unreachable = UnreachableNodes()
   private var dead: Set<NodeID> = []
 
   /// A node that is unreachable for less may be restarting.
@@ -18,10 +19,8 @@ struct StandIns {
   /// Records which of the map's nodes are connected, including this one.
   mutating func note(connected: Set<NodeID>, _ map: ClusterMap, now: Instant) {
     self.connected = connected
-    let unreachable = map.nodes.map { NodeID($0.id) }.filter { !connected.contains($0) }
-    unreachableSince = Dictionary(
-      unreachable.map { ($0, unreachableSince[$0] ?? now) }, uniquingKeysWith: min)
-    dead = Set(unreachableSince.filter { now - $0.value >= Self.delay }.keys)
+    let missing = map.nodes.map { NodeID($0.id) }.filter { !connected.contains($0) }
+    dead = unreachable.note(missing, now: now, lasting: Self.delay)
   }
 
   /// The voters that a group should have for now, in place of the planned ones.

@@ -59,7 +59,8 @@ final class VersionUpgrader {
     // hold, its first commands would be applied by the old rules.
     let configuration = cluster.configuration
     if !configuration.isJoining, configuration.founders.contains(cluster.id),
-      configuration.supportedVersion > .v1, host.heldGroups.allSatisfy({ $0.last == 0 })
+      configuration.supportedVersion.has(.recordedVersion),
+      host.heldGroups.allSatisfy({ $0.last == 0 })
     {
       foundedAt = cluster.reactor.now
       gate.hold(for: Self.holdID, atMost: Self.founderTimeout + Self.versionTimeout)
@@ -67,11 +68,12 @@ final class VersionUpgrader {
     tick()
   }
 
-  func stop() { isStopped = true }
+  func release() { isStopped = true }
 
   /// Once this node requires version 5, clients of others may use it before the next tick.
   func iterationEnding() {
-    guard !cluster.isOneKeyspace, host.compatibility.requiredVersion >= ClusterVersion.v5.rawValue
+    guard !cluster.isOneKeyspace,
+      host.compatibility.requiredVersion >= VersionGate.transactions.version.rawValue
     else { return }
     cluster.note(.v1, mayHaveTransactions: true)
   }
@@ -100,7 +102,7 @@ final class VersionUpgrader {
       // A node's writes to a shard are applied in order, so those that waited come after the
       // upgrade.
       if hasRisen, isHoldingWrites { gate.endHold(for: Self.holdID) }
-      if map.version > .v1 { foundedAt = nil }
+      if map.version.has(.recordedVersion) { foundedAt = nil }
     }
     cluster.reactor.schedule(after: isBusy ? Self.busyInterval : Self.idleInterval) { [weak self] in
       self?.tick()
@@ -110,17 +112,19 @@ final class VersionUpgrader {
   /// Whether the cluster may have version 5, although this node's copy of the map does not. All nodes
   /// require a version before it is used, so any peer that does not proves the opposite.
   private var mayHaveTransactions: Bool {
-    guard cluster.configuration.supportedVersion >= .v5 else { return false }
-    if host.compatibility.requiredVersion >= ClusterVersion.v5.rawValue { return true }
+    guard cluster.configuration.supportedVersion.has(.transactions) else { return false }
+    if host.compatibility.requiredVersion >= VersionGate.transactions.version.rawValue {
+      return true
+    }
     if gate.isHolding(for: Self.holdID), foundedAt == nil { return true }
     let peers = host.peers.compactMap { host.compatibility(of: $0.node) }
     // The version rises without a node that is cut off before it is in the map.
     if cluster.configuration.isJoining, cluster.map?.node(cluster.id.rawValue) == nil {
-      return peers.allSatisfy { $0.supportedVersion >= ClusterVersion.v5.rawValue }
+      return peers.allSatisfy { $0.supportedVersion >= VersionGate.transactions.version.rawValue }
     }
     return peers.isEmpty
       || peers.contains {
-        $0.requiredVersion >= ClusterVersion.v5.rawValue
+        $0.requiredVersion >= VersionGate.transactions.version.rawValue
       }
   }
 
@@ -128,7 +132,9 @@ final class VersionUpgrader {
   private func awaitFounders(since start: Instant) {
     let connected = Set(host.connectedPeers + [cluster.id])
     let isRising = cluster.configuration.founders.allSatisfy {
-      connected.contains($0) && host.compatibility(of: $0)?.supportedVersion ?? 1 > 1
+      connected.contains($0)
+        && host.compatibility(of: $0)?.supportedVersion ?? 0
+          >= VersionGate.recordedVersion.version.rawValue
     }
     let waited = cluster.reactor.now - start
     if isRising {
@@ -163,7 +169,7 @@ final class VersionUpgrader {
 
   /// Takes step 3 for the shards that this reactor leads, or for all of them at once.
   private func upgradeShards(to version: ClusterVersion, includingOthers: Bool) {
-    guard version > .v1 else { return }
+    guard version.has(.recordedVersion) else { return }
     let groups = includingOthers ? Array(0..<host.groupCount) : host.held
     for group in groups.map(UInt32.init) where group != mapGroup {
       let isBehind =

@@ -1,3 +1,4 @@
+import CycladesStatus
 import CycladesReplication
 import CycladesStore
 import CycladesTransport

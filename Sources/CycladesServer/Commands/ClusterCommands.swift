@@ -74,7 +74,7 @@ extension ServerCommands {
       return true
     }
     return client.node.router.submit(
-      .unloggedRead, to: UInt32(client.node.cluster.table.shard(of: slot)), for: client
+      .unloggedRead, to: .shard(UInt32(client.node.cluster.table.shard(of: slot))), for: client
     ) {
       PackedCommand.keys(in: slot, limit: limit.map { Int(min($0, 1 << 20)) })
     } != nil

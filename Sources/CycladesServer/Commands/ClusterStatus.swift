@@ -1,3 +1,4 @@
+import CycladesStatus
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore

@@ -1,3 +1,5 @@
+import CycladesSupport
+import CycladesStatus
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore

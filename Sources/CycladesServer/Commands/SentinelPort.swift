@@ -3,13 +3,7 @@ import CycladesStore
 
 /// The commands of the sentinel port, which has only those of a Redis Sentinel.
 enum SentinelPort {
-  private static let names: Set<String> = [
-    "acl", "auth", "client", "command", "hello", "info", "ping", "psubscribe", "publish",
-    "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
-  ]
-  private static let commands = Command.all.filter { has($0) }
-
-  static func has(_ command: Command) -> Bool { names.contains(command.name) }
+  private static let commands = Command.all.filter(\.isSentinelCommand)
 
   /// Runs the commands that differ from those of the other ports. Returns `nil` for any other, and
   /// false if the command must wait.

@@ -48,7 +48,7 @@ struct Sessions {
       return true
     }
     if client.port == .cluster, node.router.redirects(client, group, first) { return true }
-    return node.router.submit(.write, to: group, for: client) {
+    return node.router.submit(.write, to: .shard(group), for: client) {
       PackedCommand.session(in: Int(first.rawValue)...Int(last.rawValue))
     } != nil
   }
@@ -69,10 +69,10 @@ struct Sessions {
     let anchor = node.cluster.isOneKeyspace ? SessionID.anchor(of: session) : nil
     if inner.equals(0, "EXEC") { return runTransactionOnce(inner, numbers, anchor) }
     guard let command = sessionCommand(inner) else { return true }
-    guard let group = group(of: command, inner, anchor) else { return true }
+    guard let destination = destination(of: command, inner, anchor) else { return true }
     var scripts = ScriptBatch()
     add(command, inner, to: &scripts)
-    return node.scripts.submit(scripts, .write, to: group, for: client) {
+    return node.scripts.submit(scripts, .write, to: destination, for: client) {
       PackedCommand.once(numbers: numbers, command, inner, version)
     } != nil
   }
@@ -83,7 +83,7 @@ struct Sessions {
   ) -> Bool {
     var transaction = TransactionBuilder()
     var scripts = ScriptBatch()
-    var group: UInt32?
+    var destination: Destination?
     var start = 2
     guard arguments.count > 1, let count = arguments.integer(1), count > 0 else {
       client.respond { $0.appendError("ERR syntax error") }
@@ -98,26 +98,26 @@ struct Sessions {
       }
       let request = arguments.slice(start + 1, count: Int(words))
       guard let command = sessionCommand(request) else { return true }
-      guard let own = self.group(of: command, request, anchor) else { return true }
+      guard let own = self.destination(of: command, request, anchor) else { return true }
       guard
-        group == nil || group == own || anchor != nil
+        destination == nil || destination == own || anchor != nil
           || node.cluster.isOneKeyspace
             && (client.port == .plain || !node.cluster.table.keptPatterns.isEmpty)
       else {
         client.respond { Refusals.crossShard(&$0) }
         return true
       }
-      group = group == nil || group == own ? own : .severalShards
+      destination = destination == nil || destination == own ? own : .severalShards
       transaction.append(command, request, client.session.version)
       add(command, request, to: &scripts)
       start += 1 + Int(words)
     }
-    guard start == arguments.count, let group else {
+    guard start == arguments.count, let destination else {
       client.respond { $0.appendError("ERR syntax error") }
       return true
     }
     let (builder, version) = (transaction, client.session.version)
-    return node.scripts.submit(scripts, .write, to: group, for: client) {
+    return node.scripts.submit(scripts, .write, to: destination, for: client) {
       PackedCommand.once(numbers: numbers, builder, version)
     } != nil
   }
@@ -153,15 +153,22 @@ struct Sessions {
   }
 
   /// The shard of a command's keys. Returns `nil` after responding with an error or a redirect.
-  private func group(of command: Command, _ arguments: borrowing Arguments, _ anchor: KeySlot?)
-    -> UInt32?
+  private func destination(
+    of command: Command, _ arguments: borrowing Arguments, _ anchor: KeySlot?
+  )
+    -> Destination?
   {
-    guard let group = node.router.group(of: command, arguments, for: client) else { return nil }
-    if let anchor { return node.cluster.table.shard(of: anchor) == group ? group : .severalShards }
+    guard let destination = node.router.destination(of: command, arguments, for: client) else {
+      return nil
+    }
+    if let anchor {
+      return .shard(UInt32(node.cluster.table.shard(of: anchor))) == destination
+        ? destination : .severalShards
+    }
     // A key that is kept together with others is not in the shard of its session.
     let isApart =
       !node.cluster.table.keptPatterns.isEmpty
-      && node.cluster.table.shard(of: command.slot(of: arguments)) != group
-    return isApart ? .severalShards : group
+      && destination != .shard(UInt32(node.cluster.table.shard(of: command.slot(of: arguments))))
+    return isApart ? .severalShards : destination
   }
 }

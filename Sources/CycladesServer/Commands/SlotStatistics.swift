@@ -64,8 +64,8 @@ struct SlotStatistics: Sendable {
     }
     let owned = shards.flatMap { cluster.table.slots(of: $0).clamped(to: slots) }.sorted()
     let sequence = client.waitForTask()
-    let (home, connection) = (cluster.share.index, client.connection)
-    Scan(shards: shards.map { UInt32($0) }, home: home) { node, counts in
+    let (origin, connection) = (cluster.share.index, client.connection)
+    Scan(shards: shards.map { UInt32($0) }, origin: origin) { node, counts in
       node.clients[connection]?.completeBarrier(sequence) {
         append(owned, counts, $0.session.version, &$1)
       }
@@ -89,17 +89,17 @@ struct SlotStatistics: Sendable {
     }
   }
 
-  /// A scan in progress, which travels to the reactor of each shard, and then back `home`.
+  /// A scan in progress, which travels to the reactor of each shard, and then back to `origin`.
   private struct Scan: Sendable {
     var shards: [UInt32]
-    let home: Int
+    let origin: Int
     var cursor: UInt64 = 0
     var counts = [Int](repeating: 0, count: KeySlot.count)
     let done: @Sendable (StoreNode, [Int]) -> Void
 
     func schedule(on node: StoreNode) {
       let share = node.cluster.share
-      let reactor = shards.last.map { share.owner(of: $0) } ?? home
+      let reactor = shards.last.map { share.owner(of: $0) } ?? origin
       if reactor != share.index {
         node.siblings?.tell(reactor) { step(on: $0) }
       } else {

@@ -148,7 +148,7 @@ enum UserChange {
         .map { change($0, to: nil) }
       reply.appendOK()
     }
-    guard map.version >= .v3 || changes.isEmpty else {
+    guard map.version.has(.replicatedUsers) || changes.isEmpty else {
       throw AccessError("changing users needs cluster version 3; upgrade all nodes first")
     }
     return (changes, reply)

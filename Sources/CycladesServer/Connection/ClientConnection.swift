@@ -188,7 +188,7 @@ final class ClientConnection {
 
   /// Starts one command. Returns false if it must wait, which leaves it unparsed.
   private func execute(_ arguments: borrowing Arguments, _ request: RawSpan) -> Bool {
-    guard var command = Command.named(arguments[0]), port != .sentinel || SentinelPort.has(command)
+    guard var command = Command.named(arguments[0]), port != .sentinel || command.isSentinelCommand
     else {
       lastCommand = nil
       if arguments.equals(0, "POST") || arguments.equals(0, "HOST:") {
@@ -316,7 +316,7 @@ final class ClientConnection {
   /// Reserves the reply of a command that needs work outside the shards, and waits for
   /// `completeBarrier`.
   func waitForTask() -> UInt64 {
-    let sequence = replies.expect(pendingCommand(for: 0, isWrite: false, byteCount: 0))
+    let sequence = replies.expect(pendingCommand(for: .shard(0), isWrite: false, byteCount: 0))
     wait(for: .task(sequence: sequence))
     return sequence
   }
@@ -339,8 +339,8 @@ final class ClientConnection {
       guard window.mayReopen(load, typicalReplyBytes: budget.typicalReplyBytes),
         !budget.holds(back: self)
       else { return watchSlowReader() }
-    case .order(let group, let kind):
-      guard order.path(for: group, kind, isStrict: hasStrictOrder) != .hold else { return }
+    case .order(let destination, let kind):
+      guard order.path(for: destination, kind, isStrict: hasStrictOrder) != .hold else { return }
     case .pendingReplies:
       guard replies.isEmpty else { return }
     case .lookup:
@@ -397,9 +397,10 @@ final class ClientConnection {
   }
 
   /// Describes the submission of the current command to a group.
-  func pendingCommand(for group: UInt32, isWrite: Bool, byteCount: Int) -> PendingCommand {
+  func pendingCommand(for destination: Destination, isWrite: Bool, byteCount: Int) -> PendingCommand
+  {
     PendingCommand(
-      group: group, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
+      destination: destination, isWrite: isWrite, command: lastCommand!.code, byteCount: byteCount,
       startedAt: reactor.now.nanoseconds)
   }
 
@@ -408,13 +409,15 @@ final class ClientConnection {
     order.began(pending)
     window.began(pending)
     clients.replyBudget.began()
-    clients.cluster.rebalancer?.shardLoad?.note(pending.group, isPinned: port == .plain)
+    if case .shard(let group) = pending.destination {
+      clients.cluster.rebalancer?.shardLoad?.note(group, isPinned: port == .plain)
+    }
     submittedCount += 1
   }
 
   private func ended(_ pending: PendingCommand, _ sequence: UInt64) {
     order.ended(pending, sequence: sequence)
-    if order.sequencedCount > 0, order.directCount == 0, pending.group != .severalShards {
+    if order.sequencedCount > 0, order.directCount == 0, pending.destination != .severalShards {
       node.router.sequencer.wake(self)
     }
     window.ended(pending)
@@ -426,7 +429,7 @@ final class ClientConnection {
   func resequence(_ id: RequestID) {
     func move(_ pending: inout PendingCommand) {
       order.ended(pending)
-      pending.group = .severalShards
+      pending.destination = .severalShards
       order.began(pending)
     }
     switch replies.expectation(of: id.sequence) {

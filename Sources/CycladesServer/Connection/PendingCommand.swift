@@ -1,7 +1,6 @@
 /// A command, or one shard's part of it, that was submitted and has not completed.
 struct PendingCommand {
-  /// The Paxos group to which it was submitted.
-  var group: UInt32
+  var destination: Destination
   /// Whether it goes through the log.
   var isWrite: Bool
   /// The code of the client's command.

@@ -46,8 +46,8 @@ struct ProgramOrder {
   /// Decides how the next command for a group may be submitted.
   ///
   /// - Parameter isStrict: whether the order holds across shards.
-  func path(for group: UInt32, _ kind: Kind, isStrict: Bool = false) -> Path {
-    if group == .severalShards { return .write }
+  func path(for destination: Destination, _ kind: Kind, isStrict: Bool = false) -> Path {
+    guard case .shard(let group) = destination else { return .write }
     if sequencedCount > 0 || isStrict && directCount > pendingCount(in: group) { return .hold }
     if !splits.isEmpty, splits.contains(where: { $0.to == group }) { return .hold }
     let pending = group < groups.count ? groups[Int(group)] : Group()
@@ -60,8 +60,8 @@ struct ProgramOrder {
 
   /// Records that a command was submitted.
   mutating func began(_ pending: PendingCommand) {
-    if pending.group == .severalShards { return sequencedCount += 1 }
-    let index = Int(pending.group)
+    guard case .shard(let group) = pending.destination else { return sequencedCount += 1 }
+    let index = Int(group)
     if groups.count <= index { groups += repeatElement(Group(), count: index + 1 - groups.count) }
     if pending.isWrite { groups[index].writes += 1 } else { groups[index].reads += 1 }
     directCount += 1
@@ -69,8 +69,8 @@ struct ProgramOrder {
 
   /// Records that a command has completed, or without a sequence that its group has deferred it.
   mutating func ended(_ pending: PendingCommand, sequence: UInt64 = 0) {
-    if pending.group == .severalShards { return sequencedCount -= 1 }
-    let index = Int(pending.group)
+    guard case .shard(let group) = pending.destination else { return sequencedCount -= 1 }
+    let index = Int(group)
     if pending.isWrite { groups[index].writes -= 1 } else { groups[index].reads -= 1 }
     groups[index].lastCompleted = max(groups[index].lastCompleted, sequence)
     directCount -= 1

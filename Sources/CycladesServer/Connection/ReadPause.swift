@@ -5,7 +5,7 @@ enum ReadPause {
   /// Backpressure: too many commands are pending, or the client reads its replies too slowly.
   case window
   /// The next command must wait for the connection's earlier ones in a group.
-  case order(group: UInt32, ProgramOrder.Kind)
+  case order(Destination, ProgramOrder.Kind)
   /// Later commands depend on one that has not completed.
   case barrier
   /// The next command may start only when nothing is pending.

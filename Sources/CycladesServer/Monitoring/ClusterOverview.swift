@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesReplication
 import CycladesStore
 import CycladesTransport
@@ -145,7 +146,7 @@ private struct Groups {
   /// Whether a node runs a release that sends no samples.
   func isOlder(_ id: UInt32) -> Bool {
     let version = report.nodes.first { $0.id == id }?.supportedVersion
-    return samples[id]?.isEmpty ?? (version ?? .max < ClusterVersion.v3.rawValue)
+    return samples[id]?.isEmpty ?? (version ?? .max < VersionGate.clusterQueries.version.rawValue)
   }
 
   /// The presumed leader counts only if it is connected and has not said otherwise.

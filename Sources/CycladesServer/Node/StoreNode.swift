@@ -12,7 +12,6 @@ import Logging
 /// else that happens to the node goes to each ``Feature``.
 final class StoreNode {
   let cluster: ClusterView
-  let statistics: Statistics
   let listeners: ClientListeners
   let clients: Clients
   let admission: Admission
@@ -21,8 +20,6 @@ final class StoreNode {
   let queries: ClusterQueries
   let peerBarrier: PeerBarrier
   let commands: CommandRunner
-  /// The host, if the node has more than one reactor.
-  let siblings: SharedHost?
 
   let settings: SharedSettings
   let limits: ClientLimits
@@ -43,7 +40,6 @@ final class StoreNode {
   private let features: [any Feature]
   private let noticeReceivers: [NoticeKind: any Feature]
   private let splitter: ShardSplitter?
-  private let upgrader: VersionUpgrader?
   private let hostDelegate = HostDelegate()
   private var shutdown: Drain?
   /// The error that stopped the node, if any.
@@ -69,12 +65,11 @@ final class StoreNode {
     _ configuration: StoreServerConfiguration, reactor: Reactor, logger: Logger,
     share: HostShare = HostShare(), makeHost: (ShardMap, SlowLog) throws -> any ShardHost
   ) throws {
-    statistics = Statistics(share, now: reactor.now)
+    let statistics = Statistics(share, now: reactor.now)
     let foundingPlan = try configuration.makeShardMap()
     let users = try Users(configuration)
     let host = try makeHost(foundingPlan, statistics.slowLog)
     let siblings = host as? SharedHost
-    self.siblings = siblings
 
     cluster = ClusterView(
       configuration, host: host, foundingPlan: foundingPlan, share: share, reactor: reactor,
@@ -90,7 +85,7 @@ final class StoreNode {
     peerBarrier = PeerBarrier(cluster, queries: queries)
     commands = CommandRunner(cluster, queries: queries, siblings: siblings)
     splitter = cluster.rebalancer == nil ? nil : ShardSplitter(cluster)
-    upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
+    let upgrader = (siblings?.host ?? host as? ReplicaHost).map { [cluster, admission] in
       VersionUpgrader(cluster, host: $0, gate: admission)
     }
 
@@ -119,7 +114,7 @@ final class StoreNode {
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
     let waitLog = WaitLog(cluster)
-    features = [
+    var features: [any Feature] = [
       cluster, clients, queries, settings, limits, feed, access, access.stored, access.denials,
       sentinel,
       CertificateWatcher(cluster), memory,
@@ -128,6 +123,8 @@ final class StoreNode {
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
       ShardScaler(cluster), waitLog,
     ]
+    if let upgrader { features.insert(upgrader, at: 0) }
+    self.features = features
     noticeReceivers = Dictionary(
       uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }
       })
@@ -158,9 +155,13 @@ final class StoreNode {
     stop = nil
     hostDelegate.node = nil
     siblings?.release()
-    upgrader?.stop()
     for feature in features { feature.release() }
   }
+
+  var statistics: Statistics { clients.statistics }
+
+  /// The host, if the node has more than one reactor.
+  var siblings: SharedHost? { cluster.host as? SharedHost }
 
   /// The host of this reactor's replicas; `nil` when a test supplies another.
   var replicaHost: ReplicaHost? { cluster.replicaHost }
@@ -191,7 +192,6 @@ final class StoreNode {
     try cluster.host.start()
     cluster.rebalancer?.start()
     splitter?.start()
-    upgrader?.start()
     for feature in features { feature.start() }
     guard cluster.share.index == 0 else { return }
     cluster.logger.info(
@@ -279,7 +279,6 @@ final class StoreNode {
   func shardsMayHaveChanged() { blocking.scheduleWakeUp() }
 
   fileprivate func iterationEnding() {
-    upgrader?.iterationEnding()
     for feature in features { feature.iterationEnding() }
   }
 
@@ -348,6 +347,7 @@ final class StoreNode {
 
 extension Clients: Feature {}
 extension Router: Feature {}
+extension VersionUpgrader: Feature {}
 
 extension ClusterView: Feature {
   var noticeKinds: [NoticeKind] { [.split, .shardLoad] }

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore
@@ -179,7 +180,7 @@ public final class StoreServer: Sendable {
   ///
   /// If the server has not started, this starts it without blocking the cooperative thread pool.
   ///
-  /// - Throws: The errors of ``start()``, or ``ServerError`` with code `serving` if a reactor
+  /// - Throws: The errors of ``start()``, or `ServerError` with code `serving` if a reactor
   ///   fails.
   public func run() async throws(ServerError) {
     try configuration.validate()

@@ -61,7 +61,7 @@ extension StoreServerConfiguration {
     host.plantedBug = plantedHostBug
     // The extra megabyte is for a command's other arguments. Collection elements may have been
     // built up on the server, and must fit an entry when a shard is split.
-    host.limits.commandBytesMax = max(maximumValueBytes, StoreShard.elementBytesMax) + (1 << 20)
+    host.limits.commandBytesMax = max(maximumValueBytes, StoreLimits.elementBytesMax) + (1 << 20)
     host.limits.expectedCommandBytesMax = maximumValueBytes + (1 << 20)
     host.limits.requestBytesPendingMax = max(
       host.limits.requestBytesPendingMax, 2 * host.limits.commandBytesMax)

@@ -44,7 +44,7 @@ final class CommandSequencer {
     cluster = clients.cluster
   }
 
-  /// Queues a command that has begun with the group `severalShards`.
+  /// Queues a command that has begun with the destination `severalShards`.
   func append(_ packed: [UInt8], _ context: RequestContext, of client: ClientConnection) {
     let queue = queue(of: client)
     let item = Item(packed, context)

@@ -59,13 +59,13 @@ final class Router {
     -> Bool
   {
     if cluster.isUnsharded, client.port == .plain, case .shard = command.scope {
-      return submit(command, arguments, to: 0, for: client)
+      return submit(command, arguments, to: .shard(0), for: client)
     }
     guard client.port == .cluster, command.hasKeySpec else {
       return route(command, arguments, for: client, toAllShards: client.port == .plain)
     }
-    guard let group = clusterGroup(command, arguments, for: client) else { return true }
-    return submit(command, arguments, to: group, for: client)
+    guard let destination = clusterDestination(command, arguments, for: client) else { return true }
+    return submit(command, arguments, to: destination, for: client)
   }
 
   /// Submits a command to the shards that it concerns.
@@ -77,8 +77,8 @@ final class Router {
     toAllShards: Bool
   ) -> Bool {
     if toAllShards, cluster.isOneKeyspace, command.scope != .scan {
-      guard let group = plainGroup(command, arguments, for: client) else { return true }
-      if command.hasKeySpec { return submit(command, arguments, to: group, for: client) }
+      guard let destination = plainDestination(command, arguments, for: client) else { return true }
+      if command.hasKeySpec { return submit(command, arguments, to: destination, for: client) }
       return submit(.write, to: .severalShards, for: client) {
         Databases.marking(
           PackedCommand.pack(command, arguments, client.session.version), client.database)
@@ -91,7 +91,7 @@ final class Router {
       : cluster.table.route(command, arguments, version)
     switch route {
     case .shard(let shard):
-      return submit(command, arguments, to: UInt32(shard), for: client)
+      return submit(command, arguments, to: .shard(UInt32(shard)), for: client)
     case .parts(let parts, let join):
       let keyCount = parts.reduce(0) { $0 + $1.keys.count }
       return scatter(
@@ -101,7 +101,7 @@ final class Router {
     case .everyShard(let join):
       return broadcast(command, arguments, join, for: client, toAllShards: toAllShards)
     case .packed(let shard, let query):
-      return submit(.unloggedRead, to: UInt32(shard), for: client) {
+      return submit(.unloggedRead, to: .shard(UInt32(shard)), for: client) {
         Databases.marking(query, client.database)
       } != nil
     case .nothing:
@@ -115,32 +115,35 @@ final class Router {
     }
   }
 
-  /// The group of a command's keys, which may be `severalShards`; `nil` after an error or a redirect.
-  func group(of command: Command, _ arguments: borrowing Arguments, for client: ClientConnection)
-    -> UInt32?
+  /// Where a command's keys are; `nil` after an error or a redirect.
+  func destination(
+    of command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
+  )
+    -> Destination?
   {
     client.port == .cluster
-      ? clusterGroup(command, arguments, for: client) : plainGroup(command, arguments, for: client)
+      ? clusterDestination(command, arguments, for: client)
+      : plainDestination(command, arguments, for: client)
   }
 
-  private func plainGroup(
+  private func plainDestination(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
-  ) -> UInt32? {
-    if cluster.isUnsharded { return 0 }
+  ) -> Destination? {
+    if cluster.isUnsharded { return .shard(0) }
     let shard =
       command.hasKeySpec ? cluster.frozen.table.commonShard(command, arguments) : nil
     if cluster.isOneKeyspace, shard == nil || command.hasPatterns(arguments) {
       return .severalShards
     }
     if shard == nil { client.reject { Refusals.crossShard(&$0) } }
-    return shard.map { UInt32($0) }
+    return shard.map { .shard(UInt32($0)) }
   }
 
-  /// The group to which this node may submit a cluster client's command; `nil` after CROSSSLOT or a
+  /// Where this node may submit a cluster client's command; `nil` after CROSSSLOT or a
   /// redirect.
-  func clusterGroup(
+  func clusterDestination(
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
-  ) -> UInt32? {
+  ) -> Destination? {
     guard let slot = SlotTable.commonSlot(command, arguments) else {
       client.reject { Refusals.crossSlot(&$0) }
       return nil
@@ -151,8 +154,9 @@ final class Router {
       return nil
     }
     // Clients cannot know which keys are kept together, so this node forwards those.
-    if cluster.table.keptPatterns.isEmpty || !command.hasKeys { return group }
-    return cluster.table.commonShard(command, arguments).map { UInt32($0) } ?? .severalShards
+    if cluster.table.keptPatterns.isEmpty || !command.hasKeys { return .shard(group) }
+    return cluster.table.commonShard(command, arguments).map { .shard(UInt32($0)) }
+      ?? .severalShards
   }
 
   /// Rejects a cluster client's command with MOVED or CLUSTERDOWN unless this node leads the group.
@@ -197,30 +201,32 @@ final class Router {
   // MARK: - Submitting
 
   private func submit(
-    _ command: Command, _ arguments: borrowing Arguments, to group: UInt32,
+    _ command: Command, _ arguments: borrowing Arguments, to destination: Destination,
     for client: ClientConnection
   ) -> Bool {
     let kind = ProgramOrder.Kind(command)
     let version = client.session.version
     if command.flags.contains(.script), admission.exhausted != nil || client.database > 0 {
-      return submit(kind, to: group, for: client) {
+      return submit(kind, to: destination, for: client) {
         var packed = Databases.marking(
           PackedCommand.pack(command, arguments, version), client.database)
         if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
         return packed
       } != nil
     }
-    let group =
-      !cluster.isUnsharded && client.hasStrictOrder && isSequenced(command, to: group, for: client)
-      ? .severalShards : group
-    guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
+    let destination =
+      !cluster.isUnsharded && client.hasStrictOrder
+        && isSequenced(command, to: destination, for: client)
+      ? .severalShards : destination
+    guard let isWrite = usesLog(kind, to: destination, for: client) else { return false }
     // Count the value that the command creates too, or a whole pipeline would run before memory is
     // checked.
     let pending = client.pendingCommand(
-      for: group, isWrite: isWrite,
+      for: destination, isWrite: isWrite,
       byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
     let id = RequestID(sequence: client.replies.expect(pending))
-    if group == .severalShards || client.flags.contains(.noLoop) && kind == .write {
+    guard case .shard(let group) = destination, !(client.flags.contains(.noLoop) && kind == .write)
+    else {
       submit(PackedCommand.pack(command, arguments, version), pending, id, for: client)
       return true
     }
@@ -233,9 +239,12 @@ final class Router {
   }
 
   /// Whether a command of one shard joins a pipeline across shards, instead of waiting for it.
-  private func isSequenced(_ command: Command, to group: UInt32, for client: ClientConnection)
+  private func isSequenced(
+    _ command: Command, to destination: Destination, for client: ClientConnection
+  )
     -> Bool
   {
+    guard case .shard(let group) = destination else { return true }
     let follows =
       client.order.sequencedCount > 0
       || client.order.directCount > client.order.pendingCount(in: group)
@@ -253,12 +262,12 @@ final class Router {
 
   /// Submits a packed command. Returns its sequence, or `nil` if it must wait.
   func submit(
-    _ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection,
+    _ kind: ProgramOrder.Kind, to destination: Destination, for client: ClientConnection,
     _ packed: () -> [UInt8]
   ) -> UInt64? {
-    guard let isWrite = usesLog(kind, to: group, for: client) else { return nil }
+    guard let isWrite = usesLog(kind, to: destination, for: client) else { return nil }
     let bytes = packed()
-    let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: bytes.count)
+    let pending = client.pendingCommand(for: destination, isWrite: isWrite, byteCount: bytes.count)
     let sequence = client.replies.expect(pending)
     submit(bytes, pending, RequestID(sequence: sequence), for: client)
     return sequence
@@ -269,9 +278,11 @@ final class Router {
     _ bytes: [UInt8], _ pending: PendingCommand, _ id: RequestID, for client: ClientConnection
   ) {
     client.began(pending)
-    let (group, context) = (pending.group, id.context(of: client.connection))
-    let bytes = pending.isWrite ? client.authored(bytes, for: group) : bytes
-    if group == .severalShards { return sequencer.append(bytes, context, of: client) }
+    let context = id.context(of: client.connection)
+    let bytes = pending.isWrite ? client.authored(bytes, for: pending.destination) : bytes
+    guard case .shard(let group) = pending.destination else {
+      return sequencer.append(bytes, context, of: client)
+    }
     host.submit(
       bytes, to: group, isWrite: pending.isWrite, tag: tag(for: client, in: group), context)
   }
@@ -279,11 +290,13 @@ final class Router {
   /// Whether a command goes through the log; `nil` after pausing the connection to keep its program
   /// order.
   @inline(__always)
-  func usesLog(_ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection) -> Bool? {
+  func usesLog(_ kind: ProgramOrder.Kind, to destination: Destination, for client: ClientConnection)
+    -> Bool?
+  {
     let path = client.order.path(
-      for: group, kind, isStrict: !cluster.isUnsharded && client.hasStrictOrder)
+      for: destination, kind, isStrict: !cluster.isUnsharded && client.hasStrictOrder)
     guard path == .hold else { return path == .write }
-    client.pauseReading(.order(group: group, kind))
+    client.pauseReading(.order(destination, kind))
     return nil
   }
 
@@ -317,9 +330,10 @@ final class Router {
     var commands: [[UInt8]] = []
     let kind = ProgramOrder.Kind(command)
     for (group, keys) in shares {
-      guard let isWrite = usesLog(kind, to: group, for: client) else { return false }
+      guard let isWrite = usesLog(kind, to: .shard(group), for: client) else { return false }
       let command = packed(parts.count)
-      let pending = client.pendingCommand(for: group, isWrite: isWrite, byteCount: command.count)
+      let pending = client.pendingCommand(
+        for: .shard(group), isWrite: isWrite, byteCount: command.count)
       parts.append(Gather.Part(pending: pending, keys: keys))
       commands.append(command)
     }

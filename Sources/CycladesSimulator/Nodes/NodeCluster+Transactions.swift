@@ -10,7 +10,7 @@ extension NodeCluster {
   /// Starts them once the cluster has the version for that.
   func startTransactions() {
     guard transactionClients.isEmpty else { return }
-    guard nodes.contains(where: { $0.store?.map?.version ?? .v1 >= .v5 }) else {
+    guard nodes.contains(where: { $0.store?.map?.version.has(.transactions) == true }) else {
       return schedule(after: .milliseconds(20)) { [unowned self] in startTransactions() }
     }
     workload.checksHolds = shardCount > 1 && !mergesShards

@@ -1,3 +1,4 @@
+import CycladesTesting
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer

@@ -1,3 +1,4 @@
+import CycladesTesting
 import CycladesPaxos
 import CycladesReplication
 import CycladesServer
@@ -120,7 +121,7 @@ package final class ScaleSimulation {
   private func isLed() -> Bool { Set(leaders.map(\.id)).count == shardCount + 1 }
 
   private func isPlaced() -> Bool {
-    guard let map = nodes[0].store.map, map.version >= .v5,
+    guard let map = nodes[0].store.map, map.version.has(.largeClusters),
       map.nodes.allSatisfy({ !$0.zone.isEmpty }),
       nodes.allSatisfy({ $0.store.map?.epoch == map.epoch }), isLed()
     else { return false }

@@ -100,61 +100,61 @@ extension Command {
       340, "hexpire key seconds [NX | XX | GT | LT] \(fieldList)",
       [.write, .fast], keys: .one("RW update"), .hash,
       since: "7.4.0", "Sets the TTLs of fields in seconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpire($1, .seconds, .relative, &$2) },
     Command(
       341, "hpexpire key milliseconds [NX | XX | GT | LT] \(fieldList)",
       [.write, .fast], keys: .one("RW update"), .hash,
       since: "7.4.0", "Sets the TTLs of fields in milliseconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpire($1, .milliseconds, .relative, &$2) },
     Command(
       342, "hexpireat key unix-time-seconds [NX | XX | GT | LT] \(fieldList)",
       [.write, .fast], keys: .one("RW update"), .hash,
       since: "7.4.0", "Sets the expiry times of fields in Unix seconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpire($1, .seconds, .absolute, &$2) },
     Command(
       343, "hpexpireat key unix-time-milliseconds [NX | XX | GT | LT] \(fieldList)",
       [.write, .fast], keys: .one("RW update"), .hash,
       since: "7.4.0", "Sets the expiry times of fields in Unix milliseconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpire($1, .milliseconds, .absolute, &$2) },
     Command(
       344, "httl key \(fieldList)",
       [.readOnly, .fast], keys: .one("RO access"), .hash,
       since: "7.4.0", "Returns the TTLs of fields in seconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpiry($1, .seconds, .relative, &$2) },
     Command(
       345, "hpttl key \(fieldList)",
       [.readOnly, .fast], keys: .one("RO access"), .hash,
       since: "7.4.0", "Returns the TTLs of fields in milliseconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpiry($1, .milliseconds, .relative, &$2) },
     Command(
       346, "hexpiretime key \(fieldList)",
       [.readOnly, .fast], keys: .one("RO access"), .hash,
       since: "7.4.0", "Returns the expiry times of fields in Unix seconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpiry($1, .seconds, .absolute, &$2) },
     Command(
       347, "hpexpiretime key \(fieldList)",
       [.readOnly, .fast], keys: .one("RO access"), .hash,
       since: "7.4.0", "Returns the expiry times of fields in Unix milliseconds",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashExpiry($1, .milliseconds, .absolute, &$2) },
     Command(
       348, "hpersist key \(fieldList)",
       [.write, .fast], keys: .one("RW update"), .hash,
       since: "7.4.0", "Removes the TTLs of fields",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashPersist($1, &$2) },
     Command(
       349, "hgetex key [\(fieldTimes) | PERSIST] \(fieldList)",
       [.write, .fast], keys: .one("RW access update"), .hash,
       since: "8.0.0", "Returns the values of fields and sets or removes their TTLs",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashGetAndExpire($1, &$2) },
     Command(
       350,
@@ -162,13 +162,13 @@ extension Command {
         + "FIELDS (numfields:integer (field value)...)",
       [.write, .denyOOM, .fast], keys: .one("RW insert"), .hash,
       since: "8.0.0", "Sets the values of fields and their TTLs",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashSetAndExpire($1, &$2) },
     Command(
       351, "hgetdel key \(fieldList)",
       [.write, .fast], keys: .one("RW access delete"), .hash,
       since: "8.0.0", "Returns the values of fields and deletes the fields",
-      needs: .v3, complexity: perField
+      needs: .fieldTTLs, complexity: perField
     ) { $0.hashGetAndDelete($1, &$2) },
   ]
 }

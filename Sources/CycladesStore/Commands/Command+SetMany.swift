@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// MSETEX, whose keys are counted pairs with options after them.
 extension Command {
@@ -9,7 +9,7 @@ extension Command {
     [.write, .denyOOM, .movableKeys],
     keys: KeySpec(first: 0, last: 0, step: 0, count: 1, countedStep: 2, uses: ["OW update"]),
     .string, since: "8.4.0", "Sets the values of keys, and optionally one expiry for all",
-    needs: .v3, complexity: "O(N) where N is the number of keys"
+    needs: .redis74Commands, complexity: "O(N) where N is the number of keys"
   ) { $0.setManyWithOptions($1, &$2) }
 
   /// The options of an MSETEX that each shard can execute for its own keys, as it can an MSET; `nil`

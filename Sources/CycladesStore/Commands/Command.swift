@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// One command: the single description from which dispatch, routing, argument checks, the COMMAND
 /// family of replies and the documentation are made. ``Command/all`` lists them.
@@ -168,7 +168,7 @@ public final class Command: Sendable {
   init(
     _ code: UInt16, _ syntax: String, _ flags: Flags, keys: KeySpec? = nil,
     scope: Scope = .shard, _ group: Group, since: String, _ summary: String,
-    needs clusterVersion: ClusterVersion = .v1,
+    needs gate: VersionGate? = nil,
     complexity: String = "O(1)", categories: [String] = [],
     tips: [String] = [], replacement: (command: String, since: String)? = nil,
     growth: Growth? = nil, run: Handler? = nil
@@ -188,7 +188,7 @@ public final class Command: Sendable {
     self.scope = scope
     self.group = group
     self.since = since
-    self.clusterVersion = clusterVersion
+    clusterVersion = gate?.version ?? .v1
     self.summary = summary
     self.complexity = complexity
     self.categories = categories
@@ -214,22 +214,6 @@ public final class Command: Sendable {
     case .scan: true
     case .server, .shard, .keys: false
     }
-  }
-
-  /// The size to which a command may extend a value through an offset: a few digits in SETRANGE or
-  /// SETBIT can stand for half a gigabyte.
-  ///
-  /// - Parameters:
-  ///   - arguments: the request.
-  ///   - first: the position of the first argument after the name.
-  public func claimedByteCount(of arguments: borrowing Arguments, from first: Int = 1) -> Int {
-    if growth == .fields { return BitField.claimedByteCount(of: arguments, key: first) }
-    guard case .offset(let offsetsPerByte) = growth, arguments.count > first + 1,
-      let offset = arguments.integer(first + 1), offset > 0
-    else { return 0 }
-    let end = offset / offsetsPerByte
-    // The handler rejects a size that no value can have.
-    return end <= StoreShard.largestValueByteCount ? Int(end) : 0
   }
 
   /// Whether a request with that many arguments, name included, has the right number.
@@ -326,7 +310,7 @@ extension Command {
   /// builds do.
   func known(at version: ClusterVersion) -> Command? {
     guard clusterVersion <= version else { return nil }
-    return version < .v3 ? Self.version2Ranks[code] ?? self : self
+    return !version.has(.redis74Commands) ? Self.version2Ranks[code] ?? self : self
   }
 }
 

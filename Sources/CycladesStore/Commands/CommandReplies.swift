@@ -1,4 +1,4 @@
-public import CycladesReplication
+public import CycladesStateMachine
 
 /// The replies of COMMAND and its subcommands, made from ``Command/all``.
 public enum CommandReplies {

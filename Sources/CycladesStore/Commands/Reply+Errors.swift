@@ -1,4 +1,4 @@
-public import CycladesReplication
+public import CycladesStateMachine
 
 /// Errors that do not depend on the data, with the texts of Redis 7.
 extension Reply {

@@ -1,4 +1,4 @@
-public import CycladesReplication
+public import CycladesStateMachine
 
 /// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
 ///

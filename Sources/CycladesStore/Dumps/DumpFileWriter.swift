@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Turns downloaded snapshots of shards into one RDB file; ``RedisDump`` has its layout.
 ///
@@ -70,7 +70,7 @@ package struct DumpFileWriter {
 /// Restores a snapshot into an empty shard, and takes each key out again once it is complete.
 private final class SnapshotKeys {
   private var shard = Shard(
-    table: Table(seed: 0), valueBytesMax: StoreShard.largestValueByteCount, isAlone: true)
+    table: Table(seed: 0), valueBytesMax: StoreLimits.largestValueByteCount, isAlone: true)
   private var sessions = ClientSessions()
   private var restorer = SnapshotRestorer()
   private var hasHead = false

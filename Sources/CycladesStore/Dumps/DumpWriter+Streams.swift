@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Streams as Redis 7.0 writes them. `ValueDecoder+Streams.swift` has the layout.
 extension DumpWriter {

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Writes values in the oldest RDB encodings that hold them, so that most servers can read them.
 struct DumpWriter {

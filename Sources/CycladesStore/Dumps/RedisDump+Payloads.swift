@@ -38,10 +38,10 @@ extension RedisDump {
   /// - Parameter bytesMax: roughly how much more memory than the payload the commands may take.
   static func commands(
     of payload: [UInt8], _ name: [UInt8],
-    growingBy bytesMax: Int = StoreShard.largestValueByteCount,
+    growingBy bytesMax: Int = StoreLimits.largestValueByteCount,
     version: ClusterVersion = .latest
   ) throws -> [[[UInt8]]] {
-    var decoder = decoder(of: payload, isLegacy: version < .v2)
+    var decoder = decoder(of: payload, isLegacy: !version.has(.verifiedRestore))
     decoder.version = version
     decoder.limitGrowth(to: bytesMax, size: payload.count - trailerBytes)
     let commands = try decoder.commands(try decoder.reader.byte(), name, nil)

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Runs the commands of a key on an empty shard, to learn whether a cluster would accept them and
 /// how much memory the key would take there.
@@ -19,8 +19,8 @@ package final class ScratchShard {
 
   /// - Parameter commands: those of a ``RedisDump/Key``.
   package func run(_ commands: [[[UInt8]]], creating key: [UInt8]) -> Verdict {
-    guard key.count <= StoreShard.keyBytesMax else {
-      return .refused("ERR a key name may have at most \(StoreShard.keyBytesMax >> 10) KiB")
+    guard key.count <= StoreLimits.keyBytesMax else {
+      return .refused("ERR a key name may have at most \(StoreLimits.keyBytesMax >> 10) KiB")
     }
     let refusal = shard.make(by: commands, time: 0, slot: 0, isLogged: true)
     let usedBytes = Int(shard.table.usedBytes(of: key.rawSpan))

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Decodes the values of a dump or of a `DUMP` payload into the commands that recreate them.
 ///
@@ -13,7 +13,7 @@ struct ValueDecoder {
   /// The cluster version for which commands are made.
   var version = ClusterVersion.latest
   /// Whether hash fields may have a TTL.
-  var keepsFieldTTLs: Bool { version >= .v3 }
+  var keepsFieldTTLs: Bool { version.has(.fieldTTLs) }
   /// When the value that was decoded last loses its last field, if it is a hash and all its fields
   /// have a TTL.
   private(set) var lastFieldDeadline: UInt64?
@@ -30,7 +30,7 @@ struct ValueDecoder {
 
   /// Limits the memory for decoding a payload of `size` bytes to about `bytesMax` more than that.
   mutating func limitGrowth(to bytesMax: Int, size: Int) {
-    reader.unpackedMax = min(bytesMax, StoreShard.largestValueByteCount / 2)
+    reader.unpackedMax = min(bytesMax, StoreLimits.largestValueByteCount / 2)
     elementBytesMax = bytesMax + Self.elementBytes * size
   }
 

@@ -1,4 +1,4 @@
-public import CycladesReplication
+public import CycladesStateMachine
 public import CycladesRing
 
 /// The cluster's membership and desired placement: the state machine of one small group, beside
@@ -174,7 +174,8 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
   public func voters(atMost count: Int = 5) -> [UInt32] {
     let staying = nodes.filter { !$0.isDraining && !$0.isAway }
     let candidates = staying.isEmpty ? nodes : staying
-    guard version >= .v5, candidates.count > count, !candidates.contains(where: \.address.isEmpty)
+    guard version.has(.largeClusters), candidates.count > count,
+      !candidates.contains(where: \.address.isEmpty)
     else {
       return candidates.prefix(count).map(\.id)
     }
@@ -202,9 +203,9 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       var changed = self
       if words.first == "functions" {
         try changed.changeFunctions(words, libraries)
-      } else if words.first == "users", version >= .v3 {
+      } else if words.first == "users", version.has(.replicatedUsers) {
         try changed.users.apply(words.dropFirst())
-      } else if Self.layoutCommands.contains(words.first ?? ""), version >= .v5 {
+      } else if Self.layoutCommands.contains(words.first ?? ""), version.has(.automaticShards) {
         try changed.changeLayout(words)
       } else {
         try changed.perform(words)
@@ -265,7 +266,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       let raised = ClusterVersion(rawValue: number)
       // What a library registers may depend on the Redis version that it sees. A replica that
       // restores a snapshot loads it by the new rules too.
-      if raised > version, raised >= .v3 {
+      if raised > version, raised.has(.redis74Scripts) {
         try? functions.reload(functions.all.map(\.code), at: raised)
       }
       version = max(version, raised)
@@ -372,7 +373,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
       nodes[index].zone = zone
       return
     }
-    let limit = version >= .v5 ? Self.nodesMax : Self.membersMax
+    let limit = version.has(.largeClusters) ? Self.nodesMax : Self.membersMax
     guard nodes.count < limit else {
       throw StoreError(.badPlacement, "a cluster has at most \(limit) nodes")
     }
@@ -410,7 +411,7 @@ public struct ClusterMap: StateMachine, Sendable, Equatable {
           + (split.round > 0 ? " \(split.round)" : ""))
     }
     if round > 0 { lines.append("round \(round)") }
-    if version > .v1 { lines.append("version \(version.rawValue)") }
+    if version.has(.recordedVersion) { lines.append("version \(version.rawValue)") }
     if let line = users.line { lines.append(line) }
     if let layout { lines.append(layout.line(with: plan)) }
     let text = Array(lines.joined(separator: "\n").utf8)

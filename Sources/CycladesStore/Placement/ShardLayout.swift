@@ -1,5 +1,5 @@
 package import CycladesPaxos
-package import CycladesReplication
+internal import CycladesStateMachine
 
 /// The part of the cluster map that exists once shards have been automatic, from cluster version 5.
 package struct ShardLayout: Sendable, Equatable {
@@ -33,9 +33,9 @@ package struct ShardLayout: Sendable, Equatable {
   package var shards: [Int] { (0..<groupCount).filter { $0 != mapGroup } }
 
   /// The later groups from one on.
-  package func groups(from first: Int) -> [GroupConfiguration] {
+  package func groups(from first: Int) -> [(id: UInt32, founders: [CycladesPaxos.Member])] {
     (min(first, groupCount)..<groupCount).map {
-      GroupConfiguration(id: UInt32($0), founders: founders[$0 - mapGroup - 1])
+      (UInt32($0), founders[$0 - mapGroup - 1])
     }
   }
 

@@ -1,5 +1,5 @@
 internal import CCycladesRESP
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Maps the keys of numbered databases to the names under which a shard stores them.
 ///
@@ -42,40 +42,6 @@ package enum KeyName {
   /// The name that clients see: the stored name without its prefix.
   package static func own(_ kept: [UInt8]) -> [UInt8] {
     Array(kept.dropFirst(marks[database(of: kept)].count))
-  }
-}
-
-extension Command {
-  fileprivate static let copyCode: UInt16 = 40
-  fileprivate static let moveCode: UInt16 = 67
-
-  /// Whether the command may touch a database other than the selected one.
-  package var crossesDatabases: Bool { code == Self.copyCode || code == Self.moveCode }
-
-  /// The words of a request, its name first, with the keys converted to their stored names.
-  package func words(of arguments: borrowing Arguments, in database: Int) -> [[UInt8]] {
-    var words = (0..<arguments.count).map { arguments[$0].array }
-    for position in keyPositions(of: arguments) {
-      words[position] = KeyName.kept(words[position], in: database)
-    }
-    if name == "sort" || name == "sort_ro" {
-      // The patterns of BY and GET name keys, too.
-      for index in 3..<max(3, words.count)
-      where (arguments.equals(index - 1, "BY") || arguments.equals(index - 1, "GET"))
-        && words[index].contains(UInt8(ascii: "*"))
-      { words[index] = KeyName.kept(words[index], in: database) }
-    }
-    if code == Self.copyCode {
-      // The last DB option wins. An invalid one is left for the handler to reject.
-      for index in 4..<max(4, words.count) where arguments.equals(index - 1, "DB") {
-        guard let target = arguments.integer(index),
-          (0..<Int64(KeyName.databaseCount)).contains(target)
-        else { continue }
-        words[2] = KeyName.kept(arguments[2].array, in: Int(target))
-        words[index] = Array("0".utf8)
-      }
-    }
-    return words
   }
 }
 

@@ -1,5 +1,5 @@
 internal import CCycladesRESP
-public import CycladesReplication
+public import CycladesStateMachine
 
 /// RESP replies. The text of a simple string or an error must not contain CR or LF.
 extension Reply {
@@ -45,42 +45,10 @@ extension Reply {
     append("\r\n")
   }
 
-  /// Appends members of a collection as bulk strings, until the limit is exceeded. Short ones are
-  /// collected first, because each append to an array costs more than their bytes.
-  mutating func appendBulks(_ ranks: Range<Int>, of members: borrowing Collection) {
-    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 1024) { scratch in
-      let start = scratch.baseAddress!
-      var (used, limit) = (0, min(scratch.count, room))
-      members.forEach(ranks) { member, _ in
-        if used + member.byteCount + Self.bulkOverhead <= limit {
-          used += unsafe Self.writeBulk(member, to: start + used)
-          return true
-        }
-        if used > 0 { unsafe append(RawSpan(_unsafeStart: start, byteCount: used)) }
-        appendBulk(member)
-        (used, limit) = (0, min(scratch.count, room))
-        return !isOverfull
-      }
-      if used > 0 { unsafe append(RawSpan(_unsafeStart: start, byteCount: used)) }
-    }
-  }
-
-  /// Appends a stream ID as a bulk string.
-  mutating func append(_ id: StreamID) {
-    guard let time = Int64(exactly: id.milliseconds), let sequence = Int64(exactly: id.sequence)
-    else { return appendBulk(id.string) }
-    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 48) { text in
-      var count = unsafe cyc_integer_format(time, text.baseAddress)
-      unsafe text[count] = UInt8(ascii: "-")
-      count += unsafe 1 + cyc_integer_format(sequence, text.baseAddress! + count + 1)
-      unsafe appendBulk(RawSpan(_unsafeStart: text.baseAddress!, byteCount: count))
-    }
-  }
-
   /// More than the framing of a bulk string takes.
-  private static var bulkOverhead: Int { 32 }
+  static var bulkOverhead: Int { 32 }
 
-  private static func writeBulk(_ bytes: RawSpan, to out: UnsafeMutablePointer<UInt8>) -> Int {
+  static func writeBulk(_ bytes: RawSpan, to out: UnsafeMutablePointer<UInt8>) -> Int {
     unsafe bytes.withUnsafeBytes { unsafe cyc_resp_write_bulk(out, $0.baseAddress, $0.count) }
   }
 

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 internal import Synchronization
 
 /// The bytecode of a script or library. Loading it is several times faster than compiling.
@@ -14,7 +14,7 @@ final class CompiledScript: Sendable {
   private let isLibrary: Bool
 
   /// Shorter sources get no bytecode. Many are generated for one call.
-  fileprivate static let sourceBytesMin = 512
+  static let sourceBytesMin = 512
   /// Beyond this size the cache is emptied.
   private static let cacheBytesMax = 32 << 20
   private static let cache = Mutex<(byHash: [UInt64: CompiledScript], byteCount: Int)>(([:], 0))
@@ -50,39 +50,4 @@ struct ScriptCode {
   /// The function to call if the source is a library; otherwise empty.
   var function: [UInt8] = []
   var bytecode: [UInt8] = []
-}
-
-extension Shard {
-  /// Finds the code for the first argument of EVAL, and charges for compiling it: a source of the
-  /// context only once.
-  mutating func code(for argument: RawSpan) -> ScriptCode {
-    var code = ScriptCode()
-    let hasReferences = scripts.context?.references.isEmpty == false
-    let reference = hasReferences ? scripts.context?.references[argument.array] : nil
-    if let stored = scripts.context?.stored {
-      code.source = stored
-      if scripts.context?.callsFunction == true { code.function = argument.array }
-    } else if let reference {
-      code.source = scripts.context?.sources[reference.source]
-      code.function = reference.function
-      if let compiled = scripts.compiled[reference.source] {
-        code.bytecode = compiled.bytecode
-        return code
-      }
-    }
-    let byteCount = code.source?.count ?? argument.byteCount
-    guard let steps = checkpoint?.budget.steps, byteCount >= CompiledScript.sourceBytesMin else {
-      return code
-    }
-    let compiled: CompiledScript
-    if let source = code.source {
-      compiled = CompiledScript.of(source.rawSpan, isLibrary: !code.function.isEmpty)
-      if let reference { scripts.compiled[reference.source] = compiled }
-    } else {
-      compiled = CompiledScript.of(argument, isLibrary: false)
-    }
-    checkpoint?.budget.steps -= min(compiled.steps, steps)
-    code.bytecode = compiled.bytecode
-    return code
-  }
 }

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// A library of Lua functions, which FUNCTION LOAD stores and FCALL calls.
 package struct FunctionLibrary: Sendable, Equatable {

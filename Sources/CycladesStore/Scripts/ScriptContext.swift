@@ -1,4 +1,4 @@
-package import CycladesReplication
+package import CycladesStateMachine
 
 /// What the client's node tells a shard along with a command or transaction that runs scripts.
 ///
@@ -106,7 +106,7 @@ package struct ScriptContext {
   }
 
   /// Reads the arguments of a wrapper, of which there are at least two.
-  fileprivate init(_ parts: borrowing Arguments) throws(RecordError) {
+  init(_ parts: borrowing Arguments) throws(RecordError) {
     var reader = ByteReader(parts[0])
     sentAt = try reader.integer()
     subscribers = try reader.integer()
@@ -131,6 +131,10 @@ struct ScriptState {
   var subscribers = SubscriberCounts()
   var stored = StoredScripts()
   let buffers = CallBuffers()
+  var limits = ScriptLimits()
+  /// The steps that scripts have taken so far, converted to bytes, for the work budget of
+  /// transactions before cluster version 3.
+  var spentBytes = 0
   /// The context of the command that is being executed.
   var context: ScriptContext?
   /// The context's sources that were called so far, by their index.
@@ -154,8 +158,7 @@ final class CallBuffers {
 }
 
 extension ScriptState {
-  init(_ reader: inout ByteReader) throws(RecordError) {
-    self.init()
+  mutating func restore(_ reader: inout ByteReader) throws(RecordError) {
     clock.lastLogged = try reader.integer()
     subscribers = try SubscriberCounts(&reader)
   }
@@ -165,50 +168,4 @@ extension PackedCommand {
   static let scriptContextCode: UInt16 = 290
   static let subscribersCode: UInt16 = 291
   static let storeScriptCode: UInt16 = 292
-}
-
-extension StoreShard {
-  /// Executes the command that a ``ScriptContext`` wraps.
-  ///
-  /// It does not wait for this shard's switch to version 3: a node sends a context only once the
-  /// cluster map has that version, and then every replica understands it.
-  func performInContext(
-    _ parts: Arguments, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
-  ) {
-    guard enterContext(parts, &reply) else { return }
-    perform(parts[1], context, mayWrite: mayWrite, &reply)
-    leaveContext()
-  }
-
-  /// Makes a wrapper's context the current one; false after replying with an error.
-  func enterContext(_ parts: Arguments, _ reply: inout Reply) -> Bool {
-    guard parts.count >= 2, shard.scripts.context == nil, var given = try? ScriptContext(parts)
-    else {
-      reply.appendError("ERR malformed command")
-      return false
-    }
-    if let digest = given.digest {
-      guard let source = given.sources.first ?? shard.scripts.stored[digest] else {
-        reply.appendError("TRYAGAIN the shard no longer stores this script; not executed")
-        return false
-      }
-      given.stored = source
-    }
-    shard.scripts.context = given
-    return true
-  }
-
-  func leaveContext() {
-    shard.scripts.context = nil
-    if !shard.scripts.compiled.isEmpty { shard.scripts.compiled.removeAll(keepingCapacity: true) }
-  }
-
-  /// Adds the source to a call by digest, for a shard that may not store it; otherwise `nil`.
-  func addingSource(to parts: borrowing Arguments) -> [UInt8]? {
-    guard parts.count == 2, let digest = try? ScriptContext(parts).digest,
-      let source = shard.scripts.stored[digest]
-    else { return nil }
-    return PackedCommand.pack(
-      code: PackedCommand.scriptContextCode, [parts[0].array, parts[1].array, source], .v2)
-  }
 }

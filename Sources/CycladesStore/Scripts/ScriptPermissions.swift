@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// A user's ACL, in the form in which a shard checks the commands that the user's scripts call.
 package struct ScriptPermissions: Sendable {

@@ -1,5 +1,5 @@
 internal import CycladesPaxos
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// The scripts and libraries that a shard's log may call by digest, from cluster version 4.
 ///

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// The cluster's subscribers, as each reactor that sends scripts to this shard knows them. They give
 /// the replies of `PUBLISH` and `PUBSUB` in scripts.
@@ -137,15 +137,5 @@ package struct SubscriberCounts {
       try table.take(&entries)
       tables[sender] = table
     }
-  }
-}
-
-extension StoreShard {
-  /// Applies one of ``SubscriberCounts/updates(_:from:replacesAll:)``.
-  func updateSubscribers(_ parts: Arguments, _ context: ApplyContext, _ reply: inout Reply) {
-    guard clusterVersion >= .v3, parts.count == 1,
-      shard.scripts.subscribers.update(parts[0], at: context.time)
-    else { return reply.appendError("ERR the subscriber counts were not updated; send all again") }
-    reply.appendOK()
   }
 }

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// What a shard needs to undo a script or a transaction that is stopped at a limit, from cluster
 /// version 3.
@@ -21,12 +21,12 @@ extension Shard {
   ///
   /// - Returns: false if they already are, or if the cluster version keeps all writes.
   mutating func beginCheckpoint() -> Bool {
-    guard clusterVersion >= .v3, checkpoint == nil else { return false }
+    guard clusterVersion.has(.scriptUndo), checkpoint == nil else { return false }
     checkpoint = Checkpoint(
       draws: draws, eventCount: table.events?.count ?? 0,
       messageCount: outbox?.count ?? 0,
-      wakeUpCounts: (awaited.changeCount, waiters.watch.changeCount),
-      budget: ScriptBudget(steps: scriptLimits.steps))
+      wakeUpCounts: (observers.awaited.changeCount, waiters.watch.changeCount),
+      budget: ScriptBudget(steps: scripts.limits.steps))
     table.beginUndo()
     return true
   }
@@ -45,7 +45,7 @@ extension Shard {
     draws = checkpoint.draws
     table.events?.keepFirst(checkpoint.eventCount)
     outbox?.keepFirst(checkpoint.messageCount)
-    awaited.keepFirst(checkpoint.wakeUpCounts.local)
+    observers.awaited.keepFirst(checkpoint.wakeUpCounts.local)
     waiters.watch.keepFirst(checkpoint.wakeUpCounts.queued)
   }
 }

@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Identifies one command of a client session.
 struct CommandNumber: Equatable {
@@ -43,8 +43,6 @@ struct CommandNumber: Equatable {
 /// not fit at all, leaves a marker that its command was executed.
 struct ClientSessions: Equatable {
   static var sessionsMax: Int { Knobs.current.clientSessionsMax }
-  /// The most unacknowledged commands that a session may have.
-  static let windowMax: UInt64 = 1024
   private let bytesMax = Knobs.current.clientReplyBytesMax
 
   enum Verdict: Equatable {
@@ -165,10 +163,10 @@ struct ClientSessions: Equatable {
 
   /// Drops all sessions. From cluster version 5, their IDs are never assigned again.
   mutating func removeAll(lastID new: UInt64 = 0, _ version: ClusterVersion) {
-    let floor = version >= .v5 ? lastID : 0
+    let floor = version.has(.anchoredSessions) ? lastID : 0
     self = ClientSessions()
     lastID = max(floor, new)
-    if version >= .v6 { evictedThrough = new }
+    if version.has(.trackedEvictions) { evictedThrough = new }
   }
 
   /// Decides whether to execute a command, and drops the cached replies below its floor.
@@ -189,7 +187,7 @@ struct ClientSessions: Equatable {
     guard number.sequence >= sessions[index].floor else {
       return .refuse(.staleSequence)
     }
-    guard number.sequence - sessions[index].floor < Self.windowMax else {
+    guard number.sequence - sessions[index].floor < StoreLimits.sessionWindowMax else {
       return .refuse(.sessionWindowFull)
     }
     let place = place(of: number.sequence, index)
@@ -287,14 +285,14 @@ extension ClientSessions {
     let count: UInt32 = try reader.integer()
     var session = Session(id: id, floor: floor, lastSlot: lastSlot)
     guard id > sessions.last?.id ?? 0, id <= lastID, floor > 0, sessions.count < Self.sessionsMax,
-      UInt64(count) <= Self.windowMax
+      UInt64(count) <= StoreLimits.sessionWindowMax
     else { throw reader.damage(.invalidSession) }
     for _ in 0..<count {
       let sequence: UInt64 = try reader.integer()
       let isKept: UInt8 = try reader.integer()
       let size: UInt32 = try reader.integer()
       let bytes = try reader.span(size)
-      guard sequence >= floor, sequence - floor < Self.windowMax,
+      guard sequence >= floor, sequence - floor < StoreLimits.sessionWindowMax,
         sequence > session.replies.last?.sequence ?? 0, isKept <= 1, isKept == 1 || size == 0
       else { throw reader.damage(.invalidSession) }
       session.replies.append((sequence, isKept == 1 ? bytes.array : nil))

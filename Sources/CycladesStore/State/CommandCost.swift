@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 // Estimates the work of commands in a transaction or a script, which blocks the shard on every
 // replica while it runs. The estimate is made before a command executes and depends only on the
@@ -33,7 +33,7 @@ private enum CommandCost {
   case sort, range, geoSearch, autoClaim, consumers
   /// All keys of the shard, or of one database.
   case keys
-  /// A script, whose steps are only known afterwards: see ``Shard/scriptBytes``.
+  /// A script, whose steps are only known afterwards: see ``ScriptState/spentBytes``.
   case script
 
   /// Indexed by command code. A command that is not listed here costs `.none` if it has the `fast`
@@ -192,7 +192,9 @@ extension Shard {
   private func scanStepCost(_ call: borrowing Invocation) -> Int {
     var (count, matchFactor) = (Int64(10), 1)
     // NOVALUES shifts the other options.
-    for index in stride(from: 2, to: call.count - 1, by: clusterVersion >= .v3 ? 1 : 2) {
+    for index in stride(
+      from: 2, to: call.count - 1, by: clusterVersion.has(.redis74Commands) ? 1 : 2)
+    {
       if call.arguments.equals(index, "COUNT") { count = call[index + 1].integer ?? count }
       if call.arguments.equals(index, "MATCH") { matchFactor = Self.matchFactor(call[index + 1]) }
     }
@@ -213,7 +215,7 @@ extension Shard {
     case "randomkey": return own == 0 ? 0 : all / own * Self.keyBytes
     case "flushdb" where own == 0 || own == all: return 0
     case "keys": return all * Self.keyBytes * Self.matchFactor(call[0])
-    case "scan" where clusterVersion >= .v3:
+    case "scan" where clusterVersion.has(.redis74Commands):
       var (count, matchFactor) = (10, 1)
       for index in stride(from: 1, to: call.count - 1, by: 2) {
         if call.arguments.equals(index, "MATCH") { matchFactor = Self.matchFactor(call[index + 1]) }

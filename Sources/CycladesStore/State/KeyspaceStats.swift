@@ -30,21 +30,3 @@ package struct KeyspaceStats: Sendable {
     expiredFields += count.fields
   }
 }
-
-extension StoreShard {
-  package var keyspaceStats: KeyspaceStats {
-    get { shard.keyspaceStats }
-    set { shard.keyspaceStats = newValue }
-  }
-
-  /// Counts hits and misses for the keys that a command is about to read. GET and MGET count their
-  /// own.
-  func countLookups(_ command: Command, _ arguments: borrowing Arguments) {
-    if command.flags.contains(.script) || command.code == Self.getCode { return }
-    if command.code == Self.getManyCode { return }
-    for position in command.keyPositions(ofPacked: arguments) {
-      let isFound = shard.table.usedBytes(of: arguments[position]) > 0
-      shard.keyspaceStats.recordLookup(found: isFound)
-    }
-  }
-}

@@ -1,18 +1,10 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 // Some commands amplify: ten bytes of SETRANGE or COPY can allocate half a gigabyte. Admission
 // control cannot foresee that, and once the entry is in the log, running out of memory would crash
 // every replica, and again on each restart. So these commands are checked when they are applied,
 // identically on all replicas: with each entry the leader states a limit for the size of keys and
 // values.
-
-extension StoreShard: BoundedMachine {
-  /// Lets amplifying commands grow the data by this many bytes while this replica leads; `nil` for
-  /// no limit.
-  package func bound(growth byteCount: Int?) {
-    stateBytesMax = byteCount.map { UInt64(max(Int(shard.table.sums.usedBytes) + $0, 1)) } ?? 0
-  }
-}
 
 extension Shard {
   static let boundless = Int.max / 2

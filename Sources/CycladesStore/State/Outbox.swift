@@ -28,11 +28,3 @@ package final class Outbox {
     return messages
   }
 }
-
-extension StoreShard {
-  /// Receives what scripts publish; `nil` on followers, which discard it.
-  package var outbox: Outbox? {
-    get { shard.leaderOutbox }
-    set { shard.leaderOutbox = newValue }
-  }
-}

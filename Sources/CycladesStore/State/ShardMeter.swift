@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// Samples the load of one replica, for automatic splits and merges. It is not replicated.
 package final class ShardMeter {
@@ -9,7 +9,7 @@ package final class ShardMeter {
   private var count = 0
   private var time = Duration.zero
   /// The latest sampled commands.
-  fileprivate var samples: [[UInt8]] = []
+  private(set) var samples: [[UInt8]] = []
   private var sampledAt = ContinuousClock.now
 
   private static let sampleInterval = 61
@@ -42,43 +42,5 @@ package final class ShardMeter {
     if samples.count == Self.samplesMax { samples.removeFirst(Self.samplesMax / 2) }
     if command.byteCount <= Self.sampleBytesMax { samples.append(command.array) }
     sampledAt = .now
-  }
-}
-
-extension StoreShard {
-  /// Set while shards are split and merged automatically.
-  package var meter: ShardMeter? {
-    get { shard.meter }
-    set { shard.meter = newValue }
-  }
-
-  /// The slot that halves the shard's bytes, by a sample; `nil` if one side would get too little.
-  package func medianOfBytes() -> Int? {
-    var keys: [[UInt8]] = []
-    _ = shard.table.scan(from: 0, count: 4096) { key, _ in keys.append(key.array) }
-    return median(of: keys) { Int(shard.table.usedBytes(of: $0.rawSpan)) }
-  }
-
-  /// The slot that halves the shard's commands; `nil` if one key or tag gets most of them.
-  package func medianOfLoad() -> Int? {
-    let list = ArgumentList()
-    let commands = (meter?.samples ?? []).compactMap {
-      TransactionProgram($0, list)?.commands.first
-    }
-    return median(of: commands.compactMap { UnpackedCommand($0, list)?.keys.first }) { _ in 1 }
-  }
-
-  private func median(of keys: [[UInt8]], weight: ([UInt8]) -> Int) -> Int? {
-    var weights: [Int: Int] = [:]
-    for key in keys where shard.ownership.serves(slot(of: key.rawSpan)) {
-      weights[Int(slot(of: key.rawSpan).rawValue), default: 0] += weight(key)
-    }
-    let total = weights.values.reduce(0, +)
-    var (below, best) = (0, (slot: 0, smallerSide: 0))
-    for slot in weights.keys.sorted() {
-      if min(below, total - below) > best.smallerSide { best = (slot, min(below, total - below)) }
-      below += weights[slot]!
-    }
-    return 10 * best.smallerSide > total ? best.slot : nil
   }
 }

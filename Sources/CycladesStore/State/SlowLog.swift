@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 internal import CycladesTransport
 internal import DequeModule
 

@@ -376,23 +376,6 @@ internal import CCycladesTable
   private static func deadline(_ value: UInt64) -> UInt64? { value == none ? nil : value }
 }
 
-extension StoreShard {
-  /// Tunes the process' allocator for a store. Without it, the allocator may stall for hundreds of
-  /// milliseconds after millions of keys were removed.
-  ///
-  /// Call it once, early, in a program that mainly runs a store. It affects the whole process.
-  public static func tuneAllocator() { cyc_table_tune_allocator() }
-
-  /// Runs `body` with leaves of trees that this thread splits at a smaller size, for simulations.
-  package static func withLeaves<Result>(of byteCount: Int, _ body: () throws -> Result) rethrows
-    -> Result
-  {
-    cyc_tree_limit_leaves(UInt32(byteCount))
-    defer { cyc_tree_limit_leaves(0) }
-    return try body()
-  }
-}
-
 extension RawSpan {
   fileprivate func withBytes<R>(_ body: (UnsafePointer<UInt8>?, UInt32) -> R) -> R {
     unsafe withUnsafeBytes { raw in

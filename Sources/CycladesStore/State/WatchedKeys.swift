@@ -1,4 +1,4 @@
-internal import CycladesReplication
+internal import CycladesStateMachine
 
 /// The replicated state of WATCH: which keys are watched, and when each last changed.
 ///

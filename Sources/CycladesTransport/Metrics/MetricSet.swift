@@ -5,27 +5,27 @@
 package struct MetricSet: Sendable {
   package typealias Labels = [(String, String)]
 
-  enum Kind: Sendable { case counter, gauge, histogram }
+  package enum Kind: Sendable { case counter, gauge, histogram }
 
-  struct Sample: Sendable {
+  package struct Sample: Sendable {
     let name: String
     let labels: Labels
-    let value: Double
+    package let value: Double
 
-    var series: String {
+    package var series: String {
       labels.isEmpty
         ? name : "\(name){\(labels.map { "\($0)=\"\($1)\"" }.joined(separator: ","))}"
     }
   }
 
-  struct Family: Sendable {
-    let name: String
-    let help: String
-    let kind: Kind
-    var samples: [Sample] = []
+  package struct Family: Sendable {
+    package let name: String
+    package let help: String
+    package let kind: Kind
+    package var samples: [Sample] = []
   }
 
-  private(set) var families: [Family] = []
+  package private(set) var families: [Family] = []
 
   package init() {}
 
@@ -69,15 +69,4 @@ package struct MetricSet: Sendable {
       Sample(name: name + suffix, labels: labels, value: value))
   }
 
-  /// The text exposition format, version 0.0.4.
-  package var prometheusText: String {
-    var text = ""
-    for family in families {
-      text += "# HELP \(family.name) \(family.help)\n# TYPE \(family.name) \(family.kind)\n"
-      for sample in family.samples {
-        text += "\(sample.series) \(Int(exactly: sample.value)?.description ?? "\(sample.value)")\n"
-      }
-    }
-    return text
-  }
 }

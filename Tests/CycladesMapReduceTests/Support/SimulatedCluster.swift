@@ -175,7 +175,7 @@ struct SimulatedCluster {
     var known = record
     if plan.bug == .sameNumbers { known.incarnation = 1 }
     if plan.bug == .storesEarly, plan.stores {
-      let part = JobRecord.CommittedPart(
+      let part = CommittedPart(
         attempt: 0, info: PartInfo(byteCount: 0, recordCount: 1, digest: 0))
       for partition in 0..<plan.partitions where known.parts[partition] == nil {
         known.parts[partition] = part

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesTransport
 import Glibc
 

@@ -21,7 +21,9 @@ struct ShardChaos {
     members = (1...[1, 2, 3, 3, 3, 4, 4, 6].randomElement(using: &random)!).map { NodeID($0) }
     cluster = try ShardWorld(
       seed: seed, shards: .random(in: 1...shardsMax, using: &random), replicationFactor: factor,
-      founders: members, plantedBug: plantedBug)
+      founders: members, plantedBug: plantedBug,
+      // Short enough that the faults below get nodes evicted.
+      evictionGrace: seed % 3 == 0 ? .milliseconds(500) : nil)
     expected = cluster.placement(on: members)
   }
 
@@ -37,7 +39,8 @@ struct ShardChaos {
     if placement[0].count >= 3, draw(4) == 0 { try loseFolder(placement) }
     try cluster.checkAllShards()
     try require(
-      zip(cluster.everMembers, expected).allSatisfy { $0.isSubset(of: $1) },
+      cluster.evictionGrace != nil
+        || zip(cluster.everMembers, expected).allSatisfy { $0.isSubset(of: $1) },
       "shards were on \(cluster.everMembers), but the ring named only \(expected)")
     try require(cluster.failures.isEmpty, "nodes stopped: \(cluster.failures)")
     return cluster.known.reduce(0) { $0 + $1.count }

@@ -53,6 +53,31 @@ private func expectError(
     try cluster.checkAllShards()
   }
 
+  @Test func aDeadNodesShardsAreReplicatedElsewhereUntilItReturns() throws {
+    let cluster = try ShardWorld(shards: 4, founders: [1, 2, 3, 4], evictionGrace: .seconds(3))
+    func settle(on nodes: [NodeID]) throws {
+      try cluster.run(until: "the shards are on \(nodes)") {
+        [wanted = cluster.placement(on: nodes)] in
+        cluster.holders == wanted && cluster.isHealthy
+      }
+    }
+    try cluster.run(for: .seconds(1))
+    cluster.crash(1)
+    try cluster.run(for: .seconds(2))
+    #expect(cluster.everMembers == cluster.placement(on: [1, 2, 3, 4]), "it may be restarting")
+    try settle(on: [2, 3, 4])
+    try cluster.run(until: "node 1 is no member") { !cluster.isMember(1) }
+    cluster.isLoaded = false
+    try cluster.start(5)
+    #expect(try cluster.change(.add(5), of: 5, at: 2) == nil)
+    try settle(on: [2, 3, 4, 5])
+    cluster.crash(2)
+    try cluster.checkAllShards()
+    for node: NodeID in [1, 2] { try cluster.start(node) }
+    try settle(on: [1, 2, 3, 4, 5])
+    try cluster.checkAllShards()
+  }
+
   @Test func changesSayWhyTheyCannotComplete() throws {
     let cluster = try ShardWorld(shards: 6, replicationFactor: 1)
     cluster.isLoaded = false

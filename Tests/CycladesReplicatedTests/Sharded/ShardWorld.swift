@@ -46,6 +46,7 @@ final class ShardWorld {
   private let folder = NSTemporaryDirectory() + "cyclades-sharded-\(UUID())"
   private let coder = CommandCoder<Journal>()
   private let plantedBug: HostBug?
+  let evictionGrace: Duration?
   private var limits = HostLimits()
   private var reactors: [NodeID: Reactor] = [:]
   /// By shard, the longest journal that was read, and the least length that the next must have.
@@ -62,8 +63,9 @@ final class ShardWorld {
 
   init(
     seed: UInt64 = 1, shards: Int, replicationFactor: Int = 3, founders: [NodeID] = [1, 2, 3],
-    commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil
+    commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil, evictionGrace: Duration? = nil
   ) throws {
+    self.evictionGrace = evictionGrace
     self.plantedBug = plantedBug
     world = World(.init(seed: seed, hosts: Self.nodesMax))
     random = SplitMix(seed: seed)
@@ -116,7 +118,7 @@ final class ShardWorld {
     do {
       nodes[node] = try ShardNode(
         Journal(), other ?? settings, host, addresses: peers.mapValues(\.description),
-        reactor: reactor, resolver: resolver, logger: logger
+        evictionGrace: evictionGrace, reactor: reactor, resolver: resolver, logger: logger
       ) { [weak self] in self?.failures[node] = $0 }
       reactors[node] = reactor
     } catch {

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesPaxos
 import CycladesReplication
 import CycladesState

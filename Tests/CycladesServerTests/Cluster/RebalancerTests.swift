@@ -1,5 +1,6 @@
 import CycladesPaxos
 import CycladesReplication
+import CycladesSharding
 import CycladesStore
 import CycladesTransport
 import Logging

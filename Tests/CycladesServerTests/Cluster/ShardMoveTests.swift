@@ -1,7 +1,7 @@
 import CycladesPaxos
 import Testing
 
-@testable import CycladesServer
+@testable import CycladesSharding
 
 @Suite("Shard moves")
 struct ShardMoveTests {
@@ -34,6 +34,12 @@ struct ShardMoveTests {
     #expect(
       next(voters(1, 2, 3, 4), wanted: wantedVoters([1, 2, 4]), leader: 1)
         == .propose(voters(1, 2, 4)))
+  }
+
+  @Test("of two voters that must leave, the unreachable one goes first")
+  func unreachableLeaver() {
+    let move = next(voters(1, 2, 3, 4, 5), wanted: wantedVoters([1, 4, 5]), leader: 1, absent: [3])
+    #expect(move == .propose(voters(1, 2, 4, 5)))
   }
 
   @Test("a leader that is not wanted hands over before it goes")

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import CycladesServer
+@testable import CycladesStatus
 
 @Suite("Waits")
 struct WaitTests {

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesStore
 import CycladesTransport
 import Testing

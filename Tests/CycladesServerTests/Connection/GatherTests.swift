@@ -12,7 +12,8 @@ struct GatherTests {
   ) -> String {
     let parts = keys.enumerated().map { group, keys in
       Gather.Part(
-        pending: PendingCommand(group: UInt32(group), isWrite: isWrite, byteCount: 10), keys: keys)
+        pending: PendingCommand(
+          destination: .shard(UInt32(group)), isWrite: isWrite, byteCount: 10), keys: keys)
     }
     let count = keys.reduce(0) { $0 + $1.count }
     let gather = Gather(ReplyJoin(join, .v2, keyCount: count), parts: parts)

@@ -1,3 +1,4 @@
+import CycladesSupport
 import CycladesClient
 import CycladesPaxos
 import CycladesTransport

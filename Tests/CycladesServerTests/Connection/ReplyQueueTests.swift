@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Reply order")
 struct ReplyQueueTests {
-  private let pending = PendingCommand(group: 0, isWrite: true, byteCount: 10)
+  private let pending = PendingCommand(destination: .shard(0), isWrite: true, byteCount: 10)
 
   /// Fulfils in a given order and returns what was emitted.
   private func emitted(
@@ -72,13 +72,13 @@ struct ReplyQueueTests {
   @Test("a cell says what it waits for, and nothing once it is answered")
   func expectation() {
     var queue = ReplyQueue()
-    let first = queue.expect(PendingCommand(group: 7, isWrite: false, byteCount: 10))
+    let first = queue.expect(PendingCommand(destination: .shard(7), isWrite: false, byteCount: 10))
     let second = queue.expect(pending)
     guard case .one(let pending) = queue.expectation(of: first) else {
       Issue.record("the cell waits for one group")
       return
     }
-    #expect(pending.group == 7)
+    #expect(pending.destination == .shard(7))
     #expect(!pending.isWrite)
     _ = emitted(&queue, [(second, "+OK\r\n")])
     guard case .nothing = queue.expectation(of: second) else {

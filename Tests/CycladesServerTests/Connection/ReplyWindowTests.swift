@@ -63,7 +63,7 @@ struct ReplyWindowTests {
   func largeRequests() {
     var window = ReplyWindow(limits)
     for _ in 0..<100 { window.recordReply(5) }
-    let pending = PendingCommand(group: 0, isWrite: true, byteCount: 3 << 20)
+    let pending = PendingCommand(destination: .shard(0), isWrite: true, byteCount: 3 << 20)
     window.began(pending)
     #expect(window.isOpen(Load(pendingCount: 1, parkedBytes: 0, queuedBytes: 0)))
     window.began(pending)

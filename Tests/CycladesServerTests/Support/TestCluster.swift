@@ -1,3 +1,5 @@
+import CycladesSharding
+import CycladesSupport
 import CycladesPaxos
 import CycladesReplication
 import CycladesStore

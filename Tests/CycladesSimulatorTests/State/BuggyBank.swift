@@ -1,4 +1,4 @@
-import CycladesSimulator
+import CycladesTesting
 import CycladesState
 import Foundation
 

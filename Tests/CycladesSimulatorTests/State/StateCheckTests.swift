@@ -2,7 +2,7 @@ import CycladesState
 import Foundation
 import Testing
 
-@testable import CycladesSimulator
+@testable import CycladesTesting
 
 private func expectFound(
   _ bug: BuggyBank.Bug, as kind: StateFailureKind, saying text: String, stepsMax: Int = 6

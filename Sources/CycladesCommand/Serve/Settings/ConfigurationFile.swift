@@ -1,3 +1,4 @@
+import CycladesTools
 import CycladesServer
 
 /// A configuration file: one setting per line, as `name value` or `name = value`, named like the

@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// A data folder that f7f63ae created by taking `=`, single quotes or `~` as part of its name.
+/// A data folder that 0.1.0 created by taking `=`, single quotes or `~` as part of its name.
 ///
 /// A node that started beside it would come up empty.
 struct MisnamedFolder {
@@ -35,7 +35,7 @@ struct MisnamedFolder {
       : "\(meaning), which has no data. \(found). Move it to the new path, or \(keep)"
   }
 
-  /// The value as f7f63ae read it: only double quotes and comments were removed.
+  /// The value as 0.1.0 read it: only double quotes and comments were removed.
   private static func literalValue(of text: Substring) -> String {
     let value = text.drop(while: \.isWhitespace)
     if value.first == "\"", let end = value.dropFirst().lastIndex(of: "\"") {

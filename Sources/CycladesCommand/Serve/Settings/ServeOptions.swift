@@ -1,3 +1,4 @@
+import CycladesTools
 import ArgumentParser
 
 // The option groups of `ServeSettings`, one for each section of `cyclades serve --help`.

@@ -1,3 +1,6 @@
+import CycladesJobs
+import CycladesSupport
+import CycladesTools
 import ArgumentParser
 import CycladesPaxos
 import CycladesReplication

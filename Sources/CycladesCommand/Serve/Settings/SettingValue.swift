@@ -1,3 +1,4 @@
+import CycladesTools
 import CycladesServer
 import FoundationEssentials
 

@@ -44,12 +44,14 @@ struct GroupReport: Codable {
   var epoch: UInt64
   /// The planned nodes that do not vote yet and that the leader cannot reach.
   var unreachable: [UInt32]
+  /// The voters that take the place of the planned ones, while some of those are evicted.
+  var wanted: [UInt32]?
 
   static let codec = StateCodec<GroupReport>.codable()
 
-  /// Whether exactly the planned nodes hold the group.
+  /// Whether exactly the planned nodes, or their stand-ins, hold the group.
   func isSettled(on planned: [NodeID]) -> Bool {
-    !isChanging && learners.isEmpty && Set(voters) == Set(planned.map(\.rawValue))
+    !isChanging && learners.isEmpty && Set(voters) == Set(wanted ?? planned.map(\.rawValue))
   }
 
   /// Whether a node is neither a member nor about to become one.

@@ -2,6 +2,7 @@ import CycladesPaxos
 import CycladesReplication
 import CycladesState
 import CycladesTransport
+import Logging
 
 /// This node's copy of the map with its plan, and what the node itself contributes to the map.
 ///
@@ -15,6 +16,8 @@ final class MapTracker {
   private let client: GroupClient
   /// The address at which peers reach this node, as configured.
   private let address: String
+  private let logger: Logger
+  private var evictions: Evictions
   private var isUpdating = false
   private var broadcast: (epoch: UInt64, at: Instant)?
   /// Since when all nodes have been connected, while the cluster has no ID.
@@ -25,7 +28,9 @@ final class MapTracker {
   /// have started.
   private static let foundingTime = Duration.seconds(3)
 
-  init(_ client: GroupClient, address: String) {
+  init(_ client: GroupClient, address: String, evictionGrace: Duration?, logger: Logger) {
+    self.logger = logger
+    evictions = Evictions(client.settings, grace: evictionGrace)
     self.client = client
     self.address = address
     map = client.settings.foundingMap
@@ -52,9 +57,25 @@ final class MapTracker {
     guard new.epoch > map.epoch else { return }
     if new.nodes != map.nodes { plan = client.settings.plan(for: new) }
     map = new
+    updateEvictions()
+  }
+
+  /// The nodes that should hold a group: the planned ones, with stand-ins for those that are dead.
+  func voters(of group: UInt32) -> [NodeID] {
+    evictions.voters(of: group, planned: plan.members[Int(group)])
+  }
+
+  private func updateEvictions() {
+    let before = evictions.evicted
+    evictions.update(map, reachable: host.reachableNodes, now: host.reactor.now)
+    for node in evictions.evicted where !before.contains(node) {
+      logger.notice(
+        "re-replicating the shards of an unreachable node", metadata: ["peer": "\(node)"])
+    }
   }
 
   func tick() {
+    updateEvictions()
     let machine = host.machine(of: client.settings.mapGroup) as? ShardMachine<ShardMap>
     if let machine {
       adopt(machine.typed.state)

@@ -7,11 +7,7 @@ import CycladesTransport
 final class PeerKeeper {
   private let client: GroupClient
   private let tracker: MapTracker
-  private let resolver: NameResolver
-  /// The addresses in this node's configuration.
-  private let names: [NodeID: String]
-  /// The configured address that was last passed to the host for each peer.
-  private var dialled: [NodeID: SocketAddress] = [:]
+  private let resolver: PeerResolver
   /// Whether this node has seen the cluster decide something.
   private var isEstablished = false
   /// Since when each peer that is not in the map has been unreachable.
@@ -25,8 +21,7 @@ final class PeerKeeper {
   ) {
     self.client = client
     self.tracker = tracker
-    self.names = names
-    self.resolver = resolver
+    self.resolver = PeerResolver(client.host, names: names, resolver)
     host.announcement = client.settings.announcement(isEstablished: false)
   }
 
@@ -42,8 +37,10 @@ final class PeerKeeper {
     var wanted = Set(map.nodes.map { NodeID($0.id) } + joining)
     // A stale map may lack the only nodes that still run.
     let isMapTrusted = tracker.isConfirmed && reachable.count > 1
-    if !isMapTrusted { wanted.formUnion(names.keys) }
-    for peer in wanted.subtracting(reachable).subtracting(joining).sorted() { dial(peer) }
+    if !isMapTrusted { wanted.formUnion(resolver.names.keys) }
+    for peer in wanted.subtracting(reachable).subtracting(joining).sorted() {
+      resolver.dial(peer, reported: resolver.address(of: map[peer]?.address))
+    }
     let now = host.reactor.now
     var strangers: [NodeID: Instant] = [:]
     for peer in host.peers where isMapTrusted && !peer.isConnected && !wanted.contains(peer.node) {
@@ -52,26 +49,10 @@ final class PeerKeeper {
         strangers[peer.node] = since
       } else {
         host.removePeer(peer.node)
-        dialled[peer.node] = nil
+        resolver.forget(peer.node)
       }
     }
     strangerSince = strangers
-  }
-
-  private func dial(_ peer: NodeID) {
-    // Only a changed address is set, because the link may have found a better one.
-    if let address = names[peer].flatMap(resolve),
-      dialled.updateValue(address, forKey: peer) != address
-    {
-      host.setPeer(peer, address)
-    }
-    if let address = (tracker.map[peer]?.address).flatMap(resolve) {
-      host.suggest(address, for: peer)
-    }
-  }
-
-  private func resolve(_ name: String) -> SocketAddress? {
-    name.isEmpty ? nil : try? resolver.resolve(name)?.get()
   }
 
   /// Why the last handshake with a peer failed, if it did.
@@ -89,7 +70,7 @@ final class PeerKeeper {
   /// configured peer that is part of one has other settings.
   var misconfiguration: ReplicationError? {
     guard !isEstablished, host.reachableNodes.count == 1 else { return nil }
-    for peer in names.keys.sorted() {
+    for peer in resolver.names.keys.sorted() {
       guard let bytes = host.refusal(of: peer)?.announcement,
         let announcement = ReplicaAnnouncement(decoding: bytes), announcement.hasSeenLeader,
         let other = ShardSettings(announcement),

@@ -1,20 +1,17 @@
+import CycladesSharding
 import CycladesPaxos
 import CycladesReplication
 import CycladesTransport
 import Logging
 
-/// Moves the groups that this node leads to the nodes of the plan.
+/// Gives the `ShardMover` the plan of the map, and forgets the nodes that have left.
 ///
-/// There is no coordinator and no record of moves in progress. A group's leader compares its
-/// members with the plan and takes the next step, so after a failover or a restart the next leader
-/// continues. Before each round of steps it reads the map linearizably, because acting on a stale
-/// plan would move shards back.
+/// Before each round of steps it reads the map linearizably, because acting on a stale plan would move
+/// shards back.
 final class Rebalancer {
   private let client: GroupClient
   private let tracker: MapTracker
-  private let logger: Logger
-  /// The groups that this node has proposed a learner for, with their membership's number then.
-  private var growing: [UInt32: UInt32] = [:]
+  private let mover: ShardMover
   private var isSurveying = false
 
   /// The most groups whose state one node copies to new replicas at a time.
@@ -27,7 +24,9 @@ final class Rebalancer {
   init(_ client: GroupClient, _ tracker: MapTracker, logger: Logger) {
     self.client = client
     self.tracker = tracker
-    self.logger = logger
+    mover = ShardMover(
+      client.host, node: client.host.configuration.node, movesMax: Self.movesMax, logger: logger,
+      level: .debug)
   }
 
   private var host: ReplicaHost { client.host }
@@ -35,58 +34,22 @@ final class Rebalancer {
   /// Runs rounds until the host stops.
   func run() {
     forgetDrainedNodes()
-    if dueMoves().isEmpty { return client.later(after: Self.idleInterval, run) }
+    if dueSteps().isEmpty { return client.later(after: Self.idleInterval, run) }
     tracker.refresh { [self] isFresh in
       client.later(after: isFresh && takeSteps() ? Self.stepInterval : Self.idleInterval, run)
     }
   }
 
-  /// The next step of each led group that has one, within the limit on concurrent moves.
-  private func dueMoves() -> [(group: UInt32, number: UInt32, move: ShardMove)] {
-    let led = host.groups.filter { $0.role == .leader }
-    let connected = host.reachableNodes
-    growing = growing.filter { group, number in
-      led.contains { $0.id == group && $0.membership?.number == number }
-    }
-    // An unreachable learner does not count: it receives nothing, and may never return.
-    var moving = Set(growing.keys).union(
-      led.filter { status in
-        (status.nextMembership ?? status.membership)?.members.contains {
-          $0.kind == .learner && connected.contains($0.id)
-        } == true
-      }.map(\.id))
-    return led.compactMap { status in
-      guard status.nextMembership == nil, let membership = status.membership,
-        let move = ShardMove.next(
-          membership.members, planned: tracker.plan.members[Int(status.id)],
-          leader: host.configuration.node, connected: connected)
-      else { return nil }
-      if case .grow = move, !moving.contains(status.id) {
-        if moving.count >= Self.movesMax { return nil }
-        moving.insert(status.id)
-      }
-      return (status.id, membership.number, move)
+  private func dueSteps() -> [ShardMover.Step] {
+    mover.dueSteps(of: host.heldGroups, connected: host.reachableNodes) { group, _ in
+      tracker.voters(of: group).map { ShardMove.WantedMember(node: $0, votes: true) }
     }
   }
 
   /// Takes a round of steps; false if the host refused all.
   private func takeSteps() -> Bool {
     var count = 0
-    for (group, number, move) in dueMoves() where count < Self.stepsMax {
-      do {
-        switch move {
-        case .grow(let members):
-          try host.propose(members: members, of: group)
-          growing[group] = number
-        case .change(let members): try host.propose(members: members, of: group)
-        case .transfer(let node): try host.transferLeadership(of: group, to: node)
-        }
-        count += 1
-        logger.debug("moving a shard", metadata: ["group": "\(group)", "step": "\(move)"])
-      } catch {
-        logger.debug("shard move postponed", metadata: ["reason": "\(error)"])
-      }
-    }
+    for step in dueSteps() where count < Self.stepsMax && mover.take(step) { count += 1 }
     return count > 0
   }
 
@@ -117,12 +80,14 @@ extension GroupReport {
     let status = host.status(of: group)
     guard let members = status.membership?.members else { return nil }
     let voters = members.filter(\.kind.votes).map(\.id)
-    let awaited = tracker.plan.members[Int(group)].filter { !voters.contains($0) }
+    let wanted = tracker.voters(of: group)
+    let awaited = wanted.filter { !voters.contains($0) }
     self.init(
       leader: host.configuration.node.rawValue, voters: voters.map(\.rawValue),
       learners: members.filter { !$0.kind.votes }.map(\.id.rawValue),
       isChanging: status.nextMembership != nil || status.isMembershipUnconfirmed,
       epoch: tracker.map.epoch,
-      unreachable: awaited.filter { !host.reachableNodes.contains($0) }.map(\.rawValue))
+      unreachable: awaited.filter { !host.reachableNodes.contains($0) }.map(\.rawValue),
+      wanted: wanted == tracker.plan.members[Int(group)] ? nil : wanted.map(\.rawValue))
   }
 }

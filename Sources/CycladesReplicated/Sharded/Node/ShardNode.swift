@@ -35,7 +35,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   init(
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
     addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
-    acceptsChangedResults: Bool = false, reactor: Reactor, resolver: NameResolver, logger: Logger,
+    acceptsChangedResults: Bool = false, evictionGrace: Duration?, reactor: Reactor,
+    resolver: NameResolver, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
     try settings.validate()
@@ -66,7 +67,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     calls = PendingCalls(host)
     client = GroupClient(host, settings)
     reader = ShardReader(client)
-    tracker = MapTracker(client, address: addresses[configuration.node]!)
+    tracker = MapTracker(
+      client, address: addresses[configuration.node]!, evictionGrace: evictionGrace, logger: logger)
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
     self.onFailure = onFailure
     owner.node = self

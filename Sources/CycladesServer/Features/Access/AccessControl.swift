@@ -17,7 +17,7 @@ final class AccessControl: Feature {
   private let clients: Clients
   private let cluster: ClusterView
   private var sessions = ConnectionTable<User>()
-  private var hasSeenVersion3 = false
+  private var hasSeenReplicatedUsers = false
   /// The connections that wait for their own change of users.
   private var changing: Set<ConnectionID> = []
 
@@ -96,8 +96,10 @@ final class AccessControl: Feature {
   /// Whether scripts carry their user's ACL to the shards, which check each command. It never
   /// reverts, because a queued script relies on it.
   var shardsCheckScripts: Bool {
-    if !hasSeenVersion3 { hasSeenVersion3 = cluster.map?.version ?? .v1 >= .v3 }
-    return hasSeenVersion3
+    if !hasSeenReplicatedUsers {
+      hasSeenReplicatedUsers = cluster.map?.version.has(.replicatedUsers) == true
+    }
+    return hasSeenReplicatedUsers
   }
 
   /// The ACL for a client's scripts; `nil` if its user may do everything.

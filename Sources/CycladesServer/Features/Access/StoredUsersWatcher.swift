@@ -38,7 +38,8 @@ final class StoredUsersWatcher: Feature {
     self.cluster = cluster
     self.siblings = siblings
     hasMapGroup = cluster.share.has(cluster.mapGroup)
-    isCurrent = cluster.rebalancer == nil || cluster.configuration.supportedVersion < .v3
+    isCurrent =
+      cluster.rebalancer == nil || !cluster.configuration.supportedVersion.has(.replicatedUsers)
     expectedUntil = cluster.reactor.now
   }
 
@@ -109,7 +110,7 @@ final class StoredUsersWatcher: Feature {
 
   private func learnRequiredRevision() {
     guard !isCurrent else { return }
-    if cluster.isKnownToBeBelow(.v3) { return required = 0 }
+    if cluster.isKnownToBeBelow(VersionGate.replicatedUsers.version) { return required = 0 }
     guard !isReadingMap else { return }
     isReadingMap = true
     cluster.readMap { [weak self] outcome in

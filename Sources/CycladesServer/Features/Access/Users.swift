@@ -90,7 +90,7 @@ final class Users {
   private let password: String?
   private var version: Version?
 
-  /// - Throws: ``ServerError``, naming the invalid line.
+  /// - Throws: `ServerError`, naming the invalid line.
   init(_ configuration: StoreServerConfiguration) throws {
     path = configuration.usersFile
     password = configuration.password.flatMap { $0.isEmpty ? nil : $0 }

@@ -29,7 +29,7 @@ final class BlockedPop {
   let command: Command
   /// The keys that it waits for, and the destination of BLMOVE.
   let keys: [[UInt8]]
-  var destination: [UInt8]?
+  var targetKey: [UInt8]?
   /// The group of each of its keys when it began to wait.
   var groups: [UInt32]
   /// The packed command that each attempt submits.
@@ -69,7 +69,7 @@ final class BlockedPop {
     self.pending = pending
     self.command = command
     self.keys = keys
-    groups = keys.map { _ in pending.group }
+    groups = pending.destination.group.map { Array(repeating: $0, count: keys.count) } ?? []
     self.packed = packed
     self.isFromLeft = isFromLeft
     self.version = version
@@ -85,7 +85,7 @@ final class BlockedPop {
   }
 
   /// Follows its keys to another group after a split.
-  func move(to group: UInt32) { pending.group = group }
+  func move(to destination: Destination) { pending.destination = destination }
 
   /// The packed requests that restore what an attempt popped. There are none for commands such as
   /// BLMOVE, which lose nothing.

@@ -63,28 +63,31 @@ final class Blocking: Feature, BlockingHandler {
       client.end()
       return true
     }
-    guard let group = router.group(of: command, arguments, for: client) else { return true }
-    guard router.usesLog(.write, to: group, for: client) != nil else { return false }
+    guard let destination = router.destination(of: command, arguments, for: client) else {
+      return true
+    }
+    guard router.usesLog(.write, to: destination, for: client) != nil else { return false }
     let version = client.session.version
     let packed = PackedCommand.pack(command, arguments, version)
-    let pending = client.pendingCommand(for: group, isWrite: true, byteCount: packed.count)
+    let pending = client.pendingCommand(for: destination, isWrite: true, byteCount: packed.count)
     var keys: [[UInt8]] = []
     for position in command.keyPositions(of: arguments) {
       keys.append([UInt8](copying: arguments[position]))
     }
     // BLMOVE waits only for its source.
-    let destination =
+    let targetKey =
       command.name == "blmove" || command.name == "brpoplpush" ? keys.popLast() : nil
     let pop = BlockedPop(
       connection: client.connection, sequence: client.replies.expect(pending), pending: pending,
       command: command, keys: keys, packed: packed, isFromLeft: command.isFromLeft(arguments),
       version: version)
-    pop.destination = destination
+    pop.targetKey = targetKey
     pop.groups = owners(of: pop)
     if command.group == .stream { pop.endsQuery = StreamEnds(arguments, keys) }
     let timeout = command.timeout(arguments)
     pop.isQueued =
-      command.name != "xread" && group != .severalShards && cluster.hasReached(.v3, in: group)
+      command.name != "xread" && destination != .severalShards
+      && cluster.hasReached(.waitQueues, in: destination)
     let mustQueue = !pop.isQueued && timeout != nil && isBehindOthers(pop)
     pop.hasWaited = mustQueue
     // The keys are watched before the first attempt, so that no push after its outcome is missed.
@@ -323,7 +326,7 @@ final class Blocking: Feature, BlockingHandler {
 
   /// An attempt across shards takes locks, so a read first checks that it could succeed.
   private func poll(_ pop: BlockedPop) {
-    guard pop.pending.group == .severalShards, pop.command.group != .stream else {
+    guard pop.pending.destination == .severalShards, pop.command.group != .stream else {
       return attempt(pop)
     }
     let exists = PackedCommand.pack(Command.named(Array("exists".utf8).rawSpan)!, pop.keys, .v2)
@@ -391,14 +394,14 @@ final class Blocking: Feature, BlockingHandler {
   }
 
   /// The shard that owns a pop's keys now.
-  private func owner(of pop: BlockedPop) -> UInt32 {
+  private func owner(of pop: BlockedPop) -> Destination {
     // A command without keys is malformed, which its shard will report.
-    guard let key = pop.keys.first else { return pop.pending.group }
+    guard let key = pop.keys.first else { return pop.pending.destination }
     let shard = cluster.table.shard(of: key.rawSpan)
     let isApart = { (other: [UInt8]) in self.cluster.table.shard(of: other.rawSpan) != shard }
     let isSpread =
-      pop.keys.dropFirst().contains(where: isApart) || pop.destination.map(isApart) == true
-    return isSpread && cluster.isOneKeyspace ? .severalShards : UInt32(shard)
+      pop.keys.dropFirst().contains(where: isApart) || pop.targetKey.map(isApart) == true
+    return isSpread && cluster.isOneKeyspace ? .severalShards : .shard(UInt32(shard))
   }
 
   private func owners(of pop: BlockedPop) -> [UInt32] {
@@ -406,7 +409,7 @@ final class Blocking: Feature, BlockingHandler {
   }
 
   private func hasMoved(_ pop: BlockedPop) -> Bool {
-    pop.pending.group != owner(of: pop) || pop.groups != owners(of: pop)
+    pop.pending.destination != owner(of: pop) || pop.groups != owners(of: pop)
   }
 
   /// Has a pop follow its keys to another shard. One that `wasRefused` by the queues of the right
@@ -454,7 +457,7 @@ final class Blocking: Feature, BlockingHandler {
       onRestored?()
       return
     }
-    cluster.write(request, to: pop.pending.group) { [weak self] outcome, reply in
+    cluster.write(request, to: pop.pending.destination) { [weak self] outcome, reply in
       guard let self else { return }
       guard Self.isRetryable(outcome) || reply.starts(with: "-TRYAGAIN".utf8) else {
         return submit(requests.dropFirst(), restoring: pop)

@@ -48,17 +48,24 @@ final class QueuedPops {
     pops[group]?.values.sorted { $0.number < $1.number } ?? []
   }
 
+  private func group(of pop: BlockedPop) -> UInt32 {
+    guard case .shard(let group) = pop.pending.destination else {
+      preconditionFailure("a pop across shards waits in no shard's queue")
+    }
+    return group
+  }
+
   func add(_ pop: BlockedPop) {
     lastNumber += 1
     pop.number = lastNumber
-    pops[pop.pending.group, default: [:]][pop.number] = pop
+    pops[group(of: pop), default: [:]][pop.number] = pop
     count += 1
     scheduleCheck()
   }
 
   /// Removes a pop, here and from its shard's queues. It keeps its ticket.
   func remove(_ pop: BlockedPop) {
-    let group = pop.pending.group
+    let group = group(of: pop)
     pops[group]?[pop.number] = nil
     if pops[group]?.isEmpty == true { pops[group] = nil }
     count -= 1

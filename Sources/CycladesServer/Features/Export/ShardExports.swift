@@ -115,7 +115,7 @@ final class ShardExports: Feature {
       Command.named(Array("dbsize".utf8).rawSpan)!, client.session.version)
     guard
       let sequence = router.submit(
-        .read, to: group, for: client, { cluster.bounded(read, for: group) })
+        .read, to: .shard(group), for: client, { cluster.bounded(read, for: group) })
     else { return false }
     let onReply: (RawSpan) -> Void = { [self, unowned client] reply in
       // The copy could lack a committed transaction for which the read has not waited.

@@ -130,9 +130,9 @@ final class KeyMigration {
     _ command: [UInt8], isLast: Bool = false, _ next: @escaping ([UInt8]) -> Void
   ) {
     let name = names[0]
-    let shard =
-      cluster.isOneKeyspace ? .severalShards : UInt32(cluster.table.shard(of: name.rawSpan))
-    cluster.write(command, to: shard) { [self] outcome, reply in
+    let destination: Destination =
+      cluster.isOneKeyspace ? .severalShards : .shard(UInt32(cluster.table.shard(of: name.rawSpan)))
+    cluster.write(command, to: destination) { [self] outcome, reply in
       if outcome == .done, !RESPReader.isError(reply.rawSpan) { return next(reply) }
       finish {
         if isLast {

@@ -81,7 +81,8 @@ final class ClusterQueries: Feature {
   var peers: [NodeID] {
     guard let host else { return [] }
     return host.connectedPeers.filter {
-      host.compatibility(of: $0)?.supportedVersion ?? 0 >= ClusterVersion.v3.rawValue
+      host.compatibility(of: $0)?.supportedVersion ?? 0
+        >= VersionGate.clusterQueries.version.rawValue
     }
   }
 

@@ -32,7 +32,7 @@ final class PeerBarrier {
       cluster.reactor.schedule(after: .zero) { [weak self] in self?.beginRound() }
     }
     let sequence = client.replies.expect(
-      client.pendingCommand(for: 0, isWrite: false, byteCount: 0))
+      client.pendingCommand(for: .shard(0), isWrite: false, byteCount: 0))
     waiters.append { [weak client] in
       guard let client, client.isRegistered else { return }
       let nothing: [UInt8] = []

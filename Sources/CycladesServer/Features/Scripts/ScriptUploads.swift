@@ -26,7 +26,8 @@ final class ScriptUploads {
     while uploads.count <= index { uploads.append(Upload()) }
     uploads[index].callCount += 1
     if now >= uploads[index].renewAt, uploads[index].callCount >= Self.callsMin,
-      source.count <= StoredScripts.sourceBytesMax, cluster.hasReached(.v4, in: group)
+      source.count <= StoredScripts.sourceBytesMax,
+      cluster.hasReached(.storedScripts, in: .shard(group))
     {
       uploads[index].renewAt = now + Self.validity / 2
       uploads[index].callCount = 0

@@ -90,17 +90,19 @@ final class Scripts {
     _ call: ScriptCall, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
     let (command, version) = (call.command, client.session.version)
-    guard let group = router.group(of: command, arguments, for: client) else { return true }
+    guard let destination = router.destination(of: command, arguments, for: client) else {
+      return true
+    }
     let needs = call.source.needs.union(ScriptNeeds(arguments: arguments))
     // Only the log orders a read after the shard's other calls of TIME, and after the counts.
     let isRead = command.isReadOnly && needs.isDisjoint(with: [.clock, .subscribers])
     let kind: ProgramOrder.Kind = isRead ? .read : .write
     let admission = client.node.admission
-    if !admission.isRestricted, group != .severalShards,
+    if !admission.isRestricted, case .shard(let group) = destination,
       call.source.uploads.isStored(call.source.bytes, in: group, of: cluster)
     {
-      return router.submit(kind, to: group, for: client) {
-        var context = context(for: client, kind, needs, to: group)
+      return router.submit(kind, to: destination, for: client) {
+        var context = context(for: client, kind, needs, to: destination)
         context.digest = call.source.digest
         context.callsFunction = call.function?.isEmpty == false
         context.wrap(
@@ -111,7 +113,7 @@ final class Scripts {
     }
     var calls = ScriptBatch()
     calls.add(call, arguments)
-    return submit(calls, kind, to: group, for: client) {
+    return submit(calls, kind, to: destination, for: client) {
       var packed = Databases.marking(
         PackedCommand.pack(command, arguments, version), client.database)
       if admission.exhausted != nil { PackedCommand.noteShortage(in: &packed) }
@@ -122,30 +124,34 @@ final class Scripts {
   /// Submits a packed command or transaction, with what its scripts need. Returns its sequence, or
   /// `nil` if it must wait.
   func submit(
-    _ calls: ScriptBatch, _ kind: ProgramOrder.Kind, to group: UInt32, for client: ClientConnection,
+    _ calls: ScriptBatch, _ kind: ProgramOrder.Kind, to destination: Destination,
+    for client: ClientConnection,
     _ packed: () -> [UInt8]
   ) -> UInt64? {
     guard !calls.isEmpty, sendsContext else {
-      return router.submit(kind, to: group, for: client, packed)
+      return router.submit(kind, to: destination, for: client, packed)
     }
-    if window.pauses(client, byteCount: calls.sourceBytes, to: group) { return nil }
-    let sequence = router.submit(kind, to: group, for: client) {
-      var context = context(for: client, kind, calls.needs, to: group)
+    if window.pauses(client, byteCount: calls.sourceBytes, to: destination) { return nil }
+    let sequence = router.submit(kind, to: destination, for: client) {
+      var context = context(for: client, kind, calls.needs, to: destination)
       context.sources = calls.sources.map(\.bytes)
       context.references = calls.references
       return context.wrap(packed())
     }
-    if let sequence { window.began(sequence, of: client, byteCount: calls.sourceBytes, to: group) }
+    if let sequence {
+      window.began(sequence, of: client, byteCount: calls.sourceBytes, to: destination)
+    }
     return sequence
   }
 
   /// The context of a command that is being submitted. Subscriber counts that it needs go first.
   private func context(
-    for client: ClientConnection, _ kind: ProgramOrder.Kind, _ needs: ScriptNeeds, to group: UInt32
+    for client: ClientConnection, _ kind: ProgramOrder.Kind, _ needs: ScriptNeeds,
+    to destination: Destination
   ) -> ScriptContext {
     if kind == .write, !needs.isDisjoint(with: [.publishing, .subscribers]) {
       // Any shard may become the home.
-      for shard in group == .severalShards ? cluster.table.shards : [Int(group)] {
+      for shard in destination.group.map({ [Int($0)] }) ?? cluster.table.shards {
         subscribers.send(before: UInt32(shard))
       }
     }

@@ -31,7 +31,7 @@ final class SourceWindow: Feature {
   }
 
   private let cluster: ClusterView
-  private var loads: [UInt32: Load] = [:]
+  private var loads: [Destination: Load] = [:]
   private var hasWaiters = false
 
   /// Sources below this size add little to a command.
@@ -41,23 +41,25 @@ final class SourceWindow: Feature {
   init(_ cluster: ClusterView) { self.cluster = cluster }
 
   /// Pauses a client's command while the window is full. Returns whether it paused.
-  func pauses(_ client: ClientConnection, byteCount: Int, to group: UInt32) -> Bool {
+  func pauses(_ client: ClientConnection, byteCount: Int, to destination: Destination) -> Bool {
     guard byteCount >= Self.sourceBytesMin else { return false }
-    loads[group]?.dropCompleted()
+    loads[destination]?.dropCompleted()
     // End the last wait, so that a client waits again if others have filled the window first.
     _ = client.pausesForLookup(unless: true) { _ in }
-    return client.pausesForLookup(unless: loads[group]?.byteCount ?? 0 < bytesMax) {
-      loads[group]?.waiters.append($0)
+    return client.pausesForLookup(unless: loads[destination]?.byteCount ?? 0 < bytesMax) {
+      loads[destination]?.waiters.append($0)
       hasWaiters = true
     }
   }
 
   /// Records a submitted command.
-  func began(_ sequence: UInt64, of client: ClientConnection, byteCount: Int, to group: UInt32) {
+  func began(
+    _ sequence: UInt64, of client: ClientConnection, byteCount: Int, to destination: Destination
+  ) {
     guard byteCount >= Self.sourceBytesMin else { return }
     let call = Call(client: client, sequence: sequence, byteCount: byteCount)
-    loads[group, default: Load()].calls.append(call)
-    loads[group]?.byteCount += byteCount
+    loads[destination, default: Load()].calls.append(call)
+    loads[destination]?.byteCount += byteCount
   }
 
   // MARK: - Feature
@@ -65,14 +67,14 @@ final class SourceWindow: Feature {
   func iterationEnding() {
     guard hasWaiters else { return }
     hasWaiters = false
-    for group in loads.keys.sorted() {
-      loads[group]?.dropCompleted()
-      guard let waiters = loads[group]?.waiters, !waiters.isEmpty else { continue }
-      guard loads[group]?.byteCount ?? 0 < bytesMax / 2 else {
+    for destination in loads.keys.sorted() {
+      loads[destination]?.dropCompleted()
+      guard let waiters = loads[destination]?.waiters, !waiters.isEmpty else { continue }
+      guard loads[destination]?.byteCount ?? 0 < bytesMax / 2 else {
         hasWaiters = true
         continue
       }
-      loads[group]?.waiters = []
+      loads[destination]?.waiters = []
       cluster.reactor.schedule(after: .zero) { for resume in waiters { resume() } }
     }
   }

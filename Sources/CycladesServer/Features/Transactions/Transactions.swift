@@ -99,17 +99,17 @@ final class Transactions: Feature {
   }
 
   /// The shard of a transaction's keys so far. A split can change it.
-  private func group(of transaction: ClientTransaction) -> UInt32? {
+  private func destination(of transaction: ClientTransaction) -> Destination? {
     transaction.slot.map {
-      transaction.crossesShards ? .severalShards : UInt32(cluster.table.shard(of: $0))
+      transaction.crossesShards ? .severalShards : .shard(UInt32(cluster.table.shard(of: $0)))
     }
   }
 
   /// Adds the group of more keys to a transaction; false if it may not have several.
   private func include(
-    _ own: UInt32, in transaction: ClientTransaction, of client: ClientConnection
+    _ own: Destination, in transaction: ClientTransaction, of client: ClientConnection
   ) -> Bool {
-    if own != .severalShards, own == group(of: transaction) ?? own { return true }
+    if own != .severalShards, own == destination(of: transaction) ?? own { return true }
     guard cluster.isOneKeyspace, client.port == .plain || !cluster.table.keptPatterns.isEmpty else {
       return false
     }
@@ -253,10 +253,12 @@ final class Transactions: Feature {
     _ command: Command, _ arguments: borrowing Arguments, for client: ClientConnection
   ) -> Bool {
     let transaction = transaction(of: client)
-    var own: UInt32 = cluster.table.shards.count == 1 ? 0 : .severalShards
+    var own: Destination = cluster.table.shards.count == 1 ? .shard(0) : .severalShards
     if command.hasKeySpec {
-      guard let group = router.group(of: command, arguments, for: client) else { return false }
-      own = group
+      guard let destination = router.destination(of: command, arguments, for: client) else {
+        return false
+      }
+      own = destination
       if client.port == .cluster, command.hasKeys { transaction.note(command.slot(of: arguments)) }
     }
     if transaction.crossesSlots || include(own, in: transaction, of: client) { return true }
@@ -275,7 +277,7 @@ final class Transactions: Feature {
     }
     let command = Command.named(arguments[0])!
     let transaction = transaction(of: client)
-    guard let own = router.group(of: command, arguments, for: client) else {
+    guard let own = router.destination(of: command, arguments, for: client) else {
       // After MOVED the client repeats its WATCH at the other node.
       if cluster.host.leader(of: UInt32(cluster.table.shard(of: KeySlot(arguments[1])))) == nil {
         transaction.missWatch()
@@ -343,14 +345,15 @@ final class Transactions: Feature {
     }
     if client.pausesForDeferredCommands() { return false }
     let pending = PendingTransaction(steps: transaction.steps)
-    guard let group = group(of: transaction) else {
+    guard let destination = destination(of: transaction) else {
       discard(for: client)
       runWithoutShard(pending, for: client)
       return true
     }
     guard
       let sequence = scripts.submit(
-        transaction.scripts, .write, to: group, for: client, { transaction.builder.finish(version) }
+        transaction.scripts, .write, to: destination, for: client,
+        { transaction.builder.finish(version) }
       )
     else { return false }
     if !pending.hasOnlyShardCommands {

@@ -12,7 +12,7 @@ extension ServerTests {
     private func pop(_ number: Int, _ keys: String...) -> BlockedPop {
       BlockedPop(
         connection: ConnectionID(rawValue: UInt64(number + 1)), sequence: 0,
-        pending: PendingCommand(group: 0, isWrite: true, byteCount: 0),
+        pending: PendingCommand(destination: .shard(0), isWrite: true, byteCount: 0),
         command: Command.named(Array("BLPOP".utf8).rawSpan)!, keys: keys.map { Array($0.utf8) },
         packed: [], isFromLeft: true, version: .v2)
     }

@@ -1,0 +1,48 @@
+import CycladesTools
+import CycladesServer
+import CycladesTransport
+import Synchronization
+
+/// The HTTP port of `cyclades serve`.
+final class StoreMonitor: Monitor {
+  private let node: Sampler<NodeSample>
+  private let cluster: Sampler<ClusterOverview>
+  /// Checked only until it holds. While shards move, all nodes may be learners of some at once,
+  /// and must not all lose their clients for that.
+  private let hasVoted = Atomic(false)
+
+  init(_ server: StoreServer) {
+    node = Sampler { await server.sample() }
+    cluster = Sampler { await server.overview() }
+  }
+
+  var delay: Duration { node.delay }
+
+  func checkReady() throws(HTTPResponse) {
+    let sample = try node.value()
+    guard sample.hasQuorum, sample.servesData else { throw HTTPResponse(503, "no quorum") }
+    if hasVoted.load(ordering: .relaxed) { return }
+    guard try cluster.value().isVoting else {
+      throw HTTPResponse(503, "the node is catching up, and does not vote in all its shards yet")
+    }
+    hasVoted.store(true, ordering: .relaxed)
+  }
+
+  func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool {
+    let sample = try node.value()
+    guard sample.knowsUsers else {
+      throw HTTPResponse(503, "the node has not yet got the current users from the cluster")
+    }
+    guard let allows = sample.permissions(of: request.login) else {
+      throw HTTPResponse(401, "a user name and password are required")
+    }
+    // Users that may be outdated get only the diagnostics, as on the client ports.
+    return { allows($0) && (sample.servesData || ["info", "cyclades|status"].contains($0)) }
+  }
+
+  func metrics() throws(HTTPResponse) -> MetricSet { try node.value().metrics }
+
+  func status(allows: (String) -> Bool) throws(HTTPResponse) -> HTTPResponse {
+    HTTPResponse(json: try cluster.value().redacted(allows: allows))
+  }
+}

@@ -1,0 +1,40 @@
+internal import CycladesSupport
+internal import CycladesTransport
+
+/// One thread's share of a process's memory budget, and what it is spent on.
+///
+///   pairs    table or log of the running task, with what sorting it takes     3/8
+///   blocks   map outputs that are kept in memory; the others are spilled      3/8
+///   pieces   blocks read back from disk or from other workers for a merge     1/8
+///
+/// The rest covers input windows, output buffers and allocation granularity.
+struct MemoryShare: Hashable, Sendable {
+  /// The most bytes of one record, and of the lines that reduce writes in one step.
+  static let recordLimit = 1 << 30
+
+  let byteCount: Int
+
+  /// From this budget on a map task gives the same blocks, however much more there is: it flushes
+  /// at `MapWork.flushLimit`, and blocks have their full size.
+  static let ample = 300 << 20
+
+  /// Throws if a budget is out of range.
+  static func check(budget: Int, least: Int = 64 << 20) throws {
+    guard (least...1 << 44).contains(budget) else {
+      throw MapReduceError(.usage, "memory must be \(least >> 20) MiB to 16 TiB")
+    }
+  }
+
+  /// The largest budget that each of so many processes can have, in the cgroup or on the machine.
+  static func affordable(processes: Int, _ limits: SystemLimits = SystemLimits()) -> Int {
+    max(64 << 20, (limits.memoryBytes ?? .max) / 4 * 3 / max(1, processes) - (64 << 20))
+  }
+
+  init(budget: Int, threads: Int) { byteCount = budget / max(1, threads) }
+
+  var pairBytes: Int { byteCount / 8 * 3 }
+  var blockBytes: Int { byteCount / 8 * 3 }
+  var pieceBytes: Int { byteCount / 8 }
+  /// The size of a block: a merge holds one per run, so it is smaller where there is less memory.
+  var blockSize: Int { min(256 << 10, max(16 << 10, byteCount / 512)) }
+}

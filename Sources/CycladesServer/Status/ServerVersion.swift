@@ -1,5 +1,0 @@
-/// The versions that the server reports.
-enum ServerVersion {
-  /// The version of Cyclades.
-  static let cyclades = "0.1.0"
-}

@@ -1,0 +1,5 @@
+/// The versions that the server reports.
+package enum ServerVersion {
+  /// The version of Cyclades.
+  package static let cyclades = "0.1.0"
+}

@@ -1,0 +1,219 @@
+internal import CCycladesRESP
+internal import CycladesStateMachine
+
+/// The encoding of a command in the log: a numeric code, the protocol version of the reply, and the
+/// arguments after the name. `CSources/RESP/packed.c` has the byte layout.
+public enum PackedCommand {
+  /// The size of a request in packed form.
+  ///
+  /// `arguments` are those of the request, with the command's name first.
+  public static func byteCount(_ arguments: borrowing Arguments) -> Int {
+    let list = arguments.list
+    guard list.count > 0 else { return CYC_PACKED_HEADER }
+    return unsafe cyc_packed_size(list.storage.baseAddress! + 1, UInt32(list.count - 1))
+  }
+
+  /// Writes a whole request in packed form: exactly ``byteCount(_:)`` bytes.
+  package static func encode(
+    _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
+    into out: UnsafeMutableRawPointer
+  ) {
+    let list = arguments.list
+    precondition(arguments.count == list.count, "a request within another is packed by `pack`")
+    let count = UInt32(max(list.count - 1, 0))
+    unsafe arguments.bytes.withUnsafeBytes { raw in
+      unsafe cyc_packed_encode(
+        header(command, count, version),
+        raw.baseAddress?.assumingMemoryBound(to: UInt8.self), list.storage.baseAddress! + 1,
+        out.assumingMemoryBound(to: UInt8.self))
+    }
+  }
+
+  /// The packed form of a request, split into the bytes before argument `kept` and those after it.
+  ///
+  /// - Parameter kept: the position in `arguments`, above 0.
+  package static func around(
+    _ kept: Int, _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion
+  ) -> (head: [UInt8], tail: [UInt8]) {
+    let list = arguments.list
+    precondition(arguments.count == list.count && kept > 0 && kept < list.count)
+    let count = UInt32(list.count - 1)
+    var size = CYC_PACKED_HEADER + Int(count) * MemoryLayout<UInt32>.size
+    for index in 1..<kept { size += arguments[index].byteCount }
+    var head = [UInt8](repeating: 0, count: size)
+    unsafe head.withUnsafeMutableBufferPointer { out in
+      unsafe arguments.bytes.withUnsafeBytes { raw in
+        unsafe cyc_packed_encode_head(
+          header(command, count, version),
+          raw.baseAddress?.assumingMemoryBound(to: UInt8.self), list.storage.baseAddress! + 1,
+          UInt32(kept - 1), out.baseAddress)
+      }
+    }
+    var tail: [UInt8] = []
+    for index in kept + 1..<list.count { tail += arguments[index].array }
+    return (head, tail)
+  }
+
+  /// Packs the part of a command that concerns some of its keys.
+  ///
+  /// - Parameters:
+  ///   - command: the command to split.
+  ///   - arguments: the whole request.
+  ///   - positions: the positions of keys in `arguments`. Each key is taken with the arguments up
+  ///     to the next key (its value, for MSET).
+  ///   - version: the protocol version of the reply.
+  public static func part(
+    _ command: Command, _ arguments: borrowing Arguments, positions: [Int], _ version: RESPVersion
+  ) -> [UInt8] {
+    if let options = command.optionsOfParts(arguments) {
+      var words = [Array(String(positions.count).utf8)]
+      for index in positions.flatMap({ [$0, $0 + 1] }) + options {
+        words.append(arguments[index].array)
+      }
+      return pack(command, words, version)
+    }
+    let step = command.keys?.step ?? 1
+    var selected: [cyc_resp_argument] = []
+    selected.reserveCapacity(positions.count * step)
+    for position in positions {
+      for index in position..<position + step { selected.append(arguments.list[index]) }
+    }
+    return pack(command, arguments, selected, version)
+  }
+
+  /// Packs a request, which may be nested in the arguments of another.
+  public static func pack(
+    _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion
+  ) -> [UInt8] {
+    var places: [cyc_resp_argument] = []
+    places.reserveCapacity(arguments.count)
+    for index in 1..<arguments.count { places.append(arguments.place(index)) }
+    return pack(command, arguments, places, version)
+  }
+
+  /// A command with some of the arguments of a request.
+  private static func pack(
+    _ command: Command, _ arguments: borrowing Arguments, _ places: [cyc_resp_argument],
+    _ version: RESPVersion
+  ) -> [UInt8] {
+    let count = UInt32(places.count)
+    var out = [UInt8](repeating: 0, count: unsafe cyc_packed_size(places, count))
+    unsafe out.withUnsafeMutableBufferPointer { out in
+      unsafe arguments.bytes.withUnsafeBytes { raw in
+        unsafe cyc_packed_encode(
+          header(command, count, version),
+          raw.baseAddress?.assumingMemoryBound(to: UInt8.self), places, out.baseAddress)
+      }
+    }
+    return out
+  }
+
+  /// A command without arguments in packed form, such as DBSIZE for one shard.
+  public static func bare(_ command: Command, _ version: RESPVersion) -> [UInt8] {
+    var out = [UInt8](repeating: 0, count: CYC_PACKED_HEADER)
+    unsafe cyc_packed_encode(header(command, 0, version), nil, nil, &out)
+    return out
+  }
+
+  /// Packs a SCAN for one shard. `cursor` replaces the request's cursor; if it is `nil`, the
+  /// request's stays, for the shard to validate. `next` is the cursor to return at the end of the
+  /// shard; `nil` asks for all remaining keys at once.
+  static func scan(
+    _ command: Command, _ arguments: borrowing Arguments, from cursor: UInt64?, next: UInt64?,
+    _ version: RESPVersion
+  ) -> [UInt8] {
+    var words: [[UInt8]] = []
+    for index in 1..<arguments.count { words.append(arguments[index].array) }
+    if let cursor { words[0] = Array(String(cursor).utf8) }
+    words.append(next.map { Array(String($0).utf8) } ?? [])
+    return pack(code: command.code, words, version)
+  }
+
+  /// Packs a command from separate arguments.
+  static func pack(code: UInt16, _ words: [[UInt8]], _ version: RESPVersion) -> [UInt8] {
+    var bytes: [UInt8] = []
+    var list: [cyc_resp_argument] = []
+    for word in words {
+      list.append(cyc_resp_argument(offset: UInt32(bytes.count), length: UInt32(word.count)))
+      bytes += word
+    }
+    let flags = version == .v3 ? UInt8(CYC_PACKED_RESP3) : 0
+    let header = cyc_packed(code: code, flags: flags, count: UInt32(list.count))
+    var out = [UInt8](repeating: 0, count: unsafe cyc_packed_size(list, header.count))
+    unsafe cyc_packed_encode(header, bytes, list, &out)
+    return out
+  }
+
+  private static func header(
+    _ command: Command, _ count: UInt32, _ version: RESPVersion
+  ) -> cyc_packed {
+    cyc_packed(
+      code: command.code, flags: version == .v3 ? UInt8(CYC_PACKED_RESP3) : 0,
+      count: count)
+  }
+
+  /// Marks a packed blocking command as a retry. It then treats keys of the wrong type as missing,
+  /// whereas the first attempt fails on them.
+  package static func noteWait(in packed: inout [UInt8]) {
+    packed[Int(CYC_PACKED_FLAGS)] |= UInt8(CYC_PACKED_WAITED)
+  }
+
+  /// Marks a packed script as sent while memory was full, so that all replicas reject those of its
+  /// commands that may allocate.
+  package static func noteShortage(in packed: inout [UInt8]) {
+    packed[Int(CYC_PACKED_FLAGS)] |= UInt8(CYC_PACKED_SHORT)
+  }
+
+  /// Stores the selected database in a packed command, for commands whose keys do not imply it.
+  package static func note(database: Int, in packed: inout [UInt8]) {
+    packed[Int(CYC_PACKED_FLAGS)] |= UInt8(database) << UInt8(CYC_PACKED_DATABASE_SHIFT)
+  }
+
+  /// What precedes the arguments of a packed command.
+  struct Header {
+    let code: UInt16
+    let version: RESPVersion
+    let hasWaited: Bool
+    let isShortOfMemory: Bool
+    let database: Int
+  }
+
+  /// Checks packed bytes and lists their arguments; `nil` when they are not a packed command.
+  ///
+  /// - Complexity: O(*n*) in the number of arguments.
+  static func decode(_ bytes: RawSpan, into list: ArgumentList) -> Header? {
+    var header = cyc_packed()
+    let isValid = unsafe bytes.withUnsafeBytes { raw in
+      let base = unsafe raw.baseAddress?.assumingMemoryBound(to: UInt8.self)
+      guard unsafe cyc_packed_decode(base, raw.count, &header) else { return false }
+      list.reserve(Int(header.count))
+      unsafe cyc_packed_arguments(base, header, list.storage.baseAddress)
+      list.count = Int(header.count)
+      return true
+    }
+    guard isValid else { return nil }
+    func has(_ flag: Int) -> Bool { Int(header.flags) & flag != 0 }
+    return Header(
+      code: header.code, version: has(CYC_PACKED_RESP3) ? .v3 : .v2,
+      hasWaited: has(CYC_PACKED_WAITED), isShortOfMemory: has(CYC_PACKED_SHORT),
+      database: Int(header.flags >> UInt8(CYC_PACKED_DATABASE_SHIFT)))
+  }
+}
+
+extension Reply {
+  /// Appends the header of a packed command. The lengths of its arguments follow, then their bytes.
+  mutating func appendPackedHeader(
+    code: UInt16, count: Int, _ version: RESPVersion, database: Int = 0
+  ) {
+    let flags = (version == .v3 ? CYC_PACKED_RESP3 : 0) | database << CYC_PACKED_DATABASE_SHIFT
+    append(littleEndian: UInt64(code) | UInt64(flags) << 16 | UInt64(count) << 32)
+  }
+}
+
+extension PackedCommand {
+  /// The write that raises a shard to a cluster version; idempotent. Submit it only when every
+  /// replica supports that version. A `StoreServer` does so by itself.
+  public static func upgrade(to version: ClusterVersion) -> [UInt8] {
+    pack(code: upgradeCode, [Array(String(version.rawValue).utf8)], .v2)
+  }
+}

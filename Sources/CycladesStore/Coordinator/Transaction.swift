@@ -1,0 +1,243 @@
+internal import CycladesStateMachine
+internal import CycladesTransport
+
+/// One transaction at its coordinator, through all its attempts; see ``TransactionCoordinator``.
+final class Transaction {
+  var late: (([UInt8]) -> Void)?
+  /// Runs between the votes and the decision.
+  var whileLocked: ((@escaping () -> Void) -> Void)?
+
+  private let program: TransactionProgram
+  private let retries: Retries
+  private let coordinator: TransactionCoordinator
+  private let done: TransactionCoordinator.Completion
+  private var hints = TransactionPlan.Hints()
+  private var turn: LocalContention.Turn?
+  /// For how many milliseconds participants wait for this coordinator.
+  private var lockTimeout = 1000
+
+  /// Larger loans are first reported, because their shard may be the better home.
+  private static let smallLoanBytes = 32 << 10
+  /// After so many retries a key may expire during the transaction, which might never end otherwise.
+  private static let expiryRetriesMax = 3
+
+  /// One attempt.
+  private final class Round {
+    let plan: TransactionPlan
+    let attempt: Attempt
+    /// By part; `nil` for the home, and for a participant that has not answered.
+    var votes: [StepResult?]
+    var failure: Outcome?
+
+    init(_ plan: TransactionPlan, _ attempt: Attempt) {
+      (self.plan, self.attempt) = (plan, attempt)
+      votes = Array(repeating: nil, count: plan.parts.count)
+    }
+
+    var participants: Range<Int> { 1..<plan.parts.count }
+  }
+
+  init(
+    _ program: TransactionProgram, _ retries: Retries,
+    _ done: @escaping TransactionCoordinator.Completion
+  ) {
+    (self.program, self.retries, self.done) = (program, retries, done)
+    coordinator = retries.coordinator
+  }
+
+  func start() {
+    guard var plan = makePlan() else { return }
+    if let shard = coordinator.contention.busiestShard(of: plan), shard != plan.home {
+      hints.contended = shard
+      plan = makePlan() ?? plan
+    }
+    turn = coordinator.contention.enter(plan, coordinator) { [self] in
+      retries.isOverdue ? finish(.timedOut) : attempt()
+    }
+    if turn?.isWaiting != true { prepare(plan) }
+  }
+
+  private func makePlan() -> TransactionPlan? {
+    coordinator.host.map { TransactionPlan(program, $0.table, hints, coordinator.list) }
+  }
+
+  private func attempt() {
+    if let plan = makePlan() { prepare(plan) }
+  }
+
+  private func prepare(_ plan: TransactionPlan) {
+    guard let host = coordinator.host else { return }
+    guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
+      leaveQueue()
+      if !retries.schedule(after: nil, attempt) { finish(.failed(.notDone(.noLeader))) }
+      return
+    }
+    let round = Round(
+      plan,
+      Attempt(
+        id: coordinator.nextID(), ticket: retries.ticket, time: host.time, author: program.author))
+    var left = round.participants.count
+    if left == 0 { return count(round) }
+    for index in round.participants {
+      let part = plan.parts[index]
+      let isLarge =
+        hints.loanBytes[part.shard] != nil || program.reassignment != nil || program.session != nil
+      let prepare = Prepare(
+        attempt: round.attempt, home: UInt32(plan.home), timeout: UInt32(clamping: lockTimeout),
+        loanBytesMax: UInt32(isLarge ? Loan.bytesMax : Self.smallLoanBytes), share: part.share)
+      coordinator.send(.prepare, prepare, to: part.shard) { [self] outcome, vote in
+        round.votes[index] = vote
+        if case .notDone = outcome { round.failure = outcome }
+        left -= 1
+        if left == 0 { count(round) }
+      }
+    }
+  }
+
+  /// Goes on once all participants have voted.
+  private func count(_ round: Round) {
+    var (obstacle, loanBytes) = (StepResult.Status?.none, 0)
+    for index in round.participants {
+      guard let vote = round.votes[index] else { return retry(round, after: nil) }
+      let part = round.plan.parts[index]
+      loanBytes += vote.values.count
+      switch vote.status {
+      case .ok: continue
+      case .failed: return reject(round, vote.replies)
+      case .oversized:
+        if hints.loanBytes.updateValue(vote.number, forKey: part.shard) != nil {
+          loanBytes += Loan.bytesMax + 1
+        }
+      case .conflict: hints.contended = hints.contended ?? part.shard
+      default: break
+      }
+      if obstacle == nil || obstacle == .conflict { obstacle = vote.status }
+    }
+    if loanBytes > Loan.bytesMax {
+      return reject(round, round.plan.parts[0].share.failure(Loan.tooLarge))
+    }
+    if let obstacle { return retry(round, after: obstacle) }
+    guard let whileLocked else { return decide(round) }
+    whileLocked { [self] in decide(round) }
+  }
+
+  /// A numbered transaction may have been executed before, which only its home knows.
+  private func reject(_ round: Round, _ reply: [UInt8]) {
+    if program.session != nil { return decide(round, failure: reply) }
+    release(round, keepingClaims: false)
+    finish(.rejected(reply))
+  }
+
+  private func decide(_ round: Round, failure: [UInt8]? = nil) {
+    let plan = round.plan
+    var decide = Decide(
+      attempt: round.attempt, share: plan.parts[0].share, context: program.context,
+      mayRelocate: plan.mayRelocate)
+    let votes = round.participants.map { failure == nil ? round.votes[$0]! : StepResult() }
+    decide.participants = zip(plan.parts.dropFirst(), votes).map { part, vote in
+      Participant(
+        shard: UInt32(part.shard), slot: vote.slot, loans: part.share.loans, values: vote.values,
+        hasWrites: part.hasWrites,
+        replacesAll: part.replacesAll, replies: program.session == nil ? [] : vote.replies)
+    }
+    decide.session = program.session.map {
+      SessionCall(
+        numbers: $0, slot: UInt32(plan.sessionSlot.rawValue), layout: plan.layout, failure: failure)
+    }
+    if program.form != .pipeline, retries.count < Self.expiryRetriesMax,
+      let end = votes.map(\.validUntil).min()
+    {
+      decide.validUntil = votes.allSatisfy { $0.number < end } ? end : 0
+    }
+    if program.form == .command, plan.isDivided {
+      decide.undo = votes.contains(where: \.hasError) ? .always : .onError
+    }
+    let late = { [self] (result: StepResult?) in
+      // Without a reply it may still have committed, so the participants must ask the home.
+      if let result { conclude(round, result) }
+      self.late?(result?.status == .ok ? reply(round, result!) : [])
+    }
+    coordinator.send(.decide, decide, to: plan.home, late: late) { [self] outcome, result in
+      guard let result else {
+        if outcome != .unknown { release(round, keepingClaims: false) }
+        return finish(.failed(outcome))
+      }
+      decided(round, result)
+    }
+  }
+
+  private func decided(_ round: Round, _ result: StepResult) {
+    guard [.ok, .undone, .failed].contains(result.status) || whileLocked != nil else {
+      if result.status == .needsKeys { hints.discovered += result.keys }
+      if result.status == .aborted { lockTimeout *= 2 }
+      return retry(round, after: result.status)
+    }
+    conclude(round, result)
+    finish(
+      result.status == .ok || result.status == .undone
+        ? .executed(reply(round, result)) : .rejected(result.replies))
+  }
+
+  private func reply(_ round: Round, _ result: StepResult) -> [UInt8] {
+    round.plan.layout.reply(program.form, round.votes.map { ($0 ?? result).replies })
+  }
+
+  /// Tells the participants the home's decision.
+  private func conclude(_ round: Round, _ result: StepResult) {
+    guard result.status == .ok else { return release(round, keepingClaims: false) }
+    if !round.participants.isEmpty { coordinator.counters.committed += 1 }
+    coordinator.commit(
+      Decision(id: round.attempt.id, slot: result.slot, writeBacks: result.writeBacks),
+      home: round.plan.home)
+    // Both lists have the same order.
+    var writers = result.writeBacks[...]
+    for part in round.plan.parts.dropFirst() {
+      if writers.first?.shard == UInt32(part.shard) {
+        writers.removeFirst()
+      } else {
+        coordinator.send(
+          .release, Release(id: round.attempt.id, ticket: retries.ticket), to: part.shard)
+      }
+    }
+  }
+
+  private func retry(_ round: Round, after status: StepResult.Status?) {
+    // The shard of a hint may have been merged away.
+    if status == .moved { hints = TransactionPlan.Hints(discovered: hints.discovered) }
+    let isScheduled = round.failure == nil && retries.schedule(after: status, attempt)
+    release(round, keepingClaims: isScheduled && status == .conflict)
+    if status == nil || status == .stalled { leaveQueue() }
+    if isScheduled { return }
+    finish(status == nil ? .failed(round.failure ?? .notDone(.noLeader)) : .timedOut)
+  }
+
+  private func release(_ round: Round, keepingClaims: Bool) {
+    let release = Release(id: round.attempt.id, ticket: retries.ticket, keepsClaim: keepingClaims)
+    for (index, part) in round.plan.parts.enumerated() {
+      let mayHaveClaim = index > 0 || retries.count > 0
+      if round.votes[index]?.status == .ok || !keepingClaims && mayHaveClaim {
+        coordinator.send(.release, release, to: part.shard)
+      }
+    }
+  }
+
+  private func leaveQueue() {
+    if let turn = turn.take() { coordinator.contention.leave(turn, coordinator) }
+  }
+
+  private func finish(_ result: TransactionResult) {
+    leaveQueue()
+    done(result)
+  }
+}
+
+extension StepResult {
+  fileprivate var hasError: Bool {
+    var hasError = false
+    let replies = replies
+    _ = SizedItems.forEach(replies.rawSpan) {
+      if !$0.isEmpty, $0.byte(0) == UInt8(ascii: "-") { hasError = true }
+    }
+    return hasError
+  }
+}

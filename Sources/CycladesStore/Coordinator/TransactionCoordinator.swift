@@ -1,0 +1,246 @@
+package import CycladesStateMachine
+package import CycladesTransport
+
+/// The way from a coordinator to the shards.
+package protocol TransactionHost: AnyObject {
+  var table: SlotTable { get }
+  /// The cluster time, in milliseconds since 1970.
+  var time: UInt64 { get }
+  var now: Instant { get }
+
+  /// Whether a shard has a leader, and the cluster has version 5.
+  func isReachable(_ shard: Int) -> Bool
+
+  /// Submits a step at most once. A node's writes to one shard are applied in their order.
+  ///
+  /// - Parameter late: gets the reply, or nothing if there is none, after an unknown outcome.
+  func submit(
+    _ step: [UInt8], to shard: Int, isWrite: Bool, late: (([UInt8]) -> Void)?,
+    _ done: @escaping (Outcome, [UInt8]) -> Void)
+
+  func schedule(after delay: Duration, _ body: @escaping () -> Void)
+
+  /// A shard with these patterns of `--keep-together` does not own a key that `table` gives it.
+  func refreshTable(keeping patterns: [[UInt8]])
+}
+
+/// How a transaction has ended.
+package enum TransactionResult {
+  /// It was executed. A pipeline has one sized reply for each command.
+  case executed([UInt8])
+  /// It was not executed now, and this is the reply.
+  case rejected([UInt8])
+  /// It was not executed, because its keys stayed locked.
+  case timedOut
+  case failed(Outcome)
+
+  /// The completion of a command.
+  package var completion: (outcome: Outcome, reply: [UInt8]) {
+    switch self {
+    case .executed(let reply), .rejected(let reply): (.done, reply)
+    case .timedOut:
+      (
+        .done,
+        Array(
+          "-TRYAGAIN a key is locked by a transaction, or is moving to another shard; not executed\r\n"
+            .utf8)
+      )
+    case .failed(let outcome): (outcome, [])
+    }
+  }
+}
+
+/// Runs commands whose keys are in several shards, by two-phase commit. Each reactor has one.
+///
+/// ```
+///   participants      prepare: lock, run on trial, lend values                 commit: write, unlock
+///   home                                   decide: run, record the decision                 forget
+///   client                                                              reply
+/// ```
+///
+/// One of the shards is the *home*. The transaction commits with `decide` in the home's log, at which
+/// moment all its other keys are locked. That moment lies between request and reply, which makes
+/// transactions strictly serializable.
+///
+/// The coordinator stores nothing. If it dies, the participants ask the home
+/// (``TransactionRecovery``). Nobody waits while holding a lock, so there is no deadlock: after a
+/// conflict all locks are released, and a ``Claim`` lets the oldest transaction succeed next time.
+package final class TransactionCoordinator {
+  package typealias Completion = (TransactionResult) -> Void
+
+  /// Counts since the start.
+  package struct Counters: Sendable {
+    package var committed = 0, conflicts = 0, timeouts = 0, recovered = 0
+
+    package init() {}
+  }
+
+  package internal(set) var counters = Counters()
+  /// `nil` once the node has stopped.
+  private(set) var host: (any TransactionHost)?
+  let timeout: Duration
+  let plantedBug: TransactionBug?
+  let list = ArgumentList()
+  let contention = LocalContention()
+  private let pipelines = PipelineBatcher()
+  private var lastID: TransactionID
+  /// By home, the decisions that all participants have applied.
+  private var applied: [Int: Forget] = [:]
+
+  private static let forgetDelay = Duration.milliseconds(50)
+
+  /// - Parameter id: random, so that no other coordinator ever has it.
+  package init(
+    _ host: any TransactionHost, id: UInt64, timeout: Duration, plantedBug: TransactionBug? = nil
+  ) {
+    (self.host, self.timeout, self.plantedBug) = (host, timeout, plantedBug)
+    lastID = TransactionID(coordinator: id)
+  }
+
+  /// Abandons all transactions, and breaks the reference cycles through them.
+  package func release() {
+    host = nil
+    contention.removeAll()
+    pipelines.removeAll()
+  }
+
+  /// Runs a packed command or transaction, wherever its keys are.
+  ///
+  /// - Parameters:
+  ///   - shard: the shard that has deferred it, if one has.
+  ///   - mayWait: whether to retry until the timeout.
+  ///   - late: gets the reply, or nothing if it was not executed, after an unknown outcome.
+  package func run(
+    _ packed: [UInt8], deferredBy shard: Int? = nil, mayWait: Bool = true,
+    late: (([UInt8]) -> Void)? = nil,
+    _ done: @escaping Completion
+  ) {
+    guard let program = TransactionProgram(packed, list) else {
+      return done(.rejected(StepResult.malformed.replies))
+    }
+    let retries = Retries(self, mayWait: mayWait)
+    if let retry = ShardRetry(packed, program, deferredBy: shard, retries, late: late, done) {
+      return retry.attempt()
+    }
+    let transaction = Transaction(program, retries, done)
+    transaction.late = late
+    guard program.isPlainRead, shard == nil else { return transaction.start() }
+    ValidatedRead(program, retries) { result, stale in
+      if let result, !stale.contains(true) { done(result) } else { transaction.start() }
+    }.attempt()
+  }
+
+  /// Runs some of a connection's commands in their order, after `flush`. All must be
+  /// ``Command/isPipelinable``. If they are rejected, fewer at a time may succeed.
+  package func run(
+    pipeline: [[UInt8]], isDeferred: Bool, mayWait: Bool, _ done: @escaping Completion
+  ) {
+    pipelines.add(pipeline, isAlone: isDeferred || !mayWait, Retries(self, mayWait: mayWait), done)
+  }
+
+  /// Whether the first keys of some pipelinable commands are in several shards.
+  package func crossesShards(_ commands: [[UInt8]]) -> Bool {
+    let first = commands.first.flatMap(firstShard)
+    return commands.contains { firstShard(of: $0) != first }
+  }
+
+  /// The shard of a pipelinable command's first key.
+  package func firstShard(of packed: [UInt8]) -> Int? {
+    guard let table = host?.table, PackedCommand.decode(packed.rawSpan, into: list) != nil,
+      list.count > 0
+    else { return nil }
+    return table.shard(of: Arguments(packed.rawSpan, list)[0])
+  }
+
+  /// Starts the pipelines that were added since the last call.
+  package func flush() { pipelines.flush(self) }
+
+  /// Locks all shards against writes, at a moment when no transaction is half applied.
+  ///
+  /// - Parameters:
+  ///   - body: runs while they are locked, and unlocks them by calling its argument within a second.
+  ///   - done: says whether `body` ran, and the locks lasted.
+  package func withConsistentCut(
+    _ body: @escaping (@escaping () -> Void) -> Void, done: @escaping (Bool) -> Void
+  ) {
+    let transaction = Transaction(TransactionProgram(form: .cut), Retries(self)) {
+      if case .executed = $0 { done(true) } else { done(false) }
+    }
+    transaction.whileLocked = body
+    transaction.start()
+  }
+
+  /// Moves the keys that match some patterns to the first shard, now and in future.
+  package func keepTogether(_ patterns: [[UInt8]], _ done: @escaping Completion) {
+    Transaction(
+      TransactionProgram(reassignment: Reassignment(patterns: patterns)), Retries(self), done
+    )
+    .start()
+  }
+
+  /// Merges the two shards that have some slots into the first.
+  package func merge(_ slots: Range<Int>, round: UInt32, _ done: @escaping Completion) {
+    Transaction(
+      TransactionProgram(reassignment: Reassignment(slots: slots, round: round)), Retries(self),
+      done
+    ).start()
+  }
+
+  /// Asks a shard's leader for its size; `nil` unless the shard is cold.
+  package func measure(_ shard: Int, _ done: @escaping (Int?) -> Void) {
+    send(.measure, [UInt8](), to: shard, isWrite: false) { _, result in
+      done(result.flatMap { $0.status == .ok ? Int(clamping: $0.number) : nil })
+    }
+  }
+
+  // MARK: - Steps
+
+  func nextID() -> TransactionID {
+    lastID.number += 1
+    return lastID
+  }
+
+  /// Submits a step. The result is `nil` unless the outcome is done.
+  func send(
+    _ step: TransactionStep, _ record: some BinaryRecord, to shard: Int, isWrite: Bool = true,
+    late: ((StepResult?) -> Void)? = nil, _ done: @escaping (Outcome, StepResult?) -> Void
+  ) {
+    let late = late.map { late in { (reply: [UInt8]) in late(StepResult(decoding: reply.rawSpan)) }
+    }
+    host?.submit(step.packed(record), to: shard, isWrite: isWrite, late: late) {
+      [self] outcome, reply in
+      let result = outcome == .done ? StepResult(decoding: reply.rawSpan) ?? .malformed : nil
+      if let result, result.status == .moved { host?.refreshTable(keeping: result.keys) }
+      done(outcome, result)
+    }
+  }
+
+  /// Submits a write whose loss ``TransactionRecovery`` would repair.
+  func send(_ step: TransactionStep, _ record: some BinaryRecord, to shard: Int) {
+    host?.submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
+  }
+
+  /// Sends a decision to its participants, and has the home forget it if all have applied it.
+  func commit(_ decision: Decision, home: Int) {
+    let (id, count) = (decision.id, decision.writeBacks.count)
+    var commits: [LogEntryID] = []
+    for writeBack in decision.writeBacks {
+      let shard = writeBack.shard
+      send(.commit, Commit(id: id, decidedAt: decision.slot, writeBack: writeBack), to: Int(shard))
+      { [self] _, result in
+        guard let result, result.status == .ok else { return }
+        commits.append(LogEntryID(shard: shard, slot: result.slot))
+        if commits.count == count { forget(id, after: commits, home: home) }
+      }
+    }
+  }
+
+  private func forget(_ id: TransactionID, after commits: [LogEntryID], home: Int) {
+    applied[home, default: Forget()].ids.append(id)
+    applied[home]?.commits += commits
+    guard applied[home]?.ids.count == 1 else { return }
+    host?.schedule(after: Self.forgetDelay) { [self] in
+      if let forget = applied.removeValue(forKey: home) { send(.forget, forget, to: home) }
+    }
+  }
+}

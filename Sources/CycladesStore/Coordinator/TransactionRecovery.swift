@@ -1,0 +1,57 @@
+internal import CycladesStateMachine
+
+/// Finishes the transactions whose coordinator is gone. Each shard's leader does it for that shard.
+///
+/// A participant never unlocks on a timeout alone: it asks the home, which either has the decision or
+/// aborts the attempt. A home resends the decisions that it still has.
+package final class TransactionRecovery {
+  package static let interval = Duration.milliseconds(intervalMilliseconds)
+  private static let intervalMilliseconds: UInt32 = 200
+  private static let decisionTimeout: UInt32 = 1000
+
+  private let coordinator: TransactionCoordinator
+  /// By shard, for how many milliseconds each transaction has been open. They are counted in calls of
+  /// `check`, which do not happen while the reactor is stalled.
+  private var ages: [Int: [TransactionID: UInt32]] = [:]
+
+  package init(_ coordinator: TransactionCoordinator) { self.coordinator = coordinator }
+
+  /// Call at every `interval` with the shards that this reactor leads.
+  package func check(_ shards: [(number: Int, store: StoreShard)]) {
+    let before = ages
+    ages = [:]
+    for (number, store) in shards where store.openTransactionCount > 0 {
+      func isOverdue(_ id: TransactionID, _ timeout: UInt32) -> Bool {
+        let age = before[number]?[id].map { $0 + Self.intervalMilliseconds } ?? 0
+        if age < timeout { ages[number, default: [:]][id] = age }
+        return age >= timeout
+      }
+      let state = store.participant.snapshot()
+      for (id, prepared) in state.prepared.sorted(by: { $0.key < $1.key })
+      where isOverdue(id, prepared.timeout) {
+        resolve(prepared.attempt, of: number, at: Int(prepared.home))
+      }
+      for (id, decision) in state.decisions.sorted(by: { $0.key < $1.key })
+      where isOverdue(id, Self.decisionTimeout) {
+        coordinator.commit(decision, home: number)
+      }
+    }
+  }
+
+  private func resolve(_ attempt: Attempt, of shard: Int, at home: Int) {
+    let release = Release(id: attempt.id, ticket: attempt.ticket)
+    if coordinator.plantedBug == .unlockOnTimeout {
+      return coordinator.send(.release, release, to: shard)
+    }
+    coordinator.send(.resolve, attempt.id, to: home) { [coordinator] _, result in
+      guard let result, result.status != .failed else { return }
+      coordinator.counters.recovered += 1
+      if let writeBack = result.writeBacks.first(where: { $0.shard == shard }) {
+        coordinator.send(
+          .commit, Commit(id: attempt.id, decidedAt: result.slot, writeBack: writeBack), to: shard)
+      } else {
+        coordinator.send(.release, release, to: shard)
+      }
+    }
+  }
+}

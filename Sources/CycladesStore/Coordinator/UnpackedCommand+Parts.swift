@@ -1,0 +1,84 @@
+internal import CycladesStateMachine
+
+// How commands divide among shards, and how much of a key they need if they do not.
+extension UnpackedCommand {
+  /// The parts of a command that each shard can run for its own keys.
+  struct Division {
+    let join: ReplyLayout.Join
+    /// The arguments of a part, given the positions of its keys.
+    let words: ([Int]) -> [[UInt8]]
+  }
+
+  /// `nil` if it must see all its keys at once.
+  ///
+  /// - Parameter isAlone: whether an error in one part may abort the transaction.
+  func division(isAlone: Bool) -> Division? {
+    guard let command, let first = positions.first, let last = positions.last else { return nil }
+    let words = words
+    if !isAlone, positions.contains(where: { words[$0].count > StoreLimits.keyBytesMax }) {
+      return nil
+    }
+    if case .keys(let join) = command.scope {
+      let step = command.keys?.step ?? 1
+      return Division(join: .init(join)) { $0.flatMap { words[$0..<$0 + step] } }
+    }
+    if command.name == "xread" || command.name == "xreadgroup" && isAlone {
+      let count = positions.count
+      guard first + 2 * count == words.count else { return nil }
+      return Division(join: .streams) {
+        Array(words[..<first]) + [words[$0[0]], words[$0[0] + count]]
+      }
+    }
+    guard command === Command.setManyWithOptions, integer(at: 0) == positions.count,
+      !(last + 2..<words.count).contains(where: { has("NX", at: $0) || has("XX", at: $0) })
+    else { return nil }
+    return Division(join: .anyOne) { positions in
+      [Array(String(positions.count).utf8)] + positions.flatMap { words[$0...$0 + 1] }
+        + words[(last + 2)...]
+    }
+  }
+
+  var isScript: Bool { command?.flags.contains(.script) == true }
+
+  /// Whether it may use keys that are not among its arguments. It then runs at the home.
+  var namesKeysItself: Bool {
+    isScript
+      || command?.name.hasPrefix("sort") == true
+        && words.indices.contains { has("BY", at: $0) || has("GET", at: $0) }
+  }
+
+  /// Its keys, and the name that MOVE gives its key.
+  var usedKeys: [[UInt8]] {
+    guard command?.name == "move", let database = integer(at: 1),
+      (0..<KeyName.databaseCount).contains(database)
+    else { return keys }
+    return keys + [KeyName.kept(KeyName.own(words[0]), in: database)]
+  }
+
+  /// The least loan of one of its keys, if no other command uses that key.
+  func loan(of key: [UInt8], ordinal: Int) -> Loan {
+    var loan = Loan(key: key, isWritable: command?.isReadOnly == false)
+    let options = (positions.last ?? 0) + 1
+    switch command?.name {
+    case "blpop": loan.extent = .listHead
+    case "brpop": loan.extent = .listTail
+    case "bzpopmin": loan.extent = .lowestScores
+    case "bzpopmax": loan.extent = .highestScores
+    case "rpoplpush", "brpoplpush": loan.extent = ordinal == 0 ? .listTail : .listHead
+    case "lmove", "blmove": loan.extent = has("LEFT", at: 2 + ordinal) ? .listHead : .listTail
+    case "smove": (loan.extent, loan.member) = (.setMember, words[2])
+    case "lmpop", "blmpop":
+      loan.extent = has("LEFT", at: options) ? .listHead : .listTail
+      loan.count = UInt32(clamping: integer(at: options + 2) ?? 1)
+    case "zmpop", "bzmpop":
+      loan.extent = has("MIN", at: options) ? .lowestScores : .highestScores
+      loan.count = UInt32(clamping: integer(at: options + 2) ?? 1)
+    default:
+      guard let uses = command?.keys?.uses, command?.group != .stream else { break }
+      let use = uses[min(ordinal, uses.count - 1)]
+      if use.hasPrefix("OW") { loan.extent = .presence }
+      if use.hasPrefix("RO") { loan.isWritable = false }
+    }
+    return loan
+  }
+}

@@ -1,0 +1,73 @@
+internal import CycladesStateMachine
+
+/// Reads keys of several shards as of one moment, without locks or log entries.
+///
+/// It reads all shards, and then asks each whether one of the keys has changed or is locked. If not, all
+/// values were current between the two rounds. Otherwise the caller reads again under shared locks.
+///
+/// DBSIZE, KEYS and RANDOMKEY take only the first round. They see every acknowledged write, but may see
+/// part of a concurrent one.
+final class ValidatedRead {
+  /// Gets `nil` if it cannot answer, and otherwise whether the reply to each command may be stale.
+  typealias Completion = (TransactionResult?, _ stale: [Bool]) -> Void
+
+  private let program: TransactionProgram
+  private let retries: Retries
+  private let done: Completion
+  /// By shard, the log slot at which it first had locks.
+  private var horizons: [Int: UInt64] = [:]
+
+  init(_ program: TransactionProgram, _ retries: Retries, _ done: @escaping Completion) {
+    (self.program, self.retries, self.done) = (program, retries, done)
+  }
+
+  func attempt() {
+    let coordinator = retries.coordinator
+    guard let host = coordinator.host else { return }
+    let plan = TransactionPlan(program, host.table, .init(), coordinator.list)
+    if plan.hasLoans { return done(nil, []) }
+    guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else { return retry(after: nil) }
+    let reads = plan.parts.map { ShareRead(share: $0.share, horizon: horizons[$0.shard] ?? .max) }
+    ask(plan, reads) { [self] results in
+      for (part, result) in zip(plan.parts, results) where result.status == .conflict {
+        horizons[part.shard] = horizons[part.shard] ?? result.slot
+      }
+      if let other = results.first(where: { $0.status != .ok }) {
+        return other.status == .failed
+          ? done(.rejected(other.replies), []) : retry(after: other.status)
+      }
+      let reply = TransactionResult.executed(
+        plan.layout.reply(program.form, results.map(\.replies)))
+      if program.form == .command && plan.uses.isEmpty || coordinator.plantedBug == .unvalidatedRead
+      {
+        return done(reply, program.commands.map { _ in false })
+      }
+      ask(
+        plan, zip(plan.parts, results).map { ShareRead(share: $0.share, unchangedSince: $1.slot) }
+      ) { [self] in
+        done(reply, plan.layout.marked($0.map(\.values)))
+      }
+    }
+  }
+
+  private func retry(after status: StepResult.Status?) {
+    if retries.schedule(after: status, attempt) { return }
+    done(status == nil ? .failed(.notDone(.noLeader)) : .timedOut, [])
+  }
+
+  private func ask(
+    _ plan: TransactionPlan, _ reads: [ShareRead], _ next: @escaping ([StepResult]) -> Void
+  ) {
+    var results = [StepResult](repeating: StepResult(), count: reads.count)
+    var (left, failure) = (reads.count, Outcome?.none)
+    for (index, read) in reads.enumerated() {
+      retries.coordinator.send(.read, read, to: plan.parts[index].shard, isWrite: false) {
+        [self] outcome, result in
+        if let result { results[index] = result } else { failure = outcome }
+        left -= 1
+        guard left == 0 else { return }
+        if let failure { done(.failed(failure), []) } else { next(results) }
+      }
+    }
+  }
+}

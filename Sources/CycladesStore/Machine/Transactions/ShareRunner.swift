@@ -1,0 +1,228 @@
+internal import CycladesStateMachine
+
+/// The result of running the commands of a share.
+struct ShareRun {
+  var replies = Reply()
+  /// The commands that have written.
+  var redo = Reply()
+  var hasError = false
+  /// The reply to the client if a limit has stopped the share.
+  var failure: [UInt8]?
+}
+
+/// Runs a shard's part of a transaction: on trial, for good, or as a read.
+struct ShareRunner {
+  let store: StoreShard
+
+  /// How far before log time a transaction may run, in milliseconds.
+  private static let lagMax: UInt64 = 250
+  /// A pipeline with more replies than this from one shard runs in smaller pieces.
+  private static let pipelineReplyBytesMax = 4 << 20
+
+  /// The reply to a step with keys that this shard does not own.
+  var moved: StepResult {
+    StepResult(status: .moved, keys: store.shard.ownership.assignment.patterns)
+  }
+
+  /// Finds the keys of a share; `nil` if this shard does not own them all.
+  func survey(_ share: Share, mayWrite: Bool) -> KeyLocation? {
+    var location = KeyLocation(
+      footprint: Footprint(),
+      validUntil: mayWrite && store.shard.table.nextDeadline != nil ? .max : nil)
+    var readsWhole = false
+    let commands = share.commands
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      guard let header = PackedCommand.decode(bytes, into: store.inner),
+        let command = Command.coded(header.code)
+      else { return }
+      guard command.hasKeySpec else {
+        readsWhole = readsWhole || command.isReadOnly
+        return store.locateWhole(isWrite: !command.isReadOnly, &location)
+      }
+      store.locateKeys(of: command, Arguments(bytes, store.inner), mayWrite: mayWrite, &location)
+    }
+    for (index, key) in share.watched.enumerated() where index % 2 == 0 {
+      store.locate(key.rawSpan, mayWrite: false, &location)
+    }
+    for loan in share.loans {
+      let key = loan.key
+      store.locate(key.rawSpan, mayWrite: loan.isWritable, &location)
+    }
+    if share.form == .cut, store.plantedBug != .cutIgnoresLocks {
+      store.locateWhole(isWrite: false, &location)
+    }
+    if share.reassignment != nil {
+      guard store.shard.ownership.departing == nil else { return nil }
+      store.locateWhole(isWrite: true, &location)
+    }
+    guard location.elsewhere == nil, store.shard.ownership.isOwner,
+      location.footprint?.whole == .unused || store.shard.ownership.mayBe(share.slots),
+      // Replicas count leftover keys at their own pace.
+      !(readsWhole && mayWrite && store.shard.ownership.hasLeftoverKeys)
+    else { return nil }
+    return location
+  }
+
+  /// The reply to EXEC if a watched key has changed.
+  func watchFailure(of share: Share, at time: UInt64) -> [UInt8]? {
+    for index in stride(from: 1, to: share.watched.count, by: 2) {
+      let (key, version) = (share.watched[index - 1], share.watched[index])
+      if let now = store.shard.version(ofWatched: key.rawSpan, at: time),
+        now == version.rawSpan.integer
+      {
+        continue
+      }
+      var reply = Reply()
+      reply.appendNullArray(share.version)
+      return reply.bytes
+    }
+    return nil
+  }
+
+  /// The time at which an attempt runs here. Normally it is the same in all shards, so that keys
+  /// with the same TTL expire together. An earlier time would revive keys that wait to be removed.
+  func time(of attempt: Attempt) -> UInt64 {
+    let now = store.logTime
+    let mayLag =
+      attempt.time < now && now - attempt.time <= Self.lagMax && !store.shard.table.hasExpiredKeys
+    return mayLag ? max(attempt.time, store.shard.ownership.time) : now
+  }
+
+  /// Runs `body` with the table's time set back.
+  func at<Result>(_ time: UInt64, _ context: ApplyContext, _ body: (ApplyContext) -> Result)
+    -> Result
+  {
+    let now = store.logTime
+    store.shard.table.takeOver(at: time)
+    defer { store.shard.table.takeOver(at: now) }
+    var context = context
+    context.time = time
+    return body(context)
+  }
+
+  /// Runs the commands of a share, within the limits of a transaction.
+  ///
+  /// - Parameter seed: set for a trial run.
+  func run(_ share: Share, _ context: ApplyContext, mayWrite: Bool, seed: UInt64? = nil) -> ShareRun
+  {
+    var (run, budget, reply) = (ShareRun(), WorkBudget(), Reply())
+    let limit = share.form == .pipeline ? Self.pipelineReplyBytesMax : store.replyBytesMax
+    let commands = share.commands
+    store.warm(commands.rawSpan)
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      guard run.failure == nil else { return }
+      guard let header = PackedCommand.decode(bytes, into: store.inner),
+        let command = Command.coded(header.code),
+        command.accepts(argumentCount: store.inner.count + 1)
+      else { return run.failure = StepResult.malformed.replies }
+      let arguments = Arguments(bytes, store.inner)
+      reply.removeAll()
+      guard budget.admits(store.cost(of: command, arguments, in: header.database)) else {
+        reply.append(.transactionTooCostly, store.clusterVersion)
+        return run.failure = reply.bytes
+      }
+      let refusedBefore = store.refusedReplies
+      if let seed {
+        store.shard.scope.seed = command.isReadOnly ? nil : seed &+ UInt64(run.redo.byteCount)
+      }
+      store.shard.table.releaseViews()
+      if seed == nil, let meter = store.shard.observers.meter { _ = meter.begin(bytes) }
+      store.perform(
+        header, arguments, context, mayWrite: mayWrite, room: max(0, limit - run.replies.byteCount),
+        &reply)
+      guard store.refusedReplies == refusedBefore, !store.shard.isScriptStopped else {
+        return run.failure = share.failure(reply.bytes)
+      }
+      run.replies.append(sized: reply.bytes)
+      if reply.bytes.first == UInt8(ascii: "-") {
+        run.hasError = true
+      } else if seed != nil, !command.isReadOnly {
+        run.redo.append(littleEndian: UInt32(bytes.byteCount))
+        run.redo.append(bytes)
+      }
+    }
+    return run
+  }
+
+  /// The result of a share of small SETs and MSETs, which needs no trial; `nil` for any other.
+  func blindRun(_ share: Share) -> ShareRun? {
+    var (run, isBlind) = (ShareRun(), !store.isFull)
+    let (commands, limit) = (
+      share.commands, min(StoreLimits.keyBytesMax, store.shard.valueBytesMax)
+    )
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      guard isBlind, bytes.byteCount <= limit,
+        let code = PackedCommand.decode(bytes, into: store.inner)?.code,
+        code == StoreShard.setCode && store.inner.count == 2 || code == StoreShard.setManyCode
+      else { return isBlind = false }
+      run.replies.append("\u{5}\0\0\0+OK\r\n")
+    }
+    guard isBlind else { return nil }
+    run.redo.append(contentsOf: commands)
+    return run
+  }
+
+  /// Runs the home's share with the borrowed keys in the table, and undoes it unless it succeeds.
+  func runWithLoans(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+    let (author, wrapper) = (decide.attempt.author, decide.context)
+    if PackedCommand.decode(wrapper.rawSpan, into: store.wrapped) != nil {
+      var error = Reply()
+      guard store.enterContext(Arguments(wrapper.rawSpan, store.wrapped), &error) else {
+        return .failed(error.bytes)
+      }
+    }
+    defer { store.leaveContext() }
+    store.shard.observers.events.author = CommandAuthor(author.rawSpan)
+    _ = store.shard.beginCheckpoint()
+    var result = StepResult.malformed
+    defer { result.status == .ok ? store.shard.endCheckpoint() : store.shard.rollBack() }
+    guard let borrowed = store.shard.borrow(from: decide.participants) else { return result }
+    defer { store.shard.stopBorrowing(removingKeys: store.plantedBug != .keepsBorrowedKeys) }
+    let run = run(decide.share, context, mayWrite: true)
+    if store.shard.scope.hasMetLock {
+      result = StepResult(status: .conflict)
+    } else if !store.shard.scope.missing.isEmpty, run.failure == nil || decide.mayRelocate {
+      Coverage.mark(.scriptMissedKeys)
+      result = StepResult(status: .needsKeys, keys: store.shard.scope.missing)
+    } else if let failure = run.failure {
+      result = .failed(failure)
+    } else if decide.undo == .always || decide.undo == .onError && run.hasError {
+      result = StepResult(status: .undone, replies: run.replies.bytes)
+    } else if let writeBacks = store.shard.writeBacks(to: decide.participants, since: borrowed) {
+      result = StepResult(replies: run.replies.bytes, writeBacks: writeBacks)
+    } else {
+      result = .failed(decide.share.failure(Loan.tooLarge))
+    }
+    return result
+  }
+
+  /// Applies the writes of a committed transaction.
+  func redo(_ commands: [UInt8], _ context: ApplyContext, seed: UInt64) {
+    var (offset, reply) = (0, Reply())
+    store.warm(commands.rawSpan)
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      defer { offset += 4 + bytes.byteCount }
+      reply.removeAll()
+      if let meter = store.shard.observers.meter { _ = meter.begin(bytes) }
+      if store.shard.changes == nil,
+        store.performPlain(bytes, mayWrite: true, isFull: false, &reply)
+      {
+        return
+      }
+      guard let header = PackedCommand.decode(bytes, into: store.inner),
+        let command = Command.coded(header.code)
+      else { return }
+      let arguments = Arguments(bytes, store.inner)
+      // A migration may have sent these keys since they were locked.
+      for position in command.keyPositions(ofPacked: arguments) {
+        store.shard.noteChange(of: arguments[position])
+      }
+      store.shard.scope.seed = seed &+ UInt64(offset)
+      store.perform(header, arguments, context, mayWrite: true, &reply)
+    }
+  }
+}
+
+extension Shard {
+  fileprivate var isScriptStopped: Bool { checkpoint?.isStopped == true }
+}

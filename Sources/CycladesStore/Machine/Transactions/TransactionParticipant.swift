@@ -1,0 +1,341 @@
+internal import CycladesStateMachine
+internal import CycladesTransport
+
+/// A shard's side of two-phase commit. Commands see only the locks that it takes.
+///
+/// At prepare it runs its commands on trial and undoes them, so the coordinator has all replies before
+/// the decision. At commit it runs the writes again. They have the same effect, because their keys
+/// were locked, and time and random numbers are those of the trial.
+///
+/// The home's log has the decision: `decide` commits an attempt, or an earlier `resolve` has aborted
+/// it. The home's own keys are never locked.
+final class TransactionParticipant {
+  private unowned var store: StoreShard!
+  private let guardedState = Guarded(TransactionState())
+  /// Reads are not logged, so their fences are this replica's own.
+  private let readFences = Guarded(Fences())
+
+  private var state: TransactionState {
+    _read { yield guardedState.value }
+    _modify { yield &guardedState.value }
+  }
+  private var shares: ShareRunner { ShareRunner(store: store) }
+  private var reassigner: KeyReassigner { KeyReassigner(store: store) }
+
+  /// Called once, by the shard that owns this participant.
+  func attach(to store: StoreShard) { self.store = store }
+
+  // MARK: - For the rest of the shard
+
+  var digest: UInt64 { state.digest }
+
+  /// The number of transactions that hold locks here, and of decisions that others may still need.
+  var openCount: Int { state.prepared.count + state.decisions.count }
+
+  /// Whether a prepared transaction moves keys of this shard for good.
+  var isReassigning: Bool { state.prepared.values.contains { $0.reassignment != nil } }
+
+  func hasWriters(upTo slot: UInt64) -> Bool { state.hasWriters(upTo: slot) }
+
+  func holdsExpiredKey(at time: UInt64) -> Bool { state.holdsExpiredKey(at: time) }
+
+  /// Keeps new transactions from locking any key, so that a split can freeze its slots.
+  func claimWholeShard() { state.claim(Footprint(whole: .write), Ticket(), at: store.logTime) }
+
+  func dropWholeShardClaim() { state.dropClaim(Ticket()) }
+
+  /// Whether a command must be deferred, because an earlier one of its connection was.
+  @inline(__always)
+  func defers(_ tag: ConnectionTag, mayWrite: Bool) -> Bool {
+    mayWrite ? state.fences.defers(tag) : readFences.value.defers(tag)
+  }
+
+  func fence(_ tag: ConnectionTag, at time: UInt64, mayWrite: Bool) {
+    if mayWrite {
+      state.fences.connections[tag.connection] = time
+    } else {
+      readFences.value.connections[tag.connection] = time
+    }
+  }
+
+  /// Expires claims, fences and the record of recent writes, as log time advances from `previous`.
+  func expire(at time: UInt64, from previous: UInt64) {
+    state.expireClaims(at: time)
+    let lifetime = TransactionState.fenceLifetime
+    guard time / lifetime > previous / lifetime else { return }
+    state.fences.remove(before: time - lifetime)
+    readFences.value.remove(before: time - lifetime)
+    if let recent = store.shard.recentWrites, recent.lastReadAt + lifetime < time {
+      store.shard.recentWrites = nil
+    }
+  }
+
+  // MARK: - Snapshots, upgrades and recovery
+
+  /// A copy of the replicated state.
+  func snapshot() -> TransactionState { state }
+
+  func restore(_ snapshot: TransactionState) {
+    (state, store.shard.locks) = (snapshot, LockTable())
+    for prepared in snapshot.prepared.values { store.shard.locks.add(prepared.footprint) }
+  }
+
+  func rewriteDecisions(_ rewrite: (WriteBack) -> WriteBack) {
+    for var decision in state.decisions.values {
+      Coverage.mark(.upgradeWithOpenDecision)
+      decision.writeBacks = decision.writeBacks.map(rewrite)
+      state.record(decision)
+    }
+  }
+
+  /// Commits, outside the log, the prepared transactions that their homes have decided.
+  func commitDecided(group: UInt32, slot: UInt64, homes: (UInt32) -> TransactionParticipant?) {
+    for (id, prepared) in state.prepared {
+      let decision = homes(prepared.home)?.state.decisions[id]
+      guard let writeBack = decision?.writeBacks.first(where: { $0.shard == group }) else {
+        continue
+      }
+      _ = commit(
+        Commit(id: id, writeBack: writeBack),
+        ApplyContext(group: group, slot: slot, time: store.logTime))
+      store.shard.resetScope()
+    }
+  }
+
+  // MARK: - Steps
+
+  @inline(never)
+  func perform(
+    _ bytes: RawSpan, _ context: ApplyContext, mayWrite: Bool, _ reply: inout Reply
+  ) {
+    let offset = TransactionStep.headerBytes
+    guard bytes.byteCount >= offset, let step = TransactionStep(rawValue: bytes.byte(offset - 1)),
+      step == .retry || mayWrite == (step != .read && step != .measure)
+    else { return StepResult.malformed.encode(to: &reply) }
+    // The cluster map reaches a version a moment before its shards do.
+    if mayWrite {
+      store.shard.clusterVersion = max(store.shard.clusterVersion, VersionGate.transactions.version)
+    }
+    store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
+    defer { store.shard.resetScope() }
+    var result: StepResult? =
+      switch step {
+      case .prepare: Prepare(decoding: bytes, at: offset).map { prepare($0, context) }
+      case .decide: Decide(decoding: bytes, at: offset).map { decide($0, context) }
+      case .commit: Commit(decoding: bytes, at: offset).map { commit($0, context) }
+      case .release: Release(decoding: bytes, at: offset).map { release($0, context) }
+      case .resolve: TransactionID(decoding: bytes, at: offset).map(resolve)
+      case .forget: Forget(decoding: bytes, at: offset).map { forget($0, context) }
+      case .measure:
+        StepResult(
+          status: store.shard.observers.meter?.isCold == true ? .ok : .conflict,
+          number: UInt64(store.usedBytes))
+      case .retry: Retry(decoding: bytes, at: offset).map { retry($0, context, mayWrite: mayWrite) }
+      case .read: ShareRead(decoding: bytes, at: offset).map { shares.read($0, context) }
+      }
+    result?.slot = context.slot
+    (result ?? .malformed).encode(to: &reply)
+  }
+
+  private func retry(_ retry: Retry, _ context: ApplyContext, mayWrite: Bool) -> StepResult {
+    guard store.clusterVersion.has(.transactions) else { return shares.moved }
+    var reply = Reply()
+    (store.shard.scope.footprint, store.shard.scope.horizon) = (Footprint(), retry.horizon)
+    let command = retry.command
+    store.performUnwrapping(command.rawSpan, context, mayWrite: mayWrite, &reply)
+    if store.shard.deferral == .conflict, let footprint = store.shard.scope.footprint {
+      let status =
+        mayWrite ? state.claim(footprint, retry.ticket, at: context.time) : .conflict
+      return StepResult(status: status)
+    }
+    if mayWrite { state.dropClaim(retry.ticket) }
+    return store.shard.deferral == nil ? StepResult(replies: reply.bytes) : shares.moved
+  }
+
+  // MARK: - The steps of every participant
+
+  private func prepare(_ prepare: Prepare, _ context: ApplyContext) -> StepResult {
+    var attempt = prepare.attempt
+    let share = prepare.share
+    guard state.prepared[attempt.id] == nil else { return .malformed }
+    guard let location = shares.survey(share, mayWrite: true), let footprint = location.footprint
+    else {
+      return shares.moved
+    }
+    if location.isLocked || state.isClaimed(footprint, before: attempt.ticket) {
+      return StepResult(
+        status: state.claim(footprint, attempt.ticket, at: context.time))
+    }
+    state.dropClaim(attempt.ticket)
+    if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
+    let limit = Int(prepare.loanBytesMax)
+    var vote =
+      share.reassignment.map { reassigner.offer($0, bytesMax: limit) }
+      ?? store.shard.lend(share.loans, bytesMax: limit)
+    guard vote.status == .ok else { return vote }
+    attempt.time = shares.time(of: attempt)
+    let trial =
+      shares.blindRun(share)
+      ?? shares.at(attempt.time, context) { context in
+        _ = store.shard.beginCheckpoint()
+        defer { store.shard.rollBack() }
+        // The home counts and lists the lent keys.
+        for key in share.loans.map(\.key) where footprint.whole != .unused {
+          _ = store.shard.table.remove(key.rawSpan)
+        }
+        return shares.run(share, context, mayWrite: true, seed: attempt.id.digest)
+      }
+    if let failure = trial.failure { return .failed(failure) }
+    (vote.replies, vote.number, vote.validUntil) = (
+      trial.replies.bytes, store.logTime, location.validUntil ?? .max
+    )
+    lock(
+      PreparedTransaction(
+        attempt: attempt, home: prepare.home, timeout: prepare.timeout, slot: context.slot,
+        preparedAt: context.time, validUntil: vote.validUntil, footprint: footprint,
+        redo: trial.redo.bytes, reassignment: share.reassignment))
+    return vote
+  }
+
+  /// Idempotent, and cannot fail: memory limits were checked at prepare.
+  private func commit(_ commit: Commit, _ context: ApplyContext) -> StepResult {
+    guard let prepared = unlock(commit.id) else { return StepResult() }
+    if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return StepResult() }
+    store.replay?.note(
+      context.slot, follows: LogEntryID(shard: prepared.home, slot: commit.decidedAt))
+    let author = prepared.attempt.author
+    store.shard.observers.events.author = CommandAuthor(author.rawSpan)
+    store.shard.scope.isCommitting = true
+    store.shard.observers.keyspaceStats.isCounting = false
+    if prepared.footprint.whole == .write { store.shard.restartMigration() }
+    var context = context
+    context.stateBytesMax = 0
+    shares.at(prepared.attempt.time, context) { context in
+      shares.redo(prepared.redo, context, seed: commit.id.digest)
+      // The home has announced the events of the lent keys.
+      let wasAnnouncing = store.shard.observers.isAnnouncing
+      store.shard.observers.isAnnouncing = false
+      store.shard.takeBack(commit.writeBack)
+      shares.redo(commit.writeBack.commands, context, seed: 0)
+      store.shard.observers.isAnnouncing = wasAnnouncing
+    }
+    if let reassignment = prepared.reassignment { reassigner.surrender(reassignment) }
+    return StepResult()
+  }
+
+  private func release(_ release: Release, _ context: ApplyContext) -> StepResult {
+    let prepared = unlock(release.id)
+    if !release.keepsClaim {
+      state.dropClaim(release.ticket)
+    } else if let prepared {
+      state.claim(prepared.footprint, release.ticket, at: context.time)
+    }
+    return StepResult()
+  }
+
+  private func lock(_ prepared: PreparedTransaction) {
+    state.add(prepared)
+    store.shard.locks.add(prepared.footprint)
+  }
+
+  private func unlock(_ id: TransactionID) -> PreparedTransaction? {
+    guard let prepared = state.remove(id) else { return nil }
+    store.shard.locks.remove(prepared.footprint)
+    return prepared
+  }
+
+  // MARK: - The steps of the home
+
+  private func decide(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+    if !decide.participants.isEmpty, state.isAborted(decide.attempt.id) {
+      return StepResult(status: .aborted)
+    }
+    guard let call = decide.session else { return runHome(decide, context) }
+    guard call.numbers.count == 3, call.numbers[2] > 0, call.numbers[1] >= call.numbers[2],
+      call.layout.isValid(shareCount: decide.participants.count + 1)
+    else { return .malformed }
+    guard store.shard.ownership.serves(KeySlot(clamping: Int(call.slot))) else {
+      return shares.moved
+    }
+    // A merge has copied the sessions, and its lock does not stop a share without keys.
+    if isReassigning {
+      return StepResult(status: .stalled)
+    }
+    let number = CommandNumber(
+      session: call.numbers[0], sequence: call.numbers[1], floor: call.numbers[2])
+    switch store.sessions.admit(number, slot: context.slot) {
+    case .replay(let earlier): return .failed(earlier)
+    case .refuse(let error):
+      var reply = Reply()
+      reply.append(error, store.clusterVersion)
+      return .failed(reply.bytes)
+    case .perform:
+      let result = call.failure.map(StepResult.failed) ?? runHome(decide, context)
+      if result.status == .failed {
+        store.sessions.record(number, reply: result.replies)
+      } else if result.status == .ok || result.status == .undone,
+        store.plantedBug != .unrecordedSession
+      {
+        let replies = [result.replies] + decide.participants.map(\.replies)
+        store.sessions.record(number, reply: call.layout.reply(decide.share.form, replies))
+      }
+      return result
+    }
+  }
+
+  private func runHome(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+    let (attempt, share) = (decide.attempt, decide.share)
+    store.shard.scope.slots = share.slots
+    store.shard.scope.borrowed = Set(decide.participants.lazy.flatMap(\.loans).map(\.key))
+    guard let location = shares.survey(share, mayWrite: true), let footprint = location.footprint
+    else {
+      return shares.moved
+    }
+    // One of the transaction's keys may have expired here, and another not where it was read.
+    if location.isLocked || decide.validUntil <= store.logTime {
+      return StepResult(
+        status: state.claim(footprint, attempt.ticket, at: context.time))
+    }
+    state.dropClaim(attempt.ticket)
+    if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
+    store.shard.scope.footprint = footprint
+    var result: StepResult
+    if let reassignment = share.reassignment {
+      result = reassigner.adopt(reassignment, from: decide.participants, own: share.slots)
+    } else {
+      result = shares.at(shares.time(of: attempt), context) { shares.runWithLoans(decide, $0) }
+    }
+    if result.status == .conflict, let footprint = store.shard.scope.footprint {
+      result.status = state.claim(footprint, attempt.ticket, at: context.time)
+    }
+    guard result.status == .ok else { return result }
+    if footprint.whole == .write { store.shard.restartMigration() }
+    for one in decide.participants
+    where store.replay != nil && result.writeBacks.contains(where: { $0.shard == one.shard }) {
+      store.replay?.note(context.slot, follows: LogEntryID(shard: one.shard, slot: one.slot))
+    }
+    if share.reassignment != nil { store.replay?.floor = context.slot }
+    // For a participant without writes, commit and abort are the same.
+    if !result.writeBacks.isEmpty, store.plantedBug != .forgetsEarly {
+      state.record(
+        Decision(id: attempt.id, slot: context.slot, writeBacks: result.writeBacks))
+    }
+    return result
+  }
+
+  func resolve(_ id: TransactionID) -> StepResult {
+    if let decision = state.decisions[id] {
+      Coverage.mark(.commitLearnedFromCoordinatorShard)
+      return StepResult(writeBacks: decision.writeBacks)
+    }
+    Coverage.mark(.abortedByParticipant)
+    state.abort(id)
+    return StepResult(status: .aborted)
+  }
+
+  private func forget(_ forget: Forget, _ context: ApplyContext) -> StepResult {
+    for commit in forget.commits { store.replay?.note(context.slot, follows: commit) }
+    for id in forget.ids { state.forget(id) }
+    return StepResult()
+  }
+}

@@ -1,0 +1,80 @@
+internal import CycladesStateMachine
+
+/// One shard's part of a transaction.
+struct Share {
+  /// What the client sent.
+  enum Form: UInt8, BinaryRecord {
+    case command
+    case multi
+    /// Independent commands that must take effect in their order.
+    case pipeline
+    /// No commands: all shards are locked against writes while copies of them are begun.
+    case cut
+  }
+
+  var form = Form.command
+  var isRESP3 = false
+  /// The slots that the coordinator believes the shard to own.
+  var slots = 0..<0
+  /// Key, version, key, version ...
+  var watched: [[UInt8]] = []
+  /// Packed commands, each after its 32-bit size.
+  var commands: [UInt8] = []
+  var loans: [Loan] = []
+  var reassignment: Reassignment?
+
+  var version: RESPVersion { isRESP3 ? .v3 : .v2 }
+
+  /// The reply of a transaction that an error has stopped.
+  func failure(_ error: [UInt8]) -> [UInt8] {
+    form == .multi
+      ? Array("-EXECABORT Transaction discarded because of: ".utf8) + error.dropFirst() : error
+  }
+}
+
+/// A key whose value goes to the home shard, because a command there combines it with other keys.
+struct Loan {
+  /// How much of the value the command needs. A pop from a long queue lends only its end.
+  enum Extent: UInt8, BinaryRecord {
+    case whole
+    /// Only whether the key exists, and its TTL.
+    case presence
+    case listHead, listTail, lowestScores, highestScores
+    case setMember
+  }
+
+  var key: [UInt8] = []
+  var isWritable = false
+  var extent = Extent.whole
+  /// The most elements that the command removes.
+  var count: UInt32 = 1
+  var member: [UInt8] = []
+
+  /// The limit on the values that one transaction lends, and on those that it writes back.
+  static let bytesMax = 32 << 20
+  static let tooLarge = Array(
+    ("-ERR the command would move more than 32 MiB between shards; give its keys the same {tag}, "
+      + "or use --keep-together\r\n").utf8)
+}
+
+/// Makes the home shard the permanent owner of some keys of the other participants.
+struct Reassignment {
+  /// The new patterns of `--keep-together`. Without any, this is a merge.
+  var patterns: [[UInt8]] = []
+  /// The slots of the merged shard.
+  var slots = 0..<0
+  /// The round of the merge; see ``SlotTable/Split/round``.
+  var round: UInt32 = 0
+
+  var isMerge: Bool { patterns.isEmpty }
+}
+
+/// What the home shard has changed in the keys that one participant lent.
+struct WriteBack {
+  var shard: UInt32 = 0
+  /// The keys that are replaced, and their values as ``KeyTransfer`` records.
+  var keys: [[UInt8]] = []
+  var values: [UInt8] = []
+  /// Sized commands that change the keys of which only a part was lent.
+  var commands: [UInt8] = []
+}

@@ -1,0 +1,82 @@
+/// A change of behaviour that waits for a cluster version. Code asks for it by name, as in
+/// `clusterVersion.has(.scriptUndo)`, and keeps the old behaviour for earlier log entries.
+///
+/// A gate can be removed, with the old behaviour, once no supported release leaves a log entry below
+/// its version or runs in a cluster below it. The script runtime's gates are in `CSources/Script/gates.h`.
+package enum VersionGate {
+  // Version 2, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+
+  /// Snapshots and data folders record the cluster version.
+  case recordedVersion
+  /// `RESTORE` verifies every length and count of its payload.
+  case verifiedRestore
+  /// Errors that are Cyclades' own have new wording.
+  case rewordedErrors
+
+  // Version 3, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+
+  /// Commands, options and replies follow Redis 7.4, not 7.0.
+  case redis74Commands
+  /// Streams record their nodes and consumers' active times, and reply as in Redis 7.4.
+  case redis74Streams
+  /// Scripts have the clocks, libraries and commands of Redis 7.4, and new limits.
+  case redis74Scripts
+  /// A script or transaction that reaches a limit is undone.
+  case scriptUndo
+  /// Scores are written with the fewest digits that identify them.
+  case shortScores
+  /// Hash fields can expire.
+  case fieldTTLs
+  /// Blocked clients queue in their shard.
+  case waitQueues
+  /// A write can name its client, for `NOLOOP`.
+  case commandAuthors
+  /// The cluster map stores the users.
+  case replicatedUsers
+  /// A node answers the queries that another sends to all nodes.
+  case clusterQueries
+
+  // Version 4, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+
+  /// Shards store scripts, whose calls are logged by digest.
+  case storedScripts
+
+  // Version 5, since 0.2.0. Removable once the logs and nodes of 0.1.0 are no longer supported.
+
+  /// Commands span shards, and a shard defers one that it cannot run yet.
+  case transactions
+  /// A shard knows its slots, and can be reused after a merge.
+  case assignedSlots
+  /// A session ID names the shard and slot that deduplicate its commands.
+  case anchoredSessions
+  /// Shards are created, split and merged on demand.
+  case automaticShards
+  /// A cluster can have more than 32 nodes.
+  case largeClusters
+
+  // Version 6, unreleased. Removable once the logs and nodes of 0.2.0 are no longer supported.
+
+  /// Transferred values, logged scans and scripts do not depend on a replica's history.
+  case contentOnlyResults
+  /// A shard remembers which sessions it may have evicted.
+  case trackedEvictions
+  /// An export names the slots that its shard must own.
+  case verifiedExportSlots
+
+  /// The first cluster version with the new behaviour.
+  @inline(__always) package var version: ClusterVersion {
+    switch self {
+    case .recordedVersion, .verifiedRestore, .rewordedErrors: .v2
+    case .redis74Commands, .redis74Streams, .redis74Scripts, .scriptUndo, .shortScores, .fieldTTLs,
+      .waitQueues, .commandAuthors, .replicatedUsers, .clusterQueries:
+      .v3
+    case .storedScripts: .v4
+    case .transactions, .assignedSlots, .anchoredSessions, .automaticShards, .largeClusters: .v5
+    case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots: .v6
+    }
+  }
+}
+
+extension ClusterVersion {
+  @inline(__always) package func has(_ gate: VersionGate) -> Bool { self >= gate.version }
+}

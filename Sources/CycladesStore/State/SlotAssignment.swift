@@ -1,0 +1,53 @@
+internal import CycladesStateMachine
+
+/// What a shard knows of its place in the keyspace, from cluster version 5.
+struct SlotAssignment: Equatable {
+  /// The slots that it last acquired. Without them it trusts nodes to send it no others, which holds
+  /// for a shard that has only ever lost slots.
+  var slots: Range<Int>?
+  /// Four bits that change when it gains slots, so that a SCAN that is under way starts over.
+  var generation: UInt8 = 0
+  /// The patterns of `--keep-together`.
+  var patterns: [[UInt8]] = []
+
+  /// Takes a generation that is neither its own nor that of the slots it gains.
+  mutating func renew(after other: UInt8? = nil) {
+    repeat { generation = (generation &+ 1) & 15 } while generation == other
+  }
+
+  mutating func add(_ more: [[UInt8]]) {
+    for pattern in more where !patterns.contains(pattern) { patterns.append(pattern) }
+  }
+}
+
+extension KeySlot {
+  /// The slot that decides a key's shard. It is 0 for keys that are kept together: that slot never
+  /// moves, and scripts without declared keys run in its shard.
+  @inline(__always)
+  init(_ key: RawSpan, keepingTogether patterns: [[UInt8]]) {
+    self = !patterns.isEmpty && Self.isKept(key, by: patterns) ? KeySlot(clamping: 0) : KeySlot(key)
+  }
+
+  static func isKept(_ key: RawSpan, by patterns: [[UInt8]]) -> Bool {
+    for pattern in patterns {
+      var budget = Int.max
+      if GlobPattern(pattern).matches(KeyName.own(key), backtrackBudget: &budget) { return true }
+    }
+    return false
+  }
+}
+
+extension SlotAssignment: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &slots)
+    try reader.decode(into: &generation)
+    try reader.decode(into: &patterns)
+  }
+
+  func encode(to bytes: inout Reply) {
+    slots.encode(to: &bytes)
+    generation.encode(to: &bytes)
+    patterns.encode(to: &bytes)
+  }
+}

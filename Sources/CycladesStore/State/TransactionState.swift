@@ -1,0 +1,225 @@
+internal import CycladesStateMachine
+
+/// A participant's record of a transaction, from its vote until it learns the decision.
+struct PreparedTransaction {
+  /// Its `time` is the one at which the share ran.
+  var attempt = Attempt()
+  var home: UInt32 = 0
+  var timeout: UInt32 = 0
+  var slot: UInt64 = 0
+  var preparedAt: UInt64 = 0
+  /// When the first of its keys expires.
+  var validUntil = UInt64.max
+  var footprint = Footprint()
+  /// The sized commands that wrote in the trial run.
+  var redo: [UInt8] = []
+  var reassignment: Reassignment?
+}
+
+/// The home's record of a committed transaction, until all participants have applied it.
+struct Decision {
+  var id = TransactionID()
+  var slot: UInt64 = 0
+  var writeBacks: [WriteBack] = []
+}
+
+/// Keeps younger transactions from locking the keys that an older one, or a command, waits for.
+struct Claim {
+  var ticket = Ticket()
+  var until: UInt64 = 0
+  var footprint = Footprint()
+}
+
+/// The connections that have a deferred command, with the log time at which it was deferred.
+struct Fences {
+  var connections: [UInt64: UInt64] = [:]
+
+  /// Whether a command must be deferred too. A connection's first command ends its fence.
+  @inline(__always)
+  mutating func defers(_ tag: ConnectionTag) -> Bool {
+    if connections.isEmpty { return false }
+    if tag.isFirst { connections[tag.connection] = nil }
+    return !tag.isFirst && connections[tag.connection] != nil
+  }
+
+  mutating func remove(before time: UInt64) {
+    connections = connections.filter { $0.value >= time }
+  }
+}
+
+/// A shard's replicated state of transactions across shards.
+struct TransactionState {
+  private(set) var prepared: [TransactionID: PreparedTransaction] = [:]
+  private(set) var decisions: [TransactionID: Decision] = [:]
+  /// For each coordinator, the number up to which undecided attempts are aborted. Unlike a record for
+  /// each attempt, it needs no clock to bound its size.
+  private var aborted: [UInt64: UInt64] = [:]
+  /// The oldest first.
+  private var claims: [Claim] = []
+  var fences = Fences()
+  /// Of the prepared transactions and the decisions; 0 without any.
+  private(set) var digest: UInt64 = 0
+
+  /// Durations in milliseconds of log time. A fence lasts far longer than a request.
+  private static let (claimLifetime, stallAge): (UInt64, UInt64) = (1000, 500)
+  static let fenceLifetime: UInt64 = 1 << 15
+  private static let claimsMax = 256
+
+  var isEmpty: Bool {
+    prepared.isEmpty && decisions.isEmpty && aborted.isEmpty && claims.isEmpty
+      && fences.connections.isEmpty
+  }
+
+  // MARK: - Prepared transactions
+
+  mutating func add(_ transaction: PreparedTransaction) {
+    prepared[transaction.attempt.id] = transaction
+    digest &+= transaction.attempt.id.digest
+  }
+
+  mutating func remove(_ id: TransactionID) -> PreparedTransaction? {
+    guard let transaction = prepared.removeValue(forKey: id) else { return nil }
+    digest &-= id.digest
+    return transaction
+  }
+
+  /// Whether a transaction that was prepared up to a log slot has writes to apply.
+  func hasWriters(upTo slot: UInt64) -> Bool {
+    prepared.values.contains { $0.slot <= slot && $0.footprint.isWrite }
+  }
+
+  /// Whether a key that a commit still needs has expired by `time`.
+  func holdsExpiredKey(at time: UInt64) -> Bool {
+    !prepared.isEmpty && prepared.values.contains { $0.validUntil <= time && $0.footprint.isWrite }
+  }
+
+  // MARK: - Claims
+
+  func isClaimed(_ footprint: Footprint, before ticket: Ticket) -> Bool {
+    claims.contains { $0.ticket < ticket && $0.footprint.conflicts(with: footprint) }
+  }
+
+  /// Records that a transaction waits for keys, unless their holder is stalled.
+  @discardableResult
+  mutating func claim(_ footprint: Footprint, _ ticket: Ticket, at time: UInt64)
+    -> StepResult.Status
+  {
+    dropClaim(ticket)
+    let isStalled = prepared.values.contains {
+      $0.preparedAt + Self.stallAge < time && $0.footprint.conflicts(with: footprint)
+    }
+    if isStalled { return .stalled }
+    let claim = Claim(ticket: ticket, until: time + Self.claimLifetime, footprint: footprint)
+    claims.insert(claim, at: claims.firstIndex { ticket < $0.ticket } ?? claims.count)
+    if claims.count > Self.claimsMax { claims.removeLast() }
+    return .conflict
+  }
+
+  mutating func dropClaim(_ ticket: Ticket) {
+    if !claims.isEmpty { claims.removeAll { $0.ticket == ticket } }
+  }
+
+  mutating func expireClaims(at time: UInt64) {
+    if !claims.isEmpty { claims.removeAll { $0.until <= time } }
+  }
+
+  // MARK: - Decisions
+
+  func isAborted(_ id: TransactionID) -> Bool { id.number <= aborted[id.coordinator] ?? 0 }
+
+  mutating func abort(_ id: TransactionID) {
+    if !isAborted(id) { aborted[id.coordinator] = id.number }
+  }
+
+  mutating func record(_ decision: Decision) {
+    if decisions.updateValue(decision, forKey: decision.id) == nil { digest &-= decision.id.digest }
+  }
+
+  mutating func forget(_ id: TransactionID) {
+    if decisions.removeValue(forKey: id) != nil { digest &+= id.digest }
+  }
+}
+
+extension TransactionState: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    for transaction in try [PreparedTransaction](from: &reader) { add(transaction) }
+    for decision in try [Decision](from: &reader) { record(decision) }
+    try reader.decode(into: &claims)
+    aborted = try Self.pairs(from: &reader)
+    fences.connections = try Self.pairs(from: &reader)
+  }
+
+  func encode(to bytes: inout Reply) {
+    prepared.values.sorted { $0.attempt.id < $1.attempt.id }.encode(to: &bytes)
+    decisions.values.sorted { $0.id < $1.id }.encode(to: &bytes)
+    claims.encode(to: &bytes)
+    for pairs in [aborted, fences.connections] {
+      let keys = pairs.keys.sorted()
+      keys.encode(to: &bytes)
+      keys.map { pairs[$0]! }.encode(to: &bytes)
+    }
+  }
+
+  private static func pairs(from reader: inout ByteReader) throws(RecordError) -> [UInt64: UInt64] {
+    let (keys, values) = (try [UInt64](from: &reader), try [UInt64](from: &reader))
+    return Dictionary(zip(keys, values), uniquingKeysWith: max)
+  }
+}
+
+extension PreparedTransaction: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &attempt)
+    try reader.decode(into: &home)
+    try reader.decode(into: &timeout)
+    try reader.decode(into: &slot)
+    try reader.decode(into: &preparedAt)
+    try reader.decode(into: &validUntil)
+    try reader.decode(into: &footprint)
+    try reader.decode(into: &redo)
+    try reader.decode(into: &reassignment)
+  }
+
+  func encode(to bytes: inout Reply) {
+    attempt.encode(to: &bytes)
+    home.encode(to: &bytes)
+    timeout.encode(to: &bytes)
+    slot.encode(to: &bytes)
+    preparedAt.encode(to: &bytes)
+    validUntil.encode(to: &bytes)
+    footprint.encode(to: &bytes)
+    redo.encode(to: &bytes)
+    reassignment.encode(to: &bytes)
+  }
+}
+
+extension Decision: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &id)
+    try reader.decode(into: &slot)
+    try reader.decode(into: &writeBacks)
+  }
+
+  func encode(to bytes: inout Reply) {
+    id.encode(to: &bytes)
+    slot.encode(to: &bytes)
+    writeBacks.encode(to: &bytes)
+  }
+}
+
+extension Claim: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &ticket)
+    try reader.decode(into: &until)
+    try reader.decode(into: &footprint)
+  }
+
+  func encode(to bytes: inout Reply) {
+    ticket.encode(to: &bytes)
+    until.encode(to: &bytes)
+    footprint.encode(to: &bytes)
+  }
+}

@@ -1,0 +1,155 @@
+import CycladesJobs
+import ArgumentParser
+import CycladesClient
+import CycladesStore
+import FoundationEssentials
+import Glibc
+
+/// `cyclades restore`: writes a backup into an empty cluster, or prints it as Redis commands.
+package struct RestoreCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "restore",
+    abstract: "Restore a backup into an empty cluster of any size.",
+    discussion: """
+      The whole backup is verified before anything is written. Keys keep their expiry times, so \
+      keys that have expired since the backup are not restored.
+
+      To restore into Redis, pipe the output of --commands into 'redis-cli --pipe'.
+      """)
+
+  @Option(
+    help: ArgumentHelp("The address of any node of the target cluster.", valueName: "host:port"))
+  var connect: String?
+
+  @Option(
+    help: ArgumentHelp(
+      """
+      The folder or s3://BUCKET/PREFIX written by 'cyclades backup'. \
+      Or repeat the option for each folder written by \
+      'cyclades recover --export': each hash slot is then taken from the most up-to-date replica.
+      """, valueName: "dir"))
+  var input: [String]
+
+  @Flag(help: "Only verify the backup. Needs no cluster.")
+  var check = false
+
+  @Flag(help: "Print the backup as Redis commands, for 'redis-cli --pipe'.")
+  var commands = false
+
+  func validate() throws {
+    guard [connect != nil, check, commands].count(where: { $0 }) == 1 else {
+      throw ValidationError("specify exactly one of --connect, --commands and --check")
+    }
+    guard !input.isEmpty else { throw ValidationError("--input is required") }
+  }
+
+  func run() async throws {
+    let time = Stopwatch()
+    let remotes = try input.map(S3Backup.init)
+    defer { for remote in remotes { remote?.removeLocalCopy() } }
+    if remotes.contains(where: { $0 != nil }) {
+      onInterruption { number in
+        for remote in remotes { remote?.removeLocalCopy() }
+        _exit(128 + number)
+      }
+    }
+    let backup = try BackupSet(
+      zip(remotes, input).map { try $0?.download() ?? BackupFolder(path: $1) })
+    let terminal = Terminal(descriptor: STDERR_FILENO)
+    defer { terminal.clear() }
+    var keys = 0
+    for (index, copy) in backup.copies.enumerated() {
+      terminal.progress(Double(index) / Double(backup.copies.count), "verifying the backup")
+      keys += try copy.verifiedKeyCount(backup.cluster)
+    }
+    terminal.clear()
+    for slots in backup.missing {
+      writeAll(
+        "warning: no input has hash slots \(slots.lowerBound) to \(slots.upperBound), so "
+          + "their keys cannot be restored. Add other nodes' exports with --input\n",
+        to: STDERR_FILENO)
+    }
+    if commands { return try Self.printCommands(backup) }
+    guard let connect else {
+      return print(
+        "\(input.joined(separator: ", ")): verified, \(keys.grouped) keys in "
+          + "\(backup.copies.count) shards"
+      )
+    }
+    let count = try await TargetCluster.with(connect) { cluster in
+      if try await !cluster.hasFieldTTLs() { try Self.refuseFieldTTLs(in: backup) }
+      var (count, begun) = (0, 0)
+      if let functions = backup.functions {
+        var dialogue = try await cluster.dialogue()
+        _ = try await dialogue.ask(Self.restoring(functions), within: .seconds(30))
+      }
+      for copy in backup.copies {
+        // Streamed, because the commands for all keys take several times the memory of the keys.
+        let batches = BackgroundProducer<KeyBatch> { pass in
+          var batch = KeyBatch()
+          try copy.forEachKey(backup.cluster) { commands in
+            batch.add(commands)
+            guard batch.isFull else { return }
+            pass(batch)
+            batch = KeyBatch()
+          }
+          if batch.keyCount > 0 { pass(batch) }
+        }
+        count += try await cluster.write {
+          let batch = try batches.take()
+          begun += batch?.keyCount ?? 0
+          terminal.progress(Double(begun) / Double(max(keys, 1)), "\(begun.grouped) keys")
+          return batch
+        }
+      }
+      return count
+    }
+    terminal.clear()
+    print("Restored \(count.grouped) keys in \(time.text).")
+  }
+
+  private static func refuseFieldTTLs(in backup: BackupSet) throws {
+    for copy in backup.copies {
+      try copy.forEachKey(backup.cluster) { commands in
+        guard KeyCommands.setsFieldTTLs(commands) else { return }
+        let name = String(decoding: KeyName.own(commands[0][1]).prefix(128), as: UTF8.self)
+        throw CommandFailure(
+          "key '\(name)' \(TargetCluster.needsFieldTTLs). Upgrade all nodes first. Nothing was written"
+        )
+      }
+    }
+  }
+
+  private static func restoring(_ functions: Data) -> [[UInt8]] {
+    [Array("FUNCTION".utf8), Array("RESTORE".utf8), Array(functions), Array("REPLACE".utf8)]
+  }
+
+  private static func printCommands(_ backup: BackupSet) throws {
+    let output = OpenFile.standardOutput
+    if let functions = backup.functions {
+      try output.write(RequestEncoding.request(restoring(functions)))
+    }
+    var selected = 0
+    for copy in backup.copies {
+      var bytes: [UInt8] = []
+      try copy.forEachKey(backup.cluster) { commands in
+        let kept = commands[0][1]
+        let (database, name) = (KeyName.database(of: kept), KeyName.own(kept))
+        if database != selected {
+          selected = database
+          let words = ["SELECT", "\(database)"].map { Array($0.utf8) }
+          bytes.append(contentsOf: RequestEncoding.request(words))
+        }
+        for command in commands {
+          // The key is the first argument, or follows a subcommand.
+          let words = command.enumerated().map { $0 < 3 && $1 == kept ? name : $1 }
+          bytes.append(contentsOf: RequestEncoding.request(words))
+        }
+        guard bytes.count > 1 << 20 else { return }
+        try output.write(bytes)
+        bytes.removeAll(keepingCapacity: true)
+      }
+      try output.write(bytes)
+    }
+  }
+}

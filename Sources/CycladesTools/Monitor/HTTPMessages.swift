@@ -1,0 +1,39 @@
+import FoundationEssentials
+
+/// A GET or HEAD request.
+package struct HTTPRequest {
+  let path: String
+  let authorization: String
+  /// False if client certificates are required and the client has no valid one.
+  let isTrusted: Bool
+
+  /// The credentials of Basic authentication (RFC 7617).
+  package var login: (name: String, password: [UInt8])? {
+    let words = authorization.split(separator: " ")
+    guard words.count == 2, words[0].lowercased() == "basic",
+      let bytes = Data(base64Encoded: String(words[1])),
+      let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
+    else { return nil }
+    return (String(decoding: bytes[..<colon], as: UTF8.self), Array(bytes[(colon + 1)...]))
+  }
+}
+
+/// A response. One that refuses a request is thrown.
+package struct HTTPResponse: Error {
+  var status = 200
+  let type: String
+  let body: [UInt8]
+}
+
+extension HTTPResponse {
+  package init(_ status: Int, _ line: String) {
+    self.init(status: status, type: "text/plain", body: Array("\(line)\n".utf8))
+  }
+
+  package init(json value: some Encodable) {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    // Encoding strings and finite numbers cannot fail.
+    self.init(type: "application/json", body: Array(try! encoder.encode(value)))
+  }
+}

@@ -1,0 +1,69 @@
+package import CycladesTransport
+
+/// What a node shows on its HTTP port. The methods run on the server's threads, and may block.
+package protocol Monitor: Sendable {
+  /// How long the node's event loops have left a question unanswered.
+  var delay: Duration { get }
+
+  /// Throws unless the node should get clients.
+  func checkReady() throws(HTTPResponse)
+
+  /// Tells which commands the request's user may run, or throws if it is not authenticated.
+  func permissions(of request: HTTPRequest) throws(HTTPResponse) -> (String) -> Bool
+
+  func metrics() throws(HTTPResponse) -> MetricSet
+
+  func status(allows: (String) -> Bool) throws(HTTPResponse) -> HTTPResponse
+}
+
+extension Monitor {
+  func respond(to request: HTTPRequest) -> HTTPResponse {
+    do {
+      switch request.path {
+      case "/livez":
+        // Far longer than any command: a restart would only run it again.
+        guard delay < .seconds(120) else { return HTTPResponse(503, "an event loop is stuck") }
+      case "/readyz": try checkReady()
+      default: return try protected(request)
+      }
+      return HTTPResponse(200, "ok")
+    } catch {
+      return error
+    }
+  }
+
+  private func protected(_ request: HTTPRequest) throws(HTTPResponse) -> HTTPResponse {
+    guard request.isTrusted else {
+      throw HTTPResponse(403, "a valid client certificate is required")
+    }
+    let allows = try permissions(of: request)
+    let command = request.path == "/metrics" ? "info" : "cyclades|status"
+    guard allows(command) else {
+      throw HTTPResponse(403, "the user needs the ACL rule +\(command)")
+    }
+    return switch request.path {
+    case "/metrics":
+      HTTPResponse(
+        type: "text/plain; version=0.0.4", body: Array(try metrics().prometheusText.utf8))
+    case "/status.json": try status(allows: allows)
+    case "/": HTTPResponse(type: "text/html", body: PackageResources.page_html)
+    case "/page.css": HTTPResponse(type: "text/css", body: PackageResources.page_css)
+    case "/page.js": HTTPResponse(type: "text/javascript", body: PackageResources.page_js)
+    default: HTTPResponse(404, "not found; try /, /metrics, /livez, /readyz or /status.json")
+    }
+  }
+}
+
+extension MetricSet {
+  /// The text exposition format, version 0.0.4.
+  package var prometheusText: String {
+    var text = ""
+    for family in families {
+      text += "# HELP \(family.name) \(family.help)\n# TYPE \(family.name) \(family.kind)\n"
+      for sample in family.samples {
+        text += "\(sample.series) \(Int(exactly: sample.value)?.description ?? "\(sample.value)")\n"
+      }
+    }
+    return text
+  }
+}

@@ -1,0 +1,43 @@
+import CycladesSupport
+package import ArgumentParser
+package import CycladesTransport
+package import Logging
+
+/// The HTTP port and the log format of a node.
+package struct MonitoringOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      """
+      Serve a live page, /metrics for Prometheus, /livez, /readyz and /status.json, with the \
+      node's TLS and users. (default: none)
+      """, valueName: "host:port"))
+  package var http: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "The format of the log: text, or json for one object per line. (default: text)",
+      valueName: "format"))
+  package var logFormat: String?
+
+  package init() {}
+
+  package func logger(label: String) throws -> Logger {
+    switch logFormat?.lowercased() ?? "text" {
+    case "text": Logger(label: label, factory: StreamLogHandler.standardError(label:))
+    case "json": Logger(label: label) { JSONLogHandler(label: $0) }
+    case let other: throw ValidationError("--log-format: '\(other)' is not valid. Use text or json")
+    }
+  }
+
+  /// Opens the HTTP port if there is one, and returns its URL.
+  package func serve(_ monitor: some Monitor, tls: TLS?, _ logger: Logger) throws -> String? {
+    guard let http else { return nil }
+    guard !http.contains("://") else {
+      throw ValidationError("--http: '\(http)' is a URL. Use HOST:PORT, such as 127.0.0.1:7301")
+    }
+    var address = try parsed(http, "http")
+    if address.port == 0 { address = address.withPort(try freePorts(1)[0]) }
+    try HTTPServer.start(on: address, tls: tls, logger: logger) { monitor.respond(to: $0) }
+    return "\(tls == nil ? "http" : "https")://\(address)/"
+  }
+}
