@@ -133,12 +133,13 @@ long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
 .PHONY: lint
-lint: ## Check the format of Swift and C, and that each target declares exactly what it imports.
+lint: ## Check the format of Swift and C, each target's imports, and the layers of its folders.
 	swift format lint --strict --parallel --recursive $(SWIFT_SOURCES)
 	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' \
 	  || { echo 'error: tab, trailing space or a line above 100 columns in C' >&2; exit 1; }
 	@echo 'Format is clean.'
 	@.ci/check_imports.py . Examples Benchmarks
+	@.ci/check_layers.py
 
 .PHONY: lint-scripts
 lint-scripts: ## Check Python with ruff and mypy, shell with shellcheck, and JavaScript with eslint and tsc.
@@ -158,7 +159,7 @@ release: ## Set VERSION=x.y.z in the sources and the changelog, commit and tag. 
 	@.ci/release.py "$${VERSION:-}"
 
 .PHONY: test-tooling
-test-tooling: ## Test `make release` and the checks of API, docs and imports, in throwaway repositories.
+test-tooling: ## Test `make release` and the checks of API, docs, imports and layers, in throwaway repositories.
 	python3 -m unittest discover --start-directory Tests/Tooling $(ARGS)
 
 .PHONY: format

@@ -116,3 +116,21 @@ class CheckTests(ScratchRepository):
         output = self.output(".ci/check_imports.py", ".", succeeds=False)
         self.assertIn("Top uses DequeModule but does not declare it", output)
         self.assertIn("Top declares Base but does not use it", output)
+
+    def test_layers_are_checked_and_exemptions_expire(self):
+        rules = '[Base]\norder = ". < Low < Left, Right"\n'
+        self.write(".ci/layers.toml", rules)
+        self.write("Sources/Base/Low/Low.swift", 'struct Low {}\n// Left\nlet text = "Left \\(Low()) Left"\n')
+        self.write("Sources/Base/Left/Left.swift", "struct Left { let low = Low() }\n")
+        self.write("Sources/Base/Right/Right.swift", "#if Extra\n  func right() {}\n#endif\n")
+        self.output(".ci/check_layers.py", succeeds=True)
+        self.write("Sources/Base/Low/Cycle.swift", '\nlet cycle = "\\(Left())"\n')
+        self.assertIn("Cycle.swift:2: error: Low uses Left", self.output(".ci/check_layers.py", succeeds=False))
+        self.write(".ci/layers.toml", rules + 'exemptions = ["Low uses Left"]\n')
+        self.output(".ci/check_layers.py", succeeds=True)
+        self.write("Sources/Base/Low/Cycle.swift", "")
+        self.write("Sources/Base/Left/Beside.swift", "func beside() { right() }\n")
+        self.write("Sources/Base/New/New.swift", "")
+        output = self.output(".ci/check_layers.py", succeeds=False)
+        for expected in ["is no longer needed", "Left uses right", "add the folder New"]:
+            self.assertIn(expected, output)
