@@ -191,6 +191,21 @@ private final class SplitWorld {
 
 @Suite("Slots that move from one shard to another")
 struct SlotMoveTests {
+  @Test("a client that keeps retrying a write to a large key does not keep its slot frozen")
+  func refusedWrites() {
+    let world = SplitWorld(seed: 1)
+    let key = Array("a".utf8)
+    #expect(KeySlot(key.rawSpan).rawValue >= SplitWorld.firstSlot)
+    world.command([Array("SET".utf8), key, Array(repeating: 1, count: 600_000)])
+    world.movers = [.init(replica: 0)]
+    let isDone = (0..<200).contains { _ in
+      world.command([Array("APPEND".utf8), key, [2]])
+      return world.step(0)
+    }
+    #expect(isDone && world.taken.refused > 0)
+    world.command([Array("STRLEN".utf8), key])
+  }
+
   /// Returns how many frozen splits were taken back before one was done.
   @discardableResult
   private func run(seed: UInt64, cancels: UInt32 = 0) -> Int {
@@ -339,7 +354,7 @@ struct SlotMoveTests {
   @Test("each step fits into an entry of the log, however long elements and watched keys are")
   func largeSteps() {
     let world = SplitWorld(seed: 1)
-    let most = StoreShard.elementBytesMax
+    let most = StoreLimits.elementBytesMax
     func put(_ fieldBytes: Int, _ valueBytes: Int) -> String {
       let words = [
         Array("{foo}".utf8), [UInt8](repeating: 1, count: fieldBytes),
