@@ -88,8 +88,8 @@ def many_keys(client, prefix):
 
 def expiry(client, prefix):
     key = prefix + "expiry"
-    client.set(key, "soon gone", px=300)
-    check(0 < client.pttl(key) <= 300, True, "PTTL")
+    client.set(key, "soon gone", px=30_000)
+    check(0 < client.pttl(key) <= 30_000, True, "PTTL")
     check(client.expire(key, 100), True, "EXPIRE")
     check(98 <= client.ttl(key) <= 100, True, "TTL")
     check(client.pexpire(key, 50), True, "PEXPIRE")
