@@ -79,15 +79,19 @@ def public_api(modules: Modules) -> dict[str, Node]:
             return "Exported" in node.get("declAttributes", [])
         return not node.get("isInternal") and not (node["kind"] == "Conformance" and node["usr"] in hidden)
 
-    def pruned(node: Node) -> Node:
+    def pruned(node: Node, library: str) -> Node:
         lists = [key for key in ("children", "accessors", "conformances") if key in node]
-        node = node | {key: [pruned(child) for child in node[key] if is_public(child)] for key in lists}
+        node = node | {key: [pruned(child, library) for child in node[key] if is_public(child)] for key in lists}
         if node.get("isExternal") and "conformances" in node:
             # An extension of Array also lists the conformances that Foundation adds, if the library imports it.
             node["conformances"] = [each for each in node["conformances"] if "Foundation" not in each["usr"]]
+        if node.get("moduleName") == "Swift" and "conformances" in node:
+            # Likewise those of any other import. Each library is checked for the ones to its own protocols.
+            own = ("s:s", "s:S", f"s:{len(library)}{library}")
+            node["conformances"] = [each for each in node["conformances"] if each["usr"].startswith(own)]
         return node
 
-    return {name: pruned(root) for name, root in roots.items()}
+    return {name: pruned(root, name) for name, root in roots.items()}
 
 
 def reexports(root: Node) -> set[str]:
