@@ -93,6 +93,9 @@ class Node:
         self.process = self.processes.start(*self.command(program, *flags), **options)
         return self
 
+    def serve_alone(self, program, *flags):
+        return self.serve(program, peers([self]), *flags)
+
     @property
     def log(self):
         return self.process.log

@@ -174,7 +174,7 @@ class EngineTest(JobTest):
         self.assertEqual(self.objects("."), {})
 
     def store(self, name):
-        port = str(Node(self.processes, data=name).serve(CYCLADES, "--shards=2").plain)
+        port = str(Node(self.processes, data=name).serve_alone(CYCLADES, "--shards=2").plain)
         wait_for(lambda: self.run_program("redis-cli", "-p", port, "dbsize") == "0\n")
         return port
 

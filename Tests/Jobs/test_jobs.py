@@ -59,7 +59,7 @@ class JobsTest(JobTest):
         self.assertEqual(len(parse(self.job("join --left people --right people --on id --output -"))), 5)
 
     def test_join_with_a_store(self):
-        port = Node(self.processes).serve(CYCLADES).cluster
+        port = Node(self.processes).serve_alone(CYCLADES).cluster
         command = ["redis-cli", "-p", str(port), "SET", "c:1", 'a,"\nb']
         wait_for(lambda: subprocess.run(command, capture_output=True, check=False).stdout == b"OK\n")
         self.write("orders", "id;item\n1;book\n2;pen\n")
