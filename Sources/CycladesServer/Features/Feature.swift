@@ -48,3 +48,20 @@ extension Feature {
   func connectionReset(_ client: ClientConnection) {}
   func connectionClosed(_ client: ClientConnection) { connectionReset(client) }
 }
+
+/// A node's features, in the order in which their hooks run.
+struct FeatureList {
+  let all: [any Feature]
+  private let receivers: [NoticeKind: any Feature]
+
+  init(_ all: [any Feature]) {
+    self.all = all
+    receivers = Dictionary(
+      uniqueKeysWithValues: all.flatMap { feature in feature.noticeKinds.map { ($0, feature) } })
+  }
+
+  /// Passes a notice to the feature that takes its kind.
+  func receive(_ notice: RawSpan, from peer: NodeID) {
+    if let kind = NoticeKind(of: notice) { receivers[kind]?.receive(notice, from: peer) }
+  }
+}

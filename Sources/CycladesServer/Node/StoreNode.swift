@@ -37,8 +37,7 @@ final class StoreNode {
   let dumpTransfers: DumpTransfers
   let sentinel: Sentinel
 
-  private let features: [any Feature]
-  private let noticeReceivers: [NoticeKind: any Feature]
+  private let features: FeatureList
   private let splitter: ShardSplitter?
   private let hostDelegate = HostDelegate()
   private var shutdown: Drain?
@@ -114,7 +113,7 @@ final class StoreNode {
 
     // Hooks run in this order. After a split, returned commands (router) must precede blocked ones.
     let waitLog = WaitLog(cluster)
-    var features: [any Feature] = [
+    var all: [any Feature] = [
       cluster, clients, queries, settings, limits, feed, access, access.stored, access.denials,
       sentinel,
       CertificateWatcher(cluster), memory,
@@ -123,14 +122,11 @@ final class StoreNode {
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
       ShardScaler(cluster), waitLog,
     ]
-    if let upgrader { features.insert(upgrader, at: 0) }
-    self.features = features
-    noticeReceivers = Dictionary(
-      uniqueKeysWithValues: features.flatMap { feature in feature.noticeKinds.map { ($0, feature) }
-      })
+    if let upgrader { all.insert(upgrader, at: 0) }
+    features = FeatureList(all)
 
     cluster.onSlotsChanged = { [features] splits in
-      for feature in features { feature.slotsChanged(splits) }
+      for feature in features.all { feature.slotsChanged(splits) }
     }
     waitLog.report = { [self] in ClusterStatus(seenBy: self).report }
     blocking.onRestored = { [self] in finishDrainIfPossible() }
@@ -155,7 +151,7 @@ final class StoreNode {
     stop = nil
     hostDelegate.node = nil
     siblings?.release()
-    for feature in features { feature.release() }
+    for feature in features.all { feature.release() }
   }
 
   var statistics: Statistics { clients.statistics }
@@ -192,7 +188,7 @@ final class StoreNode {
     try cluster.host.start()
     cluster.rebalancer?.start()
     splitter?.start()
-    for feature in features { feature.start() }
+    for feature in features.all { feature.start() }
     guard cluster.share.index == 0 else { return }
     cluster.logger.info(
       "serving",
@@ -210,12 +206,12 @@ final class StoreNode {
     }
     let client = clients.open(connection, port: port, node: self)
     siblings?.noteClients(clients.count)
-    for feature in features { feature.connectionOpened(client) }
+    for feature in features.all { feature.connectionOpened(client) }
   }
 
   /// RESET
   func reset(_ client: ClientConnection) {
-    for feature in features { feature.connectionReset(client) }
+    for feature in features.all { feature.connectionReset(client) }
     client.session = ClientSession()
     client.replies.isSilent = false
   }
@@ -225,7 +221,7 @@ final class StoreNode {
       return listeners.refusedConnectionClosed(connection)
     }
     siblings?.noteClients(clients.count)
-    for feature in features { feature.connectionClosed(client) }
+    for feature in features.all { feature.connectionClosed(client) }
     client.closed()
     cluster.logger.trace(
       "client disconnected",
@@ -279,16 +275,15 @@ final class StoreNode {
   func shardsMayHaveChanged() { blocking.scheduleWakeUp() }
 
   fileprivate func iterationEnding() {
-    for feature in features { feature.iterationEnding() }
+    for feature in features.all { feature.iterationEnding() }
   }
 
   fileprivate func receive(_ notice: RawSpan, from peer: NodeID) {
-    guard let kind = NoticeKind(of: notice) else { return }
-    noticeReceivers[kind]?.receive(notice, from: peer)
+    features.receive(notice, from: peer)
   }
 
   fileprivate func leadershipChanged(_ group: UInt32) {
-    for feature in features { feature.leadershipChanged(group) }
+    for feature in features.all { feature.leadershipChanged(group) }
     let leader = cluster.host.leader(of: group)?.rawValue ?? 0
     cluster.logger.debug(
       "leader changed", metadata: ["shard.id": "\(group)", "leader": "\(leader)"])
