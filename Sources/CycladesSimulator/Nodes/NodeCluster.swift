@@ -401,8 +401,10 @@ final class NodeCluster {
   /// The digests cover only keys and replies. Snapshots also have sessions, locks and blocked clients.
   private func compareSnapshots() {
     let stores = nodes.compactMap(\.store)
-    for group in stores[0].groups {
-      let snapshots = stores.compactMap { $0.snapshot(of: group.id) }
+    for (index, group) in stores[0].groups.enumerated() {
+      // A removed replica has no role, but keeps its outdated state until its drop is durable.
+      let members = stores.filter { $0.groups[index].role != nil }
+      let snapshots = members.compactMap { $0.snapshot(of: group.id) }
       guard let first = snapshots.first, let other = snapshots.first(where: { $0 != first }) else {
         continue
       }
