@@ -12,9 +12,11 @@ TOOLS := .build/tools
 EXAMPLES := .build/examples/debug
 # What users of the library choose for themselves: MapReduce's formats, storage and patterns, scripts, TLS, HTTP.
 TRAITS := --traits Archives,Compression,HTTP,PCRE,S3,Scripts,TLS
+# The compiler spends a tenth of its time in malloc; larger thread caches and huge pages shorten that.
+MALLOC := glibc.malloc.tcache_count=2000:glibc.malloc.top_pad=67108864:glibc.malloc.hugetlb=1
 # SwiftPM passes traits on in the order of a hash table. In another order than the last time, it would build
 # everything anew.
-SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 swift
+SWIFT := env SWIFT_DETERMINISTIC_HASHING=1 GLIBC_TUNABLES=$(MALLOC) swift
 # The tests have a build folder of their own, so that both can be built at the same time.
 TESTED := --scratch-path .build/tests $(TRAITS)$(MORE_TRAITS)
 TEST_EXECUTABLE := .build/tests/debug/cycladesPackageTests.xctest
@@ -94,7 +96,8 @@ tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for
 
 .PHONY: build
 build: setup ## Build the optimised `cyclades` command; the binary runs without a Swift installation.
-	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib $(BUILD_FLAGS)
+	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib \
+	  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only)
 
 .PHONY: install
 install: build ## Install the command, man page, completions and systemd unit under PREFIX.
