@@ -91,7 +91,8 @@ class ImportTest(unittest.TestCase):
             node.execute_command("CLUSTER", "SET-CONFIG-EPOCH", epoch)
             node.execute_command("CLUSTER", "ADDSLOTSRANGE", *slots)
         for node in nodes[1:]:
-            nodes[0].execute_command("CLUSTER", "MEET", "127.0.0.1", node.port, node.port + 1)
+            bus = node.config_get("cluster-port")["cluster-port"]
+            nodes[0].execute_command("CLUSTER", "MEET", "127.0.0.1", node.port, bus)
         count = sum(last - first + 1 for first, last in ranges)
         for node in nodes:
             wait_for(lambda node=node: {"cluster_state": "ok", "cluster_slots_ok": str(count)}.items()
