@@ -320,11 +320,16 @@ final class StoreNode {
       state.hasTimedOut || !blocking.hasElementsToRestore
     else { return }
     shutdown?.isFinishing = true
+    // This may run in a completion, while the host is applying an entry.
+    cluster.reactor.schedule(after: .zero) { [self] in finishDrain(state.done) }
+  }
+
+  private func finishDrain(_ done: @escaping () -> Void) {
     let end = { [self] in
       stopBackgroundWork()
       cluster.host.stop()
       release()
-      state.done()
+      done()
     }
     cluster.host.handOver { [self] in
       if let siblings { siblings.drained(end) } else { end() }

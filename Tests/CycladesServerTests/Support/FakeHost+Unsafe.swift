@@ -37,6 +37,8 @@ class FakeHost: ShardHost {
   private var writes: [Submission] = []
   private var reads: [Submission] = []
   private var slot: UInt64 = 0
+  /// A real host completes writes in the middle of a change to its machine.
+  private var isApplying = false
 
   private struct Submission {
     var group: UInt32
@@ -57,14 +59,15 @@ class FakeHost: ShardHost {
   }
 
   func shard(_ group: UInt32) -> StoreShard? {
-    Int(group) < machines.count ? machines[Int(group)] : nil
+    precondition(!isApplying, "a shard was inspected during a completion")
+    return Int(group) < machines.count ? machines[Int(group)] : nil
   }
 
   func start() throws { reactor.addTurnObserver(Turn(host: self)) }
 
   func handOver(_ done: @escaping () -> Void) { done() }
 
-  func stop() {}
+  func stop() { precondition(!isApplying, "the host was stopped during a completion") }
 
   var time: UInt64 { reactor.wallClockMilliseconds }
 
@@ -149,6 +152,8 @@ class FakeHost: ShardHost {
   }
 
   private func finish(_ submissions: [Submission], isWrite: Bool) {
+    isApplying = isWrite
+    defer { isApplying = false }
     for group in Set(submissions.map(\.group)).sorted(by: >) {
       for submission in submissions where submission.group == group {
         var reply = Reply()

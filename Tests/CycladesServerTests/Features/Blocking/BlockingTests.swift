@@ -539,6 +539,18 @@ extension ServerTests {
       server.stop()
       #expect(waiter.isClosed())
     }
+
+    @Test("a drain that waits for a departed client's pop ends outside its completion")
+    func drainBehindOrphan() async {
+      await #expect(processExitsWith: .success) {
+        let server = try FakeServer(FakeHost.Script(writeDelay: .milliseconds(500)))
+        let (waiter, other) = (try server.client(), try server.client())
+        try waiter.send(["BLPOP", "l", "0"])
+        try other.awaitBlocked(1)
+        #expect(try other.ask("CLIENT", "KILL", "TYPE", "normal") == .integer(1))
+        server.stop()
+      }
+    }
   }
 
   @Suite("Pops that wait over three nodes")
