@@ -187,15 +187,8 @@ struct ClusterTests {
   }
 
   /// Waits until the job's first map is done, while others are not; returns its number.
-  @discardableResult private func waitUntilRunning(_ cluster: TestCluster) throws -> Substring {
-    for _ in 0..<200 {
-      // Behind the headings: number, name, state, maps that are done of all.
-      let job = try cluster.run("list").split(separator: "\n").dropFirst().first?
-        .split(separator: " ")
-      if let job, job.count > 3, job[2] == "running", !job[3].hasPrefix("0/") { return job[0] }
-      usleep(20_000)
-    }
-    throw TestFailure("the job does not begin: \(try cluster.run("list"))")
+  @discardableResult private func waitUntilRunning(_ cluster: TestCluster) throws -> String {
+    try cluster.waitForJobs { $0.first?.state == "running" && $0[0].mapsDone > 0 }[0].number
   }
 
   /// Waits for the end of a job in the background; what it printed, and its exit code.
@@ -233,7 +226,10 @@ struct ClusterTests {
     let cluster = try TestCluster(workers: 1)
     _ = try startJob(folder, cluster)
     let job = try waitUntilRunning(cluster)
+    // The job must not end before the command has started.
+    kill(cluster.workers[0], SIGSTOP)
     #expect(try cluster.run("cancel \(job)") == "0\n")
+    kill(cluster.workers[0], SIGCONT)
     #expect(try cluster.run("cancel 123").contains("there is no running or queued job '123'"))
     let log = try waitForEnd(folder)
     #expect(log.contains("cancelled") && log.hasSuffix("exit 1\n"), "\(log)")
@@ -243,26 +239,27 @@ struct ClusterTests {
 
   @Test("jobs beyond what the workers take wait in their order, and are listed")
   func severalJobs() throws {
-    let cluster = try TestCluster(workerArguments: "--no-local-files --max-jobs 1")
+    // One node, because a new leader queues the jobs in the order in which their drivers return.
+    let cluster = try TestCluster(nodes: 1, workerArguments: "--no-local-files --max-jobs 1")
     let folders = [try TemporaryFolder(), try TemporaryFolder(), try TemporaryFolder()]
     let expected = try text(folders[0], copies: 150)
     _ = try text(folders[1])
     let short = try text(folders[2])
     _ = try startJob(folders[0], cluster)
     try waitUntilRunning(cluster)
+    // The first job must not end before the others are queued.
+    for worker in cluster.workers { kill(worker, SIGSTOP) }
     for folder in folders[1...] { _ = try startJob(folder, cluster) }
-    var states: [Substring] = []
-    var list = ""
-    for _ in 0..<100 where states.count < 3 {
-      list = try cluster.run("list")
-      states = list.split(separator: "\n").dropFirst().dropLast().map {
-        $0.split(separator: " ")[2]
-      }
+    try cluster.waitForJobs { $0.count == 3 }
+    let list = try cluster.run("list")
+    let states = list.split(separator: "\n").dropFirst().dropLast().map {
+      $0.split(separator: " ")[2]
     }
     #expect(states == ["running", "waiting", "waiting"], "\(list)")
     // One that waits can be cancelled as one that runs can.
     let second = try #require(list.split(separator: "\n").dropFirst(2).first).prefix { $0 != " " }
     #expect(try cluster.run("cancel \(second)") == "0\n")
+    for worker in cluster.workers { kill(worker, SIGCONT) }
     var cancelled = 0
     for (folder, counts) in zip(folders, [expected, short, short]) {
       let log = try waitForEnd(folder)

@@ -94,6 +94,19 @@ final class TestCluster {
     }.joined()
   }
 
+  /// Polls the list of jobs until it satisfies `condition`. It asks from this process, because
+  /// under a sanitizer a job may end sooner than another process starts.
+  @discardableResult func waitForJobs(_ condition: ([JobStatus]) -> Bool) throws -> [JobStatus] {
+    let cluster = JobCluster(nodes: ports.map { .loopback(port: $0) })
+    let deadline = ContinuousClock.now + .seconds(150)
+    while ContinuousClock.now < deadline {
+      // It throws while there is no leader.
+      if let jobs = try? cluster.jobs(logger: quiet), condition(jobs) { return jobs }
+      usleep(20_000)
+    }
+    throw TestFailure("the jobs did not reach the expected state: \(try run("list"))\(logs)")
+  }
+
   /// Runs a command of the cluster and returns what it printed, with its exit code behind.
   func run(_ arguments: String) throws -> String {
     let output = try shell(
