@@ -250,7 +250,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 	Tests/Upgrade/run.sh .build/release/cyclades
 
 # What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
-NIGHTLY := sanitize upgrade-test dependent long-tests engines chart bugs redis-tests histories growth fuzz \
+NIGHTLY := upgrade-test dependent long-tests engines chart bugs redis-tests histories growth fuzz \
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
   redis-py-tests applications crash-states test-tooling test-bench
 
@@ -271,7 +271,9 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 	@# The builds of CI, whose tests include the examples.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
 	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing
-	@$(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%)
+	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
+	@status=0; $(MAKE) --no-print-directory nightly/sanitize || status=1; \
+	  $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) && exit $$status
 	@echo 'All nightly steps passed.'
 
 nightly/%:

@@ -307,7 +307,7 @@ struct ClusterTests {
   @Test("another build is refused, as a worker and as one that asks")
   func otherBuild() throws {
     let folder = try TemporaryFolder()
-    let cluster = try TestCluster()
+    let cluster = try TestCluster(nodes: 1, workers: 0)
     let other = folder.file("other")
     _ = try shell("cp '\(program)' '\(other)' && echo >> '\(other)'")
     for command in [
