@@ -248,6 +248,33 @@ final class SnapshotTests {
     try trio.stop()
   }
 
+  @Test("on a full disk, a failed snapshot is retried at once, and then with backoff")
+  func retryOnFullDisk() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3), groups: [[1]]) { _ in Pad() }
+    let snapshots = trio.hosts[0].snapshots!
+    try trio.run(for: .seconds(1))
+    for _ in 0..<4 { trio.submit(padding: 1 << 20) }
+    snapshots.measureDisk = { (free: Pad.byteCount, total: 1 << 30) }
+    try trio.run(for: .seconds(2))
+    #expect((4...8).contains(snapshots.counters.failed))
+    snapshots.measureDisk = { (free: 3 * Pad.byteCount, total: 1 << 30) }
+    try trio.run(for: .seconds(2))
+    #expect(snapshots.counters.written == 1)
+    try trio.stop()
+  }
+
+  @Test("spending the ballast leaves no free space for another program to take")
+  func ballastKeepsItsMargin() throws {
+    let trio = try Trio(World.Options(seed: 1, hosts: 3), groups: [[1]])
+    try trio.run(for: .seconds(1))
+    let ballast = try #require(trio.hosts[0].folder.ballast)
+    let file = try #require(trio.hosts[0].storage.segments.last).descriptor
+    trio.world.freeBytes[0] = 0
+    #expect(ballast.allocate(0..<8192, of: file, isForCompaction: false))
+    #expect(trio.world.freeBytes[0] == 0)
+    try trio.stop()
+  }
+
   @Test("of a node's reactors each counts for the snapshots that it has to write itself")
   func severalReactors() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 3), groups: [[1]], reactors: 8) { _ in Pad() }

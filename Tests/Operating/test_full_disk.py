@@ -52,8 +52,8 @@ class FullDiskTest(NodeTest):
         nodes, client = self.cluster({1, 2, 3}, 1)
         self.assertEqual(client.delete("large:0"), 1)
         # Together, these log writes are larger than the ballast.
-        for _ in range(6000):
-            client.delete("probe")
+        if not all(accepts(client, "DEL", "probe") for _ in range(6000)):
+            self.fail("a deletion was refused:\n" + "\n".join(node.process.log.read_text()[-1000:] for node in nodes))
         for node in nodes:
             node.kill()
         for node in nodes:

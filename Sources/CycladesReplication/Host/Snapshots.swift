@@ -50,6 +50,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var pulledAt: [SnapshotID: UInt64] = [:]
   private var writer: SnapshotWriter?
   private var writeAgainAt: UInt64 = 0
+  /// The delay after the last failed write; 0 after a success.
+  private var writeBackoff: UInt64 = 0
   /// Why the last snapshot was not written.
   private var lastError: ReplicationError?
   /// Peers that wait for the snapshot that is being written.
@@ -70,6 +72,8 @@ final class Snapshots: SnapshotWriterOwner {
   /// Snapshots pulled at a time; other groups wait.
   private static let receiversMax: Int = 4
   private static let retryInterval: UInt64 = 5_000_000_000
+  /// The first retry on a full disk, where the log can spend the ballast within a second.
+  private static let urgentRetryInterval: UInt64 = 20_000_000
   /// How soon to check whether re-logged entries are durable, so that the next segment can go.
   private static let relogInterval: UInt64 = 100_000_000
   private static let pullTimeout: UInt64 = 5_000_000_000
@@ -136,6 +140,7 @@ final class Snapshots: SnapshotWriterOwner {
   private func remove(_ snapshot: StoredSnapshot) {
     do {
       try Files.removeSoon(snapshot.path)
+      host.folder.ballast?.refill()
     } catch {
       host.logger.warning("cannot delete an old snapshot", metadata: ["error": "\(error)"])
     }
@@ -272,6 +277,7 @@ final class Snapshots: SnapshotWriterOwner {
   func written(_ snapshot: StoredSnapshot) {
     writer = nil
     lastError = nil
+    writeBackoff = 0
     counters.written += 1
     host.logger.debug(
       "snapshot written",
@@ -298,7 +304,9 @@ final class Snapshots: SnapshotWriterOwner {
     writer = nil
     lastError = error
     counters.failed += 1
-    writeAgainAt = host.reactor.now.nanoseconds + Self.retryInterval
+    let shortest = space.isFull ? Self.urgentRetryInterval : Self.retryInterval
+    writeBackoff = min(max(2 * writeBackoff, shortest), Self.retryInterval)
+    writeAgainAt = host.reactor.now.nanoseconds + writeBackoff
     host.logger.error(
       "cannot write a snapshot; the log grows until a retry succeeds",
       metadata: ["group": "\(id.group)", "error": "\(error)"])

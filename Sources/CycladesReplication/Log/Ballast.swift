@@ -48,6 +48,9 @@ final class Ballast {
     return (isInUse ? byteCount : free, disk.total)
   }
 
+  /// Takes back space that was just freed, before another program does.
+  func refill() { if isInUse { _ = measure() } }
+
   private func grow(to size: Int) {
     do throws(ReplicationError) {
       let path = folder + "/ballast"
@@ -83,6 +86,7 @@ final class Ballast {
     if allocateIfFree(range, of: file) { return true }
     guard byteCount - range.count >= (isForCompaction ? 0 : capacity / 8) else { return false }
     spend(range.count)
+    defer { refill() }
     return allocateIfFree(range, of: file)
   }
 
@@ -92,6 +96,7 @@ final class Ballast {
   ) throws(ReplicationError) -> File {
     do { return try create() } catch { guard Files.isOutOfSpace(error) else { throw error } }
     spend(4 * Self.marginBytes)
+    defer { refill() }
     return try create()
   }
 
