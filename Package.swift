@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import CompilerPluginSupport
 import PackageDescription
 
 // CYCLADES_STRICT=1 (set by the Makefile and CI) turns every warning into an error. Dependents build
@@ -42,6 +43,7 @@ func tests(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
+let trees = Target.Dependency.product(name: "HashTreeCollections", package: "swift-collections")
 let arguments = Target.Dependency.product(
   name: "ArgumentParser", package: "swift-argument-parser")
 let lifecycle = Target.Dependency.product(
@@ -56,6 +58,12 @@ let tracing = Target.Dependency.product(
 let inMemoryTracing = Target.Dependency.product(
   name: "InMemoryTracing", package: "swift-distributed-tracing",
   condition: .when(traits: ["Tracing"]))
+let syntax = [
+  "SwiftParser", "SwiftSyntax", "SwiftSyntaxBuilder", "SwiftSyntaxMacros", "SwiftCompilerPlugin",
+].map {
+  Target.Dependency.product(name: $0, package: "swift-syntax", condition: .when(traits: ["Macros"]))
+}
+let macros = Target.Dependency.target(name: "CycladesMacros", condition: .when(traits: ["Macros"]))
 let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
 let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
 let archive = Target.Dependency.target(name: "CArchive", condition: .when(traits: ["Archives"]))
@@ -112,6 +120,8 @@ let package = Package(
       name: "Metrics", description: "Exports reactors' and replicas' metrics to swift-metrics."),
     .trait(
       name: "Tracing", description: "The store's client makes swift-distributed-tracing spans."),
+    .trait(
+      name: "Macros", description: "@FastCodable generates fast codecs; builds swift-syntax."),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
@@ -120,6 +130,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.3.0"),
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
+    .package(url: "https://github.com/swiftlang/swift-syntax", "600.0.0"..<"604.0.0"),
   ],
   targets: [
     // System libraries.
@@ -189,7 +200,10 @@ let package = Package(
     library("CycladesSupport", ["CycladesTransport"]),
     library("CycladesPaxos", ["CCycladesWire"]),
     library("CycladesStateMachine"),
-    library("CycladesState", ["CycladesStateMachine", "CycladesPaxos", lifecycle]),
+    .macro(name: "CycladesMacros", dependencies: syntax, swiftSettings: swiftSettings),
+    library(
+      "CycladesState",
+      ["CycladesStateMachine", "CycladesPaxos", "CCycladesWire", macros, trees, lifecycle]),
     library(
       "CycladesReplication",
       [
@@ -304,7 +318,7 @@ let package = Package(
       "CycladesMapReduce",
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesSupport",
-        "CCycladesShuffle", "CCycladesTesting", logging,
+        "CycladesState", "CCycladesShuffle", "CCycladesTesting", logging,
       ]),
     tests(
       "CycladesJobs",

@@ -24,7 +24,7 @@ from modules import BUILD, Modules, dependency_modules, run
 Node = dict[str, Any]
 
 # What the digester reports although programs still compile: methods that moved into an extension of
-# StoreCommandSender, which StoreClient conforms to, and async methods that no longer run on the actor.
+# StoreCommandSender, which StoreClient conforms to, and async methods that now run on the caller's executor.
 COMPATIBLE = {
     *(
         f"Func StoreClient.{method} has been removed"
@@ -33,7 +33,16 @@ COMPATIBLE = {
             *("set(_:_:lifetime:)", "setIfAbsent(_:_:)"),
         )
     ),
-    *(f"Func StoreClient.{method} is now with nonisolated" for method in ("send(_:)", "send(_:_:)", "transaction(_:)")),
+    *(
+        f"Func {owner}.{method} is now with nonisolated"
+        for owner, methods in {
+            "StoreClient": "send(_:) send(_:_:) sendAll(_:) transaction(_:)",
+            "Replica": "propose(_:) read(_:) read(_:from:)",
+            "Replicated": "propose(_:) read(_:) readStale(_:)",
+            "Sharded": "propose(_:key:) propose(_:shard:) query(_:key:) query(_:shard:) read(key:_:) read(shard:_:)",
+        }.items()
+        for method in methods.split()
+    ),
 }
 
 

@@ -43,8 +43,8 @@ def headers(target: Target) -> set[str]:
 
 def problems(manifest: Manifest) -> list[str]:
     owners = {header: target.name for target in manifest.targets.values() for header in headers(target)}
-    # A target may depend on an executable only to have it built.
-    executables = {target.name for target in manifest.targets.values() if target.kind == "executable"}
+    # A target may depend on an executable or a macro only to have it built.
+    executables = {target.name for target in manifest.targets.values() if target.kind in ("executable", "macro")}
     found = []
     used_packages: set[str] = set()
     for target in manifest.targets.values():

@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[1]
 @dataclass(frozen=True)
 class Target:
     name: str
-    # "regular", "executable", "test" or "system".
+    # "regular", "executable", "macro", "test" or "system".
     kind: str
     folder: Path
     # The names of the targets and products that it depends on, with any trait.

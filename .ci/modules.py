@@ -89,6 +89,9 @@ class Modules:
         if name in self._keys:
             return self._keys[name]
         target = self.manifest.targets[name]
+        if target.kind == "macro":
+            # Declarations compile without the plugin that implements them.
+            return ""
         flags = [*target.flags, *(f"-D{trait}" for trait in self._traits), *self.search_flags]
         inputs = [self._compile(other) for other in sorted(target.dependencies - target.products.keys())]
         sources = target.files("*.swift")

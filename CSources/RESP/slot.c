@@ -46,8 +46,25 @@ static const uint16_t crc16_table[256] = {
     0x6e17, 0x7e36, 0x4e55, 0x5e74, 0x2e93, 0x3eb2, 0x0ed1, 0x1ef0,
 };
 
+// Slicing by four: shifted[n] has the CRC of a byte that n + 1 zero bytes follow.
+static uint16_t shifted[3][256];
+
+__attribute__((constructor)) static void fill_shifted(void) {
+  for (int byte = 0; byte < 256; byte++) {
+    uint16_t crc = crc16_table[byte];
+    for (int n = 0; n < 3; n++) {
+      crc = (uint16_t)(crc << 8) ^ crc16_table[crc >> 8];
+      shifted[n][byte] = crc;
+    }
+  }
+}
+
 static uint16_t crc16(const uint8_t *bytes, size_t length) {
   uint16_t crc = 0;
+  for (; length >= 4; bytes += 4, length -= 4) {
+    crc = shifted[2][(crc >> 8) ^ bytes[0]] ^ shifted[1][(crc & 0xff) ^ bytes[1]]
+          ^ shifted[0][bytes[2]] ^ crc16_table[bytes[3]];
+  }
   for (size_t i = 0; i < length; i++) {
     crc = (uint16_t)(crc << 8) ^ crc16_table[(uint8_t)(crc >> 8) ^ bytes[i]];
   }

@@ -123,3 +123,19 @@ int cyc_wire_verify(const void *bytes, size_t length, uint64_t cluster) {
                     header.size - CYC_WIRE_HEADER_SIZE, cluster, &low, &high);
   return low == header.body_low && high == header.body_high ? CYC_WIRE_OK : CYC_WIRE_BODY;
 }
+
+struct cyc_wire_hasher *cyc_wire_hasher_begin(void) {
+  XXH3_state_t *state = XXH3_createState();
+  if (state != NULL) XXH3_128bits_reset(state);
+  return (struct cyc_wire_hasher *)state;
+}
+
+void cyc_wire_hasher_add(struct cyc_wire_hasher *hasher, const void *part, size_t length) {
+  XXH3_128bits_update((XXH3_state_t *)hasher, part, length);
+}
+
+uint64_t cyc_wire_hasher_end(struct cyc_wire_hasher *hasher) {
+  uint64_t low = XXH3_128bits_digest((XXH3_state_t *)hasher).low64;
+  XXH3_freeState((XXH3_state_t *)hasher);
+  return low;
+}

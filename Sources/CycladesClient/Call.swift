@@ -37,6 +37,8 @@ final class Call: @unchecked Sendable {
   var weight = 1
   /// Its session and sequence number, which all attempts share.
   var number: SessionNumber?
+  /// Whether it is part of a pipeline, whose reads must not overtake writes that wait for a session.
+  var keepsOrder = false
   /// Whether an attempt had an unknown outcome.
   var mayHaveRun = false
   /// Whether an attempt waits for its reply.
@@ -100,11 +102,11 @@ final class Call: @unchecked Sendable {
       return group.appendReads(to: &bytes)
     } else if route.concernsAllShards {
       RequestEncoding.appendHead(Self.toAllShards.wordCount + command.wordCount, to: &bytes)
-      bytes += Self.toAllShards.encoded
+      bytes += Self.toAllShards.encoded.array
     } else {
       RequestEncoding.appendHead(command.wordCount, to: &bytes)
     }
-    bytes += command.encoded
+    command.encoded.withSpan { bytes.append(span: $0) }
   }
 }
 

@@ -1,5 +1,3 @@
-import Synchronization
-
 /// A small command on one key, as plain data: it has no object of its own while all goes well.
 struct SmallCommand {
   /// `nil` once the caller has been told that it was cancelled.
@@ -18,38 +16,6 @@ struct SmallCommand {
   var route: Route { Route(effect: isWrite ? .numbered : .none, slots: slot...slot) }
 }
 
-/// What tasks on other threads have handed to the client since its actor last looked.
-final class Inbox: Sendable {
-  struct Batch {
-    var calls: [Call] = []
-    var commands: [SmallCommand] = []
-    var bytes: [UInt8] = []
-    /// Whether the actor has been asked to take it.
-    fileprivate var isAnnounced = false
-  }
-
-  private let batch = Mutex(Batch())
-
-  /// Returns true for the first change of a batch, whose caller must wake the actor.
-  @inline(__always)
-  func add(_ change: (inout Batch) -> Void) -> Bool {
-    batch.withLock { batch in
-      change(&batch)
-      return !exchange(&batch.isAnnounced, with: true)
-    }
-  }
-
-  func take() -> Batch {
-    batch.withLock { batch in
-      let taken = exchange(&batch, with: Batch())
-      // The next batch is likely to be of the same size.
-      batch.commands.reserveCapacity(min(taken.commands.count, 1024))
-      batch.bytes.reserveCapacity(min(taken.bytes.count, 64 << 10))
-      return taken
-    }
-  }
-}
-
 /// Concurrent small commands for one shard that share a call: one timeout, one retry, one entry in
 /// every queue.
 ///
@@ -66,7 +32,7 @@ final class CallGroup {
     /// expensive when another thread frees it.
     case string(Range<Int>)
 
-    var isError: Bool { if case .whole(.error) = self { true } else { false } }
+    var error: StoreServerError? { if case .whole(.error(let error)) = self { error } else { nil } }
   }
 
   /// Small enough not to delay other clients of the shard.
@@ -90,10 +56,20 @@ final class CallGroup {
 
   func appendReads(to output: inout [UInt8]) {
     (replies, strings) = ([], [])
-    let bytes = bytes
-    for member in members {
-      RequestEncoding.appendHead(member.wordCount, to: &output)
-      output += bytes[member.range]
+    append(members[...], to: &output) { $0.appendLine("*", $1) }
+  }
+
+  /// Appends commands, each after the `head` for its number of words.
+  @inline(__always) private func append(
+    _ commands: ArraySlice<SmallCommand>, to output: inout [UInt8],
+    head: (inout RequestWriter, Int) -> Void
+  ) {
+    let (bytes, size) = (bytes, commands.reduce(0) { $0 + $1.range.count + 16 })
+    RequestWriter.append(atMost: size, to: &output) { writer in
+      for command in commands {
+        head(&writer, command.wordCount)
+        writer.append(command.range, of: bytes)
+      }
     }
   }
 
@@ -125,12 +101,12 @@ final class CallGroup {
   var transactionWordCount: Int { sentWrites.reduce(2) { $0 + 1 + $1.wordCount } }
 
   func appendTransaction(to output: inout [UInt8]) {
-    let (bytes, writes) = (bytes, sentWrites)
-    RequestEncoding.append(argument: "EXEC", to: &output)
-    RequestEncoding.append(argument: writes.count, to: &output)
-    for member in writes {
-      RequestEncoding.append(argument: member.wordCount, to: &output)
-      output += bytes[member.range]
+    let writes = sentWrites
+    RequestEncoding.append("EXEC", to: &output)
+    RequestEncoding.append(writes.count, to: &output)
+    append(writes, to: &output) { writer, count in
+      writer.appendLine("$", count < 10 ? 1 : count < 100 ? 2 : 3)
+      writer.appendLine(nil, count)
     }
   }
 }

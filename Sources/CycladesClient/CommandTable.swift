@@ -25,6 +25,15 @@ final class CommandTable: Sendable {
     /// The position from which to search for STREAMS, after which half of the words are keys.
     var streams: Int?
 
+    /// The slot of a command that does not block, and whose first argument is its only key.
+    @inline(__always) func slotOfOnlyKey(_ command: StoreCommand) -> Int? {
+      let hasOneKey = last == 1 ? command.wordCount > 1 : command.wordCount == 2
+      guard first == 1, hasOneKey, count == nil, !isBlocking else { return nil }
+      return command.encoded.withSpan {
+        KeySlot.of($0.extracting($0.word(at: $0.word(at: 0).upperBound + 2)))
+      }
+    }
+
     /// The positions of the keys among a command's words.
     func keys(_ words: [ArraySlice<UInt8>]) -> [Int] {
       var keys: [Int] = []
@@ -58,18 +67,31 @@ final class CommandTable: Sendable {
   }
 
   /// A name of up to 16 bytes with its letters in lower case, which needs no allocation.
-  private struct Name: Hashable {
+  private struct Name: Equatable {
     private var bits: UInt128 = 0
 
-    init?(_ bytes: ArraySlice<UInt8>) {
-      guard bytes.count <= 16, bytes.first != 0 else { return nil }
-      for byte in bytes { bits = bits << 8 | UInt128(byte &- 65 < 26 ? byte | 0x20 : byte) }
+    static let bucketCount = 1 << 10
+
+    @inline(__always) init?(of command: StoreCommand) {
+      let isShort = command.encoded.withSpan { bytes in
+        let name = bytes.word(at: 0)
+        guard name.count <= 16, bytes[byte: name.lowerBound] != 0 else { return false }
+        for offset in name {
+          let byte = bytes[byte: offset]
+          bits = bits << 8 | UInt128(byte &- 65 < 26 ? byte | 0x20 : byte)
+        }
+        return true
+      }
+      if !isShort { return nil }
     }
 
-    func hash(into hasher: inout Hasher) { hasher.combine(UInt64(truncatingIfNeeded: bits)) }
+    /// A multiplicative hash, because that of `Dictionary` takes longer than the rest of routing.
+    var bucket: Int { Int((UInt64(truncatingIfNeeded: bits) &* 0x9E37_79B9_7F4A_7C15) >> 54) }
   }
 
-  private let entries: [Name: Entry]
+  /// Sorted by bucket, with the start of each bucket and the end of the last.
+  private let entries: [(name: Name, entry: Entry)]
+  private let starts: [Int]
   /// The commands whose names are longer.
   private let longEntries: [String: Entry]
 
@@ -104,7 +126,7 @@ final class CommandTable: Sendable {
 
   /// Parses the reply to COMMAND.
   init(_ reply: StoreReply) {
-    var (entries, longEntries) = ([Name: Entry](), [String: Entry]())
+    var (entries, longEntries) = ([(name: Name, entry: Entry)](), [String: Entry]())
     for element in reply.array ?? [] {
       guard let fields = element.array, fields.count >= 6, let name = fields[0].string else {
         continue
@@ -134,11 +156,17 @@ final class CommandTable: Sendable {
           entry.streams = search?["startfrom"]?.integer.map { max($0, 1) }
         }
       }
-      if let short = Name(Array(name.utf8)[...]) {
-        entries[short] = entry
+      if let short = Name(of: StoreCommand(named: name)) {
+        entries.append((short, entry))
       } else {
         longEntries[name] = entry
       }
+    }
+    entries.sort { $0.name.bucket < $1.name.bucket }
+    var start = 0
+    starts = (0...Name.bucketCount).map { bucket in
+      while start < entries.count, entries[start].name.bucket < bucket { start += 1 }
+      return start
     }
     (self.entries, self.longEntries) = (entries, longEntries)
   }
@@ -147,10 +175,25 @@ final class CommandTable: Sendable {
 
   /// Looks up a command by its name, ignoring case.
   subscript(_ command: StoreCommand) -> Entry? {
-    guard let name = Name(command.encoded[command.word(at: 0)]) else {
+    guard let name = Name(of: command) else {
       return longEntries[command.shortName.lowercased()]
     }
-    return entries[name]
+    return index(of: name).map { entries[$0].entry }
+  }
+
+  @inline(__always) private func index(of name: Name) -> Int? {
+    (starts[name.bucket]..<starts[name.bucket + 1]).first { entries[$0].name == name }
+  }
+
+  /// `nil` unless the command may share a call with others.
+  func smallRoute(_ command: StoreCommand) -> SmallRoute? {
+    guard command.encoded.count <= SmallCommand.bytesMax, let name = Name(of: command),
+      let index = index(of: name), case let entry = entries[index].entry, entry.isGroupable,
+      !entry.isStateful, let slot = entry.slotOfOnlyKey(command),
+      // With GET, SET replies with a value of any size.
+      !(entry.isWrite && command.wordCount > 3 && command.hasWord("GET"))
+    else { return nil }
+    return SmallRoute(slot: slot, isWrite: entry.isWrite)
   }
 
   /// Where a command goes. Throws if it must not be sent.
@@ -168,15 +211,8 @@ final class CommandTable: Sendable {
     route.mayCrossShards = entry.isSplittable
     route.isPublish = entry.isPublish
     route.isStreamRead = entry.streams != nil
-    let hasOneKey = entry.last == 1 ? command.wordCount > 1 : command.wordCount == 2
-    if entry.first == 1, hasOneKey, entry.count == nil, !entry.isBlocking {
-      let slot = KeySlot.of(command.encoded[command.word(after: command.word(at: 0))])
+    if let slot = entry.slotOfOnlyKey(command) {
       route.slots = slot...slot
-      route.isGroupable = entry.isGroupable && command.encoded.count <= SmallCommand.bytesMax
-      // With GET, SET replies with a value of any size.
-      if route.isGroupable, entry.isWrite, command.wordCount > 3 {
-        route.isGroupable = !command.hasWord("GET")
-      }
     } else {
       let words = command.words
       for position in entry.keys(words) {

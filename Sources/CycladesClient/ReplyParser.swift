@@ -1,5 +1,3 @@
-import CycladesTransport
-
 /// An incremental RESP parser for replies. It keeps its state between reads, so it scans each byte
 /// once however the input is split.
 ///
@@ -57,7 +55,7 @@ package struct ReplyParser {
   }
 
   /// Adds bytes, whose replies `next` then returns.
-  mutating func feed(_ bytes: RawSpan) { pending += bytes.array }
+  mutating func feed(_ bytes: RawSpan) { pending.append(span: bytes) }
 
   /// The next reply; `nil` if it is incomplete.
   mutating func next() throws(Violation) -> Item? {
@@ -91,7 +89,7 @@ package struct ReplyParser {
     guard index > position + 1, end + 2 <= pending.count, pending[index] == 13,
       pending[index + 1] == 10, pending[end] == 13, pending[end + 1] == 10
     else { return nil }
-    strings += pending[index + 2..<end]
+    strings.append(index + 2..<end, of: pending)
     advance(to: end + 2)
     needed = 0
     return strings.count - length..<strings.count
@@ -188,6 +186,7 @@ package struct ReplyParser {
       }
     let isPaired = kind == .map || kind == .attribute
     open.append(Open(kind: kind, count: isPaired ? 2 * count : count))
+    open[open.count - 1].elements.reserveCapacity(min(count, 64))
     if count == 0 { try close() }
   }
 

@@ -9,15 +9,15 @@ package enum RequestEncoding {
     return bytes
   }
 
-  static func appendHead(_ count: Int, to bytes: inout [UInt8]) {
+  static func appendHead(_ count: Int, to bytes: inout some RequestBuffer) {
     unsafe withScratch(appendingTo: &bytes) { unsafe $0.prependLine("*", UInt64(count)) }
   }
 
-  static func append(_ word: [UInt8], to bytes: inout [UInt8]) {
+  static func append(_ word: [UInt8], to bytes: inout some RequestBuffer) {
     unsafe word.withUnsafeBufferPointer { unsafe append($0, to: &bytes) }
   }
 
-  private static func append(_ word: UnsafeBufferPointer<UInt8>, to bytes: inout [UInt8]) {
+  static func append(_ word: UnsafeBufferPointer<UInt8>, to bytes: inout some RequestBuffer) {
     // Each append to an array has its checks, so a short word is assembled first.
     let isShort = unsafe word.count <= Scratch.capacity - 16
     unsafe withScratch(appendingTo: &bytes) { scratch in
@@ -28,33 +28,25 @@ package enum RequestEncoding {
       unsafe scratch.prependLine("$", UInt64(word.count))
     }
     if isShort { return }
-    unsafe bytes.append(contentsOf: word)
-    bytes += [13, 10]
+    unsafe bytes.append(word)
+    unsafe withScratch(appendingTo: &bytes) { unsafe $0.prepend("\r\n") }
   }
 
-  /// Appends an argument, without an allocation for the common types. The types are compared
-  /// because a dynamic cast takes longer than the encoding.
-  static func append<Argument: StoreArgument>(argument: Argument, to bytes: inout [UInt8]) {
-    if Argument.self == String.self {
-      var text = unsafe unsafeBitCast(argument, to: String.self)
-      text.withUTF8 { unsafe append($0, to: &bytes) }
-    } else if Argument.self == [UInt8].self {
-      append(unsafe unsafeBitCast(argument, to: [UInt8].self), to: &bytes)
-    } else if Argument.self == Int.self, unsafe unsafeBitCast(argument, to: Int.self) >= 0 {
-      let number = UInt64(unsafe unsafeBitCast(argument, to: Int.self))
-      unsafe withScratch(appendingTo: &bytes) { unsafe $0.prependBulk(number) }
-    } else {
-      // An argument may assume that the array is empty.
-      var word: [UInt8] = []
-      argument.append(to: &word)
-      append(word, to: &bytes)
-    }
+  static func append(_ word: String, to bytes: inout some RequestBuffer) {
+    var word = word
+    word.withUTF8 { unsafe append($0, to: &bytes) }
+  }
+
+  static func append(_ number: Int, to bytes: inout some RequestBuffer) {
+    guard number >= 0 else { return append(String(number), to: &bytes) }
+    unsafe withScratch(appendingTo: &bytes) { unsafe $0.prependBulk(UInt64(number)) }
   }
 
   /// Appends the array header and `CYCLADES ONCE session sequence floor`, for a command of
   /// `wordCount` words.
   static func appendOnceHead(
-    _ wordCount: Int, session: UInt64, sequence: UInt64, floor: UInt64, to bytes: inout [UInt8]
+    _ wordCount: Int, session: UInt64, sequence: UInt64, floor: UInt64,
+    to bytes: inout some RequestBuffer
   ) {
     unsafe withScratch(appendingTo: &bytes) { scratch in
       unsafe scratch.prependBulk(floor)
@@ -67,12 +59,12 @@ package enum RequestEncoding {
 
   @inline(__always)
   private static func withScratch(
-    appendingTo bytes: inout [UInt8], _ fill: (inout Scratch) -> Void
+    appendingTo bytes: inout some RequestBuffer, _ fill: (inout Scratch) -> Void
   ) {
     unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Scratch.capacity) { buffer in
       var scratch = unsafe Scratch(buffer: buffer)
       unsafe fill(&scratch)
-      unsafe bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[scratch.start...]))
+      unsafe bytes.append(UnsafeBufferPointer(rebasing: buffer[scratch.start...]))
     }
   }
 
@@ -115,6 +107,25 @@ package enum RequestEncoding {
 
     mutating func prependBulk(_ number: UInt64) {
       unsafe prependLine("$", UInt64(prependDigits(number)))
+    }
+  }
+}
+
+extension StoreCommand {
+  /// Appends an argument, without an allocation for the common types. The types are compared
+  /// because a dynamic cast takes longer than the encoding.
+  @inlinable mutating func append<Argument: StoreArgument>(_ argument: Argument) {
+    if Argument.self == String.self {
+      append(string: unsafe unsafeBitCast(argument, to: String.self))
+    } else if Argument.self == [UInt8].self {
+      append(word: unsafe unsafeBitCast(argument, to: [UInt8].self))
+    } else if Argument.self == Int.self {
+      append(integer: unsafe unsafeBitCast(argument, to: Int.self))
+    } else {
+      // An argument may assume that the array is empty.
+      var word: [UInt8] = []
+      argument.append(to: &word)
+      append(word: word)
     }
   }
 }

@@ -19,8 +19,6 @@ struct Route {
   /// Whether it is PUBLISH, which is routed as if its channel were a key: messages that go through
   /// different nodes could overtake each other.
   var isPublish = false
-  /// Whether it may share a call with others; see `CallGroup`.
-  var isGroupable = false
 
   /// Whether the client splits it by shard if the cluster refuses it whole, as one below version 5 does.
   var isSplittable: Bool { mayCrossShards && effect == .numbered }
@@ -31,4 +29,11 @@ struct Route {
     let known = slots ?? more
     slots = min(known.lowerBound, more.lowerBound)...max(known.upperBound, more.upperBound)
   }
+}
+
+/// All that matters of the route of a command that may share a call; see `CallGroup`.
+struct SmallRoute {
+  let slot: Int
+  let isWrite: Bool
+
 }

@@ -7,33 +7,14 @@ extension StoreClient {
     await result(
       after: await Caller.suspend { caller in
         call.caller = caller
-        post { $0.calls.append(call) }
+        post { batch, _ in batch.calls.append(call) }
       })
-  }
-
-  /// Hands a small command to the actor. Its bytes are copied, so that the actor's thread reads one
-  /// buffer per batch, and not objects that are in another processor's cache.
-  nonisolated func post(small command: StoreCommand, slot: Int, isWrite: Bool, for caller: Caller) {
-    let isLocal = executor.isCurrent
-    post { batch in
-      let start = batch.bytes.count
-      batch.bytes += command.encoded
-      batch.commands.append(
-        SmallCommand(
-          caller: caller, range: start..<batch.bytes.count, wordCount: command.wordCount,
-          slot: slot, isWrite: isWrite, isLocal: isLocal))
-    }
   }
 
   /// The result that a task was woken with, or has yet to wait for.
   @inline(__always)
   nonisolated(nonsending) func result(after wakeup: Caller.Wakeup) async -> CallResult {
-    switch wakeup {
-    case .reply(let reply): .success(reply)
-    case .string(let range, let strings): .success(.bytes(Array(strings[range])))
-    case .failure(let error): .failure(error)
-    case .late(let late): await cancellableResult(of: late)
-    }
+    if case .late(let late) = wakeup { await cancellableResult(of: late) } else { wakeup.result }
   }
 
   private func cancellableResult(of late: LateReply) async -> CallResult {
@@ -48,14 +29,30 @@ extension StoreClient {
     await withCheckedContinuation { late.wait($0) }
   }
 
-  /// All that is posted before the actor next runs shares one wake-up of its thread.
-  @inline(__always)
-  private nonisolated func post(_ change: (inout Inbox.Batch) -> Void) {
-    if inbox.add(change) { Task.detached(executorPreference: executor) { await self.drainInbox() } }
+  /// All that is posted before the actor next runs shares one wake-up. A task on the client's
+  /// reactor takes no lock.
+  @inline(__always) nonisolated func post(_ change: (inout Inbox.Batch, _ isLocal: Bool) -> Void) {
+    let isLocal = executor.isCurrent
+    if inbox.add(isLocal: isLocal, { change(&$0, isLocal) }) {
+      drainSoon(isLocal: isLocal)
+    } else if isLocal, inbox.isLocalFull {
+      assumeIsolated { $0.sendLocalBatch() }
+    }
   }
 
-  private func drainInbox() {
-    let batch = inbox.take()
+  /// Out of line, because every caller would otherwise look up the metadata of a task's options.
+  @inline(never) private nonisolated func drainSoon(isLocal: Bool) {
+    Task.detached(executorPreference: executor) { await self.drainInbox(isLocal: isLocal) }
+  }
+
+  /// Sends without waiting for the end of the event loop iteration.
+  private func sendLocalBatch() {
+    drainInbox(isLocal: true)
+    for link in links.values { link.writer?.sendNow(link.takeOutgoing) }
+  }
+
+  func drainInbox(isLocal: Bool) {
+    guard let batch = inbox.take(isLocal: isLocal) else { return }
     let deadline = ContinuousClock.now + configuration.timeout
     for call in batch.calls { begin(call, by: deadline) }
     // Two lists per shard, of reads and of writes, and two for slots whose shard is unknown.
@@ -63,6 +60,14 @@ extension StoreClient {
     var lists = [[SmallCommand]](repeating: [], count: 2 * (topology.shards.count + 1))
     for command in batch.commands {
       let index = 2 * (topology.shardIndex(of: command.slot) + 1) + (command.isWrite ? 1 : 0)
+      // A pipeline's reads and writes leave in its order.
+      if let earlier = lists[index ^ 1].last?.caller?.pipeline, earlier === command.caller?.pipeline
+      {
+        begin(exchange(&lists[index ^ 1], with: []), in: batch.bytes, by: deadline)
+      }
+      if lists[index].count == 1 {
+        lists[index].reserveCapacity(min(batch.commands.count, CallGroup.membersMax))
+      }
       lists[index].append(command)
       guard lists[index].count == CallGroup.membersMax else { continue }
       begin(exchange(&lists[index], with: []), in: batch.bytes, by: deadline)
@@ -81,6 +86,7 @@ extension StoreClient {
     for member in members { route.include(member.slot...member.slot) }
     let call = Call(StoreCommand(members[0], in: bytes), route)
     call.group = CallGroup(members, in: bytes)
+    call.keepsOrder = members.contains { $0.caller?.isTask == false }
     begin(call, by: deadline)
   }
 
@@ -89,21 +95,31 @@ extension StoreClient {
   ) {
     let call = Call(command, member.route)
     call.caller = member.caller
+    call.keepsOrder = member.caller?.pipeline != nil
     member.caller?.late?.call = call
     begin(call, by: deadline)
   }
 
   private func cancel(_ late: LateReply) {
-    guard let call = late.call else { return }
-    guard let group = call.group else { return cancel([call]) }
-    guard let index = group.members.firstIndex(where: { $0.caller?.late === late }) else { return }
+    if let call = late.call { cancel(in: call) { $0.late === late } }
+  }
+
+  /// Cancels the commands of some callers in a call.
+  func cancel(in call: Call, where isCancelled: (Caller) -> Bool) {
+    if call.isComplete { return }
+    guard let group = call.group else {
+      return cancel(call.caller.map(isCancelled) == true ? [call] : [])
+    }
     let mayHaveRun = call.mayHaveRun || call.isInFlight
     let outcome: StoreClientError.Outcome = mayHaveRun && call.effect != .none ? .unknown : .notDone
-    late.resolve(.failure(.cancelled(group.command(of: group.members[index]), outcome)))
-    statistics.commands += 1
-    group.members[index].caller = nil
-    // Once an attempt may have run, its replies are matched to the members by position.
-    if !mayHaveRun { group.members.remove(at: index) }
+    for (index, member) in group.members.enumerated().reversed() {
+      guard let caller = member.caller, isCancelled(caller) else { continue }
+      caller.resume(.failure(.cancelled(group.command(of: member), outcome)))
+      statistics.commands += 1
+      group.members[index].caller = nil
+      // Once an attempt may have run, its replies are matched to the members by position.
+      if !mayHaveRun { group.members.remove(at: index) }
+    }
     if group.members.allSatisfy({ $0.caller == nil }) { cancel([call]) }
   }
 
@@ -124,10 +140,10 @@ extension StoreClient {
     }
     let strings = group.strings
     var remote: [(Caller, CallGroup.Reply)] = []
-    remote.reserveCapacity(members.count)
     var completedCount: UInt64 = 0
     for (index, member) in members.enumerated() {
       guard let caller = member.caller else { continue }
+      if member.isLocal, index + 3 < members.count { members[index + 3].caller?.prefetchTask() }
       if let failure {
         // The reply that was lost may be that of the probe.
         let outcome = group.isProbing && index > 0 ? .unknown : failure.outcome
@@ -136,12 +152,19 @@ extension StoreClient {
           reason.isEmpty ? failure.message : group.command(of: member).shortName + reason
         caller.resume(
           .failure(StoreClientError(failure.code, outcome, message, failure.serverError)))
-      } else if index < replies.count, !replies[index].isError {
-        if member.isLocal || caller.late != nil || members.count < Self.handOverMin {
+      } else if index < replies.count, replies[index].error == nil {
+        if member.isLocal || !caller.isTask || members.count < Self.handOverMin {
           caller.resume(replies[index], strings)
         } else {
+          if remote.isEmpty { remote.reserveCapacity(members.count) }
           remote.append((caller, replies[index]))
         }
+      } else if caller.pipeline != nil, index < replies.count, let error = replies[index].error,
+        ["ERR", "WRONGTYPE"].contains(error.kind)
+      {
+        // Sent again, it would come after the rest of its pipeline.
+        let message = "\(group.command(of: member).shortName): \(error.description)"
+        caller.resume(.failure(StoreClientError(.server, .notDone, message, error)))
       } else {
         begin(member, group.command(of: member), by: deadline)
         continue

@@ -1,5 +1,3 @@
-import Synchronization
-
 /// The entry points for commands.
 extension StoreClient: StoreCommandSender {
   /// Sends a command with its arguments and returns the reply.
@@ -21,17 +19,37 @@ extension StoreClient: StoreCommandSender {
 
   /// Sends a command; see ``send(_:_:)``.
   @discardableResult
-  @inline(__always)
+  @inlinable @inline(__always)
   public nonisolated(nonsending) func send(
     _ command: StoreCommand
   ) async throws(StoreClientError) -> StoreReply {
+    // Inlined, because the runtime checks the task's executor after every async call.
+    switch await Caller.suspend({ sendIfSmall(command, for: $0) }) {
+    case .reply(let reply): return reply
+    case .string(let range, let strings): return .bytes(strings.copy(range))
+    case let wakeup: return try await finish(command, after: wakeup)
+    }
+  }
+
+  @usableFromInline nonisolated func sendIfSmall(_ command: StoreCommand, for caller: Caller) {
+    guard !isTracing, !Task.isCancelled, let route = table.smallRoute(command) else {
+      return caller.wake(.unsent)
+    }
+    post { $0.append(command, route, for: caller, isLocal: $1) }
+  }
+
+  @usableFromInline nonisolated(nonsending) func finish(
+    _ command: StoreCommand, after wakeup: Caller.Wakeup
+  ) async throws(StoreClientError) -> StoreReply {
+    guard case .unsent = wakeup else { return try await result(after: wakeup).get() }
     let route = try route(command)
     let span = startSpan(spanName(of: command))
     let result: CallResult
-    if route.isGroupable, let slot = route.slots?.lowerBound {
-      let isWrite = route.effect == .numbered
+    if let small = table.smallRoute(command) {
       result = await self.result(
-        after: await Caller.suspend { post(small: command, slot: slot, isWrite: isWrite, for: $0) })
+        after: await Caller.suspend { caller in
+          post { $0.append(command, small, for: caller, isLocal: $1) }
+        })
     } else {
       result = await sendAlone(command, route)
     }
@@ -46,32 +64,6 @@ extension StoreClient: StoreCommandSender {
     if route.isBlocking { return await sendBlocking(command, route) }
     let result = await submit(Call(command, route))
     return route.isSplittable && result.isCrossShard ? await sendInParts(command) : result
-  }
-
-  /// Pipelines commands and returns their results in the same order. The commands may take effect
-  /// in any order, and each succeeds or fails on its own. Blocking commands are refused.
-  public func sendAll(
-    _ commands: [StoreCommand]
-  ) async -> [Result<StoreReply, StoreClientError>] {
-    let span = startSpan("PIPELINE", batchSize: commands.count)
-    var results = [CallResult](repeating: .success(.null), count: commands.count)
-    var (indices, calls) = ([Int](), [Call]())
-    for (index, command) in commands.enumerated() {
-      do throws(StoreClientError) {
-        let route = try route(command)
-        if route.isBlocking { throw Self.blocks(command) }
-        indices.append(index)
-        calls.append(Call(command, route))
-      } catch {
-        results[index] = .failure(error)
-      }
-    }
-    for ((index, call), result) in zip(zip(indices, calls), await perform(calls)) {
-      let mustSplit = call.route.isSplittable && result.isCrossShard
-      results[index] = mustSplit ? await sendInParts(call.command) : result
-    }
-    span.end(results.first { (try? $0.get()) == nil } ?? .success(.null))
-    return results
   }
 
   /// Runs commands atomically and exactly once, like MULTI and EXEC in a single request.
@@ -111,10 +103,7 @@ extension StoreClient: StoreCommandSender {
     return try table.route(command)
   }
 
-  /// The command table, which `connect` has set before it returns the client.
-  nonisolated var table: CommandTable { commandTable.load()! }
-
-  private static func blocks(_ command: StoreCommand) -> StoreClientError {
+  static func blocks(_ command: StoreCommand) -> StoreClientError {
     StoreClientError(
       .unsupported, .notDone,
       "\(command.name) may block, so it cannot be part of a pipeline or transaction; send it alone")

@@ -36,12 +36,20 @@ struct OperationSpan {
 }
 
 extension StoreClient {
+  @inline(__always) nonisolated var isTracing: Bool {
+    #if Tracing
+      configuration.tracer.map { type(of: $0) != NoOpTracer.self } ?? false
+    #else
+      false
+    #endif
+  }
+
   /// Starts a span as a child of the task's current one.
   @inline(__always)
   nonisolated func startSpan(_ name: @autoclosure () -> String, batchSize: Int = 1) -> OperationSpan
   {
     #if Tracing
-      guard let tracer = configuration.tracer, type(of: tracer) != NoOpTracer.self else {
+      guard isTracing, let tracer = configuration.tracer else {
         return OperationSpan()
       }
       let name = name()

@@ -1,6 +1,5 @@
 public import CycladesTransport
 public import Logging
-import Synchronization
 
 /// A client for a Cyclades cluster that applies writes exactly once across failovers.
 ///
@@ -38,8 +37,9 @@ public actor StoreClient {
 
   var topology = Topology()
   var plainPorts = PlainPorts()
-  /// Set once, by `connect`, so that callers can route their commands on their own threads.
-  let commandTable = AtomicLazyReference<CommandTable>()
+  /// Callers route their commands with it on their own threads. It is set before `connect` returns
+  /// the client, and never changes.
+  @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var table = CommandTable(.null)
   var links: [NodeAddress: NodeLink] = [:]
   let inbox = Inbox()
   /// All pending calls, in no order, and the number of commands in them.
@@ -137,7 +137,7 @@ public actor StoreClient {
       throw StoreClientError(
         .badReply, .notDone, "the server's reply to COMMAND is not a list of commands")
     }
-    _ = commandTable.storeIfNil(commands)
+    table = commands
   }
 
   /// A plain port in standalone mode answers CLUSTER only within CYCLADES.

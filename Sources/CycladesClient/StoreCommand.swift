@@ -1,8 +1,10 @@
+import CycladesTransport
+
 /// A command with its arguments, for ``StoreClient/sendAll(_:)`` and
 /// ``StoreClient/transaction(_:)``.
 public struct StoreCommand: Sendable {
   /// The words as RESP bulk strings, without the array header.
-  private(set) var encoded: [UInt8] = []
+  private(set) var encoded = RequestBytes()
   private(set) var wordCount = 0
 
   /// Makes a command from its name and arguments, including keys, in the order of the Redis
@@ -13,17 +15,25 @@ public struct StoreCommand: Sendable {
 
   /// Makes a command from its name and an array of arguments.
   public init(_ name: String, arguments: [any StoreArgument]) {
-    // Most commands fit, so that they take one allocation.
-    encoded.reserveCapacity(152)
     append(name)
     for argument in arguments { append(argument) }
+  }
+
+  /// Makes a command that has no arguments yet.
+  @usableFromInline init(named name: String) { append(string: name) }
+
+  /// Makes a command whose first argument is a key.
+  @inlinable @inline(__always) init(_ name: String, key: some StoreArgument) {
+    self.init(named: name)
+    append(key)
   }
 
   /// Makes a command from its words, of which there is at least one.
   init(words: [[UInt8]]) { append(contentsOf: words) }
 
   init(_ small: SmallCommand, in batch: [UInt8]) {
-    (encoded, wordCount) = (Array(batch[small.range]), small.wordCount)
+    encoded.append(small.range, of: batch)
+    wordCount = small.wordCount
   }
 
   /// Makes the form in which `CYCLADES ONCE` takes a transaction.
@@ -36,14 +46,33 @@ public struct StoreCommand: Sendable {
   }
 
   /// The command's name, as it was given.
-  public var name: String { String(decoding: encoded[word(at: 0)], as: UTF8.self) }
+  public var name: String { String(decoding: nameBytes, as: UTF8.self) }
 
   /// The name for messages, which an unknown command could otherwise make of any length.
-  var shortName: String { String(decoding: encoded[word(at: 0)].prefix(64), as: UTF8.self) }
+  var shortName: String { String(decoding: nameBytes.prefix(64), as: UTF8.self) }
 
-  mutating func append(_ argument: some StoreArgument) {
-    RequestEncoding.append(argument: argument, to: &encoded)
+  private var nameBytes: [UInt8] { encoded.withSpan { $0.extracting($0.word(at: 0)).array } }
+
+  @usableFromInline mutating func append(string: String) {
+    encoded.append(word: string)
     wordCount += 1
+  }
+
+  @usableFromInline mutating func append(word: [UInt8]) {
+    encoded.append(word: word)
+    wordCount += 1
+  }
+
+  @usableFromInline mutating func append(integer: Int) {
+    RequestEncoding.append(integer, to: &encoded)
+    wordCount += 1
+  }
+
+  /// Appends the option for a TTL, if there is one.
+  @usableFromInline mutating func append(lifetime: Duration?) {
+    guard let lifetime else { return }
+    append("PX")
+    append(lifetime.millisecondsRoundedUp)
   }
 
   mutating func append(contentsOf arguments: some Sequence<some StoreArgument>) {
@@ -51,39 +80,31 @@ public struct StoreCommand: Sendable {
   }
 
   mutating func append(wordsOf command: StoreCommand) {
-    encoded += command.encoded
+    command.encoded.withSpan { encoded.append(span: $0) }
     wordCount += command.wordCount
   }
 
-  /// Where in `encoded` the bytes are of the word whose header is at `offset`.
-  func word(at offset: Int) -> Range<Int> {
-    var (position, length) = (offset + 1, 0)
-    while encoded[position] != 13 {
-      length = length * 10 + Int(encoded[position] - UInt8(ascii: "0"))
-      position += 1
-    }
-    return position + 2..<position + 2 + length
-  }
-
-  func word(after previous: Range<Int>) -> Range<Int> { word(at: previous.upperBound + 2) }
-
+  /// Whether a word is this upper-case keyword, in any letter case.
   func hasWord(_ keyword: String) -> Bool {
-    var offset = 0
-    while offset < encoded.count {
-      let range = word(at: offset)
-      if range.count == keyword.utf8.count, encoded[range].isKeyword(keyword) { return true }
-      offset = range.upperBound + 2
+    encoded.withSpan { bytes in
+      var offset = 0
+      while offset < bytes.byteCount {
+        let range = bytes.word(at: offset)
+        if range.elementsEqual(keyword.utf8, by: { bytes[byte: $0] & ~0x20 == $1 }) { return true }
+        offset = range.upperBound + 2
+      }
+      return false
     }
-    return false
   }
 
-  /// The words, which share the command's storage.
+  /// The words, which share one array.
   var words: [ArraySlice<UInt8>] {
+    let bytes = encoded.array
     var offset = 0
     return (0..<wordCount).map { _ in
-      let range = word(at: offset)
+      let range = encoded.withSpan { $0.word(at: offset) }
       offset = range.upperBound + 2
-      return encoded[range]
+      return bytes[range]
     }
   }
 
@@ -91,7 +112,7 @@ public struct StoreCommand: Sendable {
   var request: [UInt8] {
     var bytes: [UInt8] = []
     RequestEncoding.appendHead(wordCount, to: &bytes)
-    return bytes + encoded
+    return bytes + encoded.array
   }
 }
 

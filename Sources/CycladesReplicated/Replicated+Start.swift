@@ -2,6 +2,7 @@ import CycladesPaxos
 import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
+import CycladesTransport
 import Logging
 
 extension Replicated {
@@ -16,8 +17,14 @@ extension Replicated {
   ///   - configuration: This node and its peers.
   /// - Throws: If the folder, the address or the configuration is not usable, or if replaying the
   ///   log gives other results than were acknowledged. Nothing is left running then.
-  public static func start(
+  @inlinable public static func start(
     _ initial: State, _ configuration: ReplicatedConfiguration
+  ) async throws(ReplicationError) -> Replicated {
+    try await start(initial, configuration, runner: CommandRunner())
+  }
+
+  @usableFromInline static func start(
+    _ initial: State, _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Replicated {
     try initial.checkInitial()
     var resolved = try await configuration.resolved()
@@ -29,7 +36,7 @@ extension Replicated {
     let link = ReplicaLink<State>()
     let replica = try await Replica.start(resolved, logger: configuration.logger) {
       TypedMachine(
-        initial, appVersion: 1, skipping: configuration.skippedCommands, link: link,
+        initial, appVersion: 1, runner: runner, skipping: configuration.skippedCommands, link: link,
         cursor: TrapReport.cursor()
       ) { configuration.logger.warning("\($0)") }
     }
@@ -45,7 +52,7 @@ extension Replicated {
   }
 
   /// Starts a replica like ``start(_:_:)``, runs `body`, and stops the replica however `body` ends.
-  public nonisolated(nonsending) static func withReplica<Value>(
+  @inlinable public nonisolated(nonsending) static func withReplica<Value>(
     _ initial: State, _ configuration: ReplicatedConfiguration,
     _ body: nonisolated(nonsending) (Replicated) async throws -> Value
   ) async throws -> Value {
@@ -70,13 +77,8 @@ struct ReplicaBackend: ReplicatedBackend {
   /// Passes leadership changes to the link, and ends once it has told it of the stop.
   let relay: Task<Void, Never>
 
-  func propose(_ command: [UInt8]) async throws(ReplicationError) -> [UInt8] {
-    try await replica.propose(command)
-  }
-
-  func read(_ query: [UInt8], isStale: Bool) async throws(ReplicationError) -> [UInt8] {
-    try await replica.read(query, from: isStale ? .hereStale : .here)
-  }
+  var calls: any CallSink { replica.calls }
+  var executor: any TaskExecutor { replica.executor }
 
   func run() async throws(ReplicationError) {
     try await replica.run()

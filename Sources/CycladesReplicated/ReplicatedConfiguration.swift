@@ -43,6 +43,9 @@ public struct ReplicatedConfiguration: Sendable {
   /// For `Sharded`: how long a node may be unreachable before its shards are re-replicated elsewhere;
   /// `nil` means never. A node that returns gets them back.
   public var evictionGrace: Duration? = .seconds(300)
+  /// For `Sharded`: the number of reactors (event loops) among which the node divides its shards, from
+  /// 1 to 64. It is fixed for the lifetime of a data folder, and may differ between nodes.
+  public var reactors = 1
   /// The largest encoded command, in bytes.
   public var commandBytesMax = HostLimits().commandBytesMax
   /// The logged commands that are answered *not done* instead of being applied, because `apply`
@@ -107,6 +110,7 @@ public struct ReplicatedConfiguration: Sendable {
         && electionTimeout <= .seconds(3600),
       "`heartbeatInterval` must be positive and shorter than `electionTimeout`, which may be an "
         + "hour at most")
+    try require((1...64).contains(reactors), "`reactors` must be between 1 and 64")
     try require(requestTimeout > .zero, "`requestTimeout` must be positive")
     try require(
       (1...Self.commandBytesLimit).contains(commandBytesMax),

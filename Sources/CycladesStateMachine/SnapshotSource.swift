@@ -26,3 +26,17 @@ public struct WholeSnapshot: SnapshotSource {
     return true
   }
 }
+
+/// A snapshot of an immutable copy, which another thread can encode.
+package protocol DetachedSnapshot: SnapshotSource, Sendable {
+  /// Passes the parts that `next` would give to `body`, in order, and ends if that throws.
+  func forEachPart(byteCountTarget: Int, _ body: ([UInt8]) throws -> Void) throws
+}
+
+/// The digest of a copy of a large state, which any thread can compute. Each method does its work
+/// once, and blocks until that is done.
+package protocol DetachedDigest: AnyObject, Sendable {
+  /// Finds only the size of the state.
+  func measure()
+  func compute()
+}

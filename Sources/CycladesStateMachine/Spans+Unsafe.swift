@@ -7,6 +7,11 @@ extension [UInt8] {
     self = unsafe span.withUnsafeBytes { unsafe [UInt8]($0) }
   }
 
+  /// Appends the bytes of a span.
+  package mutating func append(copying span: RawSpan) {
+    unsafe span.withUnsafeBytes { unsafe append(contentsOf: $0) }
+  }
+
   /// The elements as raw bytes, readable while the array is not changed.
   @inlinable package var rawSpan: RawSpan {
     @_lifetime(borrow self) get {

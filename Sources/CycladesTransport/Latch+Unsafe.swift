@@ -38,12 +38,12 @@ import Glibc
 ///
 /// `Synchronization.Mutex` is not used because the kernel hands it over under contention.
 /// ThreadSanitizer cannot see that, and reports false races.
-@safe package final class Lock<Value>: @unchecked Sendable {
+@safe @usableFromInline package final class Lock<Value>: @unchecked Sendable {
   private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
-  private var value: Value
+  @usableFromInline let guarded: Guarded<Value>
 
   package init(_ value: Value) {
-    self.value = value
+    guarded = Guarded(value)
     unsafe pthread_mutex_init(mutex, nil)
   }
 
@@ -52,11 +52,14 @@ import Glibc
     unsafe mutex.deallocate()
   }
 
-  package func withLock<R>(_ body: (inout Value) -> R) -> R {
-    unsafe pthread_mutex_lock(mutex)
-    defer { unsafe pthread_mutex_unlock(mutex) }
-    return body(&value)
+  @inlinable package func withLock<R>(_ body: (inout Value) -> R) -> R {
+    lock()
+    defer { unlock() }
+    return body(&guarded.value)
   }
+
+  @usableFromInline func lock() { unsafe pthread_mutex_lock(mutex) }
+  @usableFromInline func unlock() { unsafe pthread_mutex_unlock(mutex) }
 }
 
 /// Starts a detached thread with a name (cut to the system's 15 bytes); false when it is refused.

@@ -57,7 +57,7 @@ private struct Sum: ReplicatedState {
 }
 
 /// A host whose machine the test replaces.
-private final class Host: ReplicatedBackend {
+private final class Host: ReplicatedBackend, CallSink {
   struct Storage: @unchecked Sendable {
     var machine: TypedMachine<Ledger>
     var hasLeader = true
@@ -71,17 +71,21 @@ private final class Host: ReplicatedBackend {
 
   init() { storage = Mutex(Storage(machine: TypedMachine(Ledger(), link: link))) }
 
-  func propose(_ command: [UInt8]) -> [UInt8] {
-    storage.withLock { $0.machine.apply(bytes: command, slot: 1) }
-  }
+  var calls: any CallSink { self }
+  var executor: any TaskExecutor { globalConcurrentExecutor }
 
-  func read(_ query: [UInt8], isStale: Bool) throws(ReplicationError) -> [UInt8] {
-    defer { reads.continuation.yield(isStale) }
-    return try storage.withLock { storage throws(ReplicationError) in
-      guard isStale || storage.hasLeader else { throw ReplicationError(.notDone, "no leader") }
-      var reply = Reply()
-      storage.machine.read(query.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
-      return reply.bytes
+  func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
+    guard case .read(let read) = call.attachment else {
+      let reply = storage.withLock { $0.machine.apply(bytes: [UInt8](copying: bytes), slot: 1) }
+      return call.caller.resume(.reply(.shared(reply, reply.indices)))
+    }
+    defer { reads.continuation.yield(call.kind == .staleRead) }
+    storage.withLock { storage in
+      guard call.kind == .staleRead || storage.hasLeader, let view = storage.machine.view else {
+        return call.caller.resume(.failure(ReplicationError(.notDone, "no leader")))
+      }
+      read.run(on: view)
+      call.caller.resume(.reply(.empty))
     }
   }
 

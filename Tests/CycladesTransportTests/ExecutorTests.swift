@@ -19,6 +19,41 @@ extension TransportTests {
       }
     }
 
+    @Test("an async call does not send its task to the end of the queue")
+    func callsDoNotYield() async throws {
+      @concurrent @Sendable func call() async {}
+      try await withTidyReactors { group in
+        let (executor, order) = (group.next(), Lock([Int]()))
+        await withTaskExecutorPreference(executor) {
+          await withDiscardingTaskGroup { tasks in
+            for task in 0..<2 {
+              tasks.addTask {
+                order.withLock { $0.append(task) }
+                await call()
+                order.withLock { $0.append(task) }
+              }
+            }
+          }
+        }
+        #expect(order.withLock { $0 } == [0, 0, 1, 1])
+      }
+    }
+
+    @Test("preferring the global executor keeps an ordinary actor off the reactor")
+    func slowCode() async throws {
+      actor Ordinary { func isOn(_ executor: ReactorExecutor) -> Bool { executor.isCurrent } }
+      try await withTidyReactors { group in
+        let (executor, actor) = (group.next(), Ordinary())
+        let places = await Task(executorPreference: executor) {
+          await [
+            withTaskExecutorPreference(globalConcurrentExecutor) { await actor.isOn(executor) },
+            executor.isCurrent,
+          ]
+        }.value
+        #expect(places == [false, true])
+      }
+    }
+
     @Test("an actor lives on it, called from tasks on it and elsewhere")
     func isolation() async throws {
       try await withTidyReactors { group in

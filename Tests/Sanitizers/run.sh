@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# run.sh SCRATCH SANITIZER...: the tests of transport and MapReduce under each sanitizer, `address` (with
-# LeakSanitizer) or `thread`, in a build of its own below SCRATCH. FILTER in the environment selects tests.
+# run.sh SCRATCH SANITIZER...: the tests of transport, MapReduce and the Swift API under each sanitizer,
+# `address` (with LeakSanitizer) or `thread`, in a build of its own below SCRATCH. FILTER in the environment
+# selects tests.
 set -euo pipefail
 scratch=$(mkdir -p "$1" && realpath "$1")
 shift
@@ -10,14 +11,21 @@ cd "$here/../.."
 unset CYCLADES_EXAMPLES
 
 tests() {
+  local targets="CycladesTransportTests CycladesMapReduceTests CycladesStateTests"
+  local filter="^(${targets// /|})"
+  if [[ $1 == thread ]]; then
+    # The paths on which tasks, reactors and encoding threads meet.
+    targets+=" CycladesReplicatedTests CycladesServerTests"
+    filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests"
+  fi
   # Whole modules compile a third faster, and these builds are rarely incremental.
-  CYCLADES_TEST_TARGETS="CycladesTransportTests CycladesMapReduceTests" SWIFT_DETERMINISTIC_HASHING=1 \
+  CYCLADES_TEST_TARGETS=$targets SWIFT_DETERMINISTIC_HASHING=1 \
     swift build --build-tests --sanitize="$1" --scratch-path "$scratch/$1" --traits TLS \
     -Xswiftc -whole-module-optimization -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc 2 \
     -Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules || return
   # Without randomised addresses: ThreadSanitizer finds no room for its shadow on some kernels.
   CYCLADES_IO=${CYCLADES_IO:-auto} setarch -R python3 -B Tests/Runner/run.py \
-    "$scratch/$1/debug/cycladesPackageTests.xctest" --jobs "$(nproc)" --filter "${FILTER:-.}"
+    "$scratch/$1/debug/cycladesPackageTests.xctest" --jobs "$(nproc)" --filter "${FILTER:-$filter}"
 }
 
 # A test has workers trap. The runtime then reads what is around their stacks, to print them, which

@@ -388,3 +388,8 @@ void cyc_thread_name(const char *name);
 /// Puts the calling thread under SCHED_BATCH: on waking it does not preempt the running thread, and
 /// so finds more work per turn. This changes nothing while a processor is idle.
 void cyc_thread_gather(void);
+
+/// Asks for memory to be cached. The address need not be valid.
+static inline void cyc_prefetch(uintptr_t address, size_t size) {
+  for (size_t at = 0; at < size; at += 64) __builtin_prefetch((const void *)(address + at), 1);
+}

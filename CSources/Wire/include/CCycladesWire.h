@@ -140,4 +140,11 @@ void cyc_wire_reseal(void *frame, struct cyc_wire_header *header);
 void cyc_wire_checksum(const void *body, size_t length, uint64_t cluster, uint64_t *low,
                        uint64_t *high);
 
+/* The same with the seed 0, of bytes that come in parts. Ending frees the hasher, and returns the
+   low half. Beginning returns NULL without memory. */
+struct cyc_wire_hasher;
+struct cyc_wire_hasher *cyc_wire_hasher_begin(void);
+void cyc_wire_hasher_add(struct cyc_wire_hasher *hasher, const void *part, size_t length);
+uint64_t cyc_wire_hasher_end(struct cyc_wire_hasher *hasher);
+
 #endif

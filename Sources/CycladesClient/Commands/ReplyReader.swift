@@ -14,6 +14,11 @@ struct ReplyReader {
     self.key = key
   }
 
+  /// The reply to a command whose first argument is its key.
+  init(_ reply: StoreReply, to command: StoreCommand) {
+    self.init(reply, to: command.shortName, key: command.words.dropFirst().first.map { Array($0) })
+  }
+
   /// `nil` if the part is null.
   var optional: ReplyReader? { part.isNull ? nil : self }
 
@@ -116,14 +121,31 @@ struct ReplyReader {
   }
 }
 
+extension StoreReply {
+  @inlinable @inline(__always) func optionalBytes(for command: StoreCommand)
+    throws(StoreClientError) -> [UInt8]?
+  {
+    switch self {
+    case .bytes(let bytes): bytes
+    case .null: nil
+    default: try bytes(for: command)
+    }
+  }
+
+  @usableFromInline func bytes(for command: StoreCommand) throws(StoreClientError) -> [UInt8] {
+    try ReplyReader(self, to: command).bytes()
+  }
+}
+
 extension StoreCommandSender {
   /// Sends a command whose first argument is its key.
   @discardableResult
   nonisolated(nonsending) func call(
     _ name: String, _ key: some StoreArgument, _ arguments: [any StoreArgument] = []
   ) async throws(StoreClientError) -> ReplyReader {
-    ReplyReader(
-      try await send(StoreCommand(name, arguments: [key] + arguments)), to: name, key: key)
+    var command = StoreCommand(name, key: key)
+    for argument in arguments { command.append(argument) }
+    return ReplyReader(try await send(command), to: name, key: key)
   }
 
   /// Sends any command. `key` only appears in errors.

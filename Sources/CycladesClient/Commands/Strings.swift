@@ -1,16 +1,12 @@
 /// Commands on strings and counters.
 extension StoreCommandSender {
   /// Returns the value of a key (`GET`); `nil` if the key does not exist.
-  public nonisolated(nonsending) func get(_ key: some StoreArgument) async throws(StoreClientError)
+  @inlinable @inline(__always) public nonisolated(nonsending) func get(_ key: some StoreArgument)
+    async throws(StoreClientError)
     -> [UInt8]?
   {
-    var command = StoreCommand("GET")
-    command.append(key)
-    switch try await send(command) {
-    case .bytes(let bytes): return bytes
-    case .null: return nil
-    case let reply: return try ReplyReader(reply, to: "GET", key: key).bytes()
-    }
+    let command = StoreCommand("GET", key: key)
+    return try await send(command).optionalBytes(for: command)
   }
 
   /// Returns the value of a key as a string, with invalid UTF-8 replaced; `nil` if the key does not
@@ -34,17 +30,10 @@ extension StoreCommandSender {
   /// Sets the value of a key (`SET`).
   ///
   /// `lifetime` is the key's TTL, rounded up to whole milliseconds; `nil` for no expiry.
-  public nonisolated(nonsending) func set(
+  @inlinable @inline(__always) public nonisolated(nonsending) func set(
     _ key: some StoreArgument, _ value: some StoreArgument, lifetime: Duration? = nil
   ) async throws(StoreClientError) {
-    var command = StoreCommand("SET")
-    command.append(key)
-    command.append(value)
-    if let lifetime {
-      command.append("PX")
-      command.append(lifetime.millisecondsRoundedUp)
-    }
-    try await send(command)
+    try await send(.set(key, value, lifetime: lifetime))
   }
 
   /// Sets the value of a key to a `Codable` value, encoded as ``StoreJSON`` describes.
@@ -165,5 +154,16 @@ extension StoreCommandSender {
 
   private func expiry(_ lifetime: Duration?) -> [any StoreArgument] {
     option("PX", lifetime?.millisecondsRoundedUp)
+  }
+}
+
+extension StoreCommand {
+  @inlinable @inline(__always) static func set(
+    _ key: some StoreArgument, _ value: some StoreArgument, lifetime: Duration?
+  ) -> Self {
+    var command = StoreCommand("SET", key: key)
+    command.append(value)
+    command.append(lifetime: lifetime)
+    return command
   }
 }

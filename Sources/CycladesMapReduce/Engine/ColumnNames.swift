@@ -38,6 +38,12 @@ struct ColumnNames {
       ?? folded[Self.fold(name)].flatMap { $0.count == 1 ? $0[0] : nil }
   }
 
+  /// The name of a Swift property's column, whatever its blanks, hyphens and underscores.
+  func name(ofProperty property: String) -> String? {
+    func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
+    return index(of: property).map { all[$0] } ?? all.first { letters($0) == letters(property) }
+  }
+
   /// The first names, for a message.
   var listed: String {
     all.prefix(100).map { $0.utf8.excerpt() }.joined(separator: ", ")

@@ -53,15 +53,15 @@ struct MapContext {
 }
 
 /// Collects pairs that a mapper encodes itself: append to `key` and `value`, then `commit`.
-struct PairWriter: ~Copyable {
-  var key: ByteWriter
-  var value: ByteWriter
+@usableFromInline struct PairWriter: ~Copyable {
+  @usableFromInline var key: ByteWriter
+  @usableFromInline var value: ByteWriter
   private let memory: PairMemory
   var drain: (Int) -> Void
   /// The pairs of the current batch, and where the last of them ends.
   private(set) var count = 0
-  private var keyEnd = 0
-  private var valueEnd = 0
+  private(set) var keyEnd = 0
+  private(set) var valueEnd = 0
 
   init(_ memory: PairMemory, drain: @escaping (Int) -> Void) {
     self.memory = memory
@@ -73,7 +73,7 @@ struct PairWriter: ~Copyable {
   /// Writes to the task's output.
   init(_ work: MapWork) { self.init(work.memory) { work.log?.append($0) } }
 
-  mutating func commit() {
+  @usableFromInline mutating func commit() {
     unsafe memory.keys[count] = UnsafePointer(
       (key.start + keyEnd).assumingMemoryBound(to: UInt8.self))
     unsafe memory.lengths[count] = UInt32(truncatingIfNeeded: key.used - keyEnd)
@@ -89,7 +89,7 @@ struct PairWriter: ~Copyable {
   }
 
   /// Drops the bytes of an unfinished pair.
-  mutating func rollBack() {
+  @usableFromInline mutating func rollBack() {
     key.used = keyEnd
     value.used = valueEnd
   }

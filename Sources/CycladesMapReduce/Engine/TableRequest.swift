@@ -14,6 +14,8 @@ struct TableRequest: Codable, Hashable, Sendable {
   var prefersLikelyNames = false
   /// The number of entries at the start of `columns` whose cells are compared as text.
   var keyCount = 0
+  /// With `Extra.own`: the properties of a typed row, if they are known. Only their columns are read.
+  var properties: [String]?
 
   // Set by `resolved`.
   /// How many columns each entry of the original `columns` stands for.

@@ -17,9 +17,9 @@ struct FixedDecimal {
   }
 
   /// The nearest floating-point number, if one division of exact operands gives it.
-  var double: Double? {
+  @inline(__always) var double: Double? {
     guard mantissa.magnitude < 1 << 53, scale <= 18 else { return nil }
-    return Double(Int(mantissa)) / Double(Int(Self.powers[scale]))
+    return Double(Int(mantissa)) / Double((0..<scale).reduce(1) { power, _ in power &* 10 })
   }
 
   /// Appends the number with a decimal point and no exponent.

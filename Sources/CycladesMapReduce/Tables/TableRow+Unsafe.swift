@@ -1,4 +1,5 @@
 internal import CCycladesRows
+internal import CycladesState
 
 /// The current row of one file: the requested cells as UTF-8, without quotes or escapes.
 @safe final class TableRow {
@@ -36,7 +37,8 @@ internal import CCycladesRows
     throws
   {
     var known = layout.names
-    let names = request.columns + (request.extra == .own ? known.all : request.extraColumns)
+    let own = request.properties?.compactMap(known.name(ofProperty:)) ?? known.all
+    let names = request.columns + (request.extra == .own ? own : request.extraColumns)
     if layout.dialect == nil {
       for name in names where known.index(of: name) == nil { known.append(name) }
     }
@@ -185,16 +187,40 @@ internal import CCycladesRows
   /// Whether a cell is a JSON value other than a string.
   func isLiteral(_ index: Int) -> Bool { unsafe cells[index].flags & CYC_CELL_JSON != 0 }
 
+  /// Whether a cell is a JSON string that was neither repaired nor normalized.
+  func isVerbatimString(_ index: Int) -> Bool {
+    unsafe cells[index].flags & (CYC_CELL_JSON | CYC_CELL_INVALID | CYC_CELL_COMBINING) == 0
+  }
+
+  @inline(__always) func string(_ index: Int) -> String {
+    let cell = unsafe cells[index]
+    return unsafe String(utf8: cell.bytes.unsafelyUnwrapped, count: Int(cell.length))
+  }
+
+  func byteCount(_ index: Int) -> Int { unsafe Int(cells[index].length) }
+
+  /// A JSON number, if it has the common form.
+  func literalNumber(_ index: Int) -> FixedDecimal? {
+    let number = unsafe cyc_cell_decimal(cells[index], .point)
+    guard isLiteral(index), number.scale >= 0 else { return nil }
+    return FixedDecimal(mantissa: Int128(number.mantissa), scale: Int(number.scale))
+  }
+
   func isMissing(_ index: Int) -> Bool { missing.contains(self[index]) }
 
   /// The cell as a number, if it has the common form. Otherwise ask `number`.
-  func plainNumber(_ index: Int) -> FixedDecimal? {
+  @inline(__always) func plainNumber(_ index: Int) -> FixedDecimal? {
     let format = unsafe formats[index]
     let number = unsafe cyc_cell_decimal(cells[index], format.fastMark)
     guard format.fastMark != 0, number.scale >= 0, number.scale != format.doubtfulScale else {
       return nil
     }
     return FixedDecimal(mantissa: Int128(number.mantissa), scale: Int(number.scale))
+  }
+
+  /// The cell as an integer, if it has the common form.
+  @inline(__always) func plainInteger(_ index: Int) -> Int? {
+    plainNumber(index).flatMap { $0.scale == 0 ? Int(truncatingIfNeeded: $0.mantissa) : nil }
   }
 
   /// The cell as a number, or nil if it is missing.

@@ -32,8 +32,13 @@
       every interval: Duration = .seconds(10), dimensions: [(String, String)] = []
     ) async {
       await MetricSet.export(every: interval, dimensions: dimensions) {
-        let host: HostMetrics? = try? await thread.call { $1(.success(HostMetrics($0.host))) }
-        return host.map { MetricSet([$0]) }
+        var hosts: [HostMetrics] = []
+        for thread in threads {
+          let host: HostMetrics? = try? await thread.call { $1(.success(HostMetrics($0.host))) }
+          guard let host else { return nil }
+          hosts.append(host)
+        }
+        return MetricSet(hosts)
       }
     }
   }

@@ -1,20 +1,20 @@
 import CycladesReplication
 import CycladesState
 import CycladesTransport
-import Logging
 import Synchronization
 
 /// Runs a `ShardNode` on a thread of its own, and carries calls from tasks to it.
 final class ShardThread<State: ReplicatedState>: Sendable {
   typealias Completion<Value> = @Sendable (Result<Value, ReplicationError>) -> Void
 
-  /// What the reactor's thread sets up and leaves behind, and the calls that it has to complete.
+  /// What the reactor's thread leaves behind, and the calls that it has to complete.
   private final class Shared: Sendable {
-    let parts = Mutex<(node: Confined<ShardNode<State>>, queue: CallQueue)?>(nil)
-    let failure = Mutex<ReplicationError?>(nil)
+    let failure: Lock<ReplicationError?>
     /// Closures that fail the pending calls. Whoever removes one completes its call. `nil` once the
     /// thread has finished.
     let calls = Mutex<[UInt64: @Sendable (_ reason: String) -> Void]?>([:])
+
+    init(_ failure: Lock<ReplicationError?>) { self.failure = failure }
 
     var stopped: ReplicationError { .stopped(by: failure.withLock { $0 }) }
 
@@ -23,32 +23,24 @@ final class ShardThread<State: ReplicatedState>: Sendable {
     }
   }
 
-  /// Batches commands and typed queries.
+  /// Carries commands, reads and typed queries.
   let queue: CallQueue
   private let thread: ReactorThread
   private let node: Confined<ShardNode<State>>
   /// Ends when the thread has finished and every caller has been told, with the node's failure.
   private let lifetime: Task<ReplicationError?, Never>
-  private let shared = Shared()
+  private let shared: Shared
   private let lastCall = Atomic<UInt64>(0)
 
+  /// Takes over a thread whose node has started.
+  ///
+  /// - Parameter failure: The error of whichever reactor of the node fails first.
   init(
-    _ configuration: ReplicaConfiguration, logger: Logger,
-    makeNode:
-      @escaping @Sendable (Reactor, _ onFailure: @escaping (ReplicationError) -> Void) throws ->
-      ShardNode<State>
-  ) throws(ReplicationError) {
-    let shared = shared
-    let thread = try configuration.startThread(logger: logger) { reactor in
-      let node = try makeNode(reactor) { error in
-        shared.failure.withLock { $0 = error }
-        reactor.stop()
-      }
-      let parts = (Confined(node), CallQueue(node.calls))
-      shared.parts.withLock { $0 = parts }
-    }
-    let (node, queue) = shared.parts.withLock { $0.take()! }
-    (self.thread, self.node, self.queue) = (thread, node, queue)
+    _ thread: ReactorThread, _ node: Confined<ShardNode<State>>, _ queue: CallQueue,
+    failure: Lock<ReplicationError?>
+  ) {
+    let shared = Shared(failure)
+    (self.thread, self.node, self.queue, self.shared) = (thread, node, queue, shared)
     lifetime = Task.detached {
       await thread.finished()
       let failure = shared.failure.withLock { failure in
@@ -92,6 +84,16 @@ final class ShardThread<State: ReplicatedState>: Sendable {
   /// Runs `body` on the node's thread, unless that has finished.
   func post(_ body: @escaping @Sendable (ShardNode<State>) -> Void) {
     thread.mailbox.post { [node] _ in body(node.value) }
+  }
+
+  var executor: ReactorExecutor { thread.executor }
+
+  /// Stops at once, because another reactor of the node has failed.
+  func abort() {
+    post { node in
+      node.host.stop()
+      node.host.reactor.stop()
+    }
   }
 
   func beginStop() {

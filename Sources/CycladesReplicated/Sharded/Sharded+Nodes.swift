@@ -59,7 +59,7 @@ extension Sharded {
 
   /// The nodes of the cluster in ascending order, including those that are being removed.
   public func nodes() async throws(ReplicationError) -> [NodeID] {
-    try await thread.call { node, complete in
+    try await threads[0].call { node, complete in
       node.tracker.refresh { isFresh in
         let error = ReplicationError(.notDone, "the list of nodes has no leader (not done)")
         complete(isFresh ? .success(node.tracker.map.nodes.map { NodeID($0.id) }) : .failure(error))
@@ -72,7 +72,7 @@ extension Sharded {
   ) async throws(ReplicationError) {
     let caller = Caller()
     defer { caller.hasLeft.store(true, ordering: .relaxed) }
-    try await thread.call(interruption: .unknown) { node, complete in
+    try await threads[0].call(interruption: .unknown) { node, complete in
       node.change(kind, of: target, timeout: timeout) {
         caller.hasLeft.load(ordering: .relaxed)
       } _: { error in

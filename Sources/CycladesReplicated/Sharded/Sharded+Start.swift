@@ -1,6 +1,6 @@
 import CycladesPaxos
 import CycladesReplication
-import CycladesState
+public import CycladesState
 public import CycladesStateMachine
 
 extension Sharded {
@@ -19,9 +19,16 @@ extension Sharded {
   /// - Throws: `badConfiguration`, naming the field, if the data folder or the cluster that this
   ///   node joins has other settings. `incompatibleVersion` if replaying the log gives other results
   ///   than were acknowledged. Nothing is left running after any error.
-  public static func start(
+  @inlinable public static func start(
     _ initial: State, shards: Int, replicationFactor: Int = 3,
     _ configuration: ReplicatedConfiguration
+  ) async throws(ReplicationError) -> Sharded {
+    try await start(initial, shards, replicationFactor, configuration, runner: CommandRunner())
+  }
+
+  @usableFromInline static func start(
+    _ initial: State, _ shards: Int, _ replicationFactor: Int,
+    _ configuration: ReplicatedConfiguration, runner: CommandRunner<State>
   ) async throws(ReplicationError) -> Sharded {
     try initial.checkInitial()
     let resolved = try await configuration.resolved()
@@ -41,21 +48,24 @@ extension Sharded {
       founders = announcement.founders
     }
     let agreed = try settings(founders ?? Array(configuration.peers.keys))
-    let host = try resolved.host(founders: agreed.founders)
-    let thread = try ShardThread(resolved, logger: logger) { reactor, onFailure in
+    let host = try agreed.applied(
+      to: resolved.host(founders: agreed.founders), appVersion: State.appVersion,
+      acceptsChangedResults: configuration.acceptsChangedResults)
+    let threads = try ShardThread<State>.start(
+      count: configuration.reactors, resolved, host, logger: logger
+    ) { reactor, host, siblings, onFailure in
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
-        skipping: configuration.skippedCommands,
-        acceptsChangedResults: configuration.acceptsChangedResults,
+        skipping: configuration.skippedCommands, runner: runner, siblings: siblings,
         evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
-    return Sharded(node: configuration.node, agreed, thread)
+    return Sharded(node: configuration.node, agreed, threads)
   }
 
   /// Starts a node like ``start(_:shards:replicationFactor:_:)``, runs `body`, and stops the node
   /// however `body` ends.
-  public nonisolated(nonsending) static func withNode<Value>(
+  @inlinable public nonisolated(nonsending) static func withNode<Value>(
     _ initial: State, shards: Int, replicationFactor: Int = 3,
     _ configuration: ReplicatedConfiguration,
     _ body: nonisolated(nonsending) (Sharded) async throws -> Value

@@ -3,7 +3,6 @@ import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
 import CycladesTransport
-import Synchronization
 
 #if ServiceLifecycle
   public import ServiceLifecycle
@@ -23,14 +22,17 @@ import Synchronization
 public final class Sharded<State: ReplicatedState>: Sendable {
   /// The ID of this node.
   public let node: NodeID
-  let thread: ShardThread<State>
+  /// Each has every *n*th shard.
+  let threads: [ShardThread<State>]
+  @usableFromInline let sinks: [any CallSink]
   private let settings: ShardSettings
-  private let coder = CommandCoder<State>()
+  @usableFromInline let coder = CommandCoder<State>()
 
-  init(node: NodeID, _ settings: ShardSettings, _ thread: ShardThread<State>) {
+  init(node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>]) {
     self.node = node
     self.settings = settings
-    self.thread = thread
+    self.threads = threads
+    sinks = threads.map(\.queue)
   }
 
   // MARK: Shards
@@ -46,14 +48,42 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   ///
   /// It waits up to four election timeouts for shards that have no leader.
   public func status() async throws(ReplicationError) -> [ShardStatus] {
-    try await thread.call { node, complete in node.status { complete(.success($0)) } }
+    let parts = await withTaskGroup(of: Result<[ShardStatus], ReplicationError>.self) { group in
+      for thread in threads {
+        group.addTask {
+          do throws(ReplicationError) {
+            return .success(
+              try await thread.call { node, done in node.status { done(.success($0)) } })
+          } catch {
+            return .failure(error)
+          }
+        }
+      }
+      return await group.reduce(into: []) { $0.append($1) }
+    }
+    var all: [ShardStatus] = []
+    for part in parts { all += try part.get() }
+    return all.sorted { $0.shard < $1.shard }
   }
 
-  private func group(of shard: Int) throws(ReplicationError) -> UInt32 {
+  @usableFromInline func group(of shard: Int) throws(ReplicationError) -> UInt32 {
     guard shards.contains(shard) else {
       throw ReplicationError(.notDone, "`shard` is \(shard), but must be in \(shards) (not done)")
     }
     return UInt32(shard)
+  }
+
+  @inlinable func sink(of shard: Int) -> any CallSink { sinks[shard % sinks.count] }
+
+  // MARK: Executors
+
+  /// The node's first event loop, which by default is its only one. A task that prefers it calls its
+  /// shards without a lock or a thread hop, but delays their commands while it runs.
+  public var executor: any TaskExecutor { threads[0].executor }
+
+  /// The event loop of a key's shard, on a node with several ``ReplicatedConfiguration/reactors``.
+  public func executor(for key: String) -> any TaskExecutor {
+    threads[shard(of: key) % threads.count].executor
   }
 
   // MARK: Commands
@@ -64,15 +94,50 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   ///   `notDone` if the command was not and will not be applied, or `unknown` if it may be. An
   ///   `UndecodableReplyError` if it was applied but its output was lost.
   @discardableResult
-  public func propose(_ command: State.Command, key: String) async throws -> State.Output {
+  @inlinable @inline(__always) public nonisolated(nonsending) func propose(
+    _ command: State.Command, key: String
+  )
+    async throws -> State.Output
+  {
     try await propose(command, shard: shard(of: key))
   }
 
   /// Like ``propose(_:key:)``, for a shard by its index.
   @discardableResult
-  public func propose(_ command: State.Command, shard: Int) async throws -> State.Output {
-    try coder.output(
-      from: await thread.queue.submit(coder.encode(command), group: group(of: shard)))
+  @inlinable @inline(__always) public nonisolated(nonsending) func propose(
+    _ command: State.Command, shard: Int
+  )
+    async throws -> State.Output
+  {
+    try await coder.propose(command, group: group(of: shard), in: sink(of: shard))
+  }
+
+  /// Submits several commands at once, each to the shard of its key, and returns what
+  /// ``propose(_:key:)`` would have returned or thrown for each.
+  ///
+  /// A shard applies its commands in order, but not atomically: others may come between them, and
+  /// one that fails does not stop the rest.
+  ///
+  /// - Throws: `notDone`, with nothing proposed, beyond 1,048,576 commands or 64 MiB.
+  @inlinable public nonisolated(nonsending) func propose(
+    contentsOf commands: some Sequence<State.Command>, keyedBy key: (State.Command) -> String
+  ) async throws(ReplicationError) -> [Result<State.Output, any Error>] {
+    try await coder.propose(contentsOf: commands, in: sinks) { UInt32(shard(of: key($0))) }
+  }
+
+  /// Like ``propose(contentsOf:keyedBy:)``, for commands with one key.
+  @inlinable public nonisolated(nonsending) func propose(
+    contentsOf commands: some Sequence<State.Command>, key: String
+  ) async throws(ReplicationError) -> [Result<State.Output, any Error>] {
+    try await propose(contentsOf: commands, shard: shard(of: key))
+  }
+
+  /// Like ``propose(contentsOf:keyedBy:)``, for one shard by its index.
+  @inlinable public nonisolated(nonsending) func propose(
+    contentsOf commands: some Sequence<State.Command>, shard: Int
+  ) async throws(ReplicationError) -> [Result<State.Output, any Error>] {
+    let group = try group(of: shard)
+    return try await coder.propose(contentsOf: commands, in: sinks) { _ in group }
   }
 
   // MARK: Reads
@@ -83,7 +148,7 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   /// If this node holds the shard, `body` runs on the node's thread, so keep it short. Otherwise
   /// the node fetches the shard's **whole state** from its leader, and throws `notDone` if that
   /// exceeds ``ReplicatedConfiguration/commandBytesMax``. ``query(_:key:)`` avoids the copy.
-  public func read<Value: Sendable>(
+  @inlinable @inline(__always) public nonisolated(nonsending) func read<Value: Sendable>(
     key: String, _ body: @escaping @Sendable (State) -> Value
   ) async throws(ReplicationError) -> Value {
     try await read(shard: shard(of: key), body)
@@ -91,21 +156,21 @@ public final class Sharded<State: ReplicatedState>: Sendable {
 
   /// Like ``read(key:_:)``, for a shard by its index. Reads of different shards see different
   /// moments.
-  public func read<Value: Sendable>(
+  @inlinable @inline(__always) public nonisolated(nonsending) func read<Value: Sendable>(
     shard: Int, _ body: @escaping @Sendable (State) -> Value
   ) async throws(ReplicationError) -> Value {
     let group = try group(of: shard)
-    let (value, copy): (Value?, FetchedState<State>?) = try await thread.call { node, complete in
-      var value: Value?
-      node.reader.read(group) {
-        value = body($0)
-      } _: { result in
-        complete(result.map { (value, $0) })
-      }
+    return try await TypedRead(.ofState(body)).perform(
+      .localRead, group: group, in: sink(of: shard)
+    ) {
+      copy throws(ReplicationError) in .some(body(try state(in: copy, of: shard)))
     }
-    guard let copy else { return value! }
+  }
+
+  @usableFromInline func state(in copy: AnyObject, of shard: Int) throws(ReplicationError) -> State
+  {
     do {
-      return body(try copy.state())
+      return try (copy as! FetchedState<State>).state()
     } catch {
       throw ReplicationError(
         .notDone,
@@ -122,11 +187,11 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   /// - Throws: The error that made it stop by itself.
   public func run() async throws(ReplicationError) {
     await untilOver {
-      await thread.finished()
-    } onStop: { [thread] in
-      thread.beginStop()
+      for thread in threads { await thread.finished() }
+    } onStop: { [threads] in
+      for thread in threads { thread.beginStop() }
     }
-    if let failure = await thread.finished() { throw failure }
+    for thread in threads { if let failure = await thread.finished() { throw failure } }
   }
 
   /// Hands this node's leaderships over, stops it, and returns when everything is closed. Pending
@@ -134,27 +199,30 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   ///
   /// Its shards get snapshots first, so that its next start replays none of their commands.
   public func stop() async {
-    thread.beginStop()
-    await thread.finished()
+    for thread in threads { thread.beginStop() }
+    for thread in threads { await thread.finished() }
   }
 }
 
 extension Sharded where State: QueryableState {
   /// Has the leader of a key's shard answer a query, linearizably. Only the query and its answer
   /// cross the network.
-  public func query(_ query: State.Query, key: String) async throws(ReplicationError)
+  public nonisolated(nonsending) func query(_ query: State.Query, key: String)
+    async throws(ReplicationError)
     -> State.Answer
   {
     try await self.query(query, shard: shard(of: key))
   }
 
   /// Like ``query(_:key:)``, for a shard by its index.
-  public func query(_ query: State.Query, shard: Int) async throws(ReplicationError) -> State.Answer
+  public nonisolated(nonsending) func query(_ query: State.Query, shard: Int)
+    async throws(ReplicationError) -> State.Answer
   {
     let group = try group(of: shard)
     do {
       let bytes = try [GroupQuery.typed.rawValue] + StateCodec.codable().encode(query)
-      let reply = try await thread.queue.submit(bytes, group: group, source: .leader)
+      let reply = try await threads[shard % threads.count].queue.perform(
+        .leaderRead, bytes, group: group)
       return try StateCodec.codable().decodeKnownFields(GroupQuery.answer(in: reply).get())
     } catch {
       throw error as? ReplicationError

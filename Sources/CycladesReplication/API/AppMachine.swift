@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The machine of an app's typed state. The app's releases differ, so the host keeps them from
 /// changing what was acknowledged; see `AppHistory`.
 package protocol AppMachine: HaltingMachine {
@@ -5,15 +7,32 @@ package protocol AppMachine: HaltingMachine {
   var appVersion: Int { get }
   /// How many commands and expiries made the state.
   var changeCount: UInt64 { get }
-  /// The size of the state when it was last encoded or decoded.
+  /// The size of the state when it was last encoded or decoded, or a lower bound of it.
   var encodedByteCount: Int { get }
+  /// Set while a large state's digest is missing. `stateDigest` would block to compute it.
+  var pendingDigest: (any DetachedDigest)? { get }
+  /// Whether a command will soon block unless that digest has been measured.
+  var needsMeasurement: Bool { get }
+  /// The `stateDigest` if it is that of a small state, and otherwise 0. It never blocks.
+  var promptDigest: UInt64 { get }
+  /// What a `StateRead` runs on; `nil` if the machine has halted.
+  var view: AnyObject? { get }
+  /// Whether `restore` only collects a snapshot, which `finishRestoring` then decodes.
+  var defersDecoding: Bool { get set }
 
   /// Continues at a version that is not lower, with a new `stateDigest`. Halts if this release does
   /// not have it.
   func begin(appVersion: Int)
   /// Sets `failure`, unless it is set.
   func halt(_ error: ReplicationError)
-  func encodedState() throws(ReplicationError) -> [UInt8]
+  /// Returns `nil` as soon as the encoding exceeds `limit`.
+  func encodedState(atMost limit: Int) throws(ReplicationError) -> [UInt8]?
+  /// Whether encoding the state would stall a reactor.
+  func isLarge() -> Bool
+  /// Any thread may call it, while no other uses the machine.
+  func finishRestoring() throws
+  /// Takes the state out of a machine that is no longer used, for another thread to free.
+  func detachState() -> any Sendable
   /// Replaces the state of a new machine.
   func replaceState(with encoded: [UInt8]) throws
   /// A snapshot that is known to restore.
@@ -27,10 +46,28 @@ package struct AppSettings: Sendable {
   /// The groups below this number have an `AppMachine`, and all begin with the same state.
   var groupCount: Int
   var acceptsChangedResults: Bool
+  /// The node's hosts share these, because a peer keeps only the last announcement of any of them.
+  let needsVersionEntry = NodeFlag()
+  let isEncoding = NodeFlag()
 
   package init(version: Int, groupCount: Int, acceptsChangedResults: Bool = false) {
     self.version = version
     self.groupCount = groupCount
     self.acceptsChangedResults = acceptsChangedResults
+  }
+}
+
+/// A condition that holds for a node while it holds for any of its hosts, of which there are at most 64.
+final class NodeFlag: Sendable {
+  private let hosts = Atomic<UInt64>(0)
+
+  var isSet: Bool { hosts.load(ordering: .relaxed) != 0 }
+
+  func set(_ isSet: Bool, by share: HostShare) {
+    if isSet {
+      hosts.bitwiseOr(1 << share.index, ordering: .relaxed)
+    } else {
+      hosts.bitwiseAnd(~(1 << share.index), ordering: .relaxed)
+    }
   }
 }

@@ -585,7 +585,7 @@ extension Group {
   private func noteState(after slot: Slot) {
     appliedSlot = slot
     logClock.note(machine.timeElsewhere, at: host.reactor.now)
-    guard isAudited else { return }
+    guard isAudited, app?.pendingDigest == nil else { return }
     core.noteState(Applier.digest(machine, chain), behind: slot, into: &effects)
   }
 }

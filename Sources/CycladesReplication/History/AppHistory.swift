@@ -11,6 +11,8 @@ import Logging
 ///   differently. Its digests are `incomparable` until a `VersionEntry` restarts them everywhere.
 final class AppHistory {
   let settings: AppSettings
+  /// The groups that may have a pending digest.
+  var digesting: Set<Int> = []
   private let directory: String
   private let reactor: Reactor
   private let logger: Logger
@@ -35,7 +37,8 @@ final class AppHistory {
     self.logger = logger
     directory = folder.path
     initial = try InitialState(
-      machine.encodedState(), in: folder, isFolderNew: isFolderNew, logger: logger)
+      machine.encodedState(atMost: .max) ?? [], in: folder, isFolderNew: isFolderNew, logger: logger
+    )
     results = try ResultLog(in: folder, after: covered, logger: logger)
   }
 
@@ -112,7 +115,7 @@ final class AppHistory {
       verdicts.append((request, verdict))
     }
     let hasChanged = app.changeCount != changeCount
-    if hasChanged { result.replies ^= machine.stateDigest ?? 0 }
+    if hasChanged { result.replies ^= app.promptDigest }
     if !wasComparable || hasChanged && settings.version > app.appVersion {
       chain = Self.incomparable
     }
@@ -121,6 +124,7 @@ final class AppHistory {
       // A release that is still ahead may have digested the state in another encoding.
       chain = settings.version > version ? Self.incomparable : 0
     }
+    if app.pendingDigest != nil { digesting.insert(group) }
     if app.failure == nil { check(result, of: app, group: group, hasChanged: hasChanged) }
     guard app.failure == nil else { return }
     for (request, verdict) in verdicts { report(request, verdict) }
@@ -169,9 +173,11 @@ final class AppHistory {
           + "the data is intact)"))
   }
 
-  /// A state that does not encode gets no digest.
+  /// A state that does not encode, or has grown too large, gets no digest.
   private func digestState(of app: any AppMachine, into result: inout EntryResult) {
-    guard let bytes = try? app.encodedState() else { return }
+    guard let bytes = try? app.encodedState(atMost: StateDigestSchedule.idleBytesMax) else {
+      return
+    }
     result.state = WireHeader.checksum(ofBody: bytes.rawSpan, cluster: 0).low | 1
     result.stateByteCount = UInt32(clamping: bytes.count)
   }

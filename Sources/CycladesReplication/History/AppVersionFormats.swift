@@ -24,13 +24,15 @@ enum VersionEntry {
 /// nothing, and ignores it.
 ///
 /// ```
-///   u32 version  u8 needs a version entry  u32 marker
+///   u32 version  u8 flags (1: needs a version entry, 2: is encoding)  u32 marker
 /// ```
 struct AppAnnouncement: Equatable {
   var version: Int
   /// Whether a replica is left out of audits although its release is not ahead of its group, as
   /// after a rollback. A `VersionEntry` brings it back.
   var needsVersionEntry = false
+  /// Whether the node is encoding a large state, for a snapshot or a digest.
+  var isEncoding = false
 
   /// "APPA".
   private static let marker: UInt32 = 0x4150_5041
@@ -39,7 +41,7 @@ struct AppAnnouncement: Equatable {
   var encoded: [UInt8] {
     var output = Reply()
     output.append(littleEndian: UInt32(version))
-    output.append(needsVersionEntry ? 1 : 0)
+    output.append(UInt8(needsVersionEntry ? 1 : 0) | (isEncoding ? 2 : 0))
     output.append(littleEndian: Self.marker)
     return output.bytes
   }
@@ -49,9 +51,9 @@ extension AppAnnouncement {
   init?(endOf announcement: [UInt8]) {
     let bytes = Array(announcement.suffix(Self.byteCount))
     var input = ByteReader(bytes.rawSpan)
-    guard let version = input.read(UInt32.self), let flag = input.read(UInt8.self),
+    guard let version = input.read(UInt32.self), let flags = input.read(UInt8.self),
       input.read(UInt32.self) == Self.marker
     else { return nil }
-    self.init(version: Int(version), needsVersionEntry: flag != 0)
+    self.init(version: Int(version), needsVersionEntry: flags & 1 != 0, isEncoding: flags & 2 != 0)
   }
 }

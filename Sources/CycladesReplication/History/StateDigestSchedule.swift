@@ -16,7 +16,7 @@ struct StateDigestSchedule {
   /// What a digest costs besides its bytes.
   private static let overheadBytes = 256
   private static let eagerBytesMax = 16 << 10
-  private static let idleBytesMax = 1 << 20
+  static let idleBytesMax = 1 << 20
   private static let idleTime: UInt64 = 50_000_000
 
   /// Notes that an entry has changed a state; true if it is to be digested at once.

@@ -9,7 +9,7 @@ extension ReplicaHost {
   private var helloBody: [UInt8] {
     HelloBody.encode(
       configuration.peers[node] ?? configuration.peerListen,
-      announcement + (app?.upgrader.announcement.encoded ?? []))
+      announcement + (app?.announcement.encoded ?? []))
   }
 
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {

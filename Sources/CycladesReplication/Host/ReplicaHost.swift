@@ -545,5 +545,6 @@ extension ReplicaHost: ForwarderHost {
 
 extension ReplicaHost: SnapshotsHost {
   func replica(_ group: Int) -> Group? { member(group) }
+  func takeTurnToEncode(_ replica: Group) -> Bool { app?.encodings.takeTurn(replica) ?? true }
   func makeMachine(_ group: Int) -> any StateMachine { newMachine(UInt32(group)) }
 }

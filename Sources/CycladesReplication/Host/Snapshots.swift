@@ -12,6 +12,8 @@ protocol SnapshotsHost: SnapshotReceiverHost, SnapshotProviderHost {
   var held: [Int] { get }
   func replica(_ group: Int) -> Group?
   func makeMachine(_ group: Int) -> any StateMachine
+  /// See `EncodingScheduler`.
+  func takeTurnToEncode(_ replica: Group) -> Bool
   /// See `SiblingHosts`.
   func totals(snapshotBytes: Int, logBytes: Int) -> (snapshotBytes: Int, logBytes: Int)
 }
@@ -29,7 +31,8 @@ extension SnapshotsHost {
 /// undecided entries if that is more. So snapshots never cost more than half the log's write
 /// volume. Beyond that size, or when disk space is short and the log takes much of it, the groups
 /// with entries in the oldest segment are snapshotted one at a time until it can be dropped. While
-/// a backup reads such a group, the log may first grow to twice that size.
+/// a backup reads such a group, or another replica encodes its large state, the log may first grow
+/// to twice that size.
 final class Snapshots: SnapshotWriterOwner {
   /// Counters since the start.
   struct Counters {
@@ -49,6 +52,8 @@ final class Snapshots: SnapshotWriterOwner {
   private var retiring: [StoredSnapshot] = []
   private var pulledAt: [SnapshotID: UInt64] = [:]
   private var writer: SnapshotWriter?
+  /// Whether the last snapshot that was begun is of an app's large state.
+  private var isStateLarge = false
   private var writeAgainAt: UInt64 = 0
   /// The delay after the last failed write; 0 after a success.
   private var writeBackoff: UInt64 = 0
@@ -158,6 +163,8 @@ final class Snapshots: SnapshotWriterOwner {
 
   // MARK: Writing
 
+  var isWritingLargeState: Bool { writer != nil && isStateLarge }
+
   /// Has snapshots replace all segments through `number`, because that one is damaged.
   func replace(segmentsThrough number: UInt64) { damagedThrough = max(damagedThrough, number) }
 
@@ -225,7 +232,13 @@ final class Snapshots: SnapshotWriterOwner {
     // Aborting one shard's export makes a backup restart with all shards.
     let mayWait = !isDamaged && !space.isShort && log.byteCount <= 2 * bytesMax
     if mayWait, isExporting(group) { return }
-    if now >= writeAgainAt, isDue || space.isLogLong { write(group, now) }
+    guard now >= writeAgainAt, isDue || space.isLogLong else { return }
+    if mayWait, let replica = host.replica(group), replica.app?.isLarge() == true,
+      !host.takeTurnToEncode(replica)
+    {
+      return
+    }
+    write(group, now)
   }
 
   /// Whether a durable snapshot covers a group's entries through `slot`. If not, begins to write
@@ -265,6 +278,7 @@ final class Snapshots: SnapshotWriterOwner {
       return notWritten(id, ReplicationError(.ioFailed, error))
     }
     waiting = []
+    isStateLarge = replica.app?.isLarge() ?? false
     do {
       writer = try SnapshotWriter(
         id, replica.snapshotHead, replica.machine.snapshot(), cluster: host.cluster,

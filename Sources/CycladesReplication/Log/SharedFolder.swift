@@ -34,10 +34,11 @@ package enum SharedFolder {
     let (folder, count) = (configuration.directory, configuration.share.count)
     guard let earlier = hostCount(try Files.names(in: folder)) else { return false }
     guard earlier == count else {
+      let setting = configuration.app == nil ? "--reactors" : "`reactors` set to"
       throw ReplicationError(
         .foreignFolder,
         "\(folder) was created for \(earlier) reactor\(earlier == 1 ? "" : "s"): start the "
-          + "node with --reactors \(earlier), or with an empty folder to resync it from the "
+          + "node with \(setting) \(earlier), or with an empty folder to resync it from the "
           + "other nodes"
       )
     }
@@ -54,7 +55,7 @@ package enum SharedFolder {
   }
 
   /// The number of hosts that a folder with these entries was created for; `nil` if it is new.
-  private static func hostCount(_ names: [String]) -> Int? {
+  static func hostCount(_ names: [String]) -> Int? {
     if names.contains(Superblock.name) { return 1 }
     return names.lazy.filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }
       .first
@@ -69,7 +70,8 @@ package enum SharedFolder {
       throw ReplicationError(
         .foreignFolder,
         "\(configuration.directory) is not empty and not a Cyclades data folder: "
-          + "choose another with --data")
+          + (configuration.app == nil ? "choose another with --data" : "choose another `directory`")
+      )
     }
     let lock = try Files.lock(configuration.directory + "/lock")
     defer { Files.close(lock) }

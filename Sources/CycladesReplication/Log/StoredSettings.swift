@@ -4,7 +4,9 @@ extension HostConfiguration {
   /// What a data folder remembers of the configuration that it was created with; `nil` for a new or
   /// unreadable folder. The host checks it again once it has locked the folder.
   package static func stored(in directory: String) -> (founders: [NodeID]?, initialState: UInt64)? {
-    Superblock.peek(in: directory).map { ($0.identity.founders, $0.identity.initialState) }
+    let count = SharedFolder.hostCount((try? Files.names(in: directory)) ?? []) ?? 1
+    return Superblock.peek(in: SharedFolder.path(HostShare(count: max(1, count)), in: directory))
+      .map { ($0.identity.founders, $0.identity.initialState) }
   }
 
   /// The number of groups with which a data folder was created, and its `initialState`.

@@ -11,15 +11,6 @@ extension ReplicationError {
   /// The error that ends a stream on a node that was removed.
   package static let removal = ReplicationError(.removed, RemovalTracker.explanation)
 
-  /// The error for a cancelled call that has had no effect.
-  package static let cancelled = ReplicationError(.notDone, "the task was cancelled")
-
-  /// The error for a submitted command or query whose reply is not awaited any longer.
-  static func abandoned(isWrite: Bool, because reason: String) -> ReplicationError {
-    isWrite
-      ? ReplicationError(.unknown, "\(reason): the command may or may not be executed")
-      : ReplicationError(.notDone, reason)
-  }
 }
 
 extension Refusal {

@@ -2,12 +2,9 @@ import CycladesTransport
 
 /// Carries commands and queries from any task to a host's reactor.
 ///
-/// A call appends itself to a list and suspends. One mailbox post serves all the calls that arrive
-/// before the reactor takes the list, and a call allocates nothing but its reply.
-///
-/// A cancellation handler would cost about as much as the rest of a call. So only a call that takes
-/// long gets one; see `SlowCall`.
-package final class CallQueue: Sendable {
+/// A task on the reactor writes straight into the host's request. Any other appends its call to a
+/// list, and one mailbox post serves all the calls that arrive before the reactor takes that list.
+@usableFromInline package final class CallQueue: CallSink {
   private struct Inbox {
     var list = CallList()
     /// The error for further calls, once the reactor has ended.
@@ -16,37 +13,48 @@ package final class CallQueue: Sendable {
 
   private let inbox = Lock(Inbox())
   private let mailbox: Mailbox
+  private let executor: ReactorExecutor
   private let pending: Confined<PendingCalls>
 
   /// Call it on the reactor's thread.
   package init(_ pending: PendingCalls) {
     mailbox = pending.host.reactor.mailbox
+    executor = pending.host.reactor.executor
     self.pending = Confined(pending)
+    pending.host.reactor.addTurnObserver(pending)
   }
 
-  /// Submits a command, or with a `source` a query, and returns the machine's reply.
-  @inline(__always)
-  package nonisolated(nonsending) func submit(
-    _ bytes: [UInt8], group: UInt32 = 0, source: ReadSource? = nil
+  /// Submits a command or query, and returns the machine's reply.
+  @inline(__always) package nonisolated(nonsending) func perform(
+    _ kind: ReplicaCall.Kind, _ bytes: [UInt8], group: UInt32 = 0
   ) async throws(ReplicationError) -> [UInt8] {
-    if Task.isCancelled { throw .cancelled }
-    let result = await Caller.wait { caller in
-      enqueue(Call(group: group, source: source, byteCount: bytes.count, caller: caller), bytes)
-    }
-    switch result {
-    case .reply(let replies, let range): return [UInt8](copying: replies.rawSpan.extracting(range))
-    case .short(let reply): return reply.bytes
-    case .failure(let error): throw error
-    case .slow(let call): return try await call.wait()
-    }
+    try await ReplicaCaller.wait {
+      submit(ReplicaCall(kind, group: group, for: $0), bytes)
+    }.withBytes { [UInt8](copying: $0) }
   }
 
-  private func enqueue(_ call: Call, _ bytes: [UInt8]) {
+  @usableFromInline func submit(_ call: ReplicaCall, _ bytes: [UInt8]) {
+    submit(call, bytes.rawSpan) { bytes }
+  }
+
+  @usableFromInline package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
+    submit(call, bytes) { [UInt8](copying: bytes) }
+  }
+
+  @inline(__always)
+  private func submit(_ call: ReplicaCall, _ bytes: RawSpan, array: () -> [UInt8]) {
+    let isLocal = executor.isCurrent
+    if isLocal, pending.value.submit(local: call, bytes) { return }
+    let copy = bytes.byteCount > CallList.smallBytesMax ? array() : nil
+    if isLocal { pending.value.postpone(call, bytes, copy) } else { enqueue(call, bytes, copy) }
+  }
+
+  private func enqueue(_ call: ReplicaCall, _ bytes: RawSpan, _ copy: [UInt8]?) {
     var refusal: ReplicationError?
     let isFirst = inbox.withLock { inbox in
       refusal = inbox.refusal
-      if refusal == nil { inbox.list.append(call, bytes) }
-      return inbox.list.calls.count == 1
+      if refusal == nil { inbox.list.append(call, bytes, copy) }
+      return inbox.list.count == 1
     }
     if let refusal { return call.caller.resume(.failure(refusal)) }
     // If the reactor has ended, `close` completes the call.
@@ -60,12 +68,9 @@ package final class CallQueue: Sendable {
   /// Completes every call that is left, and refuses further ones. The owner must call it once the
   /// reactor's thread has finished.
   package func close(_ refusal: ReplicationError) {
-    let calls = inbox.withLock { inbox in
-      defer { inbox = Inbox(refusal: refusal) }
-      return inbox.list.calls
-    }
-    for call in calls { call.caller.resume(.failure(refusal)) }
-    pending.value.abandon()
+    let list = inbox.withLock { exchange(&$0, with: Inbox(refusal: refusal)).list }
+    list.forEach { call, _ in call.caller.resume(.failure(refusal)) }
+    pending.value.abandon(refusal)
   }
 }
 

@@ -1,45 +1,15 @@
 import CycladesPaxos
 import CycladesTransport
 
-/// The calls that a `CallQueue` has submitted to a host, on the reactor's thread.
+/// Submits the calls of a `CallQueue` to a host and completes them, on the reactor's thread.
 ///
-/// A call's context has its index here as `a`, and 0 as `b`. The host's delegate must pass on the
-/// outcomes with such contexts; others are ignored.
-package final class PendingCalls {
-  private struct Waiter {
-    var caller: Caller
-    /// `nil` for a command.
-    var source: ReadSource?
-    /// Whether a sweep has seen it.
-    var isOld = false
-
-    var isWrite: Bool { source == nil }
-  }
-
-  private struct Table {
-    /// `nil` at a free index, and at that of a slow call.
-    var waiters: [Waiter?] = []
-    var free: [Int] = []
-
-    mutating func insert(_ waiter: Waiter) -> RequestContext {
-      if let index = free.popLast() {
-        waiters[index] = waiter
-        return RequestContext(a: UInt64(index), b: 0)
-      }
-      waiters.append(waiter)
-      return RequestContext(a: UInt64(waiters.count - 1), b: 0)
-    }
-
-    mutating func remove(_ context: RequestContext) -> Caller? {
-      guard context.b == 0 else { return nil }
-      free.append(Int(context.a))
-      return waiters[Int(context.a)].take()?.caller
-    }
-  }
-
+/// The host's delegate must pass on the outcomes whose context has 0 as `b`; others are ignored.
+package final class PendingCalls: TurnObserver {
   let host: ReplicaHost
-  private let table = Guarded(Table())
-  private var slowCalls: [RequestContext: SlowCall] = [:]
+  /// Replaces the host for linearizable reads with a closure, and must `complete(read:_:)` them.
+  package var reader: ((_ group: UInt32, RequestContext) -> Void)?
+  private let table = Guarded(CallTable())
+  private let postponed = Guarded(CallList())
   private var list = CallList()
   private var isSweepScheduled = false
   private var localReadError: ReplicationError?
@@ -49,97 +19,121 @@ package final class PendingCalls {
 
   package init(_ host: ReplicaHost) { self.host = host }
 
+  // MARK: Submitting
+
+  /// Submits the call of a task on the reactor; false if it must be postponed. A call that completed
+  /// without suspending would let a loop of them hold up the reactor for good.
+  func submit(local call: ReplicaCall, _ bytes: RawSpan) -> Bool {
+    if host.isStopping || call.kind == .staleRead { return false }
+    if call.kind == .localRead, localReadError != nil { return false }
+    submit(call, bytes)
+    scheduleSweep()
+    return true
+  }
+
+  /// Keeps a call until the end of the event loop iteration, or of a reactor that is stopping.
+  func postpone(_ call: ReplicaCall, _ bytes: RawSpan, _ copy: [UInt8]?) {
+    postponed.value.append(call, bytes, copy)
+  }
+
+  package func turnEnding() {
+    if postponed.value.count > 0, !host.isStopping { submit { swap(&$0, &postponed.value) } }
+  }
+
   /// Submits the calls for which `take` exchanges an empty list.
   func submit(_ take: (inout CallList) -> Void) {
     take(&list)
     defer { list.removeAll() }
     if host.isStopping {
       // The host would not complete them.
-      for call in list.calls { call.caller.resume(.failure(.stopped(by: host.failure))) }
-      return
+      return list.forEach { call, _ in call.caller.resume(.failure(.stopped(by: host.failure))) }
     }
-    list.forEach { call, bytes in
-      if call.source == .here || call.source == .hereStale, let localReadError {
-        return call.caller.resume(.failure(localReadError))
-      }
-      if call.source == .hereStale { return call.caller.resume(readStale(call.group, bytes)) }
-      let context = table.value.insert(Waiter(caller: call.caller, source: call.source))
-      switch call.source {
-      case nil: host.write(call.group, context, bytes)
-      case .leader: host.read(call.group, context, bytes)
-      default: host.readHere(call.group, context, bytes)
-      }
-    }
+    list.forEach { submit($0, $1) }
     scheduleSweep()
+  }
+
+  private func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
+    let context = table.value.insert(call)
+    switch call.kind {
+    case .command:
+      if case .batch(let batch) = call.attachment { return submit(batch.commands, context) }
+      host.write(call.group, context, bytes)
+    case .leaderRead: host.read(call.group, context, bytes)
+    case .localRead, .staleRead:
+      if let localReadError { return table.value.complete(context, .failure(localReadError)) }
+      if call.kind == .staleRead { return readStale(call, context, bytes) }
+      if let reader {
+        reader(call.group, context)
+      } else {
+        host.readHere(call.group, context, bytes)
+      }
+    }
+  }
+
+  private func submit(_ batch: ProposalBatch, _ context: RequestContext) {
+    let (host, share) = (host, host.configuration.share)
+    var count = 0
+    batch.forEach { position, group, command in
+      guard share.count == 1 || share.has(group) else { return }
+      host.write(group, context.forCommand(at: position), command)
+      count += 1
+    }
+    table.value.expect(count, for: context)
   }
 
   /// Fails the reads that this node's replica would answer, until the reason is `nil` again. Call it
   /// periodically: a pending read fails once it is slow.
   func refuseLocalReads(because reason: String?) {
     localReadError = reason.map { ReplicationError(.notDone, $0) }
-    guard let localReadError else { return }
-    for (context, call) in slowCalls where call.source == .here {
-      slowCalls[context] = nil
-      call.complete(.failure(localReadError))
-    }
+    if let localReadError { table.value.failSlowLocalReads(localReadError) }
   }
 
-  private func readStale(_ group: UInt32, _ query: RawSpan) -> CallResult {
-    guard let replica = host.member(Int(group)) else {
-      return .failure(ReplicationError(.notDone, "this replica is not a member of the group"))
+  private func readStale(_ call: ReplicaCall, _ context: RequestContext, _ query: RawSpan) {
+    func refuse(_ reason: String) {
+      table.value.complete(context, .failure(ReplicationError(.notDone, reason)))
     }
-    guard !replica.core.isOutvoted else {
-      return .failure(ReplicationError(.notDone, "this replica has diverged and is being rebuilt"))
+    guard let replica = host.member(Int(call.group)) else {
+      return refuse("this replica is not a member of the group")
     }
+    if replica.core.isOutvoted { return refuse("this replica has diverged and is being rebuilt") }
+    if let view = replica.app?.view { return complete(read: context, .success(view)) }
     let reply = replica.readStale(query)
-    return .reply(reply, reply.indices)
+    table.value.complete(context, .success(.shared(reply, reply.indices)))
   }
 
   private func scheduleSweep() {
     if isSweepScheduled || host.isStopping { return }
     isSweepScheduled = true
-    host.reactor.schedule(after: Self.sweepInterval) { self.sweep() }
+    host.reactor.schedule(after: Self.sweepInterval) { [self] in
+      isSweepScheduled = false
+      if table.value.sweep() { scheduleSweep() }
+    }
   }
 
-  /// Turns the calls that the last sweep has seen too into slow calls.
-  private func sweep() {
-    isSweepScheduled = false
-    if table.value.free.count == table.value.waiters.count {
-      // Otherwise every later sweep would pay for the largest burst of calls.
-      table.value.free.removeAll(keepingCapacity: true)
-      table.value.waiters.removeAll(keepingCapacity: true)
-    }
-    for index in table.value.waiters.indices {
-      guard let waiter = table.value.waiters[index] else { continue }
-      if waiter.isOld {
-        let call = SlowCall(source: waiter.source)
-        table.value.waiters[index] = nil
-        slowCalls[RequestContext(a: UInt64(index), b: 0)] = call
-        waiter.caller.resume(.slow(call))
-      } else {
-        table.value.waiters[index]?.isOld = true
-        scheduleSweep()
-      }
-    }
-  }
+  // MARK: Completing
 
   /// Completes all calls, because the reactor has ended without doing so.
-  func abandon() {
-    let reason = "the replica has stopped"
-    for case let waiter? in table.value.waiters {
-      waiter.caller.resume(.failure(.abandoned(isWrite: waiter.isWrite, because: reason)))
+  func abandon(_ refusal: ReplicationError) {
+    table.value.abandon(because: "the replica has stopped")
+    exchange(&postponed.value, with: CallList()).forEach { call, _ in
+      call.caller.resume(.failure(refusal))
     }
-    for call in slowCalls.values {
-      call.complete(.failure(.abandoned(isWrite: call.isWrite, because: reason)))
+    reader = nil
+  }
+
+  /// Runs the closure of a read on a view of a state, and resumes its task.
+  package func complete(read context: RequestContext, _ view: Result<AnyObject, ReplicationError>) {
+    if case .read(let read) = table.value[context].attachment, case .success(let view) = view {
+      read.run(on: view)
     }
-    table.value = Table()
-    slowCalls = [:]
+    table.value.complete(context, view.map { _ in .empty })
   }
 
   package func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
-    let result: Result<[UInt8], ReplicationError>
+    guard context.b == 0 else { return }
+    let result: Result<CallReply, ReplicationError>
     switch outcome {
-    case .done: result = .success([UInt8](copying: reply))
+    case .done: result = .success(CallReply(copying: reply))
     case .notDone(let refusal):
       let reason = refusal == .noLeader ? host.noLeaderExplanation : refusal.explanation
       result = .failure(ReplicationError(.notDone, "not executed: \(reason)"))
@@ -147,27 +141,54 @@ package final class PendingCalls {
       result = .failure(
         .abandoned(isWrite: true, because: "no reply before the timeout or shutdown"))
     }
-    slowCalls.removeValue(forKey: context)?.complete(result)
-    guard let caller = table.value.remove(context) else { return }
-    switch result {
-    case .success(let reply): caller.resume(.reply(reply, reply.indices))
-    case .failure(let error): caller.resume(.failure(error))
-    }
+    table.value.complete(context, result)
   }
 
   /// Completes the calls of one request; see `BatchDelegate`.
   package func complete(_ contexts: [RequestContext], _ replies: RawSpan) {
-    // Handing the batch to a task, which then resumes the callers, measured slower.
-    let bytes = [UInt8](copying: replies)
-    var (next, end) = (0, 0)
+    if let view = view(forReads: contexts) {
+      for (index, context) in contexts.enumerated() {
+        if index + 3 < contexts.count {
+          prefetch(taskAt: table.value[contexts[index + 3]].caller.taskAddress)
+        }
+        complete(read: context, .success(view))
+      }
+    } else {
+      // Handing the batch to a task, which then resumes the callers, measured slower.
+      Self.complete(contexts, replies, in: &table.value)
+    }
+  }
+
+  /// A view of the machine that has just answered a request, if that has reads with closures.
+  private func view(forReads contexts: [RequestContext]) -> AnyObject? {
+    guard let first = contexts.first, first.b == 0, case .read = table.value[first].attachment
+    else { return nil }
+    return host.member(Int(table.value[first].group))?.app?.view
+  }
+
+  private static func complete(
+    _ contexts: [RequestContext], _ replies: RawSpan, in table: inout CallTable
+  ) {
+    var (next, end, copy) = (0, 0, [UInt8]())
+    // Where the current run of one batch's commands begins.
+    var run: (first: Int, offset: Int)?
     _ = SizedItems.forEach(replies) { reply in
       let (context, start) = (contexts[next], end + MemoryLayout<UInt32>.size)
       (next, end) = (next + 1, start + reply.byteCount)
-      if let caller = table.value.remove(context) {
-        caller.resume(ShortReply(reply).map { .short($0) } ?? .reply(bytes, start..<end))
-      } else {
-        slowCalls.removeValue(forKey: context)?.complete(.success([UInt8](copying: reply)))
+      guard context.b == 0 else { return }
+      if context.isOfBatch {
+        run = run ?? (next - 1, start - MemoryLayout<UInt32>.size)
+        guard next == contexts.count || contexts[next] != context.next,
+          let (first, offset) = run.take()
+        else { return }
+        return table.complete(next - first, from: contexts[first], replies.extracting(offset..<end))
       }
+      if next + 2 < contexts.count, contexts[next + 2].b == 0 {
+        prefetch(taskAt: table[contexts[next + 2]].caller.taskAddress)
+      }
+      if let short = CallReply(short: reply) { return table.complete(context, .success(short)) }
+      if copy.isEmpty { copy = [UInt8](copying: replies) }
+      table.complete(context, .success(.shared(copy, start..<end)))
     }
   }
 }

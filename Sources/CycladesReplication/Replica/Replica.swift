@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesTransport
+public import CycladesTransport
 public import Logging
 import Synchronization
 
@@ -29,7 +29,7 @@ public final class Replica: Sendable {
   private let thread: ReactorThread
   private let shared: Shared
   private let core: Confined<ReplicaCore>
-  private let calls: CallQueue
+  @usableFromInline package let calls: CallQueue
   /// Ends when the thread has finished and every caller has been told.
   private let lifetime: Task<ReplicationError?, Never>
   /// The request timeout.
@@ -101,26 +101,76 @@ public final class Replica: Sendable {
     }
   }
 
+  /// The replica's reactor. A task that prefers it calls the replica without a lock or a thread hop,
+  /// but delays all commands while it runs.
+  public var executor: ReactorExecutor { thread.executor }
+
   /// Replicates a command and returns the machine's reply.
   ///
   /// Throws `notDone` if the command was not and will not be executed, and `unknown` if it may have
   /// been. Waits for at most ``HostLimits/timeout``. If the task is cancelled while it waits, the
   /// call ends within 100 ms, with the reply or as `unknown`.
-  public func propose(_ command: [UInt8]) async throws(ReplicationError) -> [UInt8] {
-    try await calls.submit(command)
+  @inlinable @inline(__always)
+  public nonisolated(nonsending) func propose(_ command: [UInt8]) async throws(ReplicationError)
+    -> [UInt8]
+  {
+    try await ReplicaCaller.wait { calls.submit(ReplicaCall(.command, for: $0), command) }
+      .withBytes { [UInt8](copying: $0) }
+  }
+
+  /// Like ``propose(_:)``, but `decode` reads the reply in place, so that the call allocates nothing.
+  @inlinable @inline(__always) public nonisolated(nonsending) func propose<Value>(
+    _ command: [UInt8], decode: (RawSpan) -> Value
+  ) async throws(ReplicationError) -> Value {
+    try await ReplicaCaller.wait { calls.submit(ReplicaCall(.command, for: $0), command) }
+      .withBytes(decode)
+  }
+
+  /// Replicates several commands with one suspension, and returns the outcome of each as
+  /// ``propose(_:)`` would.
+  ///
+  /// The commands are applied in order, but not atomically: others may come between them, and one
+  /// that fails does not stop the rest.
+  ///
+  /// - Throws: `notDone`, with nothing proposed, beyond 1,048,576 commands or 64 MiB.
+  @inlinable public nonisolated(nonsending) func propose(
+    contentsOf commands: some Sequence<[UInt8]>
+  ) async throws(ReplicationError) -> [Result<[UInt8], ReplicationError>] {
+    var batch = ProposalBatch(expecting: commands.underestimatedCount)
+    for command in commands {
+      batch.append(command)
+      if batch.isTooLarge { break }
+    }
+    return try await propose(contentsOf: batch) { [UInt8](copying: $0) }
+  }
+
+  /// Like ``propose(contentsOf:)``, without an array for each command and reply.
+  @inlinable public nonisolated(nonsending) func propose<Value>(
+    contentsOf batch: ProposalBatch, decode: (RawSpan) -> Value
+  ) async throws(ReplicationError) -> [Result<Value, ReplicationError>] {
+    let outcomes = try await batch.submit(to: [calls])
+    return (0..<batch.count).map { outcomes.read($0, decode) }
   }
 
   /// Runs a linearizable query: the reply reflects every command that completed, on any replica,
   /// before the query was submitted.
-  public func read(_ query: [UInt8]) async throws(ReplicationError) -> [UInt8] {
-    try await calls.submit(query, source: .leader)
+  public nonisolated(nonsending) func read(_ query: [UInt8]) async throws(ReplicationError)
+    -> [UInt8]
+  {
+    try await calls.perform(.leaderRead, query)
   }
 
   /// Runs a query on the replica that `source` selects; see ``ReadSource`` for the guarantees.
-  public func read(
+  public nonisolated(nonsending) func read(
     _ query: [UInt8], from source: ReadSource
   ) async throws(ReplicationError) -> [UInt8] {
-    try await calls.submit(query, source: source)
+    let kind: ReplicaCall.Kind =
+      switch source {
+      case .leader: .leaderRead
+      case .here: .localRead
+      case .hereStale: .staleRead
+      }
+    return try await calls.perform(kind, query)
   }
 
   /// The leader and this replica's fencing token, now and after each change.

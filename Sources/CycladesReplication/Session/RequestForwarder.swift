@@ -69,6 +69,8 @@ final class RequestForwarder {
 
   private let openWrites = Guarded(RequestBatch(prefix: RequestForwarder.prefix))
   private let openReads = Guarded(RequestBatch(prefix: WireHeader.byteCount))
+  /// Whether those are follower reads.
+  private var readsHere = false
 
   private var waiting: Deque<WriteRequest> = []
   private var inFlight: [WriteRequest] = []
@@ -131,17 +133,22 @@ final class RequestForwarder {
   func read(
     _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder
   ) -> Refusal? {
-    add(context, size, encode, in: openReads) { sealReads() }
+    if readsHere { switchReads() }
+    return add(context, size, encode, in: openReads) { sealReads() }
   }
 
   /// Like `read`, for a follower read that this node's own replica answers.
   func readHere(
     _ context: RequestContext, _ size: Int, _ encode: RequestBuilder.ItemEncoder
   ) -> Refusal? {
+    if !readsHere { switchReads() }
+    return add(context, size, encode, in: openReads) { sealReads() }
+  }
+
+  /// A request has reads of one kind.
+  private func switchReads() {
     if !openReads.value.isEmpty { sealReads() }
-    let refusal = add(context, size, encode, in: openReads) {}
-    if refusal == nil { sealReads(isHere: true) }
-    return refusal
+    readsHere.toggle()
   }
 
   private func add(
@@ -184,10 +191,10 @@ final class RequestForwarder {
     recheckAt = 0
   }
 
-  private func sealReads(isHere: Bool = false) {
+  private func sealReads() {
     let contexts = openReads.value.contexts
     let builder = openReads.value.take(limits)
-    append(builder.finish(), contexts, isHere: isHere)
+    append(builder.finish(), contexts, isHere: readsHere)
   }
 
   private func append(_ frame: Bytes, _ contexts: [RequestContext], isHere: Bool) {

@@ -19,8 +19,14 @@ final class RetiredMachines {
   private func scheduleNext() {
     reactor.schedule(after: .zero) { [weak self] in
       guard let self else { return }
-      if !machines[0].dismantle() { machines.removeFirst() }
+      if !machines[0].dismantle(), let app = machines.removeFirst() as? any AppMachine { free(app) }
       if !machines.isEmpty { scheduleNext() }
     }
+  }
+
+  /// An app's state cannot be freed in parts, so another thread does it.
+  private func free(_ app: any AppMachine) {
+    let state = Lock<(any Sendable)?>(app.detachState())
+    reactor.offload("free") { state.withLock { $0 = nil } }
   }
 }

@@ -249,11 +249,10 @@ struct SnapshotAssembly {
   }
 
   private mutating func restore(_ part: RawSpan) throws(ReplicationError) {
-    do {
-      try machine.restore(part)
-    } catch {
-      throw ReplicationError(
-        .foreignFolder, "the state machine cannot restore the snapshot: \(error)")
-    }
+    do { try machine.restore(part) } catch { throw Self.refusal(error) }
+  }
+
+  static func refusal(_ error: any Error) -> ReplicationError {
+    ReplicationError(.foreignFolder, "the state machine cannot restore the snapshot: \(error)")
   }
 }

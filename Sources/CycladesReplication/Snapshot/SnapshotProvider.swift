@@ -91,17 +91,11 @@ final class SnapshotProvider: FileCompletion {
   private func repair(_ reading: Reading) {
     let path = reading.snapshot.path
     guard repairing.insert(path).inserted else { return }
-    let repair: @Sendable () -> Result<Bool, ReplicationError> = {
+    host.reactor.offload("files") {
       Result { () throws(ReplicationError) in try FileParity.repair(path) }
+    } done: { [weak self] in
+      self?.repaired(reading, $0)
     }
-    let receiver = Receiver { [weak self] in self?.repaired(reading, $0) }
-    let isStarted =
-      !host.reactor.isSimulated
-      && startThread(name: "files") { [mailbox = host.reactor.mailbox] in
-        let result = repair()
-        mailbox.post { _ in receiver.take()?(result) }
-      }
-    if !isStarted { repaired(reading, repair()) }
   }
 
   private func repaired(_ reading: Reading, _ result: Result<Bool, ReplicationError>) {

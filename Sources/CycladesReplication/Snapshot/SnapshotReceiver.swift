@@ -24,7 +24,11 @@ final class SnapshotReceiver: FrameFileOwner {
   private let node: NodeID
   private let cluster: UInt64
   private unowned let host: any SnapshotReceiverHost
+  private let reactor: Reactor
   private let ended: (End) -> Void
+  /// Whether another thread has the machine, to decode its state.
+  private var isDecoding = false
+  private var isCancelled = false
   private var assembly: SnapshotAssembly
   private var file: FrameFile!
   private var state: SnapshotAssembly.State?
@@ -56,6 +60,8 @@ final class SnapshotReceiver: FrameFileOwner {
     self.cluster = cluster
     self.host = host
     self.ended = ended
+    self.reactor = reactor
+    (machine as? any AppMachine)?.defersDecoding = true
     frameCount = Int(offer.count)
     assembly = SnapshotAssembly(id, machine)
     progressAt = now
@@ -69,10 +75,11 @@ final class SnapshotReceiver: FrameFileOwner {
   /// Cancels the transfer and deletes its file.
   func cancel() {
     file.discard()
-    host.retired.add(assembly.machine)
+    isCancelled = true
+    if !isDecoding { host.retired.add(assembly.machine) }
   }
 
-  /// The state is complete, and is being made durable.
+  /// The state is complete, and is being decoded or made durable.
   private var isComplete: Bool { state != nil }
 
   /// Takes a verified frame; one that was not requested is ignored.
@@ -108,9 +115,22 @@ final class SnapshotReceiver: FrameFileOwner {
     file.append(frame)
     if case .complete(let state) = progress {
       self.state = state
-      file.finish()
+      if let app = state.machine as? any AppMachine { decode(app) } else { file.finish() }
     } else {
       ask(now)
+    }
+  }
+
+  private func decode(_ app: any AppMachine) {
+    isDecoding = true
+    let (lent, machine, retired) = (Lock(app), assembly.machine, host.retired)
+    reactor.offload("restore") {
+      lent.withLock { app in Result { try app.finishRestoring() } }
+    } done: { [weak self, weak retired] result in
+      guard let self, !isCancelled else { return retired?.add(machine) ?? () }
+      isDecoding = false
+      if case .failure(let error) = result { return fail(SnapshotAssembly.refusal(error).message) }
+      file.finish()
     }
   }
 

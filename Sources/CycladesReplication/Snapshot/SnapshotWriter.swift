@@ -10,7 +10,7 @@ protocol SnapshotWriterOwner: AnyObject {
 /// Writes a snapshot of a group to a file while the group keeps running.
 ///
 /// Each frame is encoded when the previous one is written. So the disk sets the pace, and an event
-/// loop iteration is delayed by at most one part.
+/// loop iteration is delayed by at most one part. A `DetachedSnapshot` is encoded on another thread.
 final class SnapshotWriter: FrameFileOwner {
   let id: SnapshotID
   private var frames: SnapshotFrames
@@ -20,6 +20,9 @@ final class SnapshotWriter: FrameFileOwner {
   private let pool: BufferPool
   private var file: FrameFile!
   private var index = 0
+  private var encoder: SnapshotEncoder?
+  /// Whether the file waits for the encoder.
+  private var isStarved = false
 
   /// Starts writing; `source` is the machine's state in the slot of `id`.
   init(
@@ -37,6 +40,11 @@ final class SnapshotWriter: FrameFileOwner {
       owner: self)
     do {
       try append(.init(kind: .snapshotHead, body: head.encode()), logTime: head.logTime)
+      guard let source = source as? any DetachedSnapshot, !reactor.isSimulated else { return }
+      let encoder = try SnapshotEncoder(source, reactor: reactor) { [unowned self] in
+        if isStarved { drained(file) }
+      }
+      (self.encoder, frames) = (encoder, SnapshotFrames(encoder))
     } catch {
       file.discard()
       throw error
@@ -47,15 +55,20 @@ final class SnapshotWriter: FrameFileOwner {
   var byteCount: Int { file.offsets.last! }
 
   /// Cancels the snapshot and deletes its file.
-  func cancel() { file.discard() }
+  func cancel() {
+    encoder?.cancel()
+    file.discard()
+  }
 
   func drained(_ file: FrameFile) {
     do {
+      isStarved = try encoder?.isReady == false
+      if isStarved { return }
       let frame = frames.next()
       try append(frame)
       if frame.kind == .snapshotEnd { file.finish() }
     } catch {
-      file.discard()
+      cancel()
       owner.notWritten(id, error)
     }
   }

@@ -5,6 +5,8 @@ public struct UndecodableReplyError: Error, CustomStringConvertible {
   /// Why the reply could not be encoded or decoded.
   public let cause: StateCodingError
 
+  @usableFromInline init(cause: StateCodingError) { self.cause = cause }
+
   /// One line with the outcome and the cause.
   public var description: String {
     "the command was executed (done), but its reply cannot be decoded: \(cause). "

@@ -83,11 +83,7 @@ extension ReplicatedState where Output: Codable {
 
 extension ReplicatedState where Output == Void {
   /// No bytes.
-  public static var outputCodec: StateCodec<Void> {
-    StateCodec { _, _ in
-    } decode: { _ in
-    }
-  }
+  public static var outputCodec: StateCodec<Void> { .empty }
 }
 
 extension ReplicatedState where Failure: Codable {

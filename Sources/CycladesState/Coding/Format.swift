@@ -1,7 +1,7 @@
 /// The binary format of `Codable` values: a tag, then a payload. docs/replicated-state.md has the
 /// table. Logs and snapshots store it, so it never changes.
-enum Format {
-  enum Tag: UInt8 {
+@usableFromInline enum Format {
+  @usableFromInline enum Tag: UInt8, BitwiseCopyable, Sendable {
     case null, `false`, `true`
     /// A varint.
     case unsigned
@@ -20,14 +20,16 @@ enum Format {
   }
 
   /// The deepest nesting of lists and records.
-  static let depthMax = 100
+  @inlinable static var depthMax: Int { 100 }
   /// Bounds recursion through single-value containers, which do not nest in the bytes.
   static let callDepthMax = 3 * depthMax
-  /// Keeps every offset within 32 bits.
+  /// Keeps the offsets of an encoder's tree within 32 bits.
   static let byteCountMax = 1 << 30
+  /// A collection with more elements is coded one element at a time, and never becomes a tree.
+  static let treeElementsMax = 32
 
   static let tooDeep = "it is nested more than \(depthMax) levels deep"
-  static let tooLarge = "the encoding exceeds 1 GiB"
+  static let tooLarge = "it exceeds 1 GiB; keep its parts in a dictionary, a set or a long array"
 }
 
 /// One step of a coding path: a field name or a list index.
@@ -51,18 +53,11 @@ extension [any CodingKey] {
   }
 }
 
-/// A collection whose order of iteration differs between replicas.
+/// A collection whose order of iteration depends on its capacity.
 protocol UnorderedCollection {
-  /// How many list items make one element.
-  static var itemsPerElement: Int { get }
   var count: Int { get }
   mutating func reserveCapacity(_ minimumCapacity: Int)
 }
 
-extension Set: UnorderedCollection {
-  static var itemsPerElement: Int { 1 }
-}
-
-extension Dictionary: UnorderedCollection {
-  static var itemsPerElement: Int { 2 }
-}
+extension Set: UnorderedCollection {}
+extension Dictionary: UnorderedCollection {}

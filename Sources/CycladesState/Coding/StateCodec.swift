@@ -12,31 +12,56 @@ public import CycladesStateMachine
 /// }
 /// ```
 public struct StateCodec<Value>: Sendable {
-  /// Lends the bytes of a value to a closure, which saves a copy.
-  let write: @Sendable (Value, (RawSpan) throws -> Void) throws -> Void
-  /// The second argument is `TreeDecoder`'s `spareCapacity`.
-  let read: @Sendable (RawSpan, (() -> Int)?) throws -> Value
-  /// Like `read`, but discards the fields that the type does not have; `nil` for an app's codec.
-  var readKnownFields: (@Sendable (RawSpan) throws -> Value)?
+  @usableFromInline let write: @Sendable (Value, inout FastEncoder) throws -> Void
+  /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
+  @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
+  let read: @Sendable (RawSpan, TreeDecoder.Options?) throws -> Value
+  fileprivate var dropped: Set<String>?
+  /// False for an app's codec, which gives all its bytes at once.
+  private(set) var isIncremental = true
 
   /// The bytes of a value.
   public func encode(_ value: Value) throws(StateCodingError) -> [UInt8] {
-    var bytes: [UInt8] = []
-    do { try write(value) { bytes = [UInt8](copying: $0) } } catch { throw StateCodingError(error) }
-    return bytes
+    do { return try withBytes(of: value) { [UInt8](copying: $0) } } catch {
+      throw StateCodingError(error)
+    }
+  }
+
+  /// Lends the bytes of a value, which saves an allocation.
+  @inlinable @inline(__always)
+  package func withBytes<Result>(of value: Value, _ body: (RawSpan) throws -> Result) throws
+    -> Result
+  {
+    try FastEncoder.lend { encoder in
+      try write(value, &encoder)
+      return try encoder.withBytes(body)
+    }
   }
 
   /// The value that `bytes` encode.
-  public func decode(_ bytes: [UInt8]) throws(StateCodingError) -> Value {
+  @inlinable public func decode(_ bytes: [UInt8]) throws(StateCodingError) -> Value {
     try decode(bytes.rawSpan)
+  }
+
+  @inlinable @inline(__always) package func decode(_ bytes: RawSpan) throws(StateCodingError)
+    -> Value
+  {
+    if let fastRead, let value = fastRead(bytes) { return value }
+    return try decode(bytes, spareCapacity: nil)
   }
 
   /// - Parameter spareCapacity: Extra capacity for each set and dictionary of a `Codable` value. It
   ///   changes their order of iteration even when hashing is deterministic.
-  package func decode(
-    _ bytes: RawSpan, spareCapacity: (() -> Int)? = nil
+  @usableFromInline package func decode(
+    _ bytes: RawSpan, spareCapacity: (() -> Int)?
   ) throws(StateCodingError) -> Value {
-    do { return try read(bytes, spareCapacity) } catch { throw StateCodingError(error) }
+    let isPlain = dropped == nil && spareCapacity == nil
+    do {
+      return try read(
+        bytes, isPlain ? nil : .init(dropped: dropped ?? [], spareCapacity: spareCapacity))
+    } catch {
+      throw StateCodingError(error)
+    }
   }
 
   /// Decodes a value that a later release may have added fields to, and discards those. Only for
@@ -45,9 +70,15 @@ public struct StateCodec<Value>: Sendable {
     try decodeKnownFields(bytes.rawSpan)
   }
 
-  func decodeKnownFields(_ bytes: RawSpan) throws(StateCodingError) -> Value {
-    guard let readKnownFields else { return try decode(bytes) }
-    do { return try readKnownFields(bytes) } catch { throw StateCodingError(error) }
+  @inlinable @inline(__always) func decodeKnownFields(_ bytes: RawSpan) throws(StateCodingError)
+    -> Value
+  {
+    if let fastRead, let value = fastRead(bytes) { return value }
+    return try readKnownFields(bytes)
+  }
+
+  @usableFromInline func readKnownFields(_ bytes: RawSpan) throws(StateCodingError) -> Value {
+    do { return try read(bytes, .init(dropped: nil)) } catch { throw StateCodingError(error) }
   }
 }
 
@@ -60,16 +91,21 @@ extension StateCodec {
     encode: @escaping @Sendable (Value, inout Reply) throws -> Void,
     decode: @escaping @Sendable (RawSpan) throws -> Value
   ) {
-    write = { value, body in
+    write = { value, encoder in
       try TreeEncoder.pool.lend { coder in
         let reply = coder.value.reply
         defer { reply.value.removeAll() }
         try encode(value, &reply.value)
         let bytes = reply.value.bytes
-        try body(bytes.rawSpan)
+        if let sink = encoder.sink {
+          try sink(bytes.rawSpan)
+        } else {
+          encoder.append(bytes.rawSpan)
+        }
       }
     }
     read = { bytes, _ in try decode(bytes) }
+    isIncremental = false
   }
 }
 
@@ -81,19 +117,28 @@ extension StateCodec where Value: Codable & SendableMetatype {
   ///
   /// - Parameter fields: The names of removed fields, which are discarded at any depth.
   public static func codable(dropping fields: Set<String> = []) -> StateCodec {
-    let general = StateCodec(
-      write: { value, body in try TreeEncoder.pool.lend { try $0.value.encode(value, body) } },
-      read: { bytes, spareCapacity in
-        try TreeDecoder.pool.lend {
-          try $0.value.decode(
-            Value.self, from: bytes, dropping: fields, spareCapacity: spareCapacity)
-        }
-      },
-      readKnownFields: { bytes in
-        try TreeDecoder.pool.lend {
-          try $0.value.decode(Value.self, from: bytes, dropping: nil, spareCapacity: nil)
-        }
-      })
-    return Value.self == Int.self ? .integer(general) : general
+    func fast<Fast: FastCodable>(_: Fast.Type) -> StateCodec { identityCast(Fast.fastCodec) }
+    var codec = StateCodec(write: { try $1.encode($0) }, fastRead: nil)
+    if let type = Value.self as? any FastCodable.Type { codec = fast(type) }
+    codec.dropped = fields.isEmpty ? nil : fields
+    return codec
+  }
+
+  @usableFromInline init(
+    write: @escaping @Sendable (Value, inout FastEncoder) throws -> Void,
+    fastRead: (@Sendable (RawSpan) -> Value?)?
+  ) {
+    self.write = write
+    self.fastRead = fastRead
+    read = { bytes, options in
+      try TreeDecoder.pool.lend { try $0.value.decode(Value.self, from: bytes, options) }
+    }
+  }
+}
+
+extension StateCodec<Void> {
+  /// No bytes.
+  static var empty: StateCodec {
+    StateCodec(write: { _, _ in }, fastRead: { _ in () }, read: { _, _ in })
   }
 }

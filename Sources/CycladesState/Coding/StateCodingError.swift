@@ -15,7 +15,7 @@ public struct StateCodingError: Error, CustomStringConvertible {
   }
 
   /// Wraps the error of a user's codec.
-  init(_ error: any Error) { self = error as? Self ?? Self("\(error)") }
+  @usableFromInline init(_ error: any Error) { self = error as? Self ?? Self("\(error)") }
 
   /// The field and the reason.
   public var description: String { field.isEmpty ? reason : "field \"\(field)\": \(reason)" }

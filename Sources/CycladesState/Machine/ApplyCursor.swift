@@ -1,7 +1,7 @@
 /// The command that a thread is applying, for a crash report to name.
 package final class ApplyCursor {
   /// `nil` between commands.
-  package var position: CommandPosition?
+  @safe @exclusivity(unchecked) package var position: CommandPosition?
 
   package init() {}
 }

@@ -1,7 +1,7 @@
-package import CycladesStateMachine
+public import CycladesStateMachine
 
 /// The first byte of a typed machine's reply.
-enum ReplyStatus: UInt8 {
+@usableFromInline enum ReplyStatus: UInt8 {
   /// The encoded output or failure follows.
   case output, failure
   /// The command was applied, but its result cannot be encoded. The name of the field follows.
@@ -10,76 +10,92 @@ enum ReplyStatus: UInt8 {
   case malformed, skipped
   /// This replica is stopping, and others may apply the command.
   case halted
+
+  /// The raw value, which for an output other modules can inline.
+  @inlinable @inline(__always) var byte: UInt8 { if case .output = self { 0 } else { rawValue } }
 }
 
 /// The formats of a state's commands and replies.
 ///
 /// A command is a marker byte, a format version and the codec's bytes. A reply is a `ReplyStatus`
 /// and the codec's bytes.
-package final class CommandCoder<State: ReplicatedState>: Sendable {
-  private let commands = State.commandCodec
-  private let outputs = State.outputCodec
-  private let failures = State.failureCodec
+///
+/// The common paths are inlinable, so that they are specialized for an app's types.
+@usableFromInline package final class CommandCoder<State: ReplicatedState>: Sendable {
+  @usableFromInline let commands = State.commandCodec
+  @usableFromInline let outputs = State.outputCodec
+  @usableFromInline let failures = State.failureCodec
 
-  private static var marker: UInt8 { 0xC5 }
-  private static var version: UInt8 { 1 }
+  @inlinable static var marker: UInt8 { 0xC5 }
+  @inlinable static var version: UInt8 { 1 }
 
   package init() {}
 
   // MARK: Commands
 
-  /// The bytes to propose.
+  /// Lends the bytes to propose.
   ///
   /// They are decoded once here. A replica that cannot decode a logged command can then be sure
   /// that another release wrote it, and a bad value never stops the replicas of this one.
-  package func encode(_ command: State.Command) throws(ReplicationError) -> [UInt8] {
-    var bytes: [UInt8] = []
+  @inlinable func withBytes<Value>(of command: State.Command, _ body: (RawSpan) -> Value)
+    throws(ReplicationError) -> Value
+  {
     do {
-      try commands.write(command) { payload in
-        _ = try commands.read(payload, nil)
-        bytes = [UInt8](Self.marker, Self.version, then: payload)
+      return try FastEncoder.lend { encoder in
+        encoder.append(bitsOf: (Self.marker, Self.version))
+        try commands.write(command, &encoder)
+        return try encoder.withBytes { bytes in
+          _ = try commands.decode(bytes.extracting(droppingFirst: 2))
+          return body(bytes)
+        }
       }
     } catch {
-      throw ReplicationError(
-        .notDone,
-        "the command was not proposed (not done), because it does not survive encoding and "
-          + "decoding: \(error). Check the value and the Codable conformance of "
-          + "\(State.Command.self)")
+      throw refusal(error)
     }
-    return bytes
+  }
+
+  @usableFromInline func refusal(_ error: any Error) -> ReplicationError {
+    ReplicationError(
+      .notDone,
+      "the command was not proposed (not done), because it does not survive encoding and "
+        + "decoding: \(error). Check the value and the Codable conformance of "
+        + "\(State.Command.self)")
+  }
+
+  package func encode(_ command: State.Command) throws(ReplicationError) -> [UInt8] {
+    try withBytes(of: command) { [UInt8](copying: $0) }
   }
 
   package func command(from bytes: [UInt8]) throws -> State.Command {
     try command(from: bytes.rawSpan)
   }
 
-  func command(from bytes: RawSpan) throws(StateCodingError) -> State.Command {
-    guard bytes.byte(at: 0) == Self.marker,
-      let version = bytes.byte(at: 1)
-    else { throw StateCodingError("it is not a typed command", isMalformed: true) }
-    guard version == Self.version else {
-      throw StateCodingError("it has the format version \(version), of a later Cyclades")
+  @inlinable @inline(__always) func command(from bytes: RawSpan) throws(StateCodingError)
+    -> State.Command
+  {
+    guard bytes.byte(at: 0) == Self.marker, bytes.byte(at: 1) == Self.version else {
+      throw foreign(bytes)
     }
     return try commands.decode(bytes.extracting(droppingFirst: 2))
   }
 
+  @usableFromInline func foreign(_ bytes: RawSpan) -> StateCodingError {
+    guard bytes.byte(at: 0) == Self.marker, let version = bytes.byte(at: 1) else {
+      return StateCodingError("it is not a typed command", isMalformed: true)
+    }
+    return StateCodingError("it has the format version \(version), of a later Cyclades")
+  }
+
   // MARK: Replies
 
-  func append(output: State.Output, to reply: inout Reply) {
-    append(output, outputs, .output, to: &reply)
-  }
-
-  func append(failure: State.Failure, to reply: inout Reply) {
-    append(failure, failures, .failure, to: &reply)
-  }
-
-  @inline(__always) private func append<Value>(
+  @inlinable @inline(__always) func append<Value>(
     _ value: Value, _ codec: StateCodec<Value>, _ status: ReplyStatus, to reply: inout Reply
   ) {
     do {
-      try codec.write(value) { payload in
-        reply.append(status.rawValue)
-        reply.append(payload)
+      try FastEncoder.lend { encoder in
+        encoder.append(bitsOf: status.byte)
+        try codec.write(value, &encoder)
+        encoder.withBytes { reply.append($0) }
       }
     } catch {
       // The reason is left out, because it may differ between replicas.
@@ -89,23 +105,27 @@ package final class CommandCoder<State: ReplicatedState>: Sendable {
   }
 
   /// What `apply` returned. Throws what it threw, or as `result(from:)` does.
-  package func output(from reply: [UInt8]) throws -> State.Output {
-    guard reply.first == ReplyStatus.output.rawValue else { throw try failure(from: reply) }
+  @inlinable @inline(__always) func output(from reply: RawSpan) throws -> State.Output {
+    guard reply.byte(at: 0) == ReplyStatus.output.byte else { throw try failure(from: reply) }
     return try payload(of: reply, outputs)
+  }
+
+  package func output(from reply: [UInt8]) throws -> State.Output {
+    try output(from: reply.rawSpan)
   }
 
   /// What `apply` returned or threw. Throws a `ReplicationError` if it was not called, and an
   /// `UndecodableReplyError` if its result is lost.
   package func result(from reply: [UInt8]) throws -> Result<State.Output, State.Failure> {
     reply.first == ReplyStatus.output.rawValue
-      ? .success(try payload(of: reply, outputs)) : .failure(try failure(from: reply))
+      ? .success(try output(from: reply)) : .failure(try failure(from: reply.rawSpan))
   }
 
-  private func failure(from reply: [UInt8]) throws -> State.Failure {
-    switch reply.first.flatMap(ReplyStatus.init) {
+  @usableFromInline func failure(from reply: RawSpan) throws -> State.Failure {
+    switch reply.byte(at: 0).flatMap(ReplyStatus.init) {
     case .failure: return try payload(of: reply, failures)
     case .unencodable:
-      let field = String(decoding: reply.dropFirst(), as: UTF8.self)
+      let field = String(decoding: [UInt8](copying: reply).dropFirst(), as: UTF8.self)
       throw UndecodableReplyError(cause: StateCodingError(field: field, "encoding it failed"))
     case .malformed:
       throw ReplicationError(
@@ -125,12 +145,31 @@ package final class CommandCoder<State: ReplicatedState>: Sendable {
     }
   }
 
-  @inline(__always)
-  private func payload<Value>(of reply: [UInt8], _ codec: StateCodec<Value>) throws -> Value {
+  @inlinable @inline(__always)
+  func payload<Value>(of reply: RawSpan, _ codec: StateCodec<Value>) throws -> Value {
     do {
-      return try codec.decodeKnownFields(reply.rawSpan.extracting(droppingFirst: 1))
+      return try codec.decodeKnownFields(reply.extracting(droppingFirst: 1))
     } catch {
       throw UndecodableReplyError(cause: error)
+    }
+  }
+}
+
+/// Decodes a command, applies it and encodes its result. Made in inlinable code, it carries a copy
+/// that is specialized for the app's types into the generic `TypedMachine`.
+@usableFromInline package struct CommandRunner<State: ReplicatedState>: Sendable {
+  /// Throws, and changes nothing, if the command does not decode.
+  @usableFromInline let run:
+    @Sendable (CommandCoder<State>, inout State, RawSpan, ApplyContext, inout Reply) throws -> Void
+
+  @inlinable package init() {
+    run = { coder, state, bytes, context, reply in
+      let command = try coder.command(from: bytes)
+      do throws(State.Failure) {
+        coder.append(try state.apply(command, context), coder.outputs, .output, to: &reply)
+      } catch {
+        coder.append(error, coder.failures, .failure, to: &reply)
+      }
     }
   }
 }

@@ -15,16 +15,27 @@ struct StateHistory {
   var interval = StateHistory.intervalMin
 
   static let intervalMin: UInt64 = 64
+  /// A state of up to this size is encoded on the reactor, in a few milliseconds at most.
+  static let smallBytesMax = 256 << 10
 
   /// Counts a change; true if a digest is due.
   mutating func advance() -> Bool {
     version &+= 1
-    return version & (interval &- 1) == 0
+    return isAtPoint
   }
 
   mutating func record(_ encodedState: RawSpan) {
-    digest = WireHeader.checksum(ofBody: encodedState, cluster: 0).low
-    interval = Self.intervalMin
-    while interval < encodedState.byteCount { interval *= 2 }
+    let digest = WireHeader.checksum(ofBody: encodedState, cluster: 0).low
+    record(digest: digest, byteCount: encodedState.byteCount)
   }
+
+  mutating func record(digest: UInt64, byteCount: Int) {
+    self.digest = digest
+    interval = Self.intervalMin
+    while interval < byteCount { interval *= 2 }
+  }
+
+  /// Whether this is a point, and how far the next one is.
+  var isAtPoint: Bool { version & (interval &- 1) == 0 }
+  var changesToNextPoint: UInt64 { interval - version & (interval - 1) }
 }

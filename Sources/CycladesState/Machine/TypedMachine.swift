@@ -5,37 +5,51 @@ package import CycladesStateMachine
 /// A machine *halts* when it cannot follow the other replicas: it sets `failure` and changes no
 /// more. Its host must stop before it sends that entry's replies or digest, and take no snapshot.
 package final class TypedMachine<State: ReplicatedState>: StateMachine {
-  package private(set) var state: State
-  package private(set) var failure: ReplicationError?
+  // Every command uses the unchecked properties, and the checks took longer than its codec. No access
+  // can overlap another, because an app's code cannot reach its machine.
+  @safe @exclusivity(unchecked) package private(set) var state: State
+  @safe @exclusivity(unchecked) package private(set) var failure: ReplicationError?
   /// The app version that the log has reached.
-  package private(set) var appVersion: Int
-  /// The size of the state when it was last encoded or decoded.
+  @safe @exclusivity(unchecked) package private(set) var appVersion: Int
+  /// The size of the state when it was last encoded or decoded, or a lower bound of it.
   package private(set) var encodedByteCount = 0
+  /// Whether `restore` only collects a snapshot, which `finishRestoring` then decodes.
+  package var defersDecoding = false
+  /// Answers the queries that have bytes.
+  package var answer: ((TypedMachine, RawSpan, ApplyContext, inout Reply) -> Void)?
 
   private let coder = CommandCoder<State>()
+  private let stateCodec = State.stateCodec
+  private let runner: CommandRunner<State>
+  /// Stands in for a state that was given up.
+  private let initial: State
   private let skipped: Set<CommandPosition>
   private let link: ReplicaLink<State>?
   private let cursor: ApplyCursor
   private let warn: (String) -> Void
-  private var history = StateHistory()
+  /// While a digest is pending, this has only a lower bound of the interval.
+  @safe @exclusivity(unchecked) private var history = StateHistory()
+  private var pending: PendingDigest<State>?
   private var stuckDeadline = StuckDeadline()
   /// The position that another command of the same entry would have.
-  private var next = CommandPosition(group: 0, slot: 0, index: 0)
-  private var incoming: (header: SnapshotHeader, bytes: Reply)?
+  @safe @exclusivity(unchecked) private var next = CommandPosition(group: 0, slot: 0, index: 0)
+  private var incoming: (header: SnapshotHeader, bytes: [UInt8])?
 
   /// - Parameters:
   ///   - state: The state before the first command.
   ///   - appVersion: The version before the first command.
   ///   - skipped: Commands to refuse; the same on every replica.
-  ///   - link: Receives changes and supplies the closures of reads.
+  ///   - link: Receives changes.
   ///   - cursor: Names the command while `apply` runs.
   ///   - warn: Logs a mistake of the app.
   package init(
     _ state: State, appVersion: Int = State.appVersion,
+    runner: CommandRunner<State> = CommandRunner(),
     skipping skipped: Set<CommandPosition> = [], link: ReplicaLink<State>? = nil,
     cursor: ApplyCursor? = nil, warn: @escaping (String) -> Void = { _ in }
   ) {
-    self.state = state
+    (self.state, initial) = (state, state)
+    self.runner = runner
     self.appVersion = appVersion
     self.warn = warn
     self.skipped = skipped
@@ -61,24 +75,20 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     }
     cursor.position = position
     defer { cursor.position = nil }
-    let command: State.Command
-    do {
-      command = try coder.command(from: bytes)
-    } catch {
-      return reply.append(refuse(position, error).rawValue)
-    }
     var context = context
     context.appVersion = appVersion
     do {
-      coder.append(output: try state.apply(command, context), to: &reply)
+      try runner.run(coder, &state, bytes, context, &reply)
     } catch {
-      coder.append(failure: error, to: &reply)
+      return reply.append(refuse(position, StateCodingError(error)).rawValue)
     }
     changed()
   }
 
   /// Handles a command that does not decode.
-  private func refuse(_ position: CommandPosition, _ error: StateCodingError) -> ReplyStatus {
+  @inline(never) private func refuse(_ position: CommandPosition, _ error: StateCodingError)
+    -> ReplyStatus
+  {
     if error.isMalformed { return .malformed }
     // Its proposer decoded it, so replicas of that release apply it, and refusing would diverge.
     failure = ReplicationError(
@@ -88,22 +98,6 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
         + "it, and its data is intact: start it with a release that decodes the command (not "
         + "done here, unknown on other replicas)")
     return .halted
-  }
-
-  private func changed() {
-    link?.stateChanged()
-    if history.advance() { digestState() }
-  }
-
-  private func digestState() {
-    do {
-      try State.stateCodec.write(state) {
-        history.record($0)
-        encodedByteCount = $0.byteCount
-      }
-    } catch {
-      failure = .unusableState(State.self, StateCodingError(error))
-    }
   }
 
   package var nextDeadline: UInt64? {
@@ -122,7 +116,90 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   }
 
   package func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    if failure == nil { link?.answer(query, from: self) }
+    if !query.isEmpty { answer?(self, query, context, &reply) }
+  }
+
+  // MARK: Digests
+
+  @inline(__always) private func changed() {
+    link?.stateChanged()
+    if history.advance() { digestIfDue() }
+  }
+
+  @inline(never) private func digestIfDue() {
+    if let pending {
+      // The size of that copy decides whether this is a point, and a lower bound mostly rules it out.
+      history.record(digest: 0, byteCount: pending.byteCountMin)
+      if history.isAtPoint { pending.measure() }
+      history.record(digest: 0, byteCount: pending.byteCountMin)
+    }
+    if history.isAtPoint { digestState() }
+  }
+
+  private func digestState() {
+    pending = nil
+    let limit = stateCodec.isIncremental ? StateHistory.smallBytesMax : .max
+    do {
+      guard try withEncodedState(atMost: limit, { history.record($0) }) == nil else { return }
+      pending = PendingDigest(state, byteCountMin: limit + 1)
+      history.record(digest: 0, byteCount: limit + 1)
+    } catch {
+      failure = error
+    }
+  }
+
+  /// Takes over the pending digest, and blocks until it is computed.
+  private func settleDigest() {
+    switch pending.take()?.outcome {
+    case .success(let known): history.record(digest: known.digest, byteCount: known.byteCount)
+    case .failure(let error): halt(.unusableState(State.self, error))
+    case nil: break
+    }
+  }
+
+  package var stateDigest: UInt64? {
+    if pending != nil { settleDigest() }
+    return history.digest
+  }
+
+  package var pendingDigest: (any DetachedDigest)? {
+    if pending?.isFinished == true { settleDigest() }
+    return pending
+  }
+
+  package var needsMeasurement: Bool { history.changesToNextPoint <= StateHistory.smallBytesMax }
+
+  package var promptDigest: UInt64 {
+    history.interval <= StateHistory.smallBytesMax ? history.digest : 0
+  }
+
+  // MARK: Encoding
+
+  private func withEncodedState<Value>(atMost limit: Int, _ body: (RawSpan) -> Value)
+    throws(ReplicationError) -> Value?
+  {
+    do {
+      let value = try stateCodec.withBytes(of: state, atMost: limit) { bytes in
+        encodedByteCount = bytes.byteCount
+        return body(bytes)
+      }
+      if value == nil { encodedByteCount = max(encodedByteCount, limit + 1) }
+      return value
+    } catch {
+      throw .unusableState(State.self, error)
+    }
+  }
+
+  package func encodedState(atMost limit: Int) throws(ReplicationError) -> [UInt8]? {
+    try withEncodedState(atMost: limit) { [UInt8](copying: $0) }
+  }
+
+  package func isLarge() -> Bool {
+    let limit = StateHistory.smallBytesMax
+    if encodedByteCount <= limit, stateCodec.isIncremental {
+      try? withEncodedState(atMost: limit) { _ in }
+    }
+    return encodedByteCount > limit
   }
 
   // MARK: Releases
@@ -148,37 +225,38 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
 
   package func halt(_ error: ReplicationError) { failure = failure ?? error }
 
-  package func encodedState() throws(ReplicationError) -> [UInt8] {
-    do {
-      let bytes = try State.stateCodec.encode(state)
-      encodedByteCount = bytes.count
-      return bytes
-    } catch {
-      throw .unusableState(State.self, error)
-    }
-  }
-
   package func replaceState(with encoded: [UInt8]) throws {
-    state = try State.stateCodec.decode(encoded)
+    state = try stateCodec.decode(encoded)
     encodedByteCount = encoded.count
   }
 
   // MARK: Snapshots
 
-  package var stateDigest: UInt64? { history.digest }
-
   package func snapshot() -> any SnapshotSource {
     // It would cover commands that were not applied, and the host would then drop them.
     if let failure { fatalError("\(failure)") }
-    return TypedSnapshot(state, history, appVersion: appVersion)
+    return TypedSnapshot(.state(state), history, pending, appVersion: appVersion)
   }
 
-  /// A snapshot that is known to restore.
+  /// A snapshot that is known to restore. The machine continues with the restored state, so that
+  /// memory never holds both, and halts if there is none.
   package func checkedSnapshot() throws(ReplicationError) -> any SnapshotSource {
+    settleDigest()
     if let failure { throw failure }
-    let bytes = try encodedState()
-    do { _ = try State.stateCodec.decode(bytes) } catch { throw .unusableState(State.self, error) }
-    return TypedSnapshot<State>(encoded: bytes, history, appVersion: appVersion)
+    var bytes: [UInt8] = []
+    do {
+      try stateCodec.stream(state) {
+        bytes.reserveCapacity($0)
+      } to: {
+        bytes.append(copying: $0)
+      }
+      state = initial
+      try replaceState(with: bytes)
+    } catch {
+      halt(.unusableState(State.self, StateCodingError(error)))
+    }
+    if let failure { throw failure }
+    return TypedSnapshot<State>(.encoded(bytes), history, nil, appVersion: appVersion)
   }
 
   package func restore(_ part: RawSpan) throws {
@@ -187,15 +265,21 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
       guard header.appVersion <= State.appVersion else {
         throw StateCodingError(Self.tooOld(for: header.appVersion))
       }
-      incoming = (header, Reply())
+      incoming = (header, [])
+      incoming?.bytes.reserveCapacity(Int(min(header.byteCount, 1 << 32)))
     } else {
-      incoming?.bytes.append(part)
+      incoming?.bytes.append(copying: part)
     }
-    guard let (header, bytes) = incoming, bytes.byteCount >= header.byteCount else { return }
-    guard bytes.byteCount == header.byteCount else {
-      throw StateCodingError("it is longer than its header says")
+    if !defersDecoding, let (header, bytes) = incoming, bytes.count >= header.byteCount {
+      try finishRestoring()
     }
-    try replaceState(with: bytes.bytes)
+  }
+
+  package func finishRestoring() throws {
+    guard let (header, bytes) = incoming, bytes.count == header.byteCount else {
+      throw StateCodingError("it does not have the size that its header says")
+    }
+    try replaceState(with: bytes)
     appVersion = header.appVersion
     history = header.history
     incoming = nil
@@ -205,5 +289,9 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package func dismantle() -> Bool {
     link?.stateChanged()
     return false
+  }
+
+  package func detachState() -> any Sendable {
+    (exchange(&state, with: initial), pending.take(), incoming.take()?.bytes)
   }
 }

@@ -43,44 +43,76 @@ extension SnapshotHeader {
   }
 }
 
-/// A copy of a state, which is encoded when the host asks for the first part.
-struct TypedSnapshot<State: ReplicatedState>: SnapshotSource {
-  /// Dropped once encoded, so that the machine's state is unshared again.
-  private var state: State?
-  /// `nil` once it is written.
-  private var header: SnapshotHeader?
-  private var bytes: [UInt8] = []
-  private var offset = 0
+/// A copy of a state, which is encoded only when its parts are asked for.
+struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
+  enum Content {
+    case state(State)
+    case encoded([UInt8])
+  }
 
-  init(_ state: State, _ history: StateHistory, appVersion: Int) {
-    self.state = state
+  private let content: Content
+  private let header: SnapshotHeader
+  private let digest: PendingDigest<State>?
+  /// For `next`: the parts that are left.
+  private var parts: ArraySlice<[UInt8]>?
+
+  /// - Parameter digest: The digest that `history` still lacks.
+  init(
+    _ content: Content, _ history: StateHistory, _ digest: PendingDigest<State>?, appVersion: Int
+  ) {
+    self.content = content
+    self.digest = digest
     header = SnapshotHeader(history: history, appVersion: appVersion, byteCount: 0)
   }
 
-  /// The snapshot of a state that is encoded already.
-  init(encoded bytes: [UInt8], _ history: StateHistory, appVersion: Int) {
-    self.bytes = bytes
-    header = SnapshotHeader(history: history, appVersion: appVersion, byteCount: 0)
+  func forEachPart(byteCountTarget: Int, _ body: ([UInt8]) throws -> Void) throws {
+    var part = Reply()
+    func flush() throws {
+      try body(part.bytes)
+      part.removeAll()
+    }
+    func begin(byteCount: Int) throws {
+      var header = header
+      header.byteCount = UInt64(byteCount)
+      if let known = try digest?.outcome.get() {
+        header.history.record(digest: known.digest, byteCount: known.byteCount)
+      }
+      header.append(to: &part)
+      try flush()
+    }
+    func append(_ bytes: RawSpan) throws {
+      var offset = 0
+      while offset < bytes.byteCount {
+        let end = offset + min(max(1, byteCountTarget - part.byteCount), bytes.byteCount - offset)
+        part.append(bytes.extracting(offset..<end))
+        if part.byteCount >= byteCountTarget { try flush() }
+        offset = end
+      }
+    }
+    do {
+      switch content {
+      case .state(let state): try State.stateCodec.stream(state, begin: begin, to: append)
+      case .encoded(let bytes):
+        try begin(byteCount: bytes.count)
+        try append(bytes.rawSpan)
+      }
+      if part.byteCount > 0 { try flush() }
+    } catch {
+      throw ReplicationError.unusableState(State.self, StateCodingError(error))
+    }
   }
 
   mutating func next(into part: inout Reply, byteCountTarget: Int) -> Bool {
-    if let state = state.take() {
-      do {
-        bytes = try State.stateCodec.encode(state)
-      } catch {
-        // A source cannot fail, and the host would drop the log in favour of an empty snapshot.
-        fatalError("\(ReplicationError.unusableState(State.self, error))")
+    if parts == nil {
+      var all: [[UInt8]] = []
+      // A source cannot fail, and the host would drop the log in favour of an empty snapshot.
+      do { try forEachPart(byteCountTarget: byteCountTarget) { all.append($0) } } catch {
+        fatalError("\(error)")
       }
+      parts = all[...]
     }
-    if var header = header.take() {
-      header.byteCount = UInt64(bytes.count)
-      header.append(to: &part)
-      return true
-    }
-    guard offset < bytes.count else { return false }
-    let end = offset + min(max(1, byteCountTarget), bytes.count - offset)
-    part.append(bytes.rawSpan.extracting(offset..<end))
-    offset = end
+    guard let next = parts?.popFirst() else { return false }
+    part.append(contentsOf: next)
     return true
   }
 }

@@ -51,7 +51,7 @@ public final class InMemoryReplica<State: ReplicatedState>: Sendable {
   public func setLeading(_ isLeading: Bool) { backend.setLeading(isLeading) }
 }
 
-private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend {
+private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, CallSink {
   /// Unchecked, because the machine is used only under the lock.
   private struct Storage: @unchecked Sendable {
     var machine: TypedMachine<State>
@@ -74,12 +74,36 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend {
         context: ApplyContext(group: 0, slot: 0, time: time)))
   }
 
-  func propose(_ command: [UInt8]) throws(ReplicationError) -> [UInt8] {
+  var calls: any CallSink { self }
+  var executor: any TaskExecutor { globalConcurrentExecutor }
+
+  func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
+    do throws(ReplicationError) {
+      switch call.attachment {
+      case .none: return call.caller.resume(.reply(try apply(bytes)))
+      case .batch(let batch):
+        batch.commands.forEach { position, _, command in
+          batch.outcomes.complete(
+            position, Result { () throws(ReplicationError) in try apply(command) })
+        }
+      case .read(let read):
+        try whileRunning { storage in
+          storage.machine.advance(to: storage.context.time)
+          if let view = storage.machine.view { read.run(on: view) }
+        }
+      }
+      call.caller.resume(.reply(.empty))
+    } catch {
+      call.caller.resume(.failure(error))
+    }
+  }
+
+  private func apply(_ command: RawSpan) throws(ReplicationError) -> CallReply {
     try whileRunning { storage throws(ReplicationError) in
       var reply = Reply()
       storage.context.slot += 1
       storage.machine.advance(to: storage.context.time)
-      storage.machine.apply(command.rawSpan, storage.context, reply: &reply)
+      storage.machine.apply(command, storage.context, reply: &reply)
       do throws(ReplicationError) {
         if let failure = storage.machine.failure { throw failure }
         // A small state is checked after every command, and a large one less often.
@@ -91,16 +115,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend {
         link.finish(error)
         throw ReplicationError(.unknown, "the replica has stopped: \(error)")
       }
-      return reply.bytes
-    }
-  }
-
-  func read(_ query: [UInt8], isStale: Bool) throws(ReplicationError) -> [UInt8] {
-    try whileRunning { storage in
-      var reply = Reply()
-      storage.machine.advance(to: storage.context.time)
-      storage.machine.read(query.rawSpan, storage.context, reply: &reply)
-      return reply.bytes
+      return .shared(reply.bytes, reply.bytes.indices)
     }
   }
 
@@ -157,7 +172,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend {
   private func whileRunning<Value: Sendable>(
     _ body: (inout Storage) throws(ReplicationError) -> Value
   ) throws(ReplicationError) -> Value {
-    if Task.isCancelled { throw ReplicationError(.notDone, "the task was cancelled") }
+    if Task.isCancelled { throw .cancelled }
     return try storage.withLock { storage throws(ReplicationError) in
       let status = link.status.value
       guard !status.isFinished else {

@@ -9,7 +9,7 @@ extension Replicated {
   /// removed, and when the task is cancelled. ``throwingStates`` tells these apart.
   ///
   /// An element shares storage with the replica's state, so the next command copies the collections
-  /// that it changes.
+  /// that it changes. A `TreeDictionary` copies only the path to the changed entry.
   public var states: some AsyncSequence<State, Never> & Sendable {
     QuietStates(states: States(replicated: self))
   }
@@ -52,8 +52,8 @@ private struct States<State: ReplicatedState>: AsyncSequence, AsyncIteratorProto
       }
       let changes = link.watch()
       do {
-        let newer = try await replicated.read(isStale: last != nil) { [last] machine in
-          last.map { machine.changeCount > $0 } ?? true ? (machine.state, machine.changeCount) : nil
+        let newer = try await replicated.read(isStale: last != nil) { [last] view in
+          last.map { view.changeCount > $0 } ?? true ? (view.state, view.changeCount) : nil
         }
         if let (state, changeCount) = newer {
           last = changeCount

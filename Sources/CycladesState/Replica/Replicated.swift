@@ -11,42 +11,62 @@ public import CycladesStateMachine
 public final class Replicated<State: ReplicatedState>: Sendable {
   package let backend: any ReplicatedBackend
   package let link: ReplicaLink<State>
-  private let coder = CommandCoder<State>()
+  @usableFromInline let calls: any CallSink
+  @usableFromInline let coder = CommandCoder<State>()
 
   package init(backend: any ReplicatedBackend, link: ReplicaLink<State>) {
     self.backend = backend
     self.link = link
+    calls = backend.calls
   }
 
   /// The ID of this replica.
   public var node: NodeID { backend.node }
+
+  /// The replica's event loop. A task that prefers it calls the replica without a lock or a thread
+  /// hop, but delays all commands while it runs. A replica in memory has the global executor.
+  public var executor: any TaskExecutor { backend.executor }
 
   /// Replicates a command, applies it exactly once, and returns its output. Any replica accepts it.
   ///
   /// - Throws: The state's `Failure` if `apply` threw it. A `ReplicationError` with the code
   ///   `notDone` if the command was not and will not be applied, or `unknown` if it may be. An
   ///   ``UndecodableReplyError`` if it was applied but its output was lost.
-  @discardableResult
-  public func propose(_ command: State.Command) async throws -> State.Output {
-    try coder.output(from: await backend.propose(coder.encode(command)))
+  @discardableResult @inlinable @inline(__always)
+  public nonisolated(nonsending) func propose(_ command: State.Command) async throws -> State.Output
+  {
+    try await coder.propose(command, in: calls)
+  }
+
+  /// Replicates several commands with one suspension, and returns what ``propose(_:)`` would have
+  /// returned or thrown for each.
+  ///
+  /// The commands are applied in order, but not atomically: others may come between them, and one
+  /// that fails does not stop the rest.
+  ///
+  /// - Throws: `notDone`, with nothing proposed, beyond 1,048,576 commands or 64 MiB.
+  @inlinable public nonisolated(nonsending) func propose(
+    contentsOf commands: some Sequence<State.Command>
+  ) async throws(ReplicationError) -> [Result<State.Output, any Error>] {
+    try await coder.propose(contentsOf: commands, in: [calls]) { _ in 0 }
   }
 
   /// Reads the state linearizably: it reflects every command that completed, on any replica, before
   /// this call.
   ///
   /// `body` runs on this replica's thread and delays its commands, so keep it short.
-  public func read<Value: Sendable>(
+  @inlinable @inline(__always) public nonisolated(nonsending) func read<Value: Sendable>(
     _ body: @escaping @Sendable (State) -> Value
   ) async throws(ReplicationError) -> Value {
-    try await read(isStale: false) { body($0.state) }
+    try await TypedRead(.ofState(body)).perform(.localRead, in: calls)
   }
 
   /// Reads this replica's state without asking the leader. It works without a quorum, but may miss
   /// any number of recent commands.
-  public func readStale<Value: Sendable>(
+  @inlinable @inline(__always) public nonisolated(nonsending) func readStale<Value: Sendable>(
     _ body: @escaping @Sendable (State) -> Value
   ) async throws(ReplicationError) -> Value {
-    try await read(isStale: true) { body($0.state) }
+    try await TypedRead(.ofState(body)).perform(.staleRead, in: calls)
   }
 
   /// The app version that the group has reached, read linearizably; see
@@ -56,9 +76,9 @@ public final class Replicated<State: ReplicatedState>: Sendable {
   }
 
   func read<Value: Sendable>(
-    isStale: Bool, _ body: @escaping @Sendable (TypedMachine<State>) -> Value
+    isStale: Bool, _ body: @escaping @Sendable (StateView<State>) -> Value
   ) async throws(ReplicationError) -> Value {
-    try await link.read(body) { try await backend.read($0, isStale: isStale) }
+    try await TypedRead(.ofView(body)).perform(isStale ? .staleRead : .localRead, in: calls)
   }
 
   /// Waits until the replica has stopped: by ``stop()``, because this task is cancelled, or by

@@ -49,7 +49,7 @@ struct ReplayScript {
           machine.apply(step.command.rawSpan, context, reply: &reply)
         }
         last.removeAll()
-        last.append(item: try machine.encodedState())
+        last.append(item: try State.stateCodec.encode(machine.state))
         last.append(item: reply.bytes)
         let deadline = machine.state.nextDeadline ?? 0
         let digest = WireHeader.checksum(ofBody: last.bytes.rawSpan, cluster: deadline).low

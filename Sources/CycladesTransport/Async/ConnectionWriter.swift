@@ -13,6 +13,16 @@ public struct ConnectionWriter: Sendable {
     return channel.executor.reactor?.queuedBytes(channel.connection) ?? 0
   }
 
+  /// On the reactor's thread, and unless the queue is full: sends what `take` returns before the
+  /// event loop iteration ends. The reader learns of a failure.
+  package func sendNow(_ take: () -> [UInt8]?) {
+    guard channel.executor.isCurrent, let reactor = channel.executor.reactor,
+      !channel.isFull(reactor), let bytes = take()
+    else { return }
+    _ = channel.queue(.bytes(bytes), reactor)
+    reactor.submit()
+  }
+
   /// Sends received bytes by reference; see `Connection.write(_:within:)`.
   public nonisolated(nonsending) func write(
     _ bytes: consuming Slice, within limit: Duration? = nil

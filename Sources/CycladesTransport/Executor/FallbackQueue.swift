@@ -10,15 +10,15 @@ final class FallbackQueue: Sendable {
     case draining
   }
 
-  private let state = Lock<(phase: Phase, jobs: [UnownedJob])>((.held, []))
+  private let state = Lock<(phase: Phase, jobs: [ReactorJob])>((.held, []))
 
-  func enqueue(_ job: UnownedJob, of executor: ReactorExecutor) {
+  func enqueue(_ job: ReactorJob, of executor: ReactorExecutor) {
     state.withLock { $0.jobs.append(job) }
     drainIfIdle(executor)
   }
 
   /// Takes over from the reactor's thread. The jobs that it did not get to run first.
-  func start(with pending: [UnownedJob], of executor: ReactorExecutor) {
+  func start(with pending: [ReactorJob], of executor: ReactorExecutor) {
     state.withLock { state in
       state.jobs.insert(contentsOf: pending, at: 0)
       if state.phase == .held { state.phase = .idle }
@@ -42,7 +42,7 @@ final class FallbackQueue: Sendable {
     }
   }
 
-  private func takeBatch() -> [UnownedJob]? {
+  private func takeBatch() -> [ReactorJob]? {
     state.withLock { state in
       guard !state.jobs.isEmpty else {
         state.phase = .idle

@@ -12,7 +12,7 @@ public final class Mailbox: Sendable {
   }
   private struct State {
     var messages: [Message] = []
-    var jobs: [UnownedJob] = []
+    var jobs: [ReactorJob] = []
     /// References to blocks that other threads are done with.
     var slices: [SliceReference] = []
     /// Whether further messages and jobs are refused.
@@ -22,7 +22,7 @@ public final class Mailbox: Sendable {
     var isEmpty: Bool { messages.isEmpty && jobs.isEmpty && slices.isEmpty }
 
     mutating func take() -> (
-      messages: [Message], jobs: [UnownedJob], slices: [SliceReference]
+      messages: [Message], jobs: [ReactorJob], slices: [SliceReference]
     ) {
       defer { (messages, jobs, slices) = ([], [], []) }
       return (messages, jobs, slices)
@@ -51,7 +51,7 @@ public final class Mailbox: Sendable {
 
   /// Runs `body` on the reactor's thread. If the reactor stops or fails first, runs `dropped`
   /// instead, on any thread.
-  func post(
+  package func post(
     _ body: @escaping @Sendable (Reactor) -> Void, orDropped dropped: @escaping @Sendable () -> Void
   ) {
     let isPosted = deliver { $0.messages.append(Message(run: body, dropped: dropped)) }
@@ -59,7 +59,7 @@ public final class Mailbox: Sendable {
   }
 
   /// Enqueues a job on the reactor's executor. Returns false if the reactor has stopped.
-  func post(_ job: UnownedJob) -> Bool { deliver { $0.jobs.append(job) } }
+  func post(_ job: ReactorJob) -> Bool { deliver { $0.jobs.append(job) } }
 
   /// Releases a block reference from a thread other than the reactor's.
   func giveBack(_ slice: SliceReference) {
@@ -95,7 +95,7 @@ public final class Mailbox: Sendable {
   }
 
   /// Drops what was posted and will not be run, when the reactor failed; returns the jobs.
-  func discard() -> [UnownedJob] {
+  func discard() -> [ReactorJob] {
     let mail = state.withLock { $0.take() }
     for slice in mail.slices { slice.release() }
     for message in mail.messages { message.dropped?() }

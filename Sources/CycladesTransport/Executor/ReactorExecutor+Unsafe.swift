@@ -1,3 +1,4 @@
+internal import CCycladesReactor
 internal import Glibc
 import Synchronization
 
@@ -15,9 +16,9 @@ import Synchronization
 /// loop iteration ends. A job from another thread goes through the mailbox, and wakes the reactor
 /// only if it is parked. Jobs must not block, because that stalls the event loop.
 ///
-/// One queue serves as both task executor and serial executor, so a task that prefers it calls an
-/// actor on it without a thread hop. A job enqueued after the reactor has stopped still runs, in
-/// order, on the global executor, so no task is lost.
+/// Tasks and actors share one queue, so a task that prefers this executor calls an actor on it
+/// without a thread hop. A job enqueued after the reactor has stopped still runs, in order, on the
+/// global executor, so no task is lost.
 @safe public final class ReactorExecutor: SerialExecutor, TaskExecutor, @unchecked Sendable {
   /// The number of rounds of jobs, each enqueued by the previous round, that run before the reactor
   /// polls for input again.
@@ -29,16 +30,18 @@ import Synchronization
   /// The thread that runs the reactor, 0 while none does.
   private let owner = Atomic<UInt>(0)
   private let fallback = FallbackQueue()
+  private let actors = ActorExecutor()
 
   // Below: only touched on the owner's thread.
-  private var jobs: [UnownedJob] = []
-  private var running: [UnownedJob] = []
+  private let jobs = Guarded([ReactorJob]())
+  private var running: [ReactorJob] = []
   /// The reactor while it runs.
   private(set) var reactor: Reactor?
 
   init(mailbox: Mailbox, pool: BufferPool) {
     self.mailbox = mailbox
     self.pool = pool
+    actors.owner = self
   }
 
   /// Whether the calling code is on the reactor's thread.
@@ -46,9 +49,12 @@ import Synchronization
 
   /// Runs a job on the reactor's thread, in the order of enqueueing.
   public func enqueue(_ job: consuming ExecutorJob) {
-    let job = UnownedJob(job)
+    add(ReactorJob(job: UnownedJob(job), isIsolated: false))
+  }
+
+  fileprivate func add(_ job: ReactorJob) {
     if isCurrent {
-      jobs.append(job)
+      jobs.value.append(job)
     } else if !mailbox.post(job) {
       fallback.enqueue(job, of: self)
     }
@@ -56,7 +62,7 @@ import Synchronization
 
   /// This executor for an actor's `unownedExecutor`; keep the executor alive as long as the actor.
   public func asUnownedSerialExecutor() -> UnownedSerialExecutor {
-    unsafe UnownedSerialExecutor(ordinary: self)
+    unsafe UnownedSerialExecutor(ordinary: actors)
   }
 
   /// The `unownedExecutor` of an actor that retains this executor, which makes it safe to use.
@@ -86,26 +92,62 @@ import Synchronization
   func abandon() {
     owner.store(0, ordering: .relaxed)
     reactor = nil
-    fallback.start(with: jobs, of: self)
-    jobs = []
+    fallback.start(with: exchange(&jobs.value, with: []), of: self)
   }
 
-  func append(_ more: [UnownedJob]) { jobs += more }
+  func append(_ more: [ReactorJob]) { jobs.value += more }
 
   /// Whether there is nothing to run.
-  var isIdle: Bool { jobs.isEmpty }
+  var isIdle: Bool { jobs.value.isEmpty }
 
   /// Runs what is enqueued, and what that enqueues, up to a limit.
   func runJobs() {
-    for _ in 0..<Self.roundsMax where !jobs.isEmpty {
-      swap(&jobs, &running)
-      for job in running { run(job) }
+    for _ in 0..<Self.roundsMax where !isIdle {
+      swap(&jobs.value, &running)
+      run(running)
       running.removeAll(keepingCapacity: true)
     }
   }
 
-  func run(_ job: UnownedJob) {
-    unsafe job.runSynchronously(
+  private func run(_ batch: [ReactorJob]) {
+    for index in batch.indices {
+      if index + 2 < batch.count {
+        prefetch(taskAt: unsafe unsafeBitCast(batch[index + 2].job, to: UInt.self))
+      }
+      run(batch[index])
+    }
+  }
+
+  func run(_ job: ReactorJob) {
+    guard job.isIsolated else {
+      return unsafe job.job.runSynchronously(on: asUnownedTaskExecutor())
+    }
+    unsafe job.job.runSynchronously(
       isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor())
   }
+}
+
+/// Caches a task and the first frames, which follow it. Thousands of tasks do not stay in the cache
+/// from one call to the next.
+package func prefetch(taskAt address: UInt) { cyc_prefetch(address, 768) }
+
+/// A job in a reactor's queue.
+struct ReactorJob: Sendable {
+  let job: UnownedJob
+  /// Whether it is an actor's. A nonisolated task that ran as isolated would be enqueued again each
+  /// time that it leaves that isolation, which is at every async call.
+  let isIsolated: Bool
+}
+
+/// The identity under which actors enqueue on a `ReactorExecutor`, which tells their jobs from those
+/// of tasks. Unchecked: `owner` is set before the first job.
+private final class ActorExecutor: SerialExecutor, @unchecked Sendable {
+  unowned var owner: ReactorExecutor!
+
+  func enqueue(_ job: consuming ExecutorJob) {
+    owner.add(ReactorJob(job: UnownedJob(job), isIsolated: true))
+  }
+
+  func checkIsolated() { owner.checkIsolated() }
+  func isIsolatingCurrentContext() -> Bool? { owner.isCurrent }
 }

@@ -129,8 +129,10 @@ package final class ThreadOutcome<Value: Sendable>: Sendable {
   private let outcome = Mutex<Result<Value, any Error>?>(nil)
   private let isKnown = Latch()
 
+  package init() {}
+
   /// Sets the result. Only the first call has an effect.
-  func set(_ result: Result<Value, any Error>) {
+  package func set(_ result: Result<Value, any Error>) {
     outcome.withLock { $0 = $0 ?? result }
     isKnown.open()
   }

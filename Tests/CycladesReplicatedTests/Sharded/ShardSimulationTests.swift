@@ -128,7 +128,7 @@ private func expectError(
     try cluster.run(for: .seconds(4))
     cluster.isLoaded = false
     try cluster.start(2)
-    let result = try cluster.call(at: 2) { $0.reader.read(0, { _ in }, $1) }
+    let result = try cluster.call(at: 2) { $0.reader.read(0, $1) }
     guard case .failure(let error) = result else { throw ShardWorld.Violation(description: "read") }
     expectError(error, .notDone, "more than the 100 that may be sent (`commandBytesMax`)")
   }

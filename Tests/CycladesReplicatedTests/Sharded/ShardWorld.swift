@@ -116,11 +116,14 @@ final class ShardWorld {
       done(.success(try! SocketAddress(parsing: name)))
     }
     do {
-      nodes[node] = try ShardNode(
-        Journal(), other ?? settings, host, addresses: peers.mapValues(\.description),
+      let settings = other ?? settings
+      let started = try ShardNode(
+        Journal(), settings, settings.applied(to: host, appVersion: 1),
+        addresses: peers.mapValues(\.description),
         evictionGrace: evictionGrace, reactor: reactor, resolver: resolver, logger: logger
       ) { [weak self] in self?.failures[node] = $0 }
-      reactors[node] = reactor
+      try started.start()
+      (nodes[node], reactors[node]) = (started, reactor)
     } catch {
       reactor.end()
       throw error
@@ -232,13 +235,11 @@ final class ShardWorld {
   /// Reads a shard, which must have everything that was known before, and nothing twice.
   private func read(_ shard: Int, at node: ShardNode<Journal>, _ done: @escaping (Bool) -> Void) {
     let least = lengths[shard]
-    var local: Journal?
-    node.reader.read(UInt32(shard)) {
-      local = $0
-    } _: { [weak self] result in
-      guard let self, case .success(let fetched) = result else { return done(false) }
+    node.reader.read(UInt32(shard)) { [weak self] result in
+      guard let self, case .success(let view) = result else { return done(false) }
+      let (fetched, local) = (view as? FetchedState<Journal>, view as? StateView<Journal>)
       if fetched == nil { reads.local += 1 } else { reads.fetched += 1 }
-      let entries = try! (fetched?.state() ?? local!).entries
+      let entries = try! (fetched?.state() ?? local!.state).entries
       if entries.count < least { violation = "shard \(shard) has \(entries.count) of \(least)" }
       // Comparing arrays is much faster than looking up each entry.
       let common = min(entries.count, observed[shard].count)

@@ -97,7 +97,9 @@ extension ServerTests {
         _ = attempts.add()
         return ""
       } _: { client in
-        async let results = client.sendAll((0..<600).map { StoreCommand("SET", "k\($0)", "v") })
+        // Too large to share a sequence number.
+        let value = String(repeating: "v", count: 1100)
+        async let results = client.sendAll((0..<600).map { StoreCommand("SET", "k\($0)", value) })
         while attempts.count < 512 { try await Task.sleep(for: .milliseconds(5)) }
         await client.close()
         let notDone = await results.count {
@@ -151,7 +153,8 @@ extension ServerTests {
             #expect(try result.get() == .status("OK"))
           }
         }
-        #expect(await client.statistics.lostConnections == 1)
+        // Once for the group of reads, and once when each is sent alone.
+        #expect(await client.statistics.lostConnections == 2)
       }
     }
   }

@@ -197,6 +197,24 @@ extension ServerTests {
       }
     }
 
+    @Test("cancelling a pipeline leaves its writes unknown and its reads not done")
+    func cancelledPipeline() async throws {
+      let arrived = Shared()
+      try await withClient(.patient) { _, _ in
+        _ = arrived.add()
+      } _: { client in
+        let commands = [
+          StoreCommand("SET", "a", 1), StoreCommand("SET", "b", 1), StoreCommand("GET", "a"),
+        ]
+        let task = Task { await client.sendAll(commands) }
+        while arrived.count < 2 { try await Task.sleep(for: .milliseconds(1)) }
+        task.cancel()
+        let errors = await task.value.compactMap(\.failure)
+        #expect(errors.map(\.outcome) == [.unknown, .unknown, .notDone])
+        #expect(errors.allSatisfy { $0.code == .cancelled })
+      }
+    }
+
     private func failure(
       ofWriting key: String, _ client: StoreClient
     ) async -> StoreClientError? {

@@ -1,91 +1,156 @@
+public import CycladesState
 internal import FoundationEssentials
 
-/// Decodes rows into a user's type, by the names of the columns.
-final class RowDecoder {
-  /// The file that `columns` belongs to, and the column of each property that was looked up.
-  private var row: TableRow?
+/// Decodes the current row of a file into a user's type, by the names of the columns.
+///
+/// `JSONDecoder` defines what a line of JSON means. Its cells are read here only where the result is
+/// plainly the same, and any error hands the line over to it.
+@usableFromInline final class RowDecoder: FieldDecoder {
+  let row: TableRow
+  @usableFromInline let isJSON: Bool
+  /// The cell of each of a `FieldDecodable` type's fields.
+  @usableFromInline let cells: [Int?]
+  private let properties: [String]
+  /// The cell of each property that a `Decoder` has looked up.
   private var columns: [String: Int?] = [:]
 
-  func decode<Value: Decodable>(_ row: TableRow, _ text: RawSpan) throws -> Value {
-    if self.row !== row { (self.row, columns) = (row, [:]) }
-    guard row.layout.dialect == nil else {
-      return try Value(from: CellDecoder(owner: self, row: row))
+  init(_ row: TableRow, properties: [String]) {
+    let isJSON = row.layout.dialect == nil
+    (self.row, self.properties, self.isJSON) = (row, properties, isJSON)
+    cells = properties.map {
+      (isJSON ? $0 : row.layout.names.name(ofProperty: $0)).flatMap(row.names.firstIndex)
     }
+  }
+
+  // MARK: Rows
+
+  @usableFromInline func decode<Row: Decodable>(_ text: RawSpan) throws -> Row {
+    guard isJSON else { return try Row(from: CellDecoder(owner: self)) }
     do { return try JSON.decode(text.copied().text) } catch DecodingError.keyNotFound(let key, _) {
       throw MapReduceError(.job, "the object has no key \"\(key.stringValue)\"")
     } catch {
-      throw MapReduceError(.job, "\(text.copied().excerpt()) is not a \(Value.self)", cause: error)
+      throw MapReduceError(.job, "\(text.copied().excerpt()) is not a \(Row.self)", cause: error)
     }
   }
 
-  fileprivate func column(_ key: some CodingKey, of row: TableRow) -> Int? {
-    func letters(_ name: String) -> String { name.lowercased().filter { !" _-".contains($0) } }
-    let name = key.stringValue
-    if let known = columns[name] { return known }
-    let column =
-      row.layout.names.index(of: name) ?? row.names.firstIndex { letters($0) == letters(name) }
-    columns[name] = .some(column)
+  @inlinable @inline(__always) func decodeFields<Row: FieldDecodable>(_ text: RawSpan) throws -> Row
+  {
+    do { return try Row(decodingFields: self) } catch _ where isJSON { return try decode(text) }
+  }
+
+  func column(of property: String) -> Int? {
+    if let known = columns[property] { return known }
+    let column = row.layout.names.name(ofProperty: property).flatMap(row.names.firstIndex)
+    columns[property] = .some(column)
     return column
   }
-}
 
-/// Decodes one cell, or the whole row if `column` is nil.
-private struct CellDecoder: Decoder, SingleValueDecodingContainer {
-  let owner: RowDecoder
-  let row: TableRow
-  var column: Int?
-
-  var codingPath: [any CodingKey] { [] }
-  var userInfo: [CodingUserInfoKey: Any] { [:] }
-
-  static let notFlat = MapReduceError(
-    .input, "the properties of a row must be single values, not nested")
-
-  func container<Key>(keyedBy _: Key.Type) throws -> KeyedDecodingContainer<Key> {
-    guard column == nil else { throw Self.notFlat }
-    return KeyedDecodingContainer(Columns(decoder: self))
+  @inlinable @inline(__always) func decode<Value: Decodable>(_ type: Value.Type, at position: Int)
+    throws -> Value
+  {
+    guard let column = cells[position] else { throw noColumn(position) }
+    return try cell(type, column)
   }
 
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Self.notFlat }
-  func singleValueContainer() -> any SingleValueDecodingContainer { self }
-  func decodeNil() -> Bool { row.isMissing(column ?? 0) }
+  @inlinable func decode<Value: Decodable>(_ type: Value?.Type, at position: Int) throws -> Value? {
+    // A JSON key that the start of the file lacks may still come.
+    if cells[position].map({ isNil($0) }) ?? !isJSON { return nil }
+    return .some(try decode(Value.self, at: position))
+  }
 
-  func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-    let column = column ?? 0
-    func checked<Found>(_ value: Found?, _ kind: String) throws -> Value {
-      guard let value, let value = value as? Value else {
-        throw row.fault(column, "is not \(kind)")
-      }
-      return value
-    }
-    var text: String { row[column].copied().text }
-    if type == String.self { return try checked(text, "text") }
-    if type == Double.self { return try checked(row.double(column), "a number") }
-    if type == Float.self { return try checked(row.double(column).map(Float.init), "a number") }
+  @usableFromInline func noColumn(_ position: Int) -> any Error {
+    isJSON ? FastDecoder.mismatch : row.layout.noColumn(properties[position], in: row.file)
+  }
+
+  // MARK: Cells
+
+  @usableFromInline func isNil(_ column: Int) -> Bool {
+    isJSON ? row.isLiteral(column) && row.byteCount(column) == 0 : row.isMissing(column)
+  }
+
+  @inlinable @inline(__always)
+  func cell<Value: Decodable>(_ type: Value.Type, _ column: Int, isWholeRow: Bool = false) throws
+    -> Value
+  {
+    if type == String.self { return try string(column) as! Value }
+    if type == Int.self { return try int(column) as! Value }
+    if type == Double.self { return try double(column) as! Value }
+    if type == Bool.self { return try bool(column) as! Value }
+    return try other(type, column, isWholeRow: isWholeRow)
+  }
+
+  @inline(__always)
+  private func checked<Value>(_ value: Value?, _ column: Int, _ kind: StaticString) throws -> Value
+  {
+    if let value { return value }
+    throw isJSON ? FastDecoder.mismatch : row.fault(column, "is not \(kind)")
+  }
+
+  @usableFromInline func string(_ column: Int) throws -> String {
+    try checked(!isJSON || row.isVerbatimString(column) ? row.string(column) : nil, column, "text")
+  }
+
+  @usableFromInline func int(_ column: Int) throws -> Int {
+    if !isJSON, let number = row.plainInteger(column) { return number }
+    return try integer(Int.self, column)
+  }
+
+  private func integer<Value: FixedWidthInteger>(_: Value.Type, _ column: Int) throws -> Value {
+    let plain = isJSON ? row.literalNumber(column) : row.plainNumber(column)
+    var number = plain.flatMap { $0.scale == 0 ? $0.mantissa : nil }
+    if number == nil, !isJSON { number = try row.number(column)?.mantissa(places: 0) }
+    return try checked(
+      number.flatMap { Value(exactly: $0) }, column, "an integer that fits its property")
+  }
+
+  @usableFromInline func double(_ column: Int) throws -> Double {
+    if !isJSON, let number = row.plainNumber(column)?.double { return number }
+    guard isJSON else { return try checked(row.double(column), column, "a number") }
+    let number = row.literalNumber(column)?.double
+    return try checked(
+      number == 0 && row.string(column).utf8.first == .minus ? -0.0 : number, column, "a number")
+  }
+
+  @usableFromInline func bool(_ column: Int) throws -> Bool {
+    let text = row.string(column)
+    if let value = Bool(text), !isJSON || row.isLiteral(column) { return value }
+    return try checked(isJSON ? nil : Self.booleans[text.lowercased()], column, "true or false")
+  }
+
+  private static let booleans = [
+    "true": true, "yes": true, "1": true, "false": false, "no": false, "0": false,
+  ]
+
+  @usableFromInline
+  func other<Value: Decodable>(_ type: Value.Type, _ column: Int, isWholeRow: Bool) throws -> Value
+  {
+    if type == Date.self { return try checked(date(column), column, "an ISO 8601 date") as! Value }
+    if let type = type as? any FixedWidthInteger.Type { return try integer(type, column) as! Value }
+    if isJSON { throw FastDecoder.mismatch }
+    if type == Float.self { return Float(try double(column)) as! Value }
     if type == Decimal.self {
-      let number = try row.number(column).flatMap {
-        $0.fixed == nil ? nil : Decimal(string: $0.description)
-      }
-      return try checked(number, "a number of at most 38 digits")
+      return try checked(decimal(column), column, "a number of at most 38 digits") as! Value
     }
-    if type == Bool.self {
-      let words = ["true": true, "yes": true, "1": true, "false": false, "no": false, "0": false]
-      return try checked(words[text.lowercased()], "true or false")
-    }
-    if type == Date.self { return try checked(Self.date(text), "an ISO 8601 date") }
-    if let integer = type as? any FixedWidthInteger.Type {
-      let plain = row.plainNumber(column).flatMap { $0.scale == 0 ? $0.mantissa : nil }
-      let number = try plain ?? row.number(column)?.mantissa(places: 0)
-      return try checked(
-        number.flatMap { integer.init(exactly: $0) }, "an integer that fits its property")
-    }
-    do { return try Value(from: self) } catch is DecodingError {
+    do {
+      return try Value(from: CellDecoder(owner: self, column: isWholeRow ? nil : column))
+    } catch is DecodingError {
       throw row.fault(column, "is not a valid \(type)")
     }
   }
 
+  private func decimal(_ column: Int) throws -> Decimal? {
+    try row.number(column).flatMap { $0.fixed == nil ? nil : Decimal(string: $0.description) }
+  }
+
   /// A day, or a day and a time. Without a zone it is UTC.
-  private static func date(_ text: String) -> Date? {
+  private func date(_ column: Int) -> Date? {
+    let row = row
+    let cell = row[column]
+    if let seconds = cell.plainTimestamp, !isJSON || cell.byteCount == 20 && cell.byte(10) != 0x20 {
+      return Date(timeIntervalSince1970: Double(seconds))
+    }
+    if isJSON { return nil }
+    let text = row.string(column)
     let time = text.count == 10 ? "00:00:00" : text.dropFirst(11)
     let zone = time.contains { "Z+-".contains($0) } ? "" : "Z"
     let style = Date.ISO8601FormatStyle(includingFractionalSeconds: time.contains("."))
@@ -93,35 +158,35 @@ private struct CellDecoder: Decoder, SingleValueDecodingContainer {
   }
 }
 
-private struct Columns<Key: CodingKey>: KeyedDecodingContainerProtocol {
-  let decoder: CellDecoder
-
-  var codingPath: [any CodingKey] { [] }
-  var allKeys: [Key] { decoder.row.names.compactMap { Key(stringValue: $0) } }
-
-  private func cell(_ key: Key) throws -> CellDecoder {
-    var cell = decoder
-    cell.column = decoder.owner.column(key, of: decoder.row)
-    guard cell.column != nil else {
-      throw decoder.row.layout.noColumn(key.stringValue, in: decoder.row.file)
+extension RawSpan {
+  /// The seconds since 1970 of a valid `2024-02-29`, with or without `T12:30:00` and `Z`.
+  fileprivate var plainTimestamp: Int? {
+    func number(_ offsets: Range<Int>, after mark: Unicode.Scalar?, in range: ClosedRange<Int>)
+      -> Int?
+    {
+      if let mark, byte(offsets.lowerBound - 1) != mark.value { return nil }
+      guard offsets.allSatisfy({ byte($0).isDigit }) else { return nil }
+      let value = offsets.reduce(0) { 10 * $0 + Int(byte($1) - .zeroDigit) }
+      return range.contains(value) ? value : nil
     }
-    return cell
+    guard byteCount == 10 || byteCount == 19 || byteCount == 20 && byte(19) == UInt8(ascii: "Z"),
+      let year = number(0..<4, after: nil, in: 1600...9999),
+      let month = number(5..<7, after: "-", in: 1...12)
+    else { return nil }
+    // Years begin in March here, so that a leap day is their last.
+    func firstDay(of month: Int) -> Int {
+      let (years, months) = (12 * year + month - 3).quotientAndRemainder(dividingBy: 12)
+      return 365 * years + years / 4 - years / 100 + years / 400 + (153 * months + 2) / 5 - 719_468
+    }
+    guard
+      let day = number(8..<10, after: "-", in: 1...firstDay(of: month + 1) - firstDay(of: month))
+    else { return nil }
+    let midnight = (firstDay(of: month) + day - 1) * 86_400
+    if byteCount == 10 { return midnight }
+    guard let hour = number(11..<13, after: byte(10) == 0x20 ? " " : "T", in: 0...23),
+      let minute = number(14..<16, after: ":", in: 0...59),
+      let second = number(17..<19, after: ":", in: 0...59)
+    else { return nil }
+    return midnight + 3600 * hour + 60 * minute + second
   }
-
-  func contains(_ key: Key) -> Bool { decoder.owner.column(key, of: decoder.row) != nil }
-  func decodeNil(forKey key: Key) throws -> Bool { try cell(key).decodeNil() }
-  func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-    try cell(key).decode(type)
-  }
-
-  func nestedContainer<Nested>(keyedBy _: Nested.Type, forKey _: Key) throws
-    -> KeyedDecodingContainer<Nested>
-  {
-    throw CellDecoder.notFlat
-  }
-  func nestedUnkeyedContainer(forKey _: Key) throws -> any UnkeyedDecodingContainer {
-    throw CellDecoder.notFlat
-  }
-  func superDecoder() -> any Decoder { decoder }
-  func superDecoder(forKey key: Key) throws -> any Decoder { try cell(key) }
 }

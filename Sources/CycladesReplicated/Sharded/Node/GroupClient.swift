@@ -12,6 +12,8 @@ final class GroupClient {
 
   let host: ReplicaHost
   let settings: ShardSettings
+  /// `nil` on a node with one reactor.
+  let siblings: SiblingLink?
   private var pending: [UInt64: Completion] = [:]
   private var nextID: UInt64 = 0
   private let mapCoder = CommandCoder<ShardMap>()
@@ -19,7 +21,8 @@ final class GroupClient {
   /// The `b` of this client's contexts, which tells them from those of `PendingCalls`.
   static let tag = UInt64.max
 
-  init(_ host: ReplicaHost, _ settings: ShardSettings) {
+  init(_ host: ReplicaHost, _ settings: ShardSettings, siblings: SiblingLink?) {
+    self.siblings = siblings
     self.host = host
     self.settings = settings
   }
@@ -27,6 +30,9 @@ final class GroupClient {
   // MARK: Bytes
 
   func write(_ command: [UInt8], to group: UInt32, _ completion: @escaping Completion) {
+    if let siblings, !host.configuration.share.has(group) {
+      return siblings.forward(to: group, completion) { $0.write(command, to: group, $1) }
+    }
     if let context = register(completion) { host.write(group, context, command.rawSpan) }
   }
 
@@ -34,19 +40,17 @@ final class GroupClient {
   func ask(
     _ kind: GroupQuery, _ body: [UInt8] = [], of group: UInt32, _ completion: @escaping Completion
   ) {
+    if let siblings, !host.configuration.share.has(group) {
+      return siblings.forward(to: group, completion) { $0.ask(kind, body, of: group, $1) }
+    }
     guard let context = register({ completion($0.flatMap(GroupQuery.answer)) }) else { return }
     let query = [kind.rawValue] + body
     host.read(group, context, query.rawSpan)
   }
 
-  /// Has this node's replica run a closure, as a follower read.
-  func run(ticket: UInt64, in group: UInt32, _ completion: @escaping Completion) {
-    guard let context = register({ completion($0.flatMap(GroupQuery.answer)) }) else { return }
-    var query = Reply()
-    query.append(GroupQuery.closure.rawValue)
-    query.append(littleEndian: ticket)
-    let bytes = query.bytes
-    host.readHere(group, context, bytes.rawSpan)
+  /// Waits until this node's replica may answer a linearizable read. `completion` may read its machine.
+  func confirmLocalRead(of group: UInt32, _ completion: @escaping Completion) {
+    if let context = register(completion) { host.readHere(group, context, RawSpan()) }
   }
 
   private func register(_ completion: @escaping Completion) -> RequestContext? {

@@ -1,12 +1,10 @@
 import CycladesPaxos
 import CycladesState
 
-/// The first byte of a query to a `ShardMachine`. These values are on the wire.
+/// The first byte of a query to a `QueryHandler`. These values are on the wire.
 ///
 /// A reply is a 0 followed by the answer, or a 1 followed by the reason for a refusal.
 enum GroupQuery: UInt8 {
-  /// Runs a batch of closures on the local replica; a 64-bit ticket follows. Never sent to a peer.
-  case closure = 1
   /// The whole state, encoded.
   case state = 2
   /// The answer to the `QueryableState.Query` that follows.

@@ -53,11 +53,12 @@ final class MapTracker {
     if let map = try? ShardMap.stateCodec.decode([UInt8](copying: bytes)) { adopt(map) }
   }
 
-  private func adopt(_ new: ShardMap) {
+  func adopt(_ new: ShardMap) {
     guard new.epoch > map.epoch else { return }
     if new.nodes != map.nodes { plan = client.settings.plan(for: new) }
     map = new
     updateEvictions()
+    client.siblings?.publish(map)
   }
 
   /// The nodes that should hold a group: the planned ones, with stand-ins for those that are dead.
@@ -76,9 +77,9 @@ final class MapTracker {
 
   func tick() {
     updateEvictions()
-    let machine = host.machine(of: client.settings.mapGroup) as? ShardMachine<ShardMap>
+    let machine = host.machine(of: client.settings.mapGroup) as? TypedMachine<ShardMap>
     if let machine {
-      adopt(machine.typed.state)
+      adopt(machine.state)
       broadcastIfDue()
     }
     if let origin = map.origin { host.keep(origin: origin) }
@@ -86,7 +87,9 @@ final class MapTracker {
     if !isConfirmed {
       isUpdating = true
       refresh { [self] _ in isUpdating = false }
-    } else if let command = announcement ?? proposedOrigin() {
+    } else if host.configuration.share.has(client.settings.mapGroup),
+      let command = announcement ?? proposedOrigin()
+    {
       isUpdating = true
       client.change(command) { [self] _ in refresh { [self] _ in isUpdating = false } }
     }
@@ -98,6 +101,7 @@ final class MapTracker {
       return
     }
     broadcast = (map.epoch, now)
+    client.siblings?.publish(map)
     if let bytes = try? ShardMap.stateCodec.encode(map) { host.remind(bytes.rawSpan) }
   }
 

@@ -4,7 +4,8 @@ import CycladesState
 import CycladesTransport
 import Logging
 
-/// One node of a sharded state: a host with a group for each shard and one for the map.
+/// One node of a sharded state: a host with a group for each shard and one for the map. A node
+/// with several reactors has one of these on each, for a share of the groups.
 ///
 /// It is confined to its reactor and takes time, randomness and I/O only from it, so simulations
 /// run it unchanged. `Sharded` is its interface for tasks.
@@ -17,6 +18,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   let tracker: MapTracker
   private let peers: PeerKeeper
   private var changes: [(change: NodeChange, isCancelled: () -> Bool)] = []
+  private let logger: Logger
+  private var isStopping = false
   private let onFailure: (ReplicationError) -> Void
 
   /// Lets the machines reach the node, which is created after them.
@@ -26,47 +29,39 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
 
   private static var tickInterval: Duration { .milliseconds(100) }
 
-  /// Recovers the data folder and starts the node.
+  /// Recovers the data folder.
   ///
   /// - Parameters:
-  ///   - configuration: Its groups are replaced.
+  ///   - configuration: From `ShardSettings.applied(to:)`.
   ///   - addresses: The `HOST:PORT` of this node and of the peers that it knows.
   ///   - onFailure: Called if the node has stopped by itself.
   init(
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
     addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
-    acceptsChangedResults: Bool = false, evictionGrace: Duration?, reactor: Reactor,
-    resolver: NameResolver, logger: Logger,
+    runner: CommandRunner<State> = CommandRunner(), siblings: SiblingLink? = nil,
+    evictionGrace: Duration?, reactor: Reactor, resolver: NameResolver, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
-    try settings.validate()
-    try settings.check(folder: configuration.directory)
-    var configuration = configuration
-    configuration.groups = settings.groups
-    configuration.founders = settings.founders
-    configuration.initialState = settings.fingerprint
-    configuration.app = AppSettings(
-      version: State.appVersion, groupCount: settings.shards,
-      acceptsChangedResults: acceptsChangedResults)
-    let (owner, stateBytesMax) = (Owner(), configuration.limits.commandBytesMax)
+    let (owner, bytesMax) = (Owner(), configuration.limits.commandBytesMax)
     let report = { group in owner.node.flatMap { GroupReport(of: group, $0.host, $0.tracker) } }
     host = try ReplicaHost(configuration, reactor: reactor, logger: logger) { group in
       if group == settings.mapGroup {
-        return ShardMachine(
-          TypedMachine(settings.foundingMap), .init(stateBytesMax: .max, report: report))
+        return QueryHandler(bytesMax: .max, report: report).serving(
+          TypedMachine(settings.foundingMap))
       }
-      return ShardMachine(
+      return QueryHandler(bytesMax: bytesMax, report: report).serving(
         TypedMachine(
-          initial, appVersion: 1, skipping: skipped,
+          initial, appVersion: 1, runner: runner, skipping: skipped,
           cursor: reactor.isSimulated ? nil : TrapReport.cursor()
-        ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) },
-        .init(stateBytesMax: stateBytesMax, report: report) {
-          owner.node?.reader.runClosures($0, on: $1)
-        })
+        ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) })
     }
     calls = PendingCalls(host)
-    client = GroupClient(host, settings)
+    client = GroupClient(host, settings, siblings: siblings)
     reader = ShardReader(client)
+    calls.reader = { [reader, unowned calls] shard, context in
+      reader.read(shard) { calls.complete(read: context, $0) }
+    }
+    self.logger = logger
     tracker = MapTracker(
       client, address: addresses[configuration.node]!, evictionGrace: evictionGrace, logger: logger)
     peers = PeerKeeper(client, tracker, names: addresses, resolver: resolver)
@@ -76,8 +71,13 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     host.holdAppVersion { [weak tracker] in
       tracker.flatMap { $0.isConfirmed ? $0.map.nodes.map { NodeID($0.id) } : nil }
     }
+  }
+
+  /// Listens, and takes part in the cluster.
+  func start() throws(ReplicationError) {
     try host.start()
     host.delegate = self
+    client.siblings?.open(client, tracker)
     client.later(tick)
     client.later(Rebalancer(client, tracker, logger: logger).run)
   }
@@ -107,19 +107,21 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     if host.isStopping { change.abandon("this node has stopped") } else { change.start() }
   }
 
-  /// Asks the leaders of all shards. `completion` is not called if the node stops first.
+  /// Asks the leaders of this reactor's shards. `completion` is not called if the node stops first.
   func status(_ completion: @escaping ([ShardStatus]) -> Void) {
-    let shards = Array(0..<client.settings.mapGroup)
+    let shards = (0..<client.settings.mapGroup).filter(host.configuration.share.has)
     client.survey(shards) { [host] reports in
       completion(shards.map { ShardStatus(reports[$0], host.status(of: $0)) })
     }
   }
 
-  /// Transfers this node's leaderships, stops it, and calls `done`.
+  /// Transfers this node's leaderships, stops it, and calls `done`. Further calls do nothing.
   func stop(_ done: @escaping () -> Void) {
+    if exchange(&isStopping, with: true) { return }
     host.handOver { [self] in
       abandonChanges()
-      host.stop(done)
+      guard let siblings = client.siblings else { return host.stop(done) }
+      siblings.handedOver { [host] in host.stop(done) }
     }
   }
 

@@ -25,27 +25,22 @@ final class FetchedState<State: ReplicatedState>: Sendable {
 /// A shard has one batch of reads in flight. Reads that arrive meanwhile form the next, because the
 /// state that this one sees may be older than they are.
 final class ShardReader<State: ReplicatedState> {
-  /// Gets the copy, or `nil` if the closure has run on the local replica.
-  typealias Completion = (Result<FetchedState<State>?, ReplicationError>) -> Void
-  private typealias Read = (body: (State) -> Void, completion: Completion)
+  /// Gets a `StateView` of the local replica, which it must not keep, or a `FetchedState`.
+  typealias Read = (Result<AnyObject, ReplicationError>) -> Void
 
   private let client: GroupClient
-  /// By ticket, the batches that wait for a local replica.
-  private var local: [UInt64: (shard: UInt32, startedAt: Instant, reads: [Read])] = [:]
-  private var nextTicket: UInt64 = 0
+  /// By shard, the batch that waits for the local replica.
+  private var local: [UInt32: (startedAt: Instant, reads: [Read])] = [:]
   /// The next batch of each shard that has one in flight.
-  private var queued: [UInt32: [Read]] = [:]
+  private var queued: [[Read]?]
 
-  init(_ client: GroupClient) { self.client = client }
-
-  func read(_ shard: UInt32, _ body: @escaping (State) -> Void, _ completion: @escaping Completion)
-  {
-    if queued[shard]?.append((body, completion)) == nil { begin([(body, completion)], shard) }
+  init(_ client: GroupClient) {
+    self.client = client
+    queued = Array(repeating: nil, count: client.settings.shards)
   }
 
-  /// Called by the machine that answers a ticket, just before its batch completes.
-  func runClosures(_ ticket: UInt64, on state: State) {
-    for read in local[ticket]?.reads ?? [] { read.body(state) }
+  func read(_ shard: UInt32, _ read: @escaping Read) {
+    if queued[Int(shard)]?.append(read) == nil { begin([read], shard) }
   }
 
   /// Fetches the state for reads that the local replica is slow to answer. It may be catching up,
@@ -54,27 +49,31 @@ final class ShardReader<State: ReplicatedState> {
     let host = client.host
     let patience = Duration.nanoseconds(2 * host.configuration.timing.electionTimeout)
     let stalled = local.filter { host.reactor.now - $1.startedAt > patience }
-    for (ticket, batch) in stalled.sorted(by: { $0.key < $1.key }) {
-      local[ticket] = nil
-      fetch(batch.shard, for: batch.reads)
+    for (shard, batch) in stalled.sorted(by: { $0.key < $1.key }) {
+      local[shard] = nil
+      fetch(shard, for: batch.reads)
     }
   }
 
   private func begin(_ reads: [Read], _ shard: UInt32) {
-    queued[shard] = []
+    queued[Int(shard)] = []
     guard votes(in: shard) else { return fetch(shard, for: reads) }
-    if client.host.configuration.plantedBug == .staleLocalRead,
-      let machine = client.host.machine(of: shard) as? ShardMachine<State>
-    {
-      for read in reads { read.body(machine.typed.state) }
-      return end(reads, shard, .success(nil))
+    if client.host.configuration.plantedBug == .staleLocalRead {
+      return end(reads, shard, view(of: shard))
     }
-    nextTicket += 1
-    let ticket = nextTicket
-    local[ticket] = (shard, client.host.reactor.now, reads)
-    client.run(ticket: ticket, in: shard) { [self] result in
-      if local.removeValue(forKey: ticket) != nil { end(reads, shard, result.map { _ in nil }) }
+    let startedAt = client.host.reactor.now
+    local[shard] = (startedAt, reads)
+    client.confirmLocalRead(of: shard) { [self] result in
+      // After a stall, a later batch may have taken its place.
+      guard local[shard]?.startedAt == startedAt else { return }
+      local[shard] = nil
+      end(reads, shard, result.flatMap { _ in view(of: shard) })
     }
+  }
+
+  private func view(of shard: UInt32) -> Result<AnyObject, ReplicationError> {
+    let machine = client.host.machine(of: shard) as? TypedMachine<State>
+    return machine?.view.map { .success($0) } ?? .failure(.stopped(by: machine?.failure))
   }
 
   private func votes(in shard: UInt32) -> Bool {
@@ -84,16 +83,18 @@ final class ShardReader<State: ReplicatedState> {
   }
 
   private func fetch(_ shard: UInt32, for reads: [Read]) {
-    client.ask(.state, of: shard) { [self] in end(reads, shard, $0.map(FetchedState.init)) }
+    client.ask(.state, of: shard) { [self] bytes in
+      var reads = reads
+      if client.host.configuration.plantedBug == .readJoinsBatch {
+        reads += queued[Int(shard)].take() ?? []
+      }
+      end(reads, shard, bytes.map { FetchedState<State>($0) })
+    }
   }
 
-  private func end(
-    _ reads: [Read], _ shard: UInt32, _ result: Result<FetchedState<State>?, ReplicationError>
-  ) {
-    if client.host.configuration.plantedBug == .readJoinsBatch, case .success(.some) = result {
-      for read in queued.removeValue(forKey: shard) ?? [] { read.completion(result) }
-    }
-    if let next = queued.removeValue(forKey: shard), !next.isEmpty { begin(next, shard) }
-    for read in reads { read.completion(result) }
+  private func end(_ reads: [Read], _ shard: UInt32, _ result: Result<AnyObject, ReplicationError>)
+  {
+    if let next = queued[Int(shard)].take(), !next.isEmpty { begin(next, shard) }
+    for read in reads { read(result) }
   }
 }

@@ -83,8 +83,21 @@ struct ShardSettings {
     }
   }
 
+  /// A host's configuration with the groups of these settings.
+  func applied(to host: HostConfiguration, appVersion: Int, acceptsChangedResults: Bool = false)
+    throws(ReplicationError) -> HostConfiguration
+  {
+    try validate()
+    try check(folder: host.directory)
+    var host = host
+    (host.groups, host.founders, host.initialState) = (groups, founders, fingerprint)
+    host.app = AppSettings(
+      version: appVersion, groupCount: shards, acceptsChangedResults: acceptsChangedResults)
+    return host
+  }
+
   /// Throws if a data folder was created with other settings.
-  func check(folder path: String) throws(ReplicationError) {
+  private func check(folder path: String) throws(ReplicationError) {
     guard let stored = HostConfiguration.stored(in: path) else { return }
     guard let other = Self(fingerprint: stored.initialState, founders: stored.founders ?? founders)
     else {

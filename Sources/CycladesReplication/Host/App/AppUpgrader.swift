@@ -6,7 +6,7 @@ import Logging
 /// Each node announces the version of its release in its hellos. A node that is not connected may
 /// come back with any release, so it holds the version back.
 final class AppUpgrader {
-  private(set) var announcement: AppAnnouncement
+  private let settings: AppSettings
   /// The nodes besides a group's members that may get or read its state; `nil` while unknown.
   var otherNodes: () -> [NodeID]? = { [] }
   private unowned let host: ReplicaHost
@@ -20,8 +20,8 @@ final class AppUpgrader {
   /// The most entries per round, because each makes its group's replicas encode their state.
   private static let entriesMax = 32
 
-  init(version: Int, host: ReplicaHost) {
-    announcement = AppAnnouncement(version: version)
+  init(_ settings: AppSettings, host: ReplicaHost) {
+    self.settings = settings
     self.host = host
   }
 
@@ -29,15 +29,16 @@ final class AppUpgrader {
     guard now >= dueAt else { return }
     dueAt = now + Self.interval
     let replicas = host.held.compactMap(host.member).filter { $0.app != nil }
-    announce(needsVersionEntry: replicas.contains { !$0.isAudited && !isBehind($0) })
+    settings.needsVersionEntry.set(
+      replicas.contains { !$0.isAudited && !isBehind($0) }, by: host.configuration.share)
     let led = replicas.filter(\.leads)
     guard !led.isEmpty, let others = otherNodes() else { return }
     var nodes = Set(others)
     for replica in led { nodes.formUnion(replica.core.schedule.newest.members.lazy.map(\.id)) }
-    let announced = nodes.sorted().map { (node: $0, app: announcement(of: $0)) }
+    let announced = nodes.sorted().map { (node: $0, app: host.appAnnouncement(of: $0)) }
     report(
       awaited: led.contains(where: isBehind)
-        ? announced.filter { $0.app?.version ?? 0 < announcement.version }.map(\.node) : [])
+        ? announced.filter { $0.app?.version ?? 0 < settings.version }.map(\.node) : [])
     let apps = announced.compactMap(\.app)
     guard apps.count == nodes.count, let lowest = apps.map(\.version).min() else { return }
     // A release that is ahead would leave the audits again at once.
@@ -59,19 +60,7 @@ final class AppUpgrader {
   }
 
   private func isBehind(_ replica: Group) -> Bool {
-    replica.app.map { $0.appVersion < announcement.version } ?? false
-  }
-
-  private func announcement(of node: NodeID) -> AppAnnouncement? {
-    if node == host.node { return announcement }
-    guard let peer = host.peerDirectory.status(of: node), peer.isConnected else { return nil }
-    return peer.announcement.flatMap(AppAnnouncement.init(endOf:))
-  }
-
-  private func announce(needsVersionEntry: Bool) {
-    guard announcement.needsVersionEntry != needsVersionEntry else { return }
-    announcement.needsVersionEntry = needsVersionEntry
-    for peer in host.peerDirectory.ids { host.resendHello(to: peer) }
+    replica.app.map { $0.appVersion < settings.version } ?? false
   }
 
   private func report(awaited nodes: [NodeID]) {
@@ -79,6 +68,6 @@ final class AppUpgrader {
     guard !nodes.isEmpty, nodes != awaited else { return }
     host.logger.notice(
       "the app version rises once these nodes are upgraded and connected",
-      metadata: ["version": "\(announcement.version)", "nodes": "\(nodes)"])
+      metadata: ["version": "\(settings.version)", "nodes": "\(nodes)"])
   }
 }

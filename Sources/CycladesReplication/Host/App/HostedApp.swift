@@ -4,6 +4,8 @@ import CycladesTransport
 /// What a host does for the releases of an app whose typed state it replicates.
 final class HostedApp {
   let upgrader: AppUpgrader
+  let encodings: EncodingScheduler
+  private(set) var announcement: AppAnnouncement
   private let history: AppHistory
   private unowned let host: ReplicaHost
   private var firstSnapshots = FirstSnapshots()
@@ -19,7 +21,9 @@ final class HostedApp {
       preconditionFailure("a host with AppSettings needs an AppMachine")
     }
     self.host = host
-    upgrader = AppUpgrader(version: settings.version, host: host)
+    upgrader = AppUpgrader(settings, host: host)
+    encodings = EncodingScheduler(host)
+    announcement = AppAnnouncement(version: settings.version)
     let covered = (0..<settings.groupCount).map { group in
       // The results of a state that is dropped or outvoted prove nothing.
       let isVoid = groups[group].isDropped || OutvotedMarker(group: group, in: host.folder).exists
@@ -44,6 +48,19 @@ final class HostedApp {
       covered: host.snapshots.covered)
     upgrader.tick(now)
     firstSnapshots.tick(now, host.snapshots)
+    encodings.tick(digesting: &history.digesting)
+    announce()
+  }
+
+  private func announce() {
+    let settings = history.settings
+    settings.isEncoding.set(encodings.isBusy, by: host.configuration.share)
+    let current = AppAnnouncement(
+      version: settings.version, needsVersionEntry: settings.needsVersionEntry.isSet,
+      isEncoding: settings.isEncoding.isSet)
+    guard current != announcement else { return }
+    announcement = current
+    for peer in host.peerDirectory.ids { host.resendHello(to: peer) }
   }
 
   func offerFirstSnapshot(_ group: Int, through slot: Slot, to peer: NodeID) {
@@ -58,6 +75,13 @@ final class HostedApp {
 }
 
 extension ReplicaHost {
+  /// What a node says of its app; `nil` if it is not connected.
+  func appAnnouncement(of other: NodeID) -> AppAnnouncement? {
+    if other == node { return app?.announcement }
+    guard let peer = peerDirectory.status(of: other), peer.isConnected else { return nil }
+    return peer.announcement.flatMap(AppAnnouncement.init(endOf:))
+  }
+
   /// Stops like `stop()`, with a snapshot of an app's states, and then calls `done`.
   package func stop(_ done: @escaping () -> Void) {
     if let app { return app.stopHost(done) }

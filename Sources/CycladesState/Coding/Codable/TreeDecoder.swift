@@ -11,35 +11,63 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   /// The fields for which `allKeys` found no key.
   private let unknownKeys = Stack<Int>()
   private let containers = ContainerCache()
+  private let caseKeys = CaseKeyCache()
   private let reference: Immortal<TreeDecoder>
   /// How deep `init(from:)` calls are nested.
   private let callDepth = Immortal<Int> { _ in 0 }
-  /// Extra capacity for each set and dictionary, which changes its order of iteration.
-  private let spareCapacity = Immortal<(() -> Int)?> { _ in nil }
+  /// `nil` for the defaults.
+  private let options = Immortal<Options?> { _ in nil }
+  /// Set once a collapsed collection has failed to decode. Its own `init(from:)` then has the last word.
+  private let expandsAll = Immortal<Bool> { _ in false }
+  private let collectionTypes = ConformanceCache<any DecodableCollection.Type>()
+
+  struct Options {
+    /// The names of fields that the type may ignore; `nil` for all.
+    var dropped: Set<String>?
+    /// Extra capacity for each set and dictionary, which changes its order of iteration.
+    var spareCapacity: (() -> Int)?
+  }
 
   init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
 
-  /// - Parameter dropped: The names of fields that the type may ignore; `nil` for all.
   @inline(__always) func decode<Value: Decodable>(
-    _ type: Value.Type, from bytes: RawSpan, dropping dropped: Set<String>?,
-    spareCapacity: (() -> Int)?
+    _ type: Value.Type, from bytes: RawSpan, _ given: Options?
   ) throws(StateCodingError) -> Value {
-    if spareCapacity != nil { self.spareCapacity.value = spareCapacity }
-    defer {
-      reset()
-      if spareCapacity != nil { self.spareCapacity.value = nil }
+    if given != nil { options.value = given }
+    defer { reset() }
+    return try tree.input.viewing(bytes) { () throws(StateCodingError) in
+      guard try tree.parseRoot(depth: 0) == tree.input.count else {
+        throw tree.malformed(0, "there are bytes after its end")
+      }
+      return try decodeRoot(type)
     }
-    try tree.parse(bytes)
+  }
+
+  /// Decodes a value inside `depth` containers, and sets `end` to its size.
+  func decode<Value: Decodable>(
+    _ type: Value.Type, atStartOf bytes: RawSpan, depth: Int, end: inout Int
+  ) throws(StateCodingError) -> Value {
+    defer { reset() }
+    return try tree.input.viewing(bytes) { () throws(StateCodingError) in
+      end = try tree.parseRoot(depth: depth)
+      return try decodeRoot(type)
+    }
+  }
+
+  @inline(__always)
+  private func decodeRoot<Value: Decodable>(_ type: Value.Type) throws(StateCodingError) -> Value {
     let value: Value
     do { value = try decode(type, at: 0) } catch { throw explain(error) }
-    try checkAllWasRead(dropping: dropped)
+    try finish(from: 0)
     return value
   }
 
   private func reset() {
-    tree.removeAll()
+    tree.nodes.removeAll()
     calls.removeAll()
     unknownKeys.removeAll()
+    expandsAll.value = false
+    if options.value != nil { options.value = nil }
   }
 
   // MARK: Values
@@ -76,14 +104,37 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     calls.append(node)
     callDepth.value = depth + 1
     defer { callDepth.value = depth }
+    if tree.nodes[node].isCollapsed { return enlarged(try large(type, node)) }
     let decoder = NodeDecoder(coder: reference, node: node)
     let value = try Value(from: decoder)
     calls.truncate(to: depth)
-    return spareCapacity.value == nil ? value : enlarged(value)
+    return options.value?.spareCapacity == nil ? value : enlarged(value)
+  }
+
+  /// Decodes a collapsed node, one element at a time if the type allows it.
+  @inline(never) private func large<Value: Decodable>(_ type: Value.Type, _ node: Int) throws
+    -> Value
+  {
+    let (depth, unknownCount) = (callDepth.value, unknownKeys.count)
+    if !expandsAll.value, let collection = collectionTypes[type] {
+      var elements = ElementDecoder(coder: reference, cursor: tree.children(of: node))
+      let decoded = try? collection.init(elements: &elements)
+      // These refer to nodes that are gone.
+      unknownKeys.truncate(to: unknownCount)
+      calls.truncate(to: decoded == nil ? depth : depth - 1)
+      if let decoded {
+        tree.nodes[node].isConsumed = true
+        return decoded as! Value
+      }
+      expandsAll.value = true
+    }
+    let value = try Value(from: NodeDecoder(coder: reference, node: node))
+    calls.truncate(to: depth - 1)
+    return value
   }
 
   @inline(never) private func enlarged<Value>(_ value: Value) -> Value {
-    guard let spare = spareCapacity.value, Value.self is any UnorderedCollection.Type,
+    guard let spare = options.value?.spareCapacity, Value.self is any UnorderedCollection.Type,
       var collection = value as? any UnorderedCollection
     else { return value }
     collection.reserveCapacity(collection.count + spare())
@@ -155,6 +206,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   func record<Key: CodingKey>(_ key: Key.Type, at node: Int) throws -> KeyedDecodingContainer<Key> {
     guard tree.nodes[node].tag == .record else { throw mismatch("a record", node) }
     tree.nodes[node].isRead = true
+    if tree.nodes[node].isCollapsed { try tree.expand(node) }
     return containers.container(key, at: node) { makeRecord(key, at: node) }
   }
 
@@ -171,18 +223,21 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     let tag = tree.nodes[node].tag
     guard tag == .list || tag == .bytes else { throw mismatch("a list", node) }
     tree.nodes[node].isRead = true
+    if tree.nodes[node].isCollapsed { try tree.expand(node) }
     return ListDecoder(coder: reference, node: node)
   }
 
   func keys<Key: CodingKey>(of record: Int) -> [Key] {
-    // An enum has one key, and an array literal is the cheapest way to make its array.
-    if tree.nodes[record].count == 1, case let child = Int(tree.nodes[record].value),
-      let key = Key(stringValue: tree.input.string(tree.nodes[child].name))
-    {
-      return [key]
-    }
+    // An enum has one key, and making its array costs more than decoding its fields.
+    guard tree.nodes[record].count == 1,
+      let name = tree.input.smallString(tree.nodes[Int(tree.nodes[record].value)].name)
+    else { return makeKeys(of: record) }
+    return caseKeys.keys(named: name) { makeKeys(of: record) }
+  }
+
+  @inline(never) private func makeKeys<Key: CodingKey>(of record: Int) -> [Key] {
     var keys: [Key] = []
-    keys.reserveCapacity(Int(tree.nodes[record].count))
+    keys.reserveCapacity(tree.nodes[record].count)
     for child in tree.nodes[record].contents {
       if let key = Key(stringValue: tree.input.string(tree.nodes[child].name)) {
         keys.append(key)
@@ -195,11 +250,19 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   // MARK: Errors
 
-  private func checkAllWasRead(dropping dropped: Set<String>?) throws(StateCodingError) {
-    for index in 1..<tree.nodes.count where !tree.nodes[index].isRead {
+  /// Throws if a node from `first` on holds something that was not decoded.
+  func finish(from first: Int) throws(StateCodingError) {
+    var index = first
+    while index < tree.nodes.count {
+      defer { index += 1 }
       let node = tree.nodes[index]
+      if node.isRead {
+        if node.isCollapsed, !node.isConsumed { try tree.expand(index) }
+        continue
+      }
       let parent = tree.nodes[Int(node.parent)]
-      guard parent.isRead else { continue }
+      guard parent.isRead, !parent.isConsumed else { continue }
+      let dropped = options.value.map(\.dropped) ?? []
       let isField = parent.tag == .record
       if isField, node.tag == .null || dropped?.contains(tree.input.string(node.name)) != false {
         continue

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// `value as! Same`, for a type that is known to be the same, without the runtime's dynamic cast.
-@inline(__always)
+@inlinable @inline(__always)
 func identityCast<Value, Same>(_ value: consuming Value, to: Same.Type = Same.self) -> Same {
   precondition(Value.self == Same.self)
   return unsafe unsafeBitCast(value, to: Same.self)
@@ -48,8 +48,15 @@ struct CoderPool<Coder: PooledCoder & ~Copyable>: @unchecked Sendable {
 
   @inline(__always) func lend<Value>(_ body: (Immortal<Coder>) throws -> Value) rethrows -> Value {
     let (coder, index) = take()
-    defer { giveBack(coder, index) }
-    return try body(coder)
+    // The compiler does not specialize a `defer` here.
+    do {
+      let value = try body(coder)
+      giveBack(coder, index)
+      return value
+    } catch {
+      giveBack(coder, index)
+      throw error
+    }
   }
 
   private func take() -> (Immortal<Coder>, Int?) {
@@ -64,7 +71,11 @@ struct CoderPool<Coder: PooledCoder & ~Copyable>: @unchecked Sendable {
       slot.value.coder.value = coder
       return (coder, index)
     }
-    return (spares.value.withLock { $0.popLast() }?.coder ?? Immortal(Coder.init), nil)
+    return (takeSpare(), nil)
+  }
+
+  @inline(never) private func takeSpare() -> Immortal<Coder> {
+    spares.value.withLock { $0.popLast() }?.coder ?? Immortal(Coder.init)
   }
 
   private func giveBack(_ coder: Immortal<Coder>, _ index: Int?) {
@@ -77,52 +88,4 @@ struct CoderPool<Coder: PooledCoder & ~Copyable>: @unchecked Sendable {
 /// Fibonacci hashing, to an index of this many bits.
 @inline(__always) func spread(_ key: UInt, bits: UInt64) -> Int {
   Int(truncatingIfNeeded: (UInt64(key) &* 0x9E37_79B9_7F4A_7C15) &>> (64 - bits))
-}
-
-/// Remembers keyed containers by key type and node.
-///
-/// Making one costs an allocation and several metadata lookups, more than coding its fields. A
-/// container holds only its coder and its node, so the next value of the same type can reuse it.
-struct ContainerCache {
-  private final class Box<Container> {
-    private let container: Container
-    init(_ container: Container) { self.container = container }
-
-    /// Out of line, where the type's metadata comes from the box and needs no lookup.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func get() -> Container { container }
-  }
-
-  @safe private struct Entry: BitwiseCopyable {
-    var key: UInt = 0
-    var node = 0
-    /// A retained `Box`.
-    var box: UnsafeMutableRawPointer?
-  }
-
-  private let entries = Stack<Entry>()
-  /// Later nodes belong to large values, whose containers would only evict each other.
-  private static let nodeCountMax = 16
-
-  init() { entries.append(Entry(), times: 256) }
-
-  /// The container that `store` was last given for this key and node, which has the same type.
-  @inline(__always)
-  func container<Container>(_ key: Any.Type, at node: Int, orElse make: () -> Container)
-    -> Container
-  {
-    let key = UInt(bitPattern: ObjectIdentifier(key))
-    let entry = entries[spread(key &+ UInt(node), bits: 8)]
-    guard entry.key == key, entry.node == node, let box = unsafe entry.box else { return make() }
-    return unsafe Unmanaged<Box<Container>>.fromOpaque(box)._withUnsafeGuaranteedRef { $0.get() }
-  }
-
-  func store<Container>(_ container: Container, _ key: Any.Type, at node: Int) {
-    guard node < Self.nodeCountMax else { return }
-    let key = UInt(bitPattern: ObjectIdentifier(key))
-    let index = spread(key &+ UInt(node), bits: 8)
-    if let old = unsafe entries[index].box { unsafe Unmanaged<AnyObject>.fromOpaque(old).release() }
-    let box = unsafe Unmanaged.passRetained(Box(container)).toOpaque()
-    entries[index] = unsafe Entry(key: key, node: node, box: box)
-  }
 }

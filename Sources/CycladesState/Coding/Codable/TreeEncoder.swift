@@ -2,24 +2,26 @@ import CycladesStateMachine
 
 /// Encodes a value in two passes: `Codable` builds a tree, which is then written in canonical order.
 ///
-/// A tree is needed because `encode(to:)` may fill several containers in any order.
+/// A tree is needed because `encode(to:)` may fill several containers in any order. Sets,
+/// dictionaries and long arrays stay outside it, so that the tree of a large state is small.
 struct TreeEncoder: PooledCoder, ~Copyable {
   static let pool = CoderPool<TreeEncoder>()
 
-  enum Kind: UInt8 { case empty, scalar, bytes, list, record }
+  enum Kind: UInt8 { case empty, scalar, bytes, list, record, collection }
 
   private struct Node: BitwiseCopyable {
     var nameStart: Int32
     var nameEnd: Int32
     var parent: Int32
     var next: Int32 = -1
-    /// The first and last child; for `scalar` and `bytes`, the bounds in `scratch`.
+    /// The first and last child; for `scalar` and `bytes`, the bounds in `scratch`; for
+    /// `collection`, the index in `collections`.
     var first: Int32 = -1
     var last: Int32 = -1
     var count: Int32 = 0
     var kind = Kind.empty
-    /// For a list that must be sorted, the items per element.
-    var sortStride: UInt8 = 0
+    /// The index in a list; negative for a field.
+    var position: Int32 = -1
 
     var name: Range<Int> { Int(nameStart)..<Int(nameEnd) }
     var payload: Range<Int> { Int(first)..<Int(last) }
@@ -33,50 +35,54 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     var range: Range<Int> { start..<end }
   }
 
-  private struct KnownType: BitwiseCopyable {
-    var id: UInt = 0
-    var sortStride: UInt8 = 0
-  }
-
   private let nodes = Stack<Node>()
   /// Names and encoded scalars, in the order of their arrival.
   private let scratch = Stack<UInt8>()
-  private let output = Stack<UInt8>()
+  private let collections = Immortal<[any EncodableCollection]> { _ in [] }
   private let items = Stack<Item>()
   /// The nodes whose `encode(to:)` is running.
   private let calls = Stack<Int>()
   /// The nodes that were given two different things.
   private let conflicts = Stack<Int>()
-  /// Caches conformance checks, which are slow.
-  private let types = Stack<KnownType>()
+  private let collectionTypes = ConformanceCache<any EncodableCollection.Type>()
   private let containers = ContainerCache()
   private let reference: Immortal<TreeEncoder>
   /// For codecs that users write.
   let reply = Immortal<Reply> { _ in Reply() }
 
-  init(_ reference: Immortal<TreeEncoder>) {
-    self.reference = reference
-    types.append(KnownType(), times: 64)
+  init(_ reference: Immortal<TreeEncoder>) { self.reference = reference }
+
+  @inline(__always) func encode(_ value: some Encodable, to output: inout FastEncoder) throws {
+    defer { reset() }
+    try write(value, in: -1, position: nil, to: &output)
   }
 
-  /// Lends the bytes of a value to `body`.
-  @inline(__always)
-  func encode(_ value: some Encodable, _ body: (RawSpan) throws -> Void) throws {
-    defer { reset() }
-    nodes.append(Node(nameStart: 0, nameEnd: 0, parent: -1))
-    try encode(value, at: 0)
+  /// Builds the tree of a value or of a collection's element, writes it, and removes it.
+  func write(
+    _ value: some Encodable, in parent: Int, position: Int?, name: String = "",
+    to output: inout FastEncoder
+  ) throws {
+    let (node, start, collectionCount) = (nodes.count, scratch.count, collections.value.count)
+    defer {
+      nodes.truncate(to: node)
+      scratch.truncate(to: start)
+      while collections.value.count > collectionCount { collections.value.removeLast() }
+    }
+    if !name.isEmpty { scratch.append(name, isCounted: false) }
+    nodes.append(
+      Node(
+        nameStart: Int32(clamping: start), nameEnd: Int32(clamping: scratch.count),
+        parent: Int32(parent), position: Int32(clamping: position ?? -1)))
+    try encode(value, at: node)
     if conflicts.count > 0 {
       throw error(at: conflicts[0], "encode(to:) wrote more than one kind of container or value")
     }
-    try write(0, depth: 0)
-    guard output.count <= Format.byteCountMax else { throw error(at: 0, Format.tooLarge) }
-    try output.withBytes(body)
+    try write(node, to: &output)
   }
 
   private func reset() {
     nodes.removeAll()
     scratch.removeAll()
-    output.removeAll()
     items.removeAll()
     conflicts.removeAll()
   }
@@ -148,8 +154,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
 
   private func put(double: Double) {
     put(.double)
-    // Processors differ in the sign and payload of the NaN that they produce.
-    let bits = double.isNaN ? 0x7FF8_0000_0000_0000 : double.bitPattern
+    let bits = double.canonicalBits
     for byte in 0..<8 { scratch.append(UInt8(truncatingIfNeeded: bits >> (8 * byte))) }
   }
 
@@ -172,6 +177,12 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     guard max(scratch.count, nodes.count) <= Format.byteCountMax else {
       throw error(at: node, Format.tooLarge)
     }
+    if let type = collectionTypes[Value.self], nodes[node].kind == .empty,
+      let collection = type.deferring(value)
+    {
+      (nodes[node].kind, nodes[node].first) = (.collection, Int32(collections.value.count))
+      return collections.value.append(collection)
+    }
     calls.append(node)
     defer { calls.truncate(to: calls.count - 1) }
     do {
@@ -181,26 +192,21 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     } catch let other where !(other is StateCodingError) {
       throw error(at: node, "\(other)")
     }
-    // Sets, and dictionaries whose keys are not strings, look like arrays to an encoder.
-    guard nodes[node].kind == .list || nodes[node].kind == .bytes else { return }
-    let stride = sortStride(of: Value.self)
-    guard stride > 0 else { return }
-    unpack(node)
-    nodes[node].sortStride = stride
   }
 
-  private func sortStride(of type: Any.Type) -> UInt8 {
-    let id = UInt(bitPattern: ObjectIdentifier(type))
-    let index = spread(id, bits: 6)
-    if types[index].id != id {
-      let stride = (type as? any UnorderedCollection.Type)?.itemsPerElement ?? 0
-      types[index] = KnownType(id: id, sortStride: UInt8(stride))
+  /// Moves a collection into the tree, because `encode(to:)` adds to it, as when a type flattens a
+  /// dictionary into its own fields.
+  @inline(never) private func expand(_ node: Int) {
+    let collection = collections.value[Int(nodes[node].first)]
+    (nodes[node].kind, nodes[node].first) = (.empty, -1)
+    do { try collection.encode(to: NodeEncoder(coder: reference, node: node)) } catch {
+      conflicts.append(node)
     }
-    return types[index].sortStride
   }
 
   /// Makes `node` a container, and returns the node to add children to.
   func open(_ node: Int, as kind: Kind) -> Int {
+    if nodes[node].kind == .collection { expand(node) }
     let old = nodes[node].kind
     if old == .empty { nodes[node].kind = kind }
     if old == .empty || old == kind || (old, kind) == (.bytes, .list) { return node }
@@ -228,12 +234,12 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   func addField(_ name: consuming String, to record: Int) -> Int {
     let start = scratch.count
     scratch.append(name, isCounted: false)
-    return addChild(to: record, nameStart: start)
+    return addChild(to: record, nameStart: start, position: -1)
   }
 
   func addItem(to list: Int) -> Int {
     unpack(list)
-    return addChild(to: list, nameStart: scratch.count)
+    return addChild(to: list, nameStart: scratch.count, position: nodes[list].count)
   }
 
   /// Adds a byte to a list. A list of nothing else, such as `Data`, stays one node.
@@ -260,12 +266,12 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     for index in bytes { try? encode(scratch[index], at: addItem(to: list)) }
   }
 
-  @inline(__always) private func addChild(to parent: Int, nameStart: Int) -> Int {
+  @inline(__always) private func addChild(to parent: Int, nameStart: Int, position: Int32) -> Int {
     let child = Int32(truncatingIfNeeded: nodes.count)
     nodes.append(
       Node(
         nameStart: Int32(clamping: nameStart), nameEnd: Int32(clamping: scratch.count),
-        parent: Int32(truncatingIfNeeded: parent)))
+        parent: Int32(truncatingIfNeeded: parent), position: position))
     let last = Int(nodes[parent].last)
     if last < 0 { nodes[parent].first = child } else { nodes[last].next = child }
     nodes[parent].last = child
@@ -279,32 +285,40 @@ struct TreeEncoder: PooledCoder, ~Copyable {
 
   // MARK: Writing the tree
 
-  private func write(_ index: Int, depth: Int) throws {
+  private func write(_ index: Int, to output: inout FastEncoder) throws {
     let node = nodes[index]
-    switch node.kind {
-    case .scalar: return output.append(node.payload, of: scratch)
-    case .bytes:
-      writeHeader(.bytes, node.payload.count)
-      return output.append(node.payload, of: scratch)
-    case .list: writeHeader(.list, Int(node.count))
-    case .record, .empty: writeHeader(.record, Int(node.count))
+    if node.kind == .bytes {
+      output.append(.bytes)
+      output.append(varint: UInt64(node.payload.count))
     }
-    guard depth < Format.depthMax else { throw error(at: index, Format.tooDeep) }
+    if node.kind == .scalar || node.kind == .bytes {
+      return scratch.write(node.payload, to: &output)
+    }
+    guard output.depth < Format.depthMax else { throw error(at: index, Format.tooDeep) }
+    if node.kind == .collection { return try writeCollection(index, to: &output) }
+    try output.begin(node.kind == .list ? .list : .record, count: Int(node.count))
+    defer { output.end() }
+    guard node.kind == .list else { return try writeFields(of: node, to: &output) }
+    var child = Int(node.first)
+    while child >= 0 {
+      try write(child, to: &output)
+      child = Int(nodes[child].next)
+    }
+  }
+
+  @inline(never) private func writeCollection(_ node: Int, to output: inout FastEncoder) throws {
+    // A copy, because its elements may add further collections.
+    let collection = collections.value[Int(nodes[node].first)]
+    do {
+      try collection.write(at: node, of: reference, to: &output)
+    } catch let unnamed as StateCodingError where unnamed.field.isEmpty {
+      throw error(at: node, unnamed.reason)
+    }
+  }
+
+  private func writeFields(of record: Node, to output: inout FastEncoder) throws {
     let base = items.count
     defer { items.truncate(to: base) }
-    if node.kind == .list {
-      try writeItems(of: node, base: base, depth: depth + 1)
-    } else {
-      try writeFields(of: node, base: base, depth: depth + 1)
-    }
-  }
-
-  @inline(__always) private func writeHeader(_ tag: Format.Tag, _ count: Int) {
-    output.append(tag.rawValue)
-    output.append(varint: UInt64(count))
-  }
-
-  private func writeFields(of record: Node, base: Int, depth: Int) throws {
     var child = Int(record.first)
     while child >= 0 {
       let node = nodes[child]
@@ -318,48 +332,24 @@ struct TreeEncoder: PooledCoder, ~Copyable {
         throw error(at: item.node, "encode(to:) wrote it twice")
       }
       output.append(varint: UInt64(item.range.count))
-      output.append(item.range, of: scratch)
+      scratch.write(item.range, to: &output)
       if nodes[item.node].kind == .scalar {
-        output.append(nodes[item.node].payload, of: scratch)
+        scratch.write(nodes[item.node].payload, to: &output)
       } else {
-        try write(item.node, depth: depth)
+        try write(item.node, to: &output)
       }
     }
-  }
-
-  private func writeItems(of list: Node, base: Int, depth: Int) throws {
-    let (start, stride) = (output.count, Int(list.sortStride))
-    var (child, written, elementStart) = (Int(list.first), 0, start)
-    while child >= 0 {
-      try write(child, depth: depth)
-      (child, written) = (Int(nodes[child].next), written + 1)
-      if stride > 0, written % stride == 0 || child < 0 {
-        items.append(Item(start: elementStart, end: output.count))
-        elementStart = output.count
-      }
-    }
-    guard items.count - base > 1 else { return }
-    items.sort(from: base) { output.compare($0.range, $1.range) < 0 }
-    let spare = scratch.count
-    for index in base..<items.count { scratch.append(items[index].range, of: output) }
-    output.truncate(to: start)
-    output.append(spare..<scratch.count, of: scratch)
-    scratch.truncate(to: spare)
   }
 
   // MARK: Errors
 
   func path(to node: Int) -> [any CodingKey] {
-    var (path, node) = ([any CodingKey](), node)
-    while case let parent = Int(nodes[node].parent), parent >= 0 {
-      if nodes[parent].kind == .record {
-        path.append(PathKey(stringValue: scratch.string(nodes[node].name)))
-      } else {
-        var (index, sibling) = (0, Int(nodes[parent].first))
-        while sibling != node { (index, sibling) = (index + 1, Int(nodes[sibling].next)) }
-        path.append(PathKey(intValue: index))
-      }
-      node = parent
+    var (path, node) = ([any CodingKey](), nodes[node])
+    while node.parent >= 0 {
+      path.append(
+        node.position < 0
+          ? PathKey(stringValue: scratch.string(node.name)) : PathKey(intValue: Int(node.position)))
+      node = nodes[Int(node.parent)]
     }
     return path.reversed()
   }

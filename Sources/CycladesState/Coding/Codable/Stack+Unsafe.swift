@@ -21,9 +21,10 @@
 
   var count: Int { unsafe header.pointee.count }
 
+  /// An access must not overlap a change of the count, which may move the elements.
   subscript(index: Int) -> Element {
-    @inline(__always) get { unsafe address(index).pointee }
-    @inline(__always) nonmutating set { unsafe address(index).pointee = newValue }
+    @inline(__always) unsafeAddress { unsafe UnsafePointer(address(index)) }
+    @inline(__always) nonmutating unsafeMutableAddress { unsafe address(index) }
   }
 
   @inline(__always) private func address(_ index: Int) -> UnsafeMutablePointer<Element> {
@@ -59,12 +60,6 @@
   @inline(__always) func append(_ element: Element, times: Int) {
     precondition(times >= 0)
     unsafe extend(by: times).initialize(repeating: element, count: times)
-  }
-
-  /// Appends a part of another stack.
-  @inline(__always) func append(_ range: Range<Int>, of other: Stack) {
-    let source = unsafe other.buffer(range)
-    unsafe append(UnsafeBufferPointer(source))
   }
 
   @inline(__always) private func append(_ source: UnsafeBufferPointer<Element>) {
@@ -120,6 +115,11 @@ extension Stack<UInt8> {
 
   /// Appends a string's UTF-8, after its length if `isCounted`.
   @inline(__always) func append(_ string: consuming String, isCounted: Bool) {
+    if let small = SmallString(copy string) {
+      if isCounted { append(UInt8(truncatingIfNeeded: small.count)) }
+      unsafe small.store(at: extend(by: 16))
+      return unsafe header.pointee.count &-= 16 &- small.count
+    }
     string.withUTF8 { source in
       if isCounted { append(varint: UInt64(source.count)) }
       unsafe append(source)
@@ -127,15 +127,30 @@ extension Stack<UInt8> {
   }
 
   func string(_ range: Range<Int>) -> String {
-    unsafe String(decoding: UnsafeBufferPointer(buffer(range)), as: UTF8.self)
+    unsafe String(utf8: buffer(range).baseAddress.unsafelyUnwrapped, count: range.count)
+  }
+
+  @inline(__always) func smallString(_ range: Range<Int>) -> SmallString? {
+    unsafe SmallString(buffer(range).baseAddress.unsafelyUnwrapped, count: range.count)
   }
 
   func array(_ range: Range<Int>) -> [UInt8] { unsafe Array(buffer(range)) }
 
-  /// Lends all bytes. `body` must not change this stack.
-  func withBytes(_ body: (RawSpan) throws -> Void) rethrows {
-    let bytes = unsafe UnsafeRawBufferPointer(buffer(0..<count))
-    try body(unsafe RawSpan(_unsafeBytes: bytes))
+  @inline(__always) func write(_ range: Range<Int>, to output: inout FastEncoder) {
+    unsafe output.append(UnsafeRawBufferPointer(buffer(range)))
+  }
+
+  /// Shows `bytes` without a copy while `body` runs, which must not change this stack.
+  @inline(__always) func viewing<Value, Failure>(
+    _ bytes: RawSpan, _ body: () throws(Failure) -> Value
+  ) throws(Failure) -> Value {
+    let own = unsafe header.pointee
+    defer { unsafe header.pointee = own }
+    if let base = unsafe bytes.withUnsafeBytes({ $0.baseAddress }) {
+      unsafe header.pointee.base = .init(mutating: base.assumingMemoryBound(to: UInt8.self))
+      unsafe header.pointee.count = bytes.byteCount
+    }
+    return try body()
   }
 
   /// Orders two runs by length, then by bytes: negative if `a` comes first, 0 if they are equal.
@@ -169,21 +184,9 @@ extension Stack<UInt8> {
   }
 }
 
-extension [UInt8] {
-  /// Two bytes and a copy of `rest`, in one allocation.
-  init(_ first: UInt8, _ second: UInt8, then rest: RawSpan) {
-    self.init(repeating: first, count: 2 + rest.byteCount)
-    unsafe withUnsafeMutableBytes { bytes in
-      unsafe bytes[1] = second
-      let tail = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[2...])
-      unsafe rest.withUnsafeBytes { unsafe tail.copyMemory(from: $0) }
-    }
-  }
-}
-
 extension RawSpan {
   /// The byte at `offset`, if there is one. Unlike the generic readers, it is always specialized.
-  @inline(__always) func byte(at offset: Int) -> UInt8? {
+  @inlinable @inline(__always) func byte(at offset: Int) -> UInt8? {
     unsafe withUnsafeBytes { unsafe offset >= 0 && offset < $0.count ? $0[offset] : nil }
   }
 }

@@ -80,7 +80,7 @@ struct ListDecoder: UnkeyedDecodingContainer {
   var currentIndex = 0
 
   var codingPath: [any CodingKey] { coder.value.tree.path(to: node) }
-  var count: Int? { Int(coder.value.tree.nodes[node].count) }
+  var count: Int? { coder.value.tree.nodes[node].count }
   var isAtEnd: Bool { currentIndex >= coder.value.tree.nodes[node].count }
 
   private func current() throws -> NodeDecoder {

@@ -1,0 +1,63 @@
+/// A `Codable` type that reads and writes the binary encoding of replicated state directly.
+///
+/// Numbers, strings, and the optionals, arrays, sets and dictionaries of such types conform. For a
+/// type of your own, enable the package trait `Macros` and write `@FastCodable` before it.
+///
+/// A conformance must give the same bytes and values as `Codable`, which takes over when it throws.
+public protocol FastCodable: Codable, SendableMetatype {
+  /// Writes the value.
+  func fastEncode(to encoder: inout FastEncoder) throws
+
+  /// Reads a value.
+  init(fastDecoding decoder: inout FastDecoder) throws
+
+  /// The type's codec. It is a requirement so that each type gets a specialized copy of the default.
+  static var fastCodec: StateCodec<Self> { get }
+}
+
+extension FastCodable {
+  /// The same as ``StateCodec/codable(dropping:)``.
+  @inlinable public static var fastCodec: StateCodec<Self> {
+    StateCodec(
+      write: { value, encoder in
+        do { try value.fastEncode(to: &encoder) } catch { throw explain(error, encoding: value) }
+      },
+      fastRead: { bytes in FastDecoder.decode(bytes) })
+  }
+}
+
+/// A struct that can be read from named fields, such as the cells of a row in a typed MapReduce job.
+/// The macro `@FastCodable` adds this conformance.
+public protocol FieldDecodable: Decodable {
+  /// The names of the fields.
+  static var fieldNames: [String] { get }
+
+  /// Reads the fields by their positions in ``fieldNames``.
+  init(decodingFields fields: some FieldDecoder) throws
+}
+
+/// Supplies the fields of a ``FieldDecodable`` type.
+public protocol FieldDecoder {
+  /// Reads a field.
+  func decode<Value: Decodable>(_ type: Value.Type, at position: Int) throws -> Value
+
+  /// Reads a field that may be absent.
+  func decode<Value: Decodable>(_ type: Value?.Type, at position: Int) throws -> Value?
+}
+
+#if Macros
+  /// Generates a codec for a struct or an enum, which gives the bytes of synthesized `Codable` in a
+  /// fraction of the time.
+  ///
+  /// It also generates the `Codable` conformance, so that the two cannot differ. `CodingKeys` in the
+  /// type's body rename and omit fields as usual. A field may be of any `Codable` type.
+  @attached(
+    extension, conformances: FastCodable, FieldDecodable,
+    names: named(fastEncode(to:)),
+    named(init(fastDecoding:)), named(fieldNames), named(init(decodingFields:)), named(encode(to:)),
+    named(init(from:)), named(CodingKeys))
+  @attached(
+    member, names: named(fastEncode(to:)), named(init(fastDecoding:)), named(encode(to:)),
+    named(init(from:)), arbitrary)
+  public macro FastCodable() = #externalMacro(module: "CycladesMacros", type: "FastCodableMacro")
+#endif
