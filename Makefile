@@ -59,8 +59,8 @@ API_BASELINE ?= c9e61bad
 # These check replies, not durability, and on a disk they would mostly wait for fsync.
 differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes jobs languages long-tests nodes operating \
+CHECKS := allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
+  examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding soak test-bench test-runner test-tooling \
   upgrade-test vectors
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -128,6 +128,12 @@ test: built-tests ## Build and run the tests. ARGS="--filter NAME" selects some;
 .PHONY: test-runner
 test-runner: built-tests ## Check that `make test` reports failures, crashes and hangs.
 	python3 Tests/Runner/test_runner.py $(TEST_EXECUTABLE)
+
+.PHONY: macros
+macros: MORE_TRAITS := ,Macros
+macros: built-tests ## Test the codecs that @FastCodable generates, and its diagnostics.
+	$(RUN_TESTS) --filter MacroTests
+	python3 Tests/Macros/diagnostics.py .build/tests/debug
 
 .PHONY: long-tests
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
@@ -250,7 +256,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 	Tests/Upgrade/run.sh .build/release/cyclades
 
 # What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
-NIGHTLY := upgrade-test dependent long-tests engines chart bugs redis-tests histories growth fuzz \
+NIGHTLY := upgrade-test dependent allocations long-tests engines chart bugs redis-tests histories growth fuzz \
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
   redis-py-tests applications crash-states test-tooling test-bench
 
@@ -270,7 +276,7 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 	@.ci/setup tcl installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
 	@# The builds of CI, whose tests include the examples.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
-	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing
+	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
 	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
 	@status=0; $(MAKE) --no-print-directory nightly/sanitize || status=1; \
 	  $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) && exit $$status
@@ -432,7 +438,7 @@ fuzz: fuzz-ring fuzz-shuffle fuzz-client fuzz-wire fuzz-step fuzz-store ## Run t
 endif
 
 .PHONY: sanitize
-sanitize: setup ## Run the tests of transport and MapReduce under each of SANITIZERS.
+sanitize: setup ## Run the tests of transport, MapReduce and the Swift API under each of SANITIZERS.
 	@.ci/setup test_programs
 	Tests/Sanitizers/run.sh .build/sanitize $(SANITIZERS)
 
@@ -447,7 +453,8 @@ bench-tools:
 
 .PHONY: built-benchmarks
 built-benchmarks: setup
-	for product in bench-ring bench-transport paxos-replica store-client store-latency; do \
+	for product in bench-ring bench-transport paxos-raw paxos-replica paxos-tasks store-client store-latency \
+	  mapreduce-jobs; do \
 	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	    --product $$product $(BUILD_FLAGS); \
 	done
@@ -471,6 +478,13 @@ profile: build ## Draw a flame graph of the store under a load; ARGS="zadd --clu
 test-bench: build ## Test the benchmark suite itself, on short runs.
 	@.ci/setup redis redis_server plots "$(TOOLS)/plots"
 	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" -m unittest discover --start-directory Tests/Benchmarks
+
+.PHONY: allocations
+allocations: build ## Count the allocations per command on the fast paths of the Swift API.
+	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
+	  --product count-allocations $(BUILD_FLAGS)
+	$(BENCH_PYTHON) python3 Tests/Allocations/allocations.py .build/release/cyclades \
+	  .build/benchmarks/release/count-allocations
 
 .PHONY: bench-store
 bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.
@@ -503,11 +517,8 @@ bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in
 	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
 
 .PHONY: bench-propose
-bench-propose: setup ## Measure Replica.propose and typed commands beside the pipelined rate of bench-paxos.
-	@.ci/setup redis
-	for product in paxos-replica paxos-tasks; do $(SWIFT) build -c release --package-path Benchmarks \
-	  --scratch-path .build/benchmarks --product $$product; done
-	python3 Benchmarks/bench-paxos/bench_propose.py .build/benchmarks/release $(ARGS)
+bench-propose: built-benchmarks bench-tools ## The ladder of `make bench`, from C to plain tasks.
+	@$(BENCH) --only propose $(ARGS)
 
 .PHONY: bench-failover
 bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.

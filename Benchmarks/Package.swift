@@ -7,7 +7,7 @@ let settings: [SwiftSetting] = [.swiftLanguageMode(.v6), .strictMemorySafety()]
 let package = Package(
   name: "benchmarks",
   dependencies: [
-    .package(name: "cyclades", path: ".."),
+    .package(name: "cyclades", path: "..", traits: ["Macros"]),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     // Only as something to be measured against.
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
@@ -36,6 +36,7 @@ let package = Package(
       name: "mapreduce-jobs",
       dependencies: [
         .product(name: "CycladesMapReduce", package: "cyclades"),
+        .product(name: "CycladesState", package: "cyclades"),
         .product(name: "Logging", package: "swift-log"),
       ],
       path: "mapreduce-jobs", swiftSettings: settings + [.enableExperimentalFeature("Lifetimes")]),
@@ -57,7 +58,7 @@ let package = Package(
     .executableTarget(
       name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
       path: "store-client", swiftSettings: settings),
-    // What bench_propose.py starts three of. It is apart from paxos-replica, whose allocation counter
+    // What suite/swift_parts.py starts three of. It is apart from paxos-replica, whose allocation counter
     // would be contended by several threads.
     .executableTarget(
       name: "paxos-tasks",
@@ -69,6 +70,15 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ],
       path: "paxos-tasks", swiftSettings: settings),
+    .executableTarget(
+      name: "count-allocations",
+      dependencies: [
+        "CountAllocations", .product(name: "CycladesClient", package: "cyclades"),
+        .product(name: "CycladesReplicated", package: "cyclades"),
+        .product(name: "CycladesReplication", package: "cyclades"),
+        .product(name: "CycladesTransport", package: "cyclades"),
+      ],
+      path: "count-allocations", swiftSettings: settings),
     .executableTarget(name: "paxos-raw", path: "paxos-raw"),
     .target(name: "CountAllocations", path: "CountAllocations"),
     .executableTarget(

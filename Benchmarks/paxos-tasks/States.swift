@@ -1,105 +1,118 @@
 import CycladesReplicated
 import CycladesReplication
 
-/// Holds the last command and answers OK, like the machine of paxos-replica.
-struct LastValue: StateMachine {
-  private var value = Reply()
+// One state with three encodings of its commands: by hand, by the macro, and by Codable.
 
-  mutating func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    value.removeAll()
-    value.append(command)
-    reply.append("+OK\r\n")
+/// The work that every machine does.
+typealias Accounts = [String: Int]
+
+extension Accounts {
+  mutating func open(_ name: String, deposit: Int) -> Int {
+    self[name] = deposit
+    return deposit
   }
 
-  func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {}
-
-  func snapshot() -> any SnapshotSource { WholeSnapshot(value.bytes) }
-
-  mutating func restore(_ part: RawSpan) throws {
-    value.removeAll()
-    value.append(part)
+  mutating func transfer(from: String, to: String, amount: Int) -> Int {
+    self[to, default: 0] &+= amount
+    self[from, default: 0] &-= amount
+    return amount
   }
 }
 
-/// A command of three fields.
-struct Transfer: Codable {
-  var from: String
-  var to: String
-  var amount: Int
+func payer(_ number: Int) -> String { number & 1 == 0 ? "alice" : "bob" }
+
+protocol Bank: ReplicatedState, Codable where Output == Int {
+  var accounts: Accounts { get }
+  static func transfer(_ number: Int) -> Command
 }
 
-/// A hand-written encoding: `i64 amount, u8 size, from, to`.
-extension Transfer {
-  func encode(into bytes: inout Reply) {
-    bytes.append(littleEndian: amount)
-    bytes.append(UInt8(from.utf8.count))
-    bytes.append(contentsOf: from.utf8)
-    bytes.append(contentsOf: to.utf8)
+struct CodableBank: Bank {
+  enum Command: Codable {
+    case open(String, deposit: Int)
+    case transfer(from: String, to: String, amount: Int)
   }
 
-  var bytes: [UInt8] {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(9 + from.utf8.count + to.utf8.count)
-    for index in 0..<8 { bytes.append(UInt8(truncatingIfNeeded: amount >> (8 * index))) }
-    bytes.append(UInt8(from.utf8.count))
-    bytes.append(contentsOf: from.utf8)
-    bytes.append(contentsOf: to.utf8)
-    return bytes
+  var accounts = Accounts()
+
+  static func transfer(_ number: Int) -> Command {
+    .transfer(from: payer(number), to: "carol", amount: number)
   }
 
-  init(_ bytes: RawSpan) {
-    let end = 9 + Int(bytes.littleEndianInteger(at: 8, as: UInt8.self) ?? 0)
-    amount = bytes.littleEndianInteger() ?? 0
-    (from, to) = unsafe bytes.withUnsafeBytes {
-      unsafe (
-        String(decoding: $0[9..<end], as: UTF8.self), String(decoding: $0[end...], as: UTF8.self)
-      )
+  mutating func apply(_ command: Command, _ context: ApplyContext) -> Int {
+    switch command {
+    case .open(let name, let deposit): accounts.open(name, deposit: deposit)
+    case .transfer(let from, let to, let amount):
+      accounts.transfer(from: from, to: to, amount: amount)
     }
   }
 }
 
-/// A state with the default, Codable encoding.
-struct Accounts: ReplicatedState, Codable {
-  var balances: [String: Int] = [:]
-
-  mutating func apply(_ transfer: Transfer, _ context: ApplyContext) -> Int {
-    balances[transfer.to, default: 0] += transfer.amount
-    let balance = balances[transfer.from, default: 0] - transfer.amount
-    balances[transfer.from] = balance
-    return balance
+@FastCodable struct MacroBank: Bank {
+  @FastCodable enum Command {
+    case open(String, deposit: Int)
+    case transfer(from: String, to: String, amount: Int)
   }
-}
 
-/// The same state with a hand-written codec for its commands.
-struct AccountsWithCodec: ReplicatedState, Codable {
   var accounts = Accounts()
 
-  static let commandCodec = StateCodec<Transfer> {
-    $0.encode(into: &$1)
-  } decode: {
-    Transfer($0)
+  static func transfer(_ number: Int) -> Command {
+    .transfer(from: payer(number), to: "carol", amount: number)
   }
 
-  mutating func apply(_ transfer: Transfer, _ context: ApplyContext) -> Int {
-    accounts.apply(transfer, context)
+  mutating func apply(_ command: Command, _ context: ApplyContext) -> Int {
+    switch command {
+    case .open(let name, let deposit): accounts.open(name, deposit: deposit)
+    case .transfer(let from, let to, let amount):
+      accounts.transfer(from: from, to: to, amount: amount)
+    }
   }
 }
 
-/// The same state as a machine of bytes.
-struct AccountsInBytes: StateMachine {
+/// A command is `i64 amount, u8 size, from, to`, and a query is the name of an account.
+struct BytesBank: StateMachine {
   private var accounts = Accounts()
 
-  mutating func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    reply.append(littleEndian: accounts.apply(Transfer(command), context))
+  static func withTransfer<Value>(_ number: Int, _ body: (RawSpan) -> Value) -> Value {
+    unsafe withUnsafeTemporaryAllocation(byteCount: 64, alignment: 8) { bytes in
+      var end = 9
+      func append(_ name: consuming String) {
+        name.withUTF8 {
+          unsafe (bytes.baseAddress! + end).copyMemory(from: $0.baseAddress!, byteCount: $0.count)
+          end += $0.count
+        }
+      }
+      unsafe bytes.storeBytes(of: number, as: Int.self)
+      append(payer(number))
+      unsafe bytes[8] = UInt8(end - 9)
+      append("carol")
+      return unsafe body(bytes.bytes.extracting(first: end))
+    }
   }
 
-  func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {}
+  static func transfer(_ number: Int) -> [UInt8] { withTransfer(number) { [UInt8](copying: $0) } }
+
+  private static func string(_ bytes: RawSpan) -> String {
+    unsafe bytes.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
+  }
+
+  mutating func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    let end = 9 + Int(command.littleEndianInteger(at: 8, as: UInt8.self) ?? 0)
+    let result = accounts.transfer(
+      from: Self.string(command.extracting(9..<end)),
+      to: Self.string(command.extracting(droppingFirst: end)),
+      amount: command.littleEndianInteger() ?? 0)
+    reply.append(littleEndian: result)
+  }
+
+  func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
+    reply.append(littleEndian: accounts[Self.string(query)] ?? 0)
+  }
 
   func snapshot() -> any SnapshotSource {
-    WholeSnapshot((try? Accounts.stateCodec.encode(accounts)) ?? [])
+    WholeSnapshot((try? StateCodec.codable().encode(accounts)) ?? [])
   }
 
   mutating func restore(_ part: RawSpan) throws {
-    accounts = try Accounts.stateCodec.decode([UInt8](copying: part))
+    accounts = try StateCodec.codable().decode([UInt8](copying: part))
   }
 }

@@ -1,12 +1,9 @@
-// paxos-tasks: one replica of a group of three, with an app's tasks in the same process, for
-// bench-paxos.
+// paxos-tasks: one replica of a group of three, with an app's load in the same process.
 //
-//   paxos-tasks KIND ID FOLDER PEER-PORTS TASKS
+//   paxos-tasks callbacks|bytes|macro|codable|dictionary|tree ID FOLDER PEER-PORTS
 //
-// KIND is `value` (64 bytes through Replica.propose), `bytes` (three fields, encoded by hand),
-// `typed` (the same fields through Replicated.propose and Codable) or `codec` (with a hand-written
-// codec instead). For each line of its input, which is a number of commands, it prints a line: the
-// commands per second if it leads, and 0 otherwise.
+// Each line of its input has a path and a count, and is answered with the count per second. The line
+// `leader` is answered with the leader's ID, or 0. The last two kinds are those of LargeState.swift.
 
 import CycladesPaxos
 import CycladesReplicated
@@ -15,65 +12,102 @@ import CycladesTransport
 import Glibc
 import Logging
 
-func transfer(_ number: Int) -> Transfer {
-  Transfer(from: number & 1 == 0 ? "alice" : "bob", to: "carol", amount: number)
+let (inFlight, batchSize) = (4096, 16)
+
+/// How commands reach a replica.
+enum Path: String {
+  case callbacks, reactor, batches, tasks, reads
+
+  /// Runs `count` commands. `body` makes a number of calls, one at a time.
+  func run(
+    _ count: Int, _ executor: any TaskExecutor,
+    _ body: @escaping @Sendable (Int) async throws -> Void
+  ) async throws {
+    try await withThrowingDiscardingTaskGroup { group in
+      for _ in 0..<inFlight / (self == .batches ? batchSize : 1) {
+        group.addTask(executorPreference: self == .reactor ? executor : nil) {
+          try await body(count / inFlight)
+        }
+      }
+    }
+  }
 }
 
 /// A running replica.
 struct Subject {
-  /// Proposes a number of commands, one at a time.
-  let propose: @Sendable (Int) async throws -> Void
-  let leads: () async -> Bool
-  let stop: () async -> Void
+  let run: @Sendable (Path, _ count: Int) async throws -> Void
+  let leader: @Sendable () async throws -> NodeID?
 
-  static func start(_ kind: String, node: NodeID, folder: String, ports: [UInt16]) async throws
-    -> Subject
-  {
-    var logger = Logger(label: "paxos-tasks", factory: StreamLogHandler.standardError(label:))
-    logger.logLevel = .warning
-    let peers = Dictionary(
-      uniqueKeysWithValues: ports.enumerated().map {
-        (NodeID(UInt32($0.offset + 1)), SocketAddress.loopback(port: $0.element))
-      })
-    func typed<State: ReplicatedState>(_ state: State) async throws -> Subject
-    where State.Command == Transfer {
-      var configuration = ReplicatedConfiguration(
-        cluster: "bench", node: node, peers: peers.mapValues(\.description), directory: folder)
-      configuration.logger = logger
-      let replica = try await Replicated.start(state, configuration)
-      return Subject(
-        propose: { for number in 0..<$0 { try await replica.propose(transfer(number)) } },
-        leads: { await replica.leaders.first { _ in true } == node }, stop: replica.stop)
-    }
-    if kind == "typed" { return try await typed(Accounts()) }
-    if kind == "codec" { return try await typed(AccountsWithCodec()) }
-    let configuration = ReplicaConfiguration(
-      cluster: "bench", node: node, peers: peers, directory: folder)
-    let isValue = kind == "value"
-    let replica = try await Replica.start(configuration, logger: logger) {
-      if isValue { return LastValue() }
-      return AccountsInBytes()
-    }
-    return Subject(
-      propose: { count in
-        let value = [UInt8](repeating: 0x76, count: 64)
-        for number in 0..<count {
-          _ = try await replica.propose(isValue ? value : transfer(number).bytes)
+  static func bytes(_ replica: Replica) -> Subject {
+    Subject { path, count in
+      switch path {
+      case .reads:
+        try await path.run(count, replica.executor) { calls in
+          let query = Array("bob".utf8)
+          for _ in 0..<calls { _ = try await replica.read(query, from: .here) }
         }
-      }, leads: { await replica.status()?.role == .leader }, stop: replica.stop)
-  }
-
-  /// Commands per second, while each task proposes its share of `count`, one at a time.
-  func measure(count: Int, tasks: Int) async throws -> Double {
-    let share = max(1, count / tasks)
-    let elapsed = try await ContinuousClock().measure {
-      try await withThrowingDiscardingTaskGroup { group in
-        for _ in 0..<tasks {
-          group.addTask { [propose] in try await propose(share) }
+      case .batches:
+        try await path.run(count, replica.executor) { calls in
+          for number in 0..<calls {
+            var batch = ProposalBatch(expecting: batchSize)
+            for offset in 0..<batchSize {
+              BytesBank.withTransfer(number + offset) { batch.append($0) }
+            }
+            for result in try await replica.propose(contentsOf: batch, decode: amount) {
+              _ = try result.get()
+            }
+          }
+        }
+      default:
+        try await path.run(count, replica.executor) { calls in
+          for number in 0..<calls {
+            _ = try await replica.propose(BytesBank.transfer(number), decode: amount)
+          }
         }
       }
+    } leader: {
+      await replica.status()?.leader
     }
-    return Double(share * tasks) / (elapsed / .seconds(1))
+  }
+
+  private static func amount(in reply: RawSpan) -> Int { reply.littleEndianInteger()! }
+
+  static func typed<State: Bank>(_ replica: Replicated<State>) -> Subject {
+    Subject { path, count in
+      switch path {
+      case .reads:
+        try await path.run(count, replica.executor) { calls in
+          for _ in 0..<calls { _ = try await replica.read { $0.accounts["bob"] } }
+        }
+      case .batches:
+        try await path.run(count, replica.executor) { calls in
+          for number in 0..<calls {
+            let commands = (0..<batchSize).lazy.map { State.transfer(number + $0) }
+            for result in try await replica.propose(contentsOf: commands) { _ = try result.get() }
+          }
+        }
+      default:
+        try await path.run(count, replica.executor) { calls in
+          for number in 0..<calls { try await replica.propose(State.transfer(number)) }
+        }
+      }
+    } leader: {
+      await replica.leader
+    }
+  }
+}
+
+extension Replicated {
+  var leader: NodeID? { get async { await leaders.first { _ in true } ?? nil } }
+}
+
+/// Answers each line of the input, until it ends.
+@MainActor func answerLines(_ answer: (_ verb: String, _ count: Int) async throws -> Any)
+  async rethrows
+{
+  while let words = readLine()?.split(separator: " ") {
+    print(try await answer(String(words[0]), Int(words.last!) ?? 0))
+    fflush(nil)
   }
 }
 
@@ -81,20 +115,35 @@ struct Subject {
 struct PaxosTasks {
   static func main() async throws {
     let arguments = CommandLine.arguments
-    guard arguments.count == 6, ["value", "bytes", "typed", "codec"].contains(arguments[1]),
-      let id = UInt32(arguments[2]), let tasks = Int(arguments[5]), tasks > 0
-    else {
+    guard arguments.count == 5, let id = UInt32(arguments[2]) else {
       print("usage: see the head of Tasks.swift")
       exit(64)
     }
-    let subject = try await Subject.start(
-      arguments[1], node: NodeID(id), folder: arguments[3],
-      ports: arguments[4].split(separator: ",").compactMap { UInt16($0) })
-    while let count = readLine().flatMap({ Int($0) }) {
-      let rate = await subject.leads() ? try await subject.measure(count: count, tasks: tasks) : 0
-      print(rate)
-      fflush(nil)
+    var logger = Logger(label: "paxos-tasks", factory: StreamLogHandler.standardError(label:))
+    logger.logLevel = .warning
+    let ports = arguments[4].split(separator: ",").compactMap { UInt16($0) }
+    let peers = Dictionary(
+      uniqueKeysWithValues: zip(1..., ports).map { (NodeID($0), SocketAddress.loopback(port: $1)) })
+    let plain = ReplicaConfiguration(
+      cluster: "bench", node: NodeID(id), peers: peers, directory: arguments[3])
+    var typed = ReplicatedConfiguration(
+      cluster: "bench", node: plain.node, peers: peers.mapValues(\.description),
+      directory: plain.directory)
+    typed.logger = logger
+    let subject: Subject
+    switch arguments[1] {
+    case "dictionary": return try await Users<[String: User]>.serve(typed)
+    case "tree": return try await Users<TreeDictionary<String, User>>.serve(typed)
+    case "callbacks": subject = try Callbacks.start(plain, logger: logger)
+    case "macro": subject = .typed(try await Replicated.start(MacroBank(), typed))
+    case "codable": subject = .typed(try await Replicated.start(CodableBank(), typed))
+    default: subject = .bytes(try await Replica.start(plain, logger: logger) { BytesBank() })
     }
-    await subject.stop()
+    try await answerLines { verb, count in
+      guard let path = Path(rawValue: verb) else { return try await subject.leader() ?? 0 }
+      let start = ContinuousClock.now
+      try await subject.run(path, count)
+      return Double(count) / (start.duration(to: .now) / .seconds(1))
+    }
   }
 }

@@ -13,6 +13,7 @@ from pathlib import Path
 import library_parts
 import report
 import store_parts
+import swift_parts
 import tables
 from command import positive, run_main
 from figures import RATIO, Figure, Run, distinct, read_run
@@ -32,11 +33,14 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "ring": (library_parts.ring, "Lookups of hashed keys, with 256 virtual nodes each."),
     "transport": (library_parts.transport, "Echo servers, with one message in flight on each connection."),
     "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
+    "propose": (swift_parts.ladder, "Three durable replicas, with 4,096 transfers or reads in flight at the leader."),
+    "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
         "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
     ),
+    "typed": (swift_parts.typed_jobs, "A job with @FastCodable beside the built-in one, on TPC-H's lineitem as CSV."),
 }
 
 
@@ -51,6 +55,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--pairs", "--rounds", type=positive(int), default=5, help="turns of each server (%(default)s)")
     parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
     parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
+    parser.add_argument("--commands", type=positive(int), help="commands in a turn of the part propose")
+    parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
     parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
     parser.add_argument(
         "--output",
@@ -89,6 +95,8 @@ def measure(options: argparse.Namespace) -> Run:
             options.seconds,
             distinct(options.loads),
             options.restart_keys,
+            options.commands,
+            options.baseline_client,
         )
         run, started, parts = Run(context(setup), [], []), time.monotonic(), distinct(options.only)
         for index, part in enumerate(parts, 1):
@@ -96,7 +104,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            run.targets = store_parts.targets(run.figures)
+            run.targets = store_parts.targets(run.figures) + swift_parts.targets(run.figures)
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
         note(f"measured in {time.monotonic() - started:.0f} s")

@@ -81,13 +81,18 @@ def paxos(setup: Setup) -> list[Figure]:
 
 def client(setup: Setup) -> list[Figure]:
     connections, pipeline = 50, 16
-    tasks = connections * pipeline
+    tasks, own = connections * pipeline, setup.programs / "store-client"
+    clients: list[tuple[str, Path, list[str]]] = [
+        ("StoreClient", own, []),
+        ("on its reactor", own, ["reactor"]),
+        ("batches of 16", own, ["batches"]),
+    ]
+    if setup.baseline_client:
+        clients.append(("baseline", setup.baseline_client.resolve(), []))
     with running(setup.scratch, Cluster(setup.cyclades, ONE_NODE)) as (store,):
 
-        def drive(command: str, count: int) -> float:
-            return float(
-                output_of(setup.programs / "store-client", f"127.0.0.1:{store.port}", command, tasks, count, 64)
-            )
+        def drive(program: Path, mode: list[str], command: str, count: int) -> float:
+            return float(output_of(program, f"127.0.0.1:{store.port}", command, tasks, count, 64, *mode))
 
         figures = []
         for command in ("set", "get"):
@@ -97,7 +102,7 @@ def client(setup: Setup) -> list[Figure]:
                     store.pids(),
                     partial(_redis_benchmark, store.port, command, connections, pipeline),
                 ),
-                Contender("StoreClient", store.pids(), partial(drive, command)),
+                *(Contender(name, store.pids(), partial(drive, path, mode, command)) for name, path, mode in clients),
             ]
             figures += compare(setup, "client", command.upper(), contenders, tasks)
         return figures

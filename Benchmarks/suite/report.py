@@ -13,7 +13,10 @@ from matplotlib.patches import Patch
 # Okabe and Ito's colours, which most colour-blind readers can tell apart.
 OWN_COLOURS = ("#0072b2", "#e69f00", "#009e73")
 PEER_COLOURS = ("#666666", "#999999", "#c4c4c4")
-OWN_NAMES = ("Cyclades", "StoreClient", "one node", "three replicas", "16 shards")
+OWN_NAMES = (
+    *("Cyclades", "one node", "three replicas", "16 shards", "StoreClient", "on its reactor", "batches"),
+    *("bytes", "macro", "Codable", "TreeDictionary", "typed job"),
+)
 
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #222; background: #fff; max-width: 1100px; margin: 2em auto; padding: 0 1em }

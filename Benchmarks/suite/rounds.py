@@ -26,6 +26,10 @@ class Setup:
     turn_seconds: float
     loads: Sequence[str]
     restart_keys: int
+    # The commands in each turn of the ladder, in place of its time.
+    commands: int | None = None
+    # A store-client of another build.
+    baseline_client: Path | None = None
 
 
 @dataclass(frozen=True)
@@ -74,11 +78,13 @@ def summary(part: str, workload: str, system: str, metric: str, values: Sequence
     return Figure(part, workload, system, metric, statistics.median(values), process, min(values), max(values))
 
 
-def compare(setup: Setup, part: str, workload: str, contenders: Sequence[Contender], in_flight: int) -> list[Figure]:
+def compare(
+    setup: Setup, part: str, workload: str, contenders: Sequence[Contender], in_flight: int, work: int | None = None
+) -> list[Figure]:
     """Rates, CPU times, and the ratios to the first contender within each round. All get the same work."""
     count = max(500, 20 * in_flight)
     warm_rates = [_turn(contender, count)[0] for contender in contenders]
-    count = in_flight * max(4, int(statistics.harmonic_mean(warm_rates) * setup.turn_seconds / in_flight))
+    count = in_flight * max(4, int((work or statistics.harmonic_mean(warm_rates) * setup.turn_seconds) / in_flight))
     turns: dict[str, list[tuple[float, dict[str, float]]]] = {contender.name: [] for contender in contenders}
     for index in range(setup.rounds):
         for contender in contenders if index % 2 == 0 else reversed(contenders):

@@ -1,0 +1,211 @@
+"""What the Swift API costs: the ladder from C to plain tasks, large states, and typed jobs."""
+
+import contextlib
+import csv
+import json
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from decimal import Decimal
+from functools import partial
+from pathlib import Path
+
+import bench_paxos
+from figures import CPU, RATE, RATIO, SECONDS, Figure, Target
+from rounds import Contender, Setup, compare, cpu_seconds, output_of, settle, summary
+from servers import Failure, free_ports, redis_benchmark
+
+IN_FLIGHT = 4096
+PATHS = {
+    "callbacks": "ReplicaHost callbacks",
+    "reactor": "tasks on the reactor",
+    "batches": "batches of 16",
+    "tasks": "ordinary tasks",
+    "reads": "reads from ordinary tasks",
+}
+ENCODINGS = {"bytes": "bytes", "macro": "macro", "codable": "Codable enum"}
+TABLES = {"tree": "TreeDictionary", "dictionary": "Dictionary"}
+SMALL, LARGE = 100_000, 1_000_000
+WAIT, WATCHED = "longest write during snapshots, ms", "longest write with a subscriber, ms"
+PEAK, ELECTIONS, SNAPSHOT_CPU = "peak memory over heap", "elections", "CPU seconds per snapshot"
+
+
+class Node:
+    """A paxos-tasks process."""
+
+    def __init__(self, process: "subprocess.Popen[str]") -> None:
+        self._process = process
+        self.pid = process.pid
+
+    def ask(self, verb: str, count: int = 0) -> float:
+        assert self._process.stdin and self._process.stdout
+        print(verb, count, file=self._process.stdin, flush=True)
+        if line := self._process.stdout.readline():
+            return float(line)
+        raise Failure(f"paxos-tasks has exited during '{verb}'")
+
+    def memory(self, field: str) -> int:
+        return int(re.findall(rf"{field}:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0])
+
+
+@contextlib.contextmanager
+def group(setup: Setup, kind: str) -> Iterator[list[Node]]:
+    """Three replicas, with the leader first."""
+    base = free_ports(3)
+    ports = ",".join(str(base + index) for index in range(3))
+    with contextlib.ExitStack() as cleanup:
+        folder, nodes = cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch)), []
+        for node in "123":
+            command = [str(setup.programs / "paxos-tasks"), kind, node, f"{folder}/{node}", ports]
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            cleanup.enter_context(process)
+            cleanup.callback(process.kill)
+            nodes.append(Node(process))
+        deadline = time.monotonic() + 30
+        while not (leader := int(nodes[0].ask("leader"))):
+            if time.monotonic() > deadline:
+                raise Failure("the replicas elect no leader")
+            time.sleep(0.05)
+        yield [nodes.pop(leader - 1), *nodes]
+
+
+def ladder(setup: Setup) -> list[Figure]:
+    with contextlib.ExitStack() as cleanup:
+        floor = bench_paxos.Floor(tempfile.mkdtemp(dir=setup.scratch))
+        cleanup.callback(floor.stop)
+        floor.start(str(setup.programs / "paxos-raw"), latencies=1)
+        contenders = [
+            Contender(
+                "C, without a protocol or a state|bytes",
+                {str(index): member.process.pid for index, member in enumerate(floor.members)},
+                lambda count: float(redis_benchmark(floor.port, "set", 64, IN_FLIGHT // 64, count)["rate"]),
+            )
+        ]
+        groups = {kind: cleanup.enter_context(group(setup, kind)) for kind in ("callbacks", *ENCODINGS)}
+        for path, title in PATHS.items():
+            for kind in ["callbacks"] if path == "callbacks" else list(ENCODINGS):
+                pids = {str(index): node.pid for index, node in enumerate(groups[kind])}
+                name = f"{title}|{ENCODINGS.get(kind, 'bytes')}"
+                contenders.append(Contender(name, pids, partial(groups[kind][0].ask, path)))
+        measured = compare(setup, "propose", "", contenders, IN_FLIGHT, setup.commands)
+    figures = []
+    for contender in contenders:
+        path, encoding = contender.name.split("|")
+        own = [figure for figure in measured if figure.system == contender.name]
+        cpu = sum(figure.value for figure in own if figure.process in contender.pids)
+        figures.append(Figure("propose", path, encoding, CPU, cpu, "all replicas"))
+        figures += [Figure("propose", path, encoding, RATE, f.value, "", f.low, f.high) for f in own if f.metric == RATE]
+    return figures
+
+
+def _large_state(setup: Setup, kind: str, count: int) -> dict[str, list[float]]:
+    with group(setup, kind) as nodes:
+        leader, pids = nodes[0], [node.pid for node in nodes]
+        first, term = leader.ask("leader"), leader.ask("term")
+        leader.ask("fill", count)
+        # The replicas take turns to digest the state, with pauses between them.
+        settle(pids, interval=1)
+        heaps = [node.memory("RssAnon") for node in nodes]
+        figures: dict[str, list[float]] = {SNAPSHOT_CPU: []}
+        leader.ask("write", count)
+        time.sleep(0.1)
+        for node in nodes:
+            before = cpu_seconds(node.pid)
+            node.ask("snapshot")
+            figures[SNAPSHOT_CPU].append(cpu_seconds(node.pid) - before)
+        figures[WAIT] = [1000 * leader.ask("end")]
+        figures[PEAK] = [max(node.memory("VmHWM") / heap for node, heap in zip(nodes, heaps, strict=True))]
+        is_same = len({node.ask("leader") for node in nodes} | {first}) == 1 and leader.ask("term") == term
+        figures[ELECTIONS] = [0 if is_same else 1]
+        leader.ask("watch")
+        leader.ask("write", count)
+        time.sleep(1)
+        return figures | {WATCHED: [1000 * leader.ask("end")]}
+
+
+def large_states(setup: Setup) -> list[Figure]:
+    return [
+        summary("state", f"{count:,} entries", name, metric, values)
+        for kind, name in TABLES.items()
+        for count in (SMALL, LARGE)
+        for metric, values in _large_state(setup, kind, count).items()
+    ]
+
+
+def _totals(folder: Path, is_typed: bool) -> list[tuple[int, ...]]:
+    """The count, quantity and cents of each group."""
+    lines = [line for part in folder.glob("part-*") for line in part.read_text().splitlines()]
+    if is_typed:
+        values = (json.loads(line)["value"] for line in lines)
+        return sorted((value["count"], value["quantity"], value["cents"]) for value in values)
+    rows = (row[-3:] for row in csv.reader(lines) if row[-3].isdigit())
+    return sorted((int(count), int(quantity), int(Decimal(price) * 100)) for count, quantity, price in rows)
+
+
+def typed_jobs(setup: Setup) -> list[Figure]:
+    output_of(setup.tools / "bench/bin/tpchgen-cli", "csv", "--tables", "lineitem", "--output-dir", setup.scratch)
+    source, output, figures = setup.scratch / "lineitem.csv", setup.scratch / "groups", []
+    for name, columns in (("flags", "l_returnflag,l_linestatus"), ("parts", "l_partkey")):
+        commands: dict[str, list[object]] = {
+            "groupby": [
+                *(setup.cyclades, "mapreduce", "groupby", "--by", columns, "--input", source, "--output", output),
+                *("--count", "--sum", "l_quantity", "--sum", "l_extendedprice", "--threads", 2, "--no-sync"),
+            ],
+            "typed job": [setup.programs / "mapreduce-jobs", f"typed-{name}", 0, 4096, output, source],
+        }
+        seconds: dict[str, list[float]] = {system: [] for system in commands}
+        totals = {}
+        for _ in range(setup.rounds):
+            for system, command in commands.items():
+                started = time.monotonic()
+                output_of(*command)
+                seconds[system].append(time.monotonic() - started)
+                if system not in totals:
+                    totals[system] = _totals(output, is_typed=system != "groupby")
+                shutil.rmtree(output)
+        if not totals["groupby"] or totals["groupby"] != totals["typed job"]:
+            raise Failure(f"the typed job and groupby give different totals by {columns}")
+        workload = f"{len(totals['groupby']):,} groups"
+        figures += [summary("typed", workload, system, SECONDS, own) for system, own in seconds.items()]
+        ratios = [built_in / typed for built_in, typed in zip(*seconds.values(), strict=True)]
+        figures.append(summary("typed", workload, "typed job", RATIO, ratios))
+    source.unlink()
+    return figures
+
+
+def targets(figures: list[Figure]) -> list[Target]:
+    """The targets of the Swift API, as far as their figures were measured."""
+    values = {(f.part, f.workload, f.system, f.metric): f.value for f in figures}
+    parts, found = {figure.part for figure in figures}, []
+
+    def cpu(path: str, encoding: str) -> float:
+        return values["propose", PATHS[path], ENCODINGS[encoding], CPU]
+
+    def state(metric: str, count: int = LARGE) -> float:
+        return values["state", f"{count:,} entries", TABLES["tree"], metric]
+
+    if "propose" in parts:
+        for path, bound in (("reactor", 0.6), ("batches", 0.75)):
+            found.append(Target(f"{PATHS[path]}, against callbacks", cpu("callbacks", "bytes") / cpu(path, "bytes"), bound))
+        rows = [(path, "macro", 0.85) for path in ("reactor", "batches", "tasks")]
+        for path, encoding, bound in [*rows, ("tasks", "codable", 0.45), ("reads", "codable", 0.8)]:
+            name = f"{PATHS[path]}: {ENCODINGS[encoding]}, against bytes"
+            found.append(Target(name, cpu(path, "bytes") / cpu(path, encoding), bound))
+    if "state" in parts:
+        found += [Target(f"TreeDictionary: {m}", state(m), most, False) for m, most in ((WAIT, 100), (PEAK, 2), (ELECTIONS, 0))]
+        growth = state(SNAPSHOT_CPU) / state(SNAPSHOT_CPU, SMALL)
+        found.append(Target("TreeDictionary: CPU for ten times the entries", growth, 12, False))
+    for (part, workload, system, metric), value in values.items():
+        if (part, metric) == ("typed", RATIO):
+            found.append(Target(f"typed job: {workload}", value, 0.5))
+        elif (part, metric) == ("client", RATIO) and system in ("on its reactor", "batches of 16"):
+            found.append(Target(f"StoreClient, {system}: {workload}", value, 0.9))
+        elif (part, system, metric) == ("client", "baseline", RATE):
+            ratio = values[part, workload, "StoreClient", RATE] / value
+            found.append(Target(f"StoreClient, against the baseline: {workload}", ratio, 1.3))
+        elif (part, system, metric) == ("transport", "Cyclades, async", RATE) and workload.startswith("64 B"):
+            found.append(Target("async echo, against handlers", value / values[part, workload, "Cyclades", RATE], 0.9))
+    return found
