@@ -45,7 +45,8 @@ extension ServerCommands {
       guard Command.accessCategories.contains(category) else {
         throw .other("ERR Unknown category '\(category.prefix(128))'")
       }
-      let names = Command.all.filter { $0.accessCategories.contains(category) }.map(\.name)
+      let containers = Command.all.filter { category == "slow" && !$0.subcommands.isEmpty }
+      let names = containers.map(\.name) + Command.accessNames(in: category)
       reply.appendArray(names.count)
       for name in names { reply.appendBulk(name) }
     case "DRYRUN" where count > 3: try dryRun(client, arguments, &reply)

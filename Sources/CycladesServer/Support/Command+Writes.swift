@@ -1,8 +1,6 @@
 import CycladesStore
 
 extension Command {
-  /// The subcommands of FUNCTION that change the libraries.
-  static let functionWrites: Set<String> = ["delete", "flush", "load", "restore"]
 
   /// Whether CLIENT PAUSE WRITE holds a request back: it may change data, or Redis would replicate
   /// it.

@@ -38,11 +38,13 @@ struct CommandSyntax: Sendable {
     guard arguments.count == 1, !arguments[0].isOptional,
       case .oneOf(let choices) = arguments[0].kind
     else { return [] }
-    return choices.compactMap { choice in
+    let names: [String] = choices.compactMap { choice in
       if let token = choice.token { return token.lowercased() }
       guard case .block(let parts) = choice.kind else { return nil }
       return parts.first?.token?.lowercased()
     }
+    // REPLICAOF takes `NO ONE` or an address.
+    return names.count == choices.count ? names : []
   }
 
   /// Reads a line of the command table, which must be well-formed.

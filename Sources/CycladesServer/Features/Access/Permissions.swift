@@ -94,30 +94,19 @@ final class Permissions: Sendable {
   let forScripts: [ScriptPermissions.Selector]
 
   /// All names that can be allowed.
-  private static let allNames = Set(Command.all.flatMap(names))
+  private static let allNames = Set(Command.all.flatMap(\.accessNames))
 
-  private static func names(of command: Command) -> [String] {
-    let subcommands = command.subcommands
-    return subcommands.isEmpty ? [command.name] : subcommands.map { "\(command.name)|\($0)" }
-  }
-
-  /// The subcommands in `@admin` and `@dangerous` whose parent commands are mostly harmless.
-  private static let dangerous: Set<String> = [
-    "acl|deluser", "acl|dryrun", "acl|getuser", "acl|list", "acl|load", "acl|log", "acl|save",
-    "acl|setuser", "acl|users", "sentinel|failover",
-    "client|kill", "client|list", "client|no-evict",
-    "client|pause", "client|unblock", "client|unpause",
-    "config|rewrite", "latency|doctor", "latency|graph", "config|get", "config|resetstat",
-    "config|set", "cyclades|export", "cyclades|nodes",
-    "latency|histogram", "latency|history", "latency|latest", "latency|reset", "slowlog|get",
-    "slowlog|len", "slowlog|reset",
-  ]
-
-  /// The subcommands in `@write` whose parent command mostly reads.
-  private static let writing = Command.functionWrites.map { "function|\($0)" }
-
-  /// Commands of Redis that this server lacks. Rules that were written for Redis name them.
-  private static let foreign: Set<String> = ["pfdebug", "pfselftest", "restore-asking"]
+  /// Commands and categories of Redis and Valkey that this server lacks, and that their rules name.
+  private static let foreign = Set(
+    """
+    pfdebug pfselftest restore-asking clusterscan client|capa client|import-source script|show
+    commandlog commandlog|get commandlog|help commandlog|len commandlog|reset cluster|addslots
+    cluster|addslotsrange cluster|bumpepoch cluster|cancelslotmigrations cluster|delslots
+    cluster|delslotsrange cluster|failover cluster|flushslot cluster|flushslots cluster|forget
+    cluster|getslotmigrations cluster|meet cluster|migrateslots cluster|replicate cluster|reset
+    cluster|set-config-epoch cluster|setslot cluster|syncslots
+    @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
+    """.split(whereSeparator: \.isWhitespace).map(String.init))
 
   // MARK: - Parsing
 
@@ -145,29 +134,22 @@ final class Permissions: Sendable {
   static func names(in rule: String) -> Set<String>? {
     let name = String(rule.dropFirst())
     if name == "@all" { return allNames }
+    if foreign.contains(name) { return [] }
     if name.hasPrefix("@") { return categories[String(name.dropFirst())] }
-    if allNames.contains(name) { return [name] }
-    let subcommands = allNames.filter { $0.hasPrefix(name + "|") }
-    if !subcommands.isEmpty { return subcommands }
+    let known = allNames.filter { $0 == name || $0.hasPrefix(name + "|") }
+    if !known.isEmpty { return known }
     // As in `+select|1`, a command without subcommands may be allowed with one first argument.
     let parts = name.split(separator: "|", omittingEmptySubsequences: false)
     if rule.hasPrefix("+"), parts.count == 2, allNames.contains(String(parts[0])), !parts[1].isEmpty
     {
       return [name]
     }
-    return foreign.contains(name) ? [] : nil
+    return nil
   }
 
   /// The names in each category.
-  private static let categories: [String: Set<String>] = {
-    var all = Dictionary(uniqueKeysWithValues: Command.accessCategories.map { ($0, Set<String>()) })
-    for command in Command.all {
-      for category in command.accessCategories { all[category]?.formUnion(names(of: command)) }
-    }
-    for category in ["admin", "dangerous"] { all[category]?.formUnion(dangerous) }
-    all["write"]?.formUnion(writing)
-    return all
-  }()
+  private static let categories = Dictionary(
+    uniqueKeysWithValues: Command.accessCategories.map { ($0, Set(Command.accessNames(in: $0))) })
 
   private init(_ selector: UserRules.Selector, selectors: [Permissions]) {
     let names = Self.names(of: selector)
@@ -192,14 +174,16 @@ final class Permissions: Sendable {
     var uses = [[Command.KeyUse]](repeating: [], count: count)
     for command in Command.all {
       // Any user may authenticate as another.
-      codes[Int(command.code)] = names.contains(command.name) || command.flags.contains(.noAuth)
+      codes[Int(command.code)] =
+        names.contains(command.name) && names.isSuperset(of: command.accessNames)
+        || command.flags.contains(.noAuth)
       uses[Int(command.code)] = command.keyUses
     }
     (self.codes, self.uses) = (codes, uses)
     // SORT and KEYS are `@dangerous` only for their cost, which a script's step budget bounds.
     let missing = Command.all.filter { command in
       command.isForScripts && !command.accessCategories.contains("dangerous")
-        && !names.isSuperset(of: Self.names(of: command))
+        && !names.isSuperset(of: command.accessNames)
     }
     scriptRefusal = missing.first.map { .script($0.name) }
     readingScriptRefusal = missing.first(where: \.isReadOnly).map { .script($0.name) }
@@ -277,10 +261,12 @@ final class Permissions: Sendable {
 
   /// The name of the forbidden command or subcommand; `nil` if it is allowed.
   private func refusedName(of command: Command, _ arguments: borrowing Arguments) -> String? {
-    guard arguments.count > 1 else { return command.name }
+    guard arguments.count > 1 else { return names.contains(command.name) ? nil : command.name }
     let subcommand = String(decoding: arguments.shortened(1, to: 128), as: UTF8.self).lowercased()
     let name = "\(command.name)|\(subcommand)"
-    if command.subcommands.isEmpty { return names.contains(name) ? nil : command.name }
+    if command.subcommands.isEmpty, !Self.allNames.contains(name) {
+      return names.contains(name) ? nil : command.name
+    }
     // These only wrap another command, which is checked by itself.
     let isEnvelope = ["cyclades|once", "cyclades|session", "cyclades|all", "cyclades|cluster"]
       .contains(name)
