@@ -83,7 +83,7 @@ struct ServerChanges {
       + (words[2] == Array("0".utf8) ? [] : [[Array(expire.utf8), words[1], words[2]]])
   }
 
-  private static func name(_ word: [UInt8]) -> String {
+  static func name(_ word: [UInt8]) -> String {
     String(decoding: word, as: UTF8.self).uppercased()
   }
 
@@ -148,6 +148,8 @@ struct ServerChanges {
         return nil
       }
       return [command("XDEL", [words[1]] + words.dropFirst(place + 4))]
+    case "BITOP": return NewOperators.bitOperation(words)
+    case "ZUNIONSTORE", "ZINTERSTORE": return NewOperators.counting(words)
     case "XADD", "XTRIM": return withoutNewStreamOptions(words)
     default: return nil
     }
