@@ -16,8 +16,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
           description: Check that the node runs, and that Prometheus can reach it and log in.
+      # Service discovery may drop the targets, and `up` with them.
       - alert: CycladesAllNodesDown
-        expr: max by (job) (up) == 0 and on (job) last_over_time(cyclades_server_groups[1d])
+        expr: count by (job) (last_over_time(cyclades_server_groups[1d])) unless on (job) up == 1
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -99,3 +100,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a certificate that expires within 14 days"
           description: Replace the files. The node reloads them without a restart.
+      # Needs kube-state-metrics.
+      - alert: CycladesBackupOverdue
+        expr: kube_cronjob_status_last_schedule_time{cronjob=~".*cyclades.*-backup"} > (kube_cronjob_status_last_successful_time or kube_cronjob_created)
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: "The last run of {{ $labels.cronjob }} has not succeeded"
+          description: Read the events and the log of its Job.

@@ -33,6 +33,8 @@ backup:
   # s3://BUCKET/PREFIX turns backups on. Each gets a folder that is named after its time.
   destination: ""
   schedule: "0 3 * * *"
+  # A backup that takes longer is stopped, because it would block all later ones.
+  deadlineSeconds: 43200
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
   secret: ""
 
@@ -47,6 +49,10 @@ resources:
   requests:
     cpu: 500m
     memory: 512Mi
+# Of the Jobs that drain nodes and take backups. Under a quota on limits, `resources` needs limits too.
+jobResources:
+  requests: {cpu: 100m, memory: 256Mi}
+  limits: {cpu: "1", memory: 2Gi}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

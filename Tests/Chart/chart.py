@@ -65,6 +65,11 @@ class ChartTest(NodeTest):
         values = self.write("values.yaml", "settings: {max-memory: 4000000000}\nimage: {tag: 2}")
         self.assertIn("--max-memory=4000000000", self.run_program("helm", "template", CHART, "--values", values))
 
+    def test_jobs_have_resources(self):
+        text = self.run_program("helm", "template", CHART, "--set", "backup.destination=s3://a,backup.secret=s")
+        self.assertEqual(text.count('resources: {"limits"'), 2)
+        self.assertIn("activeDeadlineSeconds: 43200", text)
+
     def make_secrets(self):
         self.make_certificates()
         request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=node -CA roots.pem -CAkey roots.key -keyout key -out pem"

@@ -2,7 +2,9 @@
 # Drains and removes the nodes beyond the number that the argument gives.
 if ! address=$(founder); then
   # An upgrade that removes no pod must go on, since it may be the one that repairs the cluster.
-  if getent hosts "$(host 1)" && ! getent hosts "$(host $(($1 + 1)))"; then exit 0; fi
+  # Argo CD also runs this before the first pod exists. The API server's name then shows that DNS works.
+  has_dns() { [[ -z ${KUBERNETES_SERVICE_HOST:-} ]] || getent hosts "$(host 1)" || getent hosts kubernetes.default.svc; }
+  if has_dns && ! getent hosts "$(host $(($1 + 1)))"; then exit 0; fi
   echo "No founder answers, so no node can be drained. If this upgrade removes no pod, repeat it with --no-hooks." >&2
   exit 1
 fi

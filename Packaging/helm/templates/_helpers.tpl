@@ -47,6 +47,9 @@ volumes:
 name: {{ $script }}
 image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- if ne $script "node" }}
+resources: {{ toJson (.Values.jobResources | default .Values.resources) }}
+{{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false

@@ -10,6 +10,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      activeDeadlineSeconds: {{ int (.Values.backup.deadlineSeconds | default 43200) }}
       template:
         metadata:
           labels: {{- include "cyclades.labels" . | nindent 12 }}
