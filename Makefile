@@ -61,8 +61,8 @@ differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \
-  packaging rdb-files redis-py-tests redis-tests sanitize sharding soak test-bench test-runner test-tooling \
-  upgrade-test vectors
+  packaging rdb-files redis-py-tests redis-tests sanitize sharding soak tables test-bench test-runner \
+  test-tooling upgrade-test vectors
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
 run = $(MAKE) --no-print-directory $(1) ARGS='$(subst ','\'',$(wordlist 2,$(words $(ARGS)),$(ARGS)))'
@@ -71,7 +71,7 @@ list = echo '$(1)'; for name in $(2); do \
 
 .PHONY: help
 help:
-	@$(call list,Use,demo build install package docs clean)
+	@$(call list,Use,demo build parquet install package docs clean)
 	@$(call list,Test,test check simulate fuzz nightly)
 	@$(call list,Measure,bench profile)
 	@$(call list,Contribute,format lint lint-scripts api-check release)
@@ -98,6 +98,11 @@ tools: ## Install what only tests use: Redis and its tools, redis-py, xxhash for
 build: setup ## Build the optimised `cyclades` command; the binary runs without a Swift installation.
 	$(SWIFT) build -c release --product cyclades $(TRAITS) --static-swift-stdlib \
 	  $(or $(BUILD_FLAGS),-Xswiftc -gline-tables-only)
+
+.PHONY: parquet
+parquet: ## Build the module with which jobs read and write Parquet; fetches Apache Arrow if it is missing.
+	@.ci/setup arrow "$(TOOLS)/arrow"
+	CSources/Parquet/build.sh "$$($(SWIFT) build -c release --show-bin-path)/parquet" "$(TOOLS)/arrow/bin/python3"
 
 .PHONY: install
 install: build ## Install the command, man page, completions and systemd unit under PREFIX.
@@ -144,7 +149,7 @@ long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator
 .PHONY: lint
 lint: ## Check the format of Swift and C, each target's imports, and the layers of its folders.
 	swift format lint --strict --parallel --recursive $(SWIFT_SOURCES)
-	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' \
+	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' --include='*.cc' \
 	  || { echo 'error: tab, trailing space or a line above 100 columns in C' >&2; exit 1; }
 	@echo 'Format is clean.'
 	@.ci/check_imports.py . Examples Benchmarks
@@ -258,7 +263,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
 NIGHTLY := upgrade-test dependent allocations long-tests engines chart bugs redis-tests histories growth fuzz \
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
-  redis-py-tests applications crash-states test-tooling test-bench
+  tables redis-py-tests applications crash-states test-tooling test-bench
 
 # Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
@@ -277,6 +282,7 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 	@# The builds of CI, whose tests include the examples.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
 	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
+	$(MAKE) parquet
 	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
 	@status=0; $(MAKE) --no-print-directory nightly/sanitize || status=1; \
 	  $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) && exit $$status
@@ -284,7 +290,7 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 
 nightly/%:
 	@mkdir -p .build/nightly
-	@$(MAKE) -j 1 -o build -o built-tests -o built-examples EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
+	@$(MAKE) -j 1 -o build -o parquet -o built-tests -o built-examples EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
 	  || { tail -n 30 .build/$@.log; echo "==> FAILED after $$SECONDS s: $*; see .build/$@.log"; exit 1; }; \
 	  echo "==> passed in $$SECONDS s: $*"
 
@@ -334,8 +340,14 @@ rdb-files: tools build ## Load the RDB files of BGSAVE and redis-cli into a real
 jobs: tools build ## Test `cyclades mapreduce` on archives, tables and streaming commands.
 	CYCLADES=.build/release/cyclades python3 -m unittest discover --start-directory Tests/Jobs $(ARGS)
 
+.PHONY: tables
+tables: build parquet ## Test SEEDS random tables in all formats, and Parquet against pyarrow, DuckDB and Spark.
+	@.ci/setup engines "$(TOOLS)/engines"
+	CYCLADES=.build/release/cyclades TABLE_SEEDS=$(SEEDS) TABLE_FORMATS="csv tsv jsonl parquet" PYTHONPATH=Tests/Jobs \
+	  "$(TOOLS)/engines/python/bin/python3" -m unittest parquet_files test_random_tables
+
 .PHONY: engines
-engines: build ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
+engines: build parquet ## Run jobs on real Slurm, Spark, Kubernetes and S3 servers, in namespaces; needs root.
 	@.ci/setup engines "$(TOOLS)/engines"
 	CYCLADES=.build/release/cyclades timeout 1800 Tests/Jobs/engines.sh "$(TOOLS)/engines" Tests/Jobs/engines.py $(ARGS)
 
@@ -402,12 +414,13 @@ crowd: tools build ## Measure memory and service with 10,000 clients, half of wh
 	timeout 300 python3 Tests/Crowd/crowd.py .build/release/cyclades
 
 .PHONY: differential
-differential: build built-tests ## Compare the replies of one shard and of 16 with Valkey's, for COMMANDS random commands.
+differential: tools build built-tests ## Compare the replies of one shard and of 16 with Valkey's, for COMMANDS random commands.
 	@.ci/setup valkey "$(TOOLS)/valkey"
 	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) $(RUN_TESTS) --timeout 1800 \
 	  --filter "CycladesStoreTests.(DifferentialTests|KeyEventTests)"
 	CYCLADES_VALKEY="$(VALKEY)" CYCLADES_DIFFERENTIAL=$(COMMANDS) CYCLADES_SHARDED=.build/release/cyclades \
 	  $(RUN_TESTS) --timeout 1800 --filter CycladesStoreTests.DifferentialTests
+	PYTHONPATH=Tests/Jobs "$(CYCLADES_PYTHON)" Tests/Clients/acl_categories.py .build/release/cyclades "$(VALKEY)"
 
 .PHONY: fuzz-client
 fuzz-client: setup ## Fuzz the client's reply parser for FUZZ_SECONDS.
@@ -464,7 +477,7 @@ ifneq ($(filter $(NAME),store client shards scraping failover paxos propose ring
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, scraping, failover, paxos, propose, ring, transport or mapreduce.
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, scraping, failover, paxos, propose, ring, transport or mapreduce.
 	@.ci/setup etcd duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif

@@ -68,6 +68,7 @@ let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Co
 let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
 let archive = Target.Dependency.target(name: "CArchive", condition: .when(traits: ["Archives"]))
 let curl = Target.Dependency.target(name: "CCurl", condition: .when(traits: ["S3"]))
+let crypto = Target.Dependency.target(name: "COpenSSL", condition: .when(traits: ["S3"]))
 let pcre = Target.Dependency.target(name: "CPCRE2", condition: .when(traits: ["PCRE"]))
 
 let package = Package(
@@ -99,9 +100,11 @@ let package = Package(
       description: "MapReduce reads and writes gzip and zstd; needs zlib1g-dev and libzstd-dev."),
     .trait(
       name: "Archives",
-      description: "MapReduce reads zip, tar, bzip2, xz and lz4; needs libarchive-dev."),
+      description:
+        "MapReduce reads zip, tar, bzip2, xz, lz4; needs libarchive-dev, libbz2-dev, liblz4-dev."),
     .trait(
-      name: "S3", description: "MapReduce reads and writes s3://; needs libcurl4-openssl-dev."),
+      name: "S3",
+      description: "MapReduce reads and writes s3://; needs libcurl4-openssl-dev, libssl-dev."),
     .trait(
       name: "PCRE", description: "The grep job takes regular expressions; needs libpcre2-dev."),
     .trait(
@@ -152,9 +155,11 @@ let package = Package(
       name: "CZstd", path: "CSources/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(
-      name: "CArchive", path: "CSources/CArchive", providers: [.apt(["libarchive-dev"])]),
+      name: "CArchive", path: "CSources/CArchive",
+      providers: [.apt(["libarchive-dev", "libbz2-dev", "liblz4-dev"])]),
     .systemLibrary(
-      name: "CCurl", path: "CSources/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
+      name: "CCurl", path: "CSources/CCurl",
+      providers: [.apt(["libcurl4-openssl-dev"])]),
     .systemLibrary(name: "CPCRE2", path: "CSources/CPCRE2", providers: [.apt(["libpcre2-dev"])]),
 
     // The C core, which handles bytes and leaves decisions to Swift.
@@ -241,7 +246,7 @@ let package = Package(
       [
         "CycladesTransport", "CycladesPaxos", "CycladesReplication", "CycladesState",
         "CycladesSupport", "CCycladesShuffle", "CCycladesRows", zlib, zstd, archive, curl, pcre,
-        logging, deque,
+        crypto, logging, deque,
       ]),
     // Connects MapReduce to the store, so that neither has to import the other.
     library(

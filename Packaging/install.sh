@@ -30,6 +30,8 @@ chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
 mv "$root/bin/.cyclades.new" "$root/bin/cyclades"
 
+if [[ -d ${binary%/*}/parquet ]]; then install -D -m 644 -t "$root/lib/cyclades" "${binary%/*}"/parquet/*; fi
+
 "$binary" --generate-completion-script bash | put share/bash-completion/completions/cyclades
 "$binary" --generate-completion-script zsh | put share/zsh/site-functions/_cyclades
 "$binary" --generate-completion-script fish | put share/fish/vendor_completions.d/cyclades.fish

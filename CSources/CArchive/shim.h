@@ -1,6 +1,9 @@
 #include <archive.h>
 #include <archive_entry.h>
+#include <bzlib.h>
 #include <locale.h>
+#include <lz4.h>
+#include <lz4frame.h>
 
 // libarchive converts names to the thread's locale, and loses those that the C locale cannot hold.
 static inline int cyc_archive_next(struct archive *archive, struct archive_entry **entry) {

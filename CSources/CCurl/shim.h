@@ -13,6 +13,10 @@ static inline CURLcode cyc_curl_set_writer(CURL *curl, CURLoption option, curl_w
   return curl_easy_setopt(curl, option, f);
 }
 
+static inline CURLcode cyc_curl_set_progress(CURL *curl, curl_xferinfo_callback f) {
+  return curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, f);
+}
+
 static inline long cyc_curl_status(CURL *curl) {
   long status = 0;
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);

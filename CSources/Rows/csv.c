@@ -190,7 +190,7 @@ uint32_t cyc_csv_cells(
     while (from < to && is_blank(text[from])) from++;
     while (from < to && is_blank(text[to - 1])) to--;
     if (text[from] == '"' && dialect.quotes && to - from >= 2) {
-      from++, to--;
+      from++, to--, flags = CYC_CELL_QUOTED;
       uint8_t escape = dialect.backslashes ? '\\' : '"';
       for (uint32_t at = from; at < to; at++) {
         flags |= text[at] == '"' || text[at] == escape ? CYC_CELL_ESCAPED : 0;

@@ -13,6 +13,8 @@ DESTDIR=$work/cyclades "$here/../install.sh" "$1" /usr >/dev/null
 cd "$work"
 mkdir -p "$output" debian cyclades/DEBIAN cyclades-dbgsym/{DEBIAN,usr/lib}
 rm -f "$output"/cyclades{,-dbgsym}_*.deb
+# The package does not depend on Apache Arrow.
+rm -rf cyclades/usr/lib/cyclades
 mv cyclades/usr/lib/debug cyclades-dbgsym/usr/lib/
 mv cyclades/usr/share/zsh/{site-functions,vendor-completions}
 install -D -m 644 "$here/../cyclades.conf" cyclades/etc/cyclades.conf

@@ -6,7 +6,9 @@ extension JobConfiguration {
   /// "key" and "value".
   package mutating func setFormat(_ name: String?, namesColumns: Bool, escapesFormulas: Bool) throws
   {
-    if let table = TableOutput.Format(rawValue: name ?? (escapesFormulas ? "csv" : "")),
+    if name == "parquet" {
+      tableOutput = .parquet
+    } else if let table = TableOutput.Format(rawValue: name ?? (escapesFormulas ? "csv" : "")),
       namesColumns || table != .jsonLines
     {
       tableOutput = TableOutput(table, escapesFormulas: escapesFormulas)
@@ -15,7 +17,7 @@ extension JobConfiguration {
         throw MapReduceError(
           .usage,
           "--format: unknown value '\(name)'; valid values: text, jsonl, pairs, textPairs, csv, "
-            + "tsv")
+            + "tsv, parquet")
       }
       format = known
     }
@@ -28,7 +30,8 @@ extension JobConfiguration {
 extension TableOptions {
   /// Reads the flags whose values are words.
   package init(
-    separator: String?, decimal: String?, quoting: String?, totals: String?, missing: [String]
+    separator: String?, decimal: String?, quoting: String?, totals: String?, missing: [String],
+    shortRows: String?, types: [String]
   ) throws {
     self.init()
     self.separator = try separator.map {
@@ -47,8 +50,31 @@ extension TableOptions {
     }
     self.quoting = try quoting.map { try choice($0, of: "quoting") }
     self.totals = try totals.map { try choice($0, of: "totals") }
+    self.shortRows = try shortRows.map { try choice($0, of: "short-rows") }
+    self.types = types.isEmpty ? nil : Dictionary(try types.flatMap(Self.types)) { $1 }
     if !missing.isEmpty {
       self.missing = missing.flatMap { $0.split(separator: ",").map(String.init) }
+    }
+  }
+
+  /// Reads `COLUMN=TYPE`, or a list of them. A name or a format may have commas too.
+  private static func types(_ text: String) throws -> [(String, ColumnType)] {
+    let items = text.split(separator: ",")
+    return try (items.allSatisfy { $0.contains("=") } ? items : [text[...]]).map { item in
+      let cut = item.lastIndex(of: "=") ?? item.startIndex
+      let words = item[cut...].dropFirst().split(separator: ":", maxSplits: 1).map(\.trimmed)
+      let format = words.dropFirst().first
+      let types: [String: ColumnType] = [
+        "text": .text, "number": .number, "date": .date(format: format),
+      ]
+      guard cut > item.startIndex, let type = types[words.first?.lowercased() ?? ""],
+        format == nil || type == .date(format: format)
+      else {
+        throw MapReduceError(
+          .usage,
+          "--type '\(item)': write COLUMN=text, COLUMN=number, COLUMN=date or COLUMN=date:FORMAT")
+      }
+      return (item[..<cut].trimmed, type)
     }
   }
 }

@@ -33,14 +33,18 @@ package struct JobInvocation: Sendable {
       throw MapReduceError(.usage, "--launch starts its own cluster; remove --cluster and --ledger")
     }
     if let launch, launch.engine == .kubernetes, LaunchedTask.cluster == nil {
-      try KubernetesLaunch(launch, configuration, prefix: prefix).run(cancellation)
+      try KubernetesLaunch(launch, configuration, prefix: prefix, cancellation).run()
       return nil
     }
+    let deadline = CancellationDeadline(cancellation)
+    defer { deadline.meet() }
     var job = configuration
     let staging = job.output == "-" ? try StagingFolder() : nil
     defer { staging?.remove() }
     if let staging {
-      guard job.compression == .none else {
+      // Parquet files cannot be concatenated.
+      if job.tableOutput == .parquet { job.partitions = 1 }
+      guard job.compression == .none || job.tableOutput == .parquet else {
         throw MapReduceError(
           .usage, "--compress does not apply to --output -; pipe it through gzip or zstd")
       }

@@ -9,7 +9,8 @@ enum JobOptions {
   static let pipe: [String: CommandArguments.Arity] = [
     "bad-records": .one, "memory": .one, "format": .one, "escape-formulas": .flag, "encoding": .one,
     "separator": .one, "decimal": .one, "header": .flag, "no-header": .flag, "missing": .one,
-    "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag,
+    "quoting": .one, "totals": .one, "title-lines": .one, "verbatim": .flag, "short-rows": .one,
+    "type": .one,
   ]
   /// The options for running a job.
   static let run = pipe.merging([
@@ -78,7 +79,8 @@ enum JobOptions {
     var table = try TableOptions(
       separator: arguments.value("separator"), decimal: arguments.value("decimal"),
       quoting: arguments.value("quoting"), totals: arguments.value("totals"),
-      missing: arguments.all("missing"))
+      missing: arguments.all("missing"), shortRows: arguments.value("short-rows"),
+      types: arguments.all("type"))
     if arguments.has("header") || arguments.has("no-header") {
       table.hasHeader = arguments.has("header")
     }

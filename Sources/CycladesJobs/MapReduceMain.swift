@@ -91,7 +91,7 @@ public enum MapReduceMain {
         --input PATH...      Files, folders, patterns, '-', s3://... or redis://HOST:PORT/PREFIX.
         --output DIR         A folder, '-', s3://... or redis://HOST:PORT/PREFIX.
         --overwrite          Replace the output of an earlier job.
-        --format NAME        text (default), csv, tsv, jsonl, pairs or textPairs.
+        --format NAME        text (default), csv, tsv, jsonl, parquet, pairs or textPairs.
         --escape-formulas    Keep cells of CSV from becoming formulas in a spreadsheet.
         --encoding NAME      The encoding of the input (default: detected).
         --compress NAME      none (default), gzip or zstd.
@@ -102,6 +102,7 @@ public enum MapReduceMain {
       Tables, for typed jobs (default: detected):
         --separator CHAR  --decimal point|comma  --header  --no-header  --title-lines N
         --missing TEXT,...  --quoting doubled|backslash|off  --totals keep|skip  --verbatim
+        --short-rows fill|refuse  --type COLUMN=text|number|date[:FORMAT]
 
       Execution:
         --threads N          Threads when there are no workers (default: one per CPU).

@@ -108,6 +108,10 @@ static void rows(const uint8_t *data, uint32_t length, uint8_t choice) {
     }
     at += row.next;
   }
+  uint8_t written[CYC_DATE_BYTES];
+  cyc_date date = cyc_date_parse((cyc_cell){data, length, 0}, choice % 3);
+  cyc_cell again = {written, date.status == CYC_DATE_VALID ? cyc_date_write(date, written) : 0, 0};
+  assert(again.length == 0 || cyc_date_parse(again, 0).seconds == date.seconds);
   int32_t count = cyc_json_members(text, length, cells, 4);
   for (int32_t i = 0; i < 2 * count && i < 8; i++) {
     if (!(cells[i].flags & CYC_CELL_ESCAPED)) continue;

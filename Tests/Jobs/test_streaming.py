@@ -93,3 +93,8 @@ class StreamingTest(JobTest):
         ):
             self.fails(f"wordcount {flags} --output out", word)
             self.assertEqual(self.errors.count("\n"), 1)
+
+    def test_a_reader_may_stop_early_and_knows_its_task(self):
+        command = "stream --mapper cat --partitions 2 --reducer 'yes $mapreduce_task_partition | head -n 1'"
+        self.assertEqual(self.on("a\n", command), "0\n1\n")
+        self.refuses("a\n", "stream --mapper '(exit 3) | yes | head -n 1'", "code 3")

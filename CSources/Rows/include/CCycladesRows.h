@@ -32,6 +32,8 @@ typedef struct {
 #define CYC_CELL_INVALID 4u   // is not UTF-8
 #define CYC_CELL_COMBINING 8u // has combining characters, so it may not be in NFC
 #define CYC_CELL_JSON 16u     // is a JSON value other than a string; empty for null
+#define CYC_CELL_QUOTED 32u   // was a quoted field
+#define CYC_CELL_BINARY 64u   // has a mantissa in place of its address, and a scale as its length
 
 typedef struct {
   const uint8_t *bytes;
@@ -92,3 +94,48 @@ static inline cyc_decimal cyc_cell_decimal(cyc_cell cell, uint8_t mark) {
   if (cell.length == sign + (point != 0)) return other;
   return (cyc_decimal){sign ? -value : value, point == 0 ? 0 : (int32_t)(cell.length - point)};
 }
+
+// Copies a short cell and a 0, unless it has a byte below 2. Writes up to 16 bytes.
+static inline bool cyc_cell_key(cyc_cell cell, uint8_t *out) {
+  if (cell.length > 15) return false;
+  for (uint32_t at = 0; at < cell.length; at++) {
+    if ((out[at] = cell.bytes[at]) < 2) return false;
+  }
+  out[cell.length] = 0;
+  return true;
+}
+
+// The status of a date, which is 0 for text that is none.
+static const uint8_t CYC_DATE_VALID = 1;
+static const uint8_t CYC_DATE_TWO_WAYS = 2;   // 01/02/2024, read with the day first
+static const uint8_t CYC_DATE_SHORT_YEAR = 3; // 01/02/24
+static const uint8_t CYC_DATE_IMPOSSIBLE = 4; // 2024-02-30
+static const uint8_t CYC_DATE_PREFIX = 5;     // a day, and then something that is no time
+
+static const uint8_t CYC_DAY_FIRST = 1, CYC_MONTH_FIRST = 2;
+static const uint8_t CYC_DATE_YEAR = 0, CYC_DATE_MONTH = 1, CYC_DATE_DAY = 2;
+static const uint8_t CYC_DATE_MINUTE = 3, CYC_DATE_SECOND = 4;
+// Z, +01, +0100 and +01:00.
+static const uint8_t CYC_ZONE_Z = 1, CYC_ZONE_HOURS = 2, CYC_ZONE_COMPACT = 3, CYC_ZONE_COLON = 4;
+
+// An instant, and how it was written.
+typedef struct {
+  int64_t seconds; // since 1970; a time without a zone is in UTC
+  uint32_t nanoseconds;
+  int16_t offset; // minutes east of UTC
+  uint8_t precision, decimals, zone;
+  bool has_t;
+  uint8_t status;
+  uint8_t order; // of day and month, if the text proves it
+} cyc_date;
+
+#define CYC_DATE_BYTES 40
+
+// Reads a date in any common form. `order` decides where the text does not, and may be 0.
+cyc_date cyc_date_parse(cyc_cell cell, uint8_t order);
+// Reads a date by a format with conversions of strftime. A time may follow a format without one.
+cyc_date cyc_date_match(cyc_cell cell, const char *format);
+// Writes up to CYC_DATE_BYTES of ISO 8601. Returns the length, or 0 outside the years 0 to 9999.
+uint32_t cyc_date_write(cyc_date date, uint8_t *out);
+
+#include "parquet_module.h"

@@ -303,3 +303,6 @@ void cyc_crash_report_set_window(
   const char *path, size_t path_length, uint64_t offset, const uint8_t *window);
 // Disarms the handler.
 void cyc_crash_report_end(void);
+
+// For the end of a value that is longer than the cache line that a lookup has loaded.
+static inline void cyc_shuffle_prefetch(const void *address) { __builtin_prefetch(address, 1); }

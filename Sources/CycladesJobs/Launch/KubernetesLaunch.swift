@@ -7,18 +7,37 @@ internal import FoundationEssentials
 /// The driver runs in pod 0, because pods usually cannot reach the user's machine.
 final class KubernetesLaunch {
   private let kubectl: [String]
-  private let objects: KubernetesObjects
+  private var objects: KubernetesObjects
   private let note: (String) -> Void
+  private let cancellation: JobCancellation
+  /// When the Job was created, and why it last had no running pod.
+  private var created = ContinuousClock.now
+  private var obstacle: String?
   /// The log lines of pod 0 that were passed on.
   private var shown: [String] = []
 
-  init(_ plan: LaunchPlan, _ job: JobConfiguration, prefix: [String]) throws {
+  init(
+    _ plan: LaunchPlan, _ job: JobConfiguration, prefix: [String], _ cancellation: JobCancellation
+  ) throws {
+    self.cancellation = cancellation
     kubectl = [try plan.find("kubectl")] + plan.options
     objects = try KubernetesObjects(plan, job, prefix: prefix)
     note = job.note
   }
 
-  func run(_ cancellation: JobCancellation) throws {
+  private struct NotAdmitted: Error {}
+
+  /// Restrictions would break images and volumes that need root, so they wait for a refusal.
+  func run() throws {
+    do { try follow() } catch is NotAdmitted {
+      note("trying again as user 10001, without privileges and with resource limits")
+      objects.restrict()
+      try follow()
+    }
+  }
+
+  private func follow() throws {
+    (created, obstacle) = (.now, nil)
     let uid = try call(
       ["create", "--filename=-", "--output=jsonpath={.metadata.uid}"], objects.job)
     defer {
@@ -39,7 +58,7 @@ final class KubernetesLaunch {
       {
         // The Job goes on while the API server is away.
       }
-      sleep(1)
+      for _ in 0..<20 where !cancellation.isCancelled { usleep(50_000) }
     }
   }
 
@@ -59,6 +78,7 @@ final class KubernetesLaunch {
       throw MapReduceError(.job, "the Kubernetes Job \(objects.name) was deleted")
     }
     let hasFailed = state.contains("Fail")
+    if !hasFailed, shown.isEmpty, .now - created > .seconds(5) { try checkPods(pods) }
     let field = hasFailed ? "terminated.message" : "waiting.reason"
     let reasons = try call([
       "get", "pods", pods,
@@ -72,6 +92,31 @@ final class KubernetesLaunch {
     throw MapReduceError(
       .job,
       "the Kubernetes Job \(objects.name) failed: \(shown.last ?? reasons.suffix(1000).trimmed)")
+  }
+
+  /// Says why no pod runs. A Job whose pods are refused neither fails nor says so itself.
+  private func checkPods(_ selector: String) throws {
+    let pods = try call([
+      "get", "pods", selector,
+      #"--output=jsonpath={.items[*].kind} {.items[*].status.conditions[?(@.reason=="Unschedulable")].message}"#,
+    ]).trimmed
+    var reason = pods.split(separator: " ").drop { $0 == "Pod" }.joined(separator: " ")
+    if pods.isEmpty {
+      let events = try? call([
+        "get", "events", "--field-selector=reason=FailedCreate,involvedObject.name=\(objects.name)",
+        "--output=jsonpath={.items[0].message}",
+      ]).trimmed
+      reason =
+        events.flatMap { $0.isEmpty ? nil : $0 } ?? "none was created; see kubectl describe job"
+    }
+    let message = "the Kubernetes Job \(objects.name) lacks pods: \(reason.prefix(600))"
+    let isRefused = ["PodSecurity", "must specify"].contains(where: reason.contains)
+    if isRefused && objects.isRestricted || pods.isEmpty && .now - created > .seconds(600) {
+      throw MapReduceError(.job, message)
+    }
+    if !reason.isEmpty, reason != obstacle { note(message) }
+    obstacle = reason
+    if isRefused { throw NotAdmitted() }
   }
 
   /// A pod's log mixes both streams. The summary of `--json` belongs on standard output.
@@ -90,7 +135,11 @@ final class KubernetesLaunch {
     if let input { process.input = Array(try JSONEncoder().encode(JSONTree(value: input))) }
     process.endsInput = true
     let deadline = ContinuousClock.now + .seconds(60)
-    while process.termination == nil, .now < deadline { process.pump(milliseconds: 50) }
+    while process.termination == nil, .now < deadline {
+      // Creating and deleting must finish, or the Job would go on unseen.
+      if arguments[0] == "get" || arguments[0] == "logs" { try cancellation.check() }
+      process.pump(milliseconds: 50)
+    }
     guard process.termination == .exited(0) else {
       throw MapReduceError(
         .worker,

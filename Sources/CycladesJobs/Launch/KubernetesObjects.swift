@@ -4,12 +4,13 @@ internal import CycladesMapReduce
 struct KubernetesObjects {
   typealias Object = [String: Any]
 
-  let name = "cyclades-\(String(UInt32.random(in: 0...UInt32.max), radix: 16))"
+  private(set) var isRestricted = false
+  private(set) var name = "cyclades-\(String(UInt32.random(in: 0...UInt32.max), radix: 16))"
   private let plan: LaunchPlan
   private let image: String
   private let memoryBytes: Int
   private let volumes: [(claim: String, path: String)]
-  private var arguments: [String]
+  private let arguments: [String]
   private var secrets: [String: String]
 
   init(_ plan: LaunchPlan, _ job: JobConfiguration, prefix: [String]) throws {
@@ -35,8 +36,10 @@ struct KubernetesObjects {
     secrets = paths.contains { $0.hasPrefix("s3") } ? try S3Settings().variables : [:]
     secrets[JobCluster.secretVariable] = "\(plan.secret)"
     arguments = prefix + LaunchedTask.arguments(.kubernetes, job)
-    arguments += ["\(name)-0.\(name)"] + Self.driverArguments
   }
+
+  /// Fits the pods to the restricted Pod Security Standard and to quotas, under a new name.
+  mutating func restrict() { (name, isRestricted) = (name + "r", true) }
 
   /// This command, without the options for kubectl, which may hold a token.
   private static var driverArguments: [String] {
@@ -69,12 +72,19 @@ struct KubernetesObjects {
       ["name": "volume-\($0)", "persistentVolumeClaim": ["claimName": volumes[$0].claim]]
     }
     // Kubernetes expands $(NAME) in arguments.
-    let escaped = arguments.map { $0.replacing("$", with: "$$") }
+    let escaped = (arguments + ["\(name)-0.\(name)"] + Self.driverArguments).map {
+      $0.replacing("$", with: "$$")
+    }
     let requests = ["cpu": "1", "memory": "\(memoryBytes >> 20 + 256)Mi"]
+    let security: Object = [
+      "runAsNonRoot": true, "runAsUser": 10001, "allowPrivilegeEscalation": false,
+      "capabilities": ["drop": ["ALL"]], "seccompProfile": ["type": "RuntimeDefault"],
+    ]
     let container: Object = [
       "name": "cyclades", "image": image, "args": escaped, "env": [address],
       "envFrom": [["secretRef": ["name": name]]], "volumeMounts": mounts,
-      "resources": ["requests": requests],
+      "resources": ["requests": requests, "limits": isRestricted ? requests : [:]],
+      "securityContext": isRestricted ? security : [:],
       "terminationMessagePolicy": "FallbackToLogsOnError",
     ]
     return [

@@ -13,9 +13,11 @@ struct BadRecord: Hashable, Sendable {
   var offset: Int
   /// Known only in a table that is read from its start.
   var line: Int?
+  /// Known in a Parquet file.
+  var row: Int?
 
   @usableFromInline var description: String {
     (StandardInput.isPath(path) ? "standard input" : path)
-      + (line.map { " line \($0)" } ?? " at byte \(offset)")
+      + (line.map { " line \($0)" } ?? row.map { " row \($0)" } ?? " at byte \(offset)")
   }
 }

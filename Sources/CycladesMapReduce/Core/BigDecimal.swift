@@ -6,7 +6,27 @@ struct BigDecimal: Comparable, CustomStringConvertible {
   /// The number of decimal places. Trailing zeros count, so 10.50 + 4.00 is 14.50.
   private(set) var scale: Int
 
-  private init(isNegative: Bool, digits: [UInt8], scale: Int) {
+  /// An infinity, or the NaN that arithmetic on one gave. It has no digits.
+  private var special: Double?
+
+  var isFinite: Bool { special == nil }
+  /// The special value, or the sign of a finite number.
+  var sign: Double { special ?? (digits.isEmpty ? 0 : isNegative ? -1 : 1) }
+
+  init(special: Double) {
+    (isNegative, digits, scale, self.special) = (special < 0, [], 0, special)
+  }
+
+  /// Reads `inf` or `Infinity`, with any sign and letter case.
+  init?(infinity text: RawSpan) {
+    guard (3...9).contains(text.byteCount),
+      text.byte(1) | 0x20 == 0x69 || text.byte(0) | 0x20 == 0x69,
+      let value = Double(text.copied().text), value.isInfinite
+    else { return nil }
+    self.init(special: value)
+  }
+
+  init(isNegative: Bool, digits: [UInt8], scale: Int) {
     self.digits = Array((digits + repeatElement(0, count: max(0, -scale))).drop { $0 == 0 })
     self.isNegative = isNegative && !self.digits.isEmpty
     self.scale = max(0, scale)
@@ -67,6 +87,7 @@ struct BigDecimal: Comparable, CustomStringConvertible {
 
   /// With a decimal point and no exponent.
   var description: String {
+    if let special { return special.isNaN ? "NaN" : special.description }
     var text = (repeatElement(0, count: max(0, scale + 1 - digits.count)) + digits).map {
       $0 + UInt8.zeroDigit
     }
@@ -80,7 +101,9 @@ struct BigDecimal: Comparable, CustomStringConvertible {
   func mantissa(places: Int) -> Int128? {
     let surplus = max(0, scale - places)
     let all = digits.dropLast(surplus) + repeatElement(0, count: max(0, places - scale))
-    guard all.count <= 38, digits.suffix(surplus).allSatisfy({ $0 == 0 }) else { return nil }
+    guard isFinite, all.count <= 38, digits.suffix(surplus).allSatisfy({ $0 == 0 }) else {
+      return nil
+    }
     return all.reduce(Int128(0)) { $0 * 10 + Int128($1) } * (isNegative ? -1 : 1)
   }
 
@@ -98,12 +121,14 @@ struct BigDecimal: Comparable, CustomStringConvertible {
   static func == (a: Self, b: Self) -> Bool { !(a < b || b < a) }
 
   static func < (a: Self, b: Self) -> Bool {
+    guard a.isFinite, b.isFinite else { return a.sign < b.sign }
     guard a.isNegative == b.isNegative else { return a.isNegative }
     let (x, y) = aligned(a, b)
     return a.isNegative ? y.lexicographicallyPrecedes(x) : x.lexicographicallyPrecedes(y)
   }
 
   static func + (a: Self, b: Self) -> Self {
+    guard a.isFinite, b.isFinite else { return Self(special: a.sign + b.sign) }
     var (larger, smaller) = aligned(a, b)
     let isSwapped = larger.lexicographicallyPrecedes(smaller)
     if isSwapped { swap(&larger, &smaller) }
@@ -117,9 +142,32 @@ struct BigDecimal: Comparable, CustomStringConvertible {
       isNegative: (isSwapped ? b : a).isNegative, digits: larger, scale: max(a.scale, b.scale))
   }
 
+  static func - (a: Self, b: Self) -> Self { a + b * Self(-1, scale: 0) }
+
+  static func * (a: Self, b: Self) -> Self {
+    guard a.isFinite, b.isFinite else { return Self(special: a.sign * b.sign) }
+    var product = [UInt8](repeating: 0, count: a.digits.count + b.digits.count)
+    for i in a.digits.indices.reversed() {
+      for j in b.digits.indices.reversed() {
+        let sum = product[i + j + 1] + a.digits[i] * b.digits[j]
+        product[i + j + 1] = sum % 10
+        product[i + j] += sum / 10
+      }
+    }
+    return Self(isNegative: a.isNegative != b.isNegative, digits: product, scale: a.scale + b.scale)
+  }
+
+  /// The number without zeros at the end of its fraction.
+  var trimmed: Self {
+    guard isFinite else { return self }
+    let zeros = digits.isEmpty ? scale : digits.reversed().prefix(scale).prefix { $0 == 0 }.count
+    return Self(isNegative: isNegative, digits: digits.dropLast(zeros), scale: scale - zeros)
+  }
+
   /// The quotient, rounded half up once it has 17 significant digits and six more decimals than
   /// this number.
   func divided(by count: Int) -> Self {
+    guard isFinite else { return self }
     var (quotient, remainder, extra) = ([UInt8](), 0, 0)
     func bringDown(_ digit: UInt8) {
       remainder = remainder * 10 + Int(digit)

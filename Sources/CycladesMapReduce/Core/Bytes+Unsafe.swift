@@ -14,6 +14,8 @@ extension UInt8 {
   static var semicolon: UInt8 { 0x3B }
 
   var isDigit: Bool { self &- .zeroDigit <= 9 }
+  var isUppercase: Bool { self &- 0x41 < 26 }
+  var lowercased: UInt8 { isUppercase ? self | 0x20 : self }
   var isBlank: Bool { self == .space || self == .tab }
 }
 

@@ -26,7 +26,16 @@ package enum JSON {
   package static func encode(_ value: some Encodable) throws -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    encoder.dateEncodingStrategy = .iso8601
+    encoder.dateEncodingStrategy = .custom { date, encoder in
+      // `.iso8601` would drop fractions of a second.
+      let time = (date.timeIntervalSince1970 * 1e6).rounded()
+      let seconds = (time / 1e6).rounded(.down)
+      let whole = Date(timeIntervalSince1970: seconds).formatted(.iso8601)
+      let fraction = Int(exactly: time - seconds * 1e6) ?? 0
+      try
+        (fraction <= 0 ? whole : "\(whole.dropLast()).\(String(1_000_000 + fraction).dropFirst())Z")
+        .encode(to: encoder)
+    }
     return String(decoding: try encoder.encode(value), as: UTF8.self)
   }
 

@@ -18,5 +18,8 @@ public final class JobCancellation: Sendable {
     if isCancelled { throw JobCancellation.error }
   }
 
+  /// That of the job on this thread, for code that waits.
+  @TaskLocal static var current: JobCancellation?
+
   static let error = MapReduceError(.cancelled, "the job was cancelled")
 }

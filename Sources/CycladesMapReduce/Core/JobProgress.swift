@@ -71,6 +71,9 @@ public struct JobSummary: Sendable, Hashable {
   public var spilledBytes = 0
   /// The job's own counters, by name.
   public var counters: [String: Int] = [:]
+  /// What tasks found doubtful in a table, one line each.
+  public var warnings: [String] = []
+  static let warningPrefix = "warning: "
   /// Records of output.
   public var outputRecords = 0
   /// Bytes of output.

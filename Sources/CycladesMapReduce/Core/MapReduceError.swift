@@ -6,6 +6,7 @@ public struct MapReduceError: Error, CustomStringConvertible {
   public struct Code: Hashable, Sendable {
     private enum Kind: Int {
       case usage, input, output, memory, job, worker, protocolViolation, cancelled, spill, ledger
+      case unproven
     }
     private let kind: Kind
 
@@ -40,6 +41,8 @@ public struct MapReduceError: Error, CustomStringConvertible {
     public static let ledger = Code(kind: .ledger)
     /// The job was cancelled.
     public static let cancelled = Code(kind: .cancelled)
+    /// Only all rows of a table can tell how to read it. `PlannedJob` handles this.
+    static let unproven = Code(kind: .unproven)
   }
 
   /// The kind of failure.

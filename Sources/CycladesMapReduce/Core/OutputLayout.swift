@@ -58,6 +58,10 @@ struct OutputLayout {
     path.hasSuffix("MANIFEST") && head.starts(with: signature.utf8)
   }
 
+  static func isPart(_ path: String) -> Bool {
+    path.split(separator: "/").last.map { $0.hasPrefix("part-") && isOurs(String($0)) } ?? false
+  }
+
   /// Whether a job writes files of this name.
   static func isOurs(_ name: String) -> Bool {
     if ([marker, success, bad] + manifests).contains(name) { return true }
@@ -67,7 +71,7 @@ struct OutputLayout {
     for format in TableOutput.Format.allCases where rest.hasPrefix(".\(format.rawValue)") {
       rest = rest.dropFirst(format.rawValue.count + 1)
     }
-    return ["", ".gz", ".zst"].contains(rest)
+    return ["", ".gz", ".zst", ".parquet"].contains(rest)
   }
 
   /// Throws unless a job may replace the files of these names.

@@ -1,4 +1,4 @@
-/// How to read CSV, TSV and JSON Lines. Whatever is nil is detected for each file.
+/// How to read CSV, TSV, JSON Lines and Parquet. Whatever is nil is detected for each file.
 public struct TableOptions: Codable, Hashable, Sendable {
   /// The character between a number's integer part and its fraction.
   public enum DecimalMark: String, Codable, Sendable, CaseIterable {
@@ -28,6 +28,14 @@ public struct TableOptions: Codable, Hashable, Sendable {
     case skip
   }
 
+  /// What to do with a row that has fewer fields than the table has columns.
+  public enum ShortRows: String, Codable, Sendable, CaseIterable {
+    /// Read its last cells as empty.
+    case fill
+    /// Treat it as a bad record.
+    case refuse
+  }
+
   /// The ASCII character between fields. A space stands for any run of spaces.
   public var separator: UInt8?
   /// The decimal mark. The other one of point and comma may separate thousands.
@@ -44,6 +52,11 @@ public struct TableOptions: Codable, Hashable, Sendable {
   public var missing = ["NA", "N/A", "#N/A", "null", "NaN", "\\N"]
   /// Whether cells keep the blanks around them, and are not normalised to Unicode NFC.
   public var isVerbatim = false
+  /// What to do with short rows. If nil, they are filled with a warning, unless they look like a
+  /// footer or a truncated file, or the job skips bad records.
+  public var shortRows: ShortRows?
+  /// The types of columns, by name or by number from 1.
+  public var types: [String: ColumnType]?
 
   /// Makes options that detect everything.
   public init() {}
@@ -52,6 +65,7 @@ public struct TableOptions: Codable, Hashable, Sendable {
     if let separator, separator > 127 || [.quote, .lineFeed, .carriageReturn].contains(separator) {
       throw MapReduceError(.usage, "the separator must be ASCII, and no quote or line end")
     }
+    for case .date(let format?) in (types ?? [:]).values { _ = try DateFormat(format) }
     guard titleLines ?? 0 >= 0 else {
       throw MapReduceError(.usage, "the number of title lines must not be negative")
     }
@@ -75,6 +89,20 @@ public struct TableOutput: Codable, Hashable, Sendable {
   public var format: Format
   /// Whether to put an apostrophe before text that a spreadsheet would take for a formula.
   public var escapesFormulas: Bool
+
+  /// Optional, so that settings from before Parquet still decode.
+  private var asParquet: Bool?
+
+  /// Parquet files, which need the Parquet module. ``format`` does not apply to them.
+  public static var parquet: TableOutput {
+    var output = TableOutput(.jsonLines)
+    output.asParquet = true
+    return output
+  }
+
+  var isParquet: Bool { asParquet == true }
+  /// Whether rows are written as JSON, from which Parquet is made too.
+  var isJSON: Bool { isParquet || format == .jsonLines }
 
   /// Makes the settings.
   public init(_ format: Format, escapesFormulas: Bool = false) {

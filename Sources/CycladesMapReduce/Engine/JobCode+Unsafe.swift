@@ -47,8 +47,10 @@
     self.ignoresOrder = ignoresOrder
     self.makeTask = {
       var task = try makeTask($0.arguments)
-      task.columns =
-        Job.Value.self == NoValue.self ? [Job.columns.key] : [Job.columns.key, Job.columns.value]
+      task.columns = [OutputColumn(name: Job.columns.key, type: .of(Job.Key.self))]
+      if Job.Value.self != NoValue.self {
+        task.columns.append(OutputColumn(name: Job.columns.value, type: .of(Job.Value.self)))
+      }
       return task
     }
     writeKey = { try Job.Key.writeText(ofKey: $0, into: &$1) }
@@ -132,7 +134,7 @@
 @usableFromInline @safe struct TaskCode {
   var makeMapper: (MapContext) throws -> any SplitMapper
   /// The header of the output, if it is written as a table.
-  var columns: [String] = []
+  var columns: [OutputColumn] = []
   var reduce = ReduceCode.merging
   /// Writes the output of at most the given number of merged groups. Returns false after the last.
   let merge: (GroupCursor, Int, inout ReduceOutput) throws -> Bool
@@ -142,7 +144,7 @@
   var groupLength: ((RawSpan) -> Int)?
 
   init(
-    columns: [String], makeMapper: @escaping (MapContext) throws -> any SplitMapper,
+    columns: [OutputColumn], makeMapper: @escaping (MapContext) throws -> any SplitMapper,
     merge: @escaping (GroupCursor, Int, inout ReduceOutput) throws -> Bool
   ) {
     self.columns = columns

@@ -14,22 +14,12 @@ struct KeySample {
 
   static func boundaries(_ plan: InputPlan, code: JobCode, setup: JobSetup) throws -> [[UInt8]] {
     guard setup.partitions > 1, !plan.splits.isEmpty else { return [] }
-    let pool = BufferPool(budgetBytes: 64 << 20)
-    let memory = try TaskMemory(
-      pool: pool, store: BlockStore(pool: pool, folder: "/", limit: .max),
-      share: MemoryShare(budget: 256 << 20, threads: 1))
-    let partitioner = Partitioner(count: 1, boundaries: [], choose: nil)
-    let log = try memory.emptyLog(valueWords: code.valueWords, partitioner: partitioner)
+    let context = try MapContext(
+      sampling: code, InputAccess(encoding: setup.encoding),
+      windowBytes: code.tables == nil ? bytesPerSplit : bytesPerSplit / 4)
+    guard let log = context.work.log else { return [] }
     let task = try code.makeTask(setup)
-    let output = MapOutput(MapAttempt(job: 0, map: 0, attempt: 0), partitions: 1, memory: memory)
-    let work = try MapWork(
-      code, memory: memory, partitioner: partitioner, output: output, badRecordLimit: .max,
-      keepsEverything: true)
-    let mapper = try task.makeMapper(
-      MapContext(
-        format: code.format, memory: memory, work: work,
-        access: InputAccess(encoding: setup.encoding),
-        windowBytes: code.tables == nil ? bytesPerSplit : bytesPerSplit / 4))
+    let mapper = try task.makeMapper(context)
     let count = min(splits, plan.splits.count)
     // A split is left out while those before it took more than their share, so that a sample of
     // large records is spread over the input as well.
@@ -40,5 +30,23 @@ struct KeySample {
     }
     try mapper.finish()
     return try log.sortedKeys(at: setup.partitions - 1, groupLength: task.groupLength)
+  }
+}
+
+extension MapContext {
+  /// For the driver, which maps some input before the job and passes over bad records.
+  init(sampling code: JobCode, _ access: InputAccess, windowBytes: Int, budget: Int = 256 << 20)
+    throws
+  {
+    let pool = BufferPool(budgetBytes: 64 << 20)
+    let memory = try TaskMemory(
+      pool: pool, store: BlockStore(pool: pool, folder: "/", limit: .max),
+      share: MemoryShare(budget: budget, threads: 1))
+    let work = try MapWork(
+      code, memory: memory, partitioner: Partitioner(count: 1, boundaries: [], choose: nil),
+      output: MapOutput(MapAttempt(job: 0, map: 0, attempt: 0), partitions: 1, memory: memory),
+      badRecordLimit: .max, keepsEverything: true)
+    self.init(
+      format: code.format, memory: memory, work: work, access: access, windowBytes: windowBytes)
   }
 }

@@ -13,7 +13,7 @@ final class MapTask {
     files: any FileSource = LocalFiles(), store: (any PartStore)? = nil,
     skips: [BadRecord] = [], reportsCrashes: Bool = false
   ) throws {
-    let task = try code.makeTask(setup)
+    let task = try code.makeTask(setup.naming(name))
     output = MapOutput(name, partitions: setup.partitions, memory: memory)
     let partitioner = Partitioner(
       count: setup.partitions, boundaries: setup.boundaries,
@@ -94,6 +94,14 @@ struct JobSetup: Hashable, Sendable {
   var workingFolder = ""
   var output = ""
   var partSuffix = ""
+  /// The attempt that runs here, with a reduce's partition in place of the map. It is not sent.
+  var attempt = MapAttempt(job: 0, map: 0, attempt: 0)
+
+  func naming(_ attempt: MapAttempt) -> JobSetup {
+    var setup = self
+    setup.attempt = attempt
+    return setup
+  }
 }
 
 /// What a map attempt reports when its output is sealed.

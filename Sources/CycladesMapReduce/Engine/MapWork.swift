@@ -17,6 +17,8 @@
 
   private let output: MapOutput
   private let badRecordLimit: Int
+  /// Whether the driver is looking at the input before the job.
+  let isSample: Bool
   /// Records that crashed an earlier attempt.
   private let skips: [BadRecord]
   @usableFromInline let hasSkips: Bool
@@ -37,6 +39,7 @@
     badRecordLimit: Int, skips: [BadRecord] = [], keepsEverything: Bool = false
   ) throws {
     self.skips = skips
+    isSample = keepsEverything
     hasSkips = !skips.isEmpty
     self.memory = memory.pairs
     self.partitioner = partitioner
@@ -77,7 +80,7 @@
 
   /// Like `recordFailed`, for a row of a table. The list of bad records gets its text as well.
   func rowFailed(_ error: any Error, _ row: RawSpan, at position: InputPosition) throws {
-    let line = position.line.map { "line \($0): " } ?? ""
+    let line = position.line.map { "line \($0): " } ?? position.row.map { "row \($0): " } ?? ""
     let reason = "\(line)\(error)\t\(row.copied().excerpt(4096))"
     try recordFailed(error, at: position, byteCount: row.byteCount, reason: reason)
   }
@@ -85,9 +88,10 @@
   private func recordFailed(
     _ error: any Error, at position: InputPosition, byteCount: Int, reason: String
   ) throws {
-    if let error = error as? MapReduceError, error.code == .input {
-      throw MapReduceError(.input, "\(position): \(error.message)", cause: error.cause)
+    if let error = error as? MapReduceError, error.code == .input || error.code == .unproven {
+      throw MapReduceError(error.code, "\(position): \(error.message)", cause: error.cause)
     }
+    if isSample { return }
     counters.badRecords += 1
     badRecords.append(
       BadRecord(
@@ -163,7 +167,7 @@ struct MapCounters: Hashable, Sendable {
 func tooManyBadRecords(
   _ count: Int, limit: Int, _ position: InputPosition?, _ cause: (any Error)?
 ) -> MapReduceError {
-  if let position, position.line != nil, let cause {
+  if let position, position.line ?? position.row != nil, let cause {
     let advice =
       limit == 0
       ? "Use --bad-records N to skip such rows" : "--bad-records allows only \(limit) such rows"

@@ -54,6 +54,11 @@
 
   func count(_ index: Int, _ amount: Int) { unsafe counters[index] &+= amount }
 
+  /// Reports a warning to the user, among the named counters.
+  func warn(_ text: String) {
+    if namedCounters.count < 8 { namedCounters[JobSummary.warningPrefix + text] = 1 }
+  }
+
   /// Returns the job's counters and resets them to zero.
   func takeCounters() -> [Int] {
     let taken = unsafe Array(UnsafeBufferPointer(start: counters, count: JobCounter.limit))

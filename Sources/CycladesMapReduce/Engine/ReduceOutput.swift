@@ -7,6 +7,7 @@ public struct ReduceOutput: ~Copyable {
   @usableFromInline var value: ByteWriter
   @usableFromInline let format: OutputFormat
   let memory: PairMemory
+  let task: TaskMemory
   /// Set if the output is a table.
   let rows: RowWriter?
   /// Set by a reducer that has waited, to return to the event loop.
@@ -28,6 +29,7 @@ public struct ReduceOutput: ~Copyable {
     self.format = rows == nil ? format : .textPairs
     self.rows = rows
     self.memory = memory.pairs
+    task = memory
     self.part = part
   }
 

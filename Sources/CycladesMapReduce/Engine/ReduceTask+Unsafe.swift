@@ -201,6 +201,12 @@ final class ReduceTask {
       pool: memory.pool)
   }
 
+  func writer(to file: any PartFile) throws -> PartWriter {
+    try PartWriter(
+      to: file, compression: setup.compression, syncs: setup.syncs,
+      parquet: setup.tableOutput?.isParquet == true ? rows?.columns : nil)
+  }
+
   /// Writes about a megabyte of output; false when all is written.
   func step(into file: PartWriter) throws -> Bool {
     var output = ReduceOutput(memory, format: setup.format, rows: rows, to: file)
@@ -218,7 +224,10 @@ final class ReduceTask {
       }
       state = .writingEntries(table, next: next)
     case .writingGroups(let groups):
-      while more && !output.endsStep && output.byteCount < ReduceTask.stepBytes {
+      // Input without output must end the step too, for heartbeats and cancellation.
+      var batches = 0
+      while more && !output.endsStep && output.byteCount < ReduceTask.stepBytes && batches < 4096 {
+        batches += 1
         more = try code.merge(groups, 64, &output)
       }
     default: return false

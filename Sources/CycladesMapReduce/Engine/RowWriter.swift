@@ -2,28 +2,34 @@ internal import CycladesReplication
 
 /// Writes rows as CSV, TSV or JSON Lines.
 final class RowWriter {
-  let columns: [String]
+  let columns: [OutputColumn]
   let isJSON: Bool
   private let separator: UInt8
   private let escapesFormulas: Bool
   /// What precedes each cell.
   private let prefixes: [[UInt8]]
 
-  init(_ output: TableOutput, columns: [String]) {
+  init(_ output: TableOutput, columns: [OutputColumn]) {
     let (isJSON, separator) = (
-      output.format == .jsonLines, output.format == .tsv ? UInt8.tab : .comma
+      output.isJSON, output.format == .tsv ? UInt8.tab : .comma
     )
     (self.isJSON, self.separator, escapesFormulas) = (isJSON, separator, output.escapesFormulas)
-    self.columns = ColumnNames(columns).all
-    prefixes = self.columns.enumerated().map { index, name in
+    let names = ColumnNames(columns.map(\.name)).all
+    self.columns = zip(names, columns).map {
+      OutputColumn(name: $0, type: $1.type, isDoubtful: $1.isDoubtful)
+    }
+    prefixes = names.enumerated().map { index, name in
       guard isJSON else { return index == 0 ? [] : [separator] }
-      return Array("\(index == 0 ? "{" : ",")\((try? JSON.encode(name)) ?? ""):".utf8)
+      return Array(
+        "\(index == 0 ? "{" : ",")\((try? JSON.encode(output.isParquet ? "" : name)) ?? ""):".utf8)
     }
   }
 
   func writeHeader(into text: inout ByteWriter) {
     guard !isJSON else { return }
-    for (index, name) in columns.enumerated() { write(index, bytes: Array(name.utf8), into: &text) }
+    for index in columns.indices {
+      write(index, bytes: Array(columns[index].name.utf8), into: &text)
+    }
     end(&text)
   }
 
@@ -32,7 +38,9 @@ final class RowWriter {
 
   /// Writes a number, or a missing value.
   func write(_ column: Int, number: BigDecimal?, into text: inout ByteWriter) {
-    write(column, bytes: Array((number?.description ?? "").utf8), isLiteral: true, into: &text)
+    write(
+      column, bytes: Array((number?.description ?? "").utf8), isLiteral: number?.isFinite != false,
+      into: &text)
   }
 
   func write(_ column: Int, bytes: [UInt8], isLiteral: Bool = false, into text: inout ByteWriter) {
@@ -54,7 +62,8 @@ final class RowWriter {
       return cell.isEmpty ? text.append("null") : text.append(cell)
     }
     let isFormula = escapesFormulas && Self.isFormula(cell)
-    guard isFormula || needsQuotes(cell) else { return text.append(cell) }
+    let isDoubtful = cell.ambiguousMark == .point && columns[column].isDoubtful
+    guard isFormula || isDoubtful || needsQuotes(cell) else { return text.append(cell) }
     text.append(isFormula ? "\"'" : "\"")
     for index in cell.byteOffsets {
       if cell.byte(index) == .quote { text.append(UInt8.quote) }
@@ -75,6 +84,7 @@ final class RowWriter {
     for index in cell.byteOffsets {
       switch cell.byte(index) {
       case separator, .quote, .lineFeed, .carriageReturn: return true
+      case .comma where columns.count == 1: return true
       default: continue
       }
     }

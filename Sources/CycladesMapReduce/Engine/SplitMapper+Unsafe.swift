@@ -73,7 +73,7 @@ struct MapContext {
   /// Writes to the task's output.
   init(_ work: MapWork) { self.init(work.memory) { work.log?.append($0) } }
 
-  @usableFromInline mutating func commit() {
+  @usableFromInline @inline(__always) mutating func commit() {
     unsafe memory.keys[count] = UnsafePointer(
       (key.start + keyEnd).assumingMemoryBound(to: UInt8.self))
     unsafe memory.lengths[count] = UInt32(truncatingIfNeeded: key.used - keyEnd)

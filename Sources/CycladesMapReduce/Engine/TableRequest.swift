@@ -5,6 +5,8 @@
 struct TableRequest: Codable, Hashable, Sendable {
   /// Names, numbers from 1, or lists of them with commas. Once resolved, one name each.
   var columns: [String]
+  /// The syntax of the first entries of `columns`. The others are names.
+  var syntaxes: [ColumnTerm.Syntax] = []
   var extra = Extra.nothing
   /// The input paths that belong to this table.
   var sources = 0..<Int.max
@@ -18,11 +20,19 @@ struct TableRequest: Codable, Hashable, Sendable {
   var properties: [String]?
 
   // Set by `resolved`.
-  /// How many columns each entry of the original `columns` stands for.
-  var listLengths: [Int] = []
+  /// What each entry of the original `columns` stands for.
+  var terms: [[ColumnTerm]] = []
   var extraColumns: [String] = []
-  /// The indexes in `columns` of those that begin with an ISO date.
-  var dates: [Int] = []
+  /// The keys of the `key=value` folders of all files.
+  var folderColumns: [String] = []
+  /// The user's types by the names of the columns, and the keys of `options.types` that these had.
+  var types: [String: TableOptions.ColumnType] = [:]
+  var typeKeys: [String] = []
+  var profile = TableProfile()
+  var isOneFile = false
+  /// Whether all files are Parquet, by the first one's content and the others' extensions.
+  var isParquet = false
+  var output = TableOutput(.csv)
   /// Whether the first file names its columns.
   var hasNames: Bool?
   var isUnicode = false
@@ -42,5 +52,15 @@ struct TableRequest: Codable, Hashable, Sendable {
     self.keyCount = keyCount
     self.columns = columns
     self.extra = extra
+  }
+
+  mutating func add(_ entries: [String], as syntax: ColumnTerm.Syntax) {
+    syntaxes += repeatElement(.name, count: columns.count - syntaxes.count)
+    syntaxes += repeatElement(syntax, count: entries.count)
+    columns += entries
+  }
+
+  func syntax(of entry: Int) -> ColumnTerm.Syntax {
+    entry < syntaxes.count ? syntaxes[entry] : .name
   }
 }

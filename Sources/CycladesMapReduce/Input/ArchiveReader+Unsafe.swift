@@ -2,7 +2,7 @@
   internal import CArchive
   import Glibc
 
-  /// Reads one layer of zip, tar, bzip2, xz or lz4 with libarchive. As a stream it is the current
+  /// Reads one layer of zip, tar or xz with libarchive. As a stream it is the current
   /// entry.
   @safe final class ArchiveReader: InputStream {
     private let raw: OpaquePointer
@@ -35,9 +35,7 @@
         unsafe archive_read_support_format_tar(raw)
         // This reads to the end, and so to the checksum of any compression around it.
         unsafe archive_read_set_options(raw, "tar:read_concatenated_archives")
-      case .bzip2: unsafe archive_read_support_filter_bzip2(raw)
       case .xz: unsafe archive_read_support_filter_xz(raw)
-      case .lz4: unsafe archive_read_support_filter_lz4(raw)
       }
       if !hasNames {
         unsafe archive_read_support_format_raw(raw)

@@ -5,7 +5,7 @@
 
 /// The compression of an input file.
 enum InputCoding: Int, Hashable, Sendable {
-  case plain, gzip, zstd
+  case plain, gzip, zstd, bzip2, lz4
 
   /// Guesses by file extension, ignoring case. For text, the content decides: see `FileKind`.
   init(path: String) {
@@ -16,46 +16,6 @@ enum InputCoding: Int, Hashable, Sendable {
 }
 
 #if Compression
-  /// The input buffer of a decompressor.
-  private struct CompressedInput {
-    let file: any InputStream
-    let path: String
-    var bytes = [UInt8](repeating: 0, count: 256 << 10)
-    var next = 0
-    var filled = 0
-    private var offset = 0
-
-    init(_ path: String, _ file: any InputStream) {
-      self.file = file
-      self.path = path
-    }
-
-    /// Refills the buffer if it is empty. Returns false at the end of the file.
-    mutating func fill() throws -> Bool {
-      if next < filled { return true }
-      let position = offset
-      // Nothing changes when this throws.
-      let count = try unsafe bytes.withUnsafeMutableBytes {
-        unsafe try file.read(into: $0.baseAddress.unsafelyUnwrapped, count: $0.count, at: position)
-      }
-      next = 0
-      filled = count
-      offset += count
-      return count > 0
-    }
-
-    /// Skips zero bytes. Returns false if that empties the buffer.
-    mutating func skipZeros() -> Bool {
-      while next < filled && bytes[next] == 0 { next += 1 }
-      return next < filled
-    }
-
-    func corrupt(_ reason: String) -> MapReduceError {
-      MapReduceError(
-        .input, "input '\(path)' is corrupt before byte \(offset - filled + next): \(reason)")
-    }
-  }
-
   /// Decompresses one or more gzip or zlib members. Zero padding, which tapes and disk images add,
   /// is ignored.
   @safe final class GzipStream: InputStream {
@@ -173,6 +133,16 @@ extension InputCoding {
   func decode(_ file: any InputStream, path: String) throws -> any InputStream {
     switch self {
     case .plain: return file
+    #if Archives
+      case .bzip2: return Bzip2Stream(path, file)
+      case .lz4: return try LZ4Stream(path, file)
+    #else
+      case .bzip2, .lz4:
+        throw MapReduceError(
+          .input,
+          "input '\(path)' is a \(self) file; unpack it, or rebuild this program with the "
+            + "Archives trait")
+    #endif
     #if Compression
       case .gzip: return try GzipStream(path, file)
       case .zstd: return try ZstdStream(path, file)

@@ -1,6 +1,7 @@
 /// What a file is, by its first bytes.
 enum FileKind: Equatable {
   case text
+  case parquet
   case compressed(InputCoding)
   case archive(ArchiveFormat)
   /// UTF-16 or UTF-32, by its name in iconv.
@@ -8,7 +9,7 @@ enum FileKind: Equatable {
   /// A format that jobs cannot read, and how to convert it.
   case unreadable(String, recipe: String)
 
-  enum ArchiveFormat { case zip, tar, bzip2, xz, lz4 }
+  enum ArchiveFormat { case zip, tar, xz }
 
   static let spreadsheetRecipe =
     "save it as CSV, or run: libreoffice --headless --convert-to csv FILE"
@@ -20,22 +21,29 @@ enum FileKind: Equatable {
     let throughSpark = "convert it to CSV, or read it with Spark and 'mapreduce pipe'"
     if has([0x1F, 0x8B, 0x08]) || InputCoding.isZlib(head) {
       self = .compressed(.gzip)
-    } else if has([0x28, 0xB5, 0x2F, 0xFD]) || has([0x2A, 0x4D, 0x18], at: 1) && head[0] >> 4 == 5 {
+    } else if has([0x28, 0xB5, 0x2F, 0xFD]) {
       self = .compressed(.zstd)
+    } else if has([0x2A, 0x4D, 0x18], at: 1), head[0] >> 4 == 5 {
+      // Both formats have skippable frames.
+      var start = 0
+      while has([0x2A, 0x4D, 0x18], at: start + 1) {
+        start += 8 + head.dropFirst(start + 4).prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
+      }
+      self = .compressed(has([0x04, 0x22, 0x4D, 0x18], at: start) ? .lz4 : .zstd)
     } else if has("BZh".utf8), has("1AY&SY".utf8, at: 4) || has("\u{17}rE8P".utf8, at: 4) {
-      self = .archive(.bzip2)
+      self = .compressed(.bzip2)
     } else if has([0xFD, 0x37, 0x7A, 0x58, 0x5A, 0]) {
       self = .archive(.xz)
     } else if has([0x04, 0x22, 0x4D, 0x18]) || has([0x02, 0x21, 0x4C, 0x18]) {
-      self = .archive(.lz4)
+      self = .compressed(.lz4)
     } else if has("PK".utf8), has([3, 4], at: 2) || has([5, 6], at: 2) || has([7, 8], at: 2) {
       self = .archive(.zip)
     } else if Self.isTar(head) {
       self = .archive(.tar)
     } else if has("PAR1\u{15}".utf8) {
-      self = .unreadable(
-        "a Parquet file",
-        recipe: "convert it with: duckdb -c \"copy (from 'FILE') to 'out.csv'\"")
+      self = .parquet
+    } else if has("PARE".utf8), head.prefix(8).contains(0) {
+      self = .unreadable("an encrypted Parquet file", recipe: "decrypt it first")
     } else if has("%PDF-".utf8) {
       self = .unreadable("a PDF file", recipe: "extract its text with: pdftotext -layout FILE")
     } else if has([0xD0, 0xCF, 0x11, 0xE0, 0xA1, 0xB1]) {

@@ -5,6 +5,8 @@ struct InputAccess {
   var encoding: String?
   /// Where an archive is copied to if it cannot be read in place.
   var spillFolder = Files.temporaryFolder
+  /// Whether the job reads tables, and so Parquet.
+  var readsTables = false
 }
 
 /// The decoded content of a file, or of one file in an archive.
@@ -17,6 +19,8 @@ struct InputMember {
   let encoding: String?
   /// The length of the byte order mark.
   let start: Int
+  /// Set if the member is a Parquet file, whose `stream` is then of no use.
+  var parquet: RangeSource?
 }
 
 /// Unwraps a file's compression, archives and encoding, which it recognises by content.
@@ -43,6 +47,9 @@ final class InputDecoder {
     var name: String
     var stream: PeekedStream
     var depth = 0
+    /// In an archive, the files that were read, and one that was skipped.
+    var entries: Set<[UInt8]> = []
+    var hidden: String?
     var encoding: String?
   }
 
@@ -64,7 +71,7 @@ final class InputDecoder {
       layer = current
       if isText { try current.stream.peek(Self.headBytes) }
       let kind = kind(of: current)
-      if current.depth == 0, !segment.isWhole, file.rest == nil {
+      if kind != .parquet, current.depth == 0, !segment.isWhole, file.rest == nil {
         guard kind == .text || segment.offset == 0 else { return nil }
         file.rest = try access.files.open(
           kind == .text ? segment : segment.range(0..<segment.fileByteCount))
@@ -83,6 +90,9 @@ final class InputDecoder {
     let kind = FileKind(head)
     guard kind == .text else { return kind }
     // A damaged or empty download must not pass for text.
+    if layer.name.hasSuffix(".parquet"), head.count < 5 || head.prefix(512).contains(0) {
+      return .parquet
+    }
     if named != .plain, head.count < 4 || head.contains(where: { $0 < 8 }) {
       return .compressed(named)
     }
@@ -105,6 +115,19 @@ final class InputDecoder {
       return InputMember(
         name: current.name, stream: current.stream, isStored: current.depth == 0,
         encoding: current.encoding, start: head.starts(with: Self.byteOrderMark) ? 3 : 0)
+    case .parquet:
+      guard access.readsTables else {
+        throw MapReduceError(
+          .input,
+          "input '\(name)' is a Parquet file, which only jobs on columns read; convert it with: "
+            + "duckdb -c \"copy (from 'FILE') to 'out.csv'\"")
+      }
+      let source =
+        try current.depth == 0 ? RangeSource(segment, access) : RangeSource(spooled(current))
+      layer = nil
+      return InputMember(
+        name: current.name, stream: current.stream, isStored: current.depth == 0, encoding: nil,
+        start: 0, parquet: source)
     case .unreadable(let format, let recipe):
       throw MapReduceError(
         .input, "input '\(name)' is \(format), which jobs cannot read; \(recipe)")
@@ -117,15 +140,21 @@ final class InputDecoder {
       var (source, size): (any InputStream, Int) = (current.stream, segment.fileByteCount)
       // A zip file's directory is at its end.
       if suspends || (format == .zip && current.depth > 0) {
-        let copy = try spool ?? SpooledStream(in: access.spillFolder)
-        spool = copy
-        try copy.copy(current.stream)
-        (source, size, spool, suspends) = (copy, copy.byteCount, nil, false)
+        let copy = try spooled(current)
+        (source, size) = (copy, copy.byteCount)
       }
       archives.append((try ArchiveReader(format, source, byteCount: size, name: name), current))
       layer = nil
     }
     return nil
+  }
+
+  private func spooled(_ layer: Layer) throws -> SpooledStream {
+    let copy = try spool ?? SpooledStream(in: access.spillFolder)
+    spool = copy
+    try copy.copy(layer.stream)
+    (spool, suspends) = (nil, false)
+    return copy
   }
 
   private func inner(_ stream: any InputStream, of outer: Layer) throws -> Layer {
@@ -140,8 +169,16 @@ final class InputDecoder {
   }
 
   private func nextEntry() throws -> Layer? {
-    while let (reader, outer) = archives.last {
+    while let reader = archives.last?.reader {
+      let last = archives.count - 1
+      var outer: Layer { archives[last].layer }
       guard let entry = try reader.nextEntry() else {
+        if outer.entries.isEmpty, let hidden = outer.hidden {
+          throw MapReduceError(
+            .input,
+            "input '\(outer.name)' has only files that jobs skip, such as '\(hidden)'; unpack it first"
+          )
+        }
         archives.removeLast()
         continue
       }
@@ -153,7 +190,17 @@ final class InputDecoder {
         _ = try unwrap(outer, .unreadable(format, recipe: FileKind.spreadsheetRecipe))
       }
       let names = entry.split(separator: "/").filter { $0 != "." && $0 != ".." }
-      if names.contains(where: PathPattern.isHidden) { continue }
+      if names.contains(where: PathPattern.isHidden) {
+        archives[last].layer.hidden = entry
+        continue
+      }
+      guard
+        archives[last].layer.entries.insert(Array(names.joined(separator: "/").utf8)).inserted
+          || entry == "?"
+      else {
+        throw MapReduceError(
+          .input, "input '\(outer.name)' has several versions of '\(entry)'; unpack it first")
+      }
       var layer = try inner(reader, of: outer)
       layer.name = ([StandardInput.name(of: outer.name)[...]] + names).joined(separator: "/")
       return layer

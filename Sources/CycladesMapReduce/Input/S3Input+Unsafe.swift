@@ -6,7 +6,10 @@ extension S3Client {
     // Some servers describe a folder as an empty object.
     if exact?.byteCount ?? 0 == 0 {
       for pattern in try PathPattern.alternatives(path.key) {
-        let matches = try objects(matching: path.with(key: pattern))
+        var matches = try objects(matching: path.with(key: pattern))
+        if matches.isEmpty, pattern != path.key, let one = try status(path.with(key: pattern)) {
+          matches = [one]
+        }
         if matches.isEmpty, exact == nil, !PathPattern.hasWildcard(pattern) {
           throw nothing(at: path.with(key: pattern))
         }
@@ -27,14 +30,16 @@ extension S3Client {
   }
 
   private func nothing(at path: S3Path) -> MapReduceError {
-    MapReduceError(.input, "cannot read input '\(path)': no object has this key or prefix")
+    MapReduceError(
+      .input, "cannot read input '\(path)': no object has this key or prefix, or it may not be read"
+    )
   }
 
   private func objects(matching pattern: S3Path) throws -> [Object] {
     func folder(_ key: String) -> String { key.lastIndex(of: "/").map { String(key[...$0]) } ?? "" }
     let fixed = String(pattern.key.prefix { !PathPattern.hasWildcard(String($0)) })
     // The whole folder is listed, because a job's markers may be in it.
-    let all = try list(pattern, prefix: fixed == pattern.key ? fixed : folder(fixed))
+    let all = try list(pattern, prefix: fixed == pattern.key ? pattern.folder : folder(fixed))
     let (keys, parts) = (Set(all.map(\.key)), pattern.key.split(separator: "/"))
     let matches = all.filter { PathPattern.selects(parts[...], $0.key.split(separator: "/")[...]) }
     for folder in Set(matches.map { folder($0.key) } + [pattern.folder])
@@ -76,7 +81,7 @@ final class S3Stream: InputStream {
     let ahead = offset == base + bytes.count ? min(2 * bytes.count, horizon - offset) : 0
     let length = min(max(count, ahead), 8 << 20, segment.fileByteCount - offset)
     let response = try client.request(
-      "GET", object, headers: ["Range: bytes=\(offset)-\(offset + length - 1)"])
+      "GET", object, headers: ["range": "bytes=\(offset)-\(offset + length - 1)"])
     guard response.body.count == length,
       version(response.headers["etag"] ?? "") == segment.identity.changedAt
     else {

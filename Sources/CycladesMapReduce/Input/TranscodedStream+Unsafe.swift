@@ -33,7 +33,10 @@ import Glibc
   func read(into start: UnsafeMutableRawPointer, count: Int, at _: Int) throws -> Int {
     while delivered == output.count {
       let more = try source.append(to: &input, count: 64 << 10, at: offset + input.count)
-      if input.isEmpty { return 0 }
+      if input.isEmpty {
+        (output, delivered) = (converter.convert([]).text, 0)
+        break
+      }
       let (text, used, isValid) = converter.convert(input)
       offset += used
       guard isValid, more else {
@@ -64,7 +67,8 @@ import Glibc
 
     deinit { unsafe iconv_close(raw) }
 
-    /// Converts up to the first character that is invalid or incomplete.
+    /// Converts up to the first character that is invalid or incomplete. Without bytes, it returns
+    /// the letter that some encodings hold back for an accent.
     func convert(_ bytes: [UInt8]) -> (text: [UInt8], used: Int, isValid: Bool) {
       var (left, isValid) = (bytes.count, true)
       let text = unsafe [UInt8](unsafeUninitializedCapacity: 4 * left + 16) { room, filled in
@@ -72,7 +76,7 @@ import Glibc
           to: CChar.self)
         var free = room.count
         unsafe bytes.withUnsafeBytes {
-          var from = unsafe UnsafeMutableRawPointer(mutating: $0.baseAddress)?
+          var from = unsafe UnsafeMutableRawPointer(mutating: bytes.isEmpty ? nil : $0.baseAddress)?
             .assumingMemoryBound(to: CChar.self)
           isValid = unsafe iconv(raw, &from, &left, &to, &free) != -1 || errno != EILSEQ
         }

@@ -27,7 +27,8 @@ func openPart(_ path: String) throws -> any PartFile {
 extension JobConfiguration {
   var layout: OutputLayout {
     OutputLayout(
-      suffix: (tableOutput.map { ".\($0.format.rawValue)" } ?? "") + compression.suffix,
+      suffix: tableOutput?.isParquet == true
+        ? ".parquet" : (tableOutput.map { ".\($0.format.rawValue)" } ?? "") + compression.suffix,
       isDataset: writesDataset || tableOutput != nil || S3Path(output) != nil)
   }
 
@@ -41,10 +42,11 @@ extension JobConfiguration {
     if store.isEmpty { try OutputFolder.check(output, isOutside: inputs, part: layout.name(of: 0)) }
   }
 
-  func claimOutput(jobLogID: UInt64?, logger: Logger) throws -> any JobOutput {
+  func claimOutput(partitions: Int, jobLogID: UInt64?, logger: Logger) throws -> any JobOutput {
     if let path = S3Path(output) {
       return try S3Output(
-        claiming: path, job: job, overwrites: overwrites, layout: layout, jobLogID: jobLogID)
+        claiming: path, job: job, overwrites: overwrites, layout: layout, partitions: partitions,
+        jobLogID: jobLogID)
     }
     return try OutputFolder(
       claiming: output, job: job, overwrites: overwrites, layout: layout, jobLogID: jobLogID,

@@ -19,11 +19,13 @@ protocol PartFile: AnyObject {
   private let digest: OpaquePointer
 
   init(
-    to file: any PartFile, compression: OutputCompression = .none, syncs: Bool = true
+    to file: any PartFile, compression: OutputCompression = .none, syncs: Bool = true,
+    parquet: [OutputColumn]? = nil
   ) throws {
     self.file = file
     self.syncs = syncs
-    compressor = try compression.makeCompressor()
+    compressor =
+      try parquet.map { try ParquetEncoder($0, compression) } ?? compression.makeCompressor()
     guard let digest = unsafe cyc_shuffle_digest_create() else { throw outOfMemory(1024) }
     unsafe self.digest = digest
   }

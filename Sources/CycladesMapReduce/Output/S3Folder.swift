@@ -1,3 +1,5 @@
+import Glibc
+
 /// Copies whole files to and from a prefix on S3. It belongs to one thread.
 package struct S3Folder {
   private let path: S3Path
@@ -27,10 +29,30 @@ package struct S3Folder {
     }
   }
 
-  /// Writes an object from the bytes that `next` returns, until it returns none.
+  /// Runs `body` as the only writer of an empty prefix, or returns false.
+  ///
+  /// Not every server has conditional writes. Each writer therefore puts a marker and then lists
+  /// the prefix, so that of two at least one sees the other.
+  package func whileClaimed(_ body: () throws -> Void) throws -> Bool {
+    let name = "_CLAIM-\(UInt64.random(in: 0...UInt64.max))"
+    for attempt in 0..<6 {
+      usleep(UInt32.random(in: 0...UInt32(attempt) * 400_000))
+      try client.request("PUT", path.appending(name))
+      defer { _ = try? client.request("DELETE", path.appending(name)) }
+      let others = try sizes().keys.filter { $0 != name }
+      guard others.allSatisfy({ $0.hasPrefix("_CLAIM-") }) else { break }
+      guard others.isEmpty else { continue }
+      try body()
+      return true
+    }
+    return false
+  }
+
+  /// Writes a new object from the bytes that `next` returns, until it returns none.
   package func upload(_ name: String, _ next: () throws -> [UInt8]) throws {
     let object = path.appending(name)
-    let upload = try S3Upload(object)
+    let owner = "\(UInt64.random(in: 0...UInt64.max))"
+    let upload = try S3Upload(object, owner: owner)
     do {
       var byteCount = 0
       while case let bytes = try next(), !bytes.isEmpty {
@@ -38,7 +60,7 @@ package struct S3Folder {
         byteCount += bytes.count
       }
       try upload.sendLastPiece()
-      try client.complete(upload.receipt, of: object, byteCount: byteCount)
+      try client.complete(upload.receipt, of: object, byteCount: byteCount, owner: owner)
     } catch {
       _ = try? client.request("DELETE", object, query: ["uploadId": upload.receipt[0]])
       throw error
@@ -47,8 +69,8 @@ package struct S3Folder {
 
   package func download(_ name: String, byteCount: Int, _ take: ([UInt8]) throws -> Void) throws {
     for start in stride(from: 0, to: byteCount, by: Self.rangeBytes) {
-      let range = "Range: bytes=\(start)-\(min(start + Self.rangeBytes, byteCount) - 1)"
-      try take(client.request("GET", path.appending(name), headers: [range]).body)
+      let range = "bytes=\(start)-\(min(start + Self.rangeBytes, byteCount) - 1)"
+      try take(client.request("GET", path.appending(name), headers: ["range": range]).body)
     }
   }
 }

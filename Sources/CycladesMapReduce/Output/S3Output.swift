@@ -11,16 +11,18 @@ final class S3Output: JobOutput {
   private let layout: OutputLayout
   private let client: S3Client
   private let claim: [UInt8]
+  private let partitions: Int
 
   var path: String { folder.description }
   private var marker: S3Path { folder.appending(OutputLayout.marker) }
 
   init(
     claiming folder: S3Path, job: String, overwrites: Bool, layout: OutputLayout = OutputLayout(),
-    jobLogID: UInt64? = nil
+    partitions: Int = 0, jobLogID: UInt64? = nil
   ) throws {
     self.folder = folder
     self.layout = layout
+    self.partitions = partitions
     client = try S3Client(for: .output)
     let work = OutputLayout.claim(job: job, jobLogID: jobLogID)
     claim = work + "owner\t\(UInt64.random(in: 0...UInt64.max))\n".utf8
@@ -28,7 +30,7 @@ final class S3Output: JobOutput {
     let resumes = try jobLogID != nil && client.contents(marker).starts(with: work)
     try client.request("PUT", marker, body: claim)
     try remove(names)
-    if !resumes { abortUploads() }
+    if !resumes, names.contains(OutputLayout.marker) { abortUploads() }
   }
 
   /// Throws if a job with these inputs may not write to the prefix. Changes nothing.
@@ -69,7 +71,17 @@ final class S3Output: JobOutput {
   }
 
   private var uploads: [(key: String, id: String)] {
-    ((try? client.uploads(folder, prefix: folder.folder + "part-")) ?? []).filter {
+    guard var found = try? client.uploads(folder, prefix: folder.folder + "part-") else {
+      return []
+    }
+    // MinIO lists uploads only by their exact key.
+    for partition in 0..<(found.isEmpty ? partitions : 0) {
+      guard
+        let some = try? client.uploads(folder, prefix: folder.folder + layout.name(of: partition))
+      else { break }
+      found += some
+    }
+    return found.filter {
       OutputLayout.isOurs($0.key.utf8.dropFirst(folder.folder.utf8.count).text)
     }
   }

@@ -6,10 +6,16 @@ final class S3Upload: PartFile {
   private let client: S3Client
   private var piece: [UInt8] = []
 
-  init(_ object: S3Path) throws {
+  fileprivate static let ownerHeader = "x-amz-meta-cyclades-owner"
+
+  init(_ object: S3Path, owner: String? = nil) throws {
     self.object = object
     client = try S3Client(for: .output)
-    guard let id = try client.request("POST", object, query: ["uploads": ""]).xml["UploadId"] else {
+    let headers = owner.map { [Self.ownerHeader: $0] } ?? [:]
+    guard
+      let id = try client.request("POST", object, query: ["uploads": ""], headers: headers).xml[
+        "UploadId"]
+    else {
       throw MapReduceError(.output, "cannot write '\(object)': the server starts no upload")
     }
     receipt = [id]
@@ -41,16 +47,39 @@ final class S3Upload: PartFile {
 }
 
 extension S3Client {
-  func complete(_ receipt: [String], of object: S3Path, byteCount: Int) throws {
+  /// An upload that has an `owner` replaces no object.
+  func complete(_ receipt: [String], of object: S3Path, byteCount: Int, owner: String? = nil) throws
+  {
     let pieces = receipt.enumerated().dropFirst().map {
       "<Part><PartNumber>\($0.offset)</PartNumber><ETag>\($0.element)</ETag></Part>"
     }
     let body = "<CompleteMultipartUpload>\(pieces.joined())</CompleteMultipartUpload>"
+    func send(isConditional: Bool) throws -> S3Response {
+      try request(
+        "POST", object, query: ["uploadId": receipt.first ?? ""],
+        headers: isConditional ? ["if-none-match": "*"] : [:],
+        body: Array(body.utf8), accepting: isConditional ? [409, 412, 501] : [])
+    }
+    // If only the reply was lost, the retry finds no such upload, or the object.
+    func isDone() throws -> Bool {
+      let found = try request("HEAD", object, accepting: [403, 404])
+      return found.status == 200 && found.headers["content-length"] == "\(byteCount)"
+        && found.headers[S3Upload.ownerHeader] ?? owner == owner
+    }
+    var response: S3Response
     do {
-      try request("POST", object, query: ["uploadId": receipt.first ?? ""], body: Array(body.utf8))
+      response = try send(isConditional: owner != nil)
+      // Some servers have no conditional writes.
+      if response.status == 501, try status(object) == nil {
+        response = try send(isConditional: false)
+      }
     } catch {
-      // If only the reply was lost, the retry finds no such upload.
-      guard try status(object)?.byteCount == byteCount else { throw error }
+      guard try isDone() else { throw error }
+      return
+    }
+    guard try response.status < 300 || response.isRetry && isDone() else {
+      throw MapReduceError(
+        .output, "another process has written '\(object)' meanwhile; choose a new prefix")
     }
   }
 }

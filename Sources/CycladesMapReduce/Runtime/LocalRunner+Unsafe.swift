@@ -74,7 +74,9 @@ import Synchronization
       work(0, pools[0]) { report(progress) }
     } else {
       for index in 0..<threads {
-        let box = ThreadWork { [self] in work(index, pools[index]) {} }
+        let box = ThreadWork { [self] in
+          JobCancellation.$current.withValue(cancellation) { work(index, pools[index]) {} }
+        }
         do { handles.append(try box.start()) } catch {
           // Stop the running threads, which would otherwise write into a discarded folder.
           failed.store(true, ordering: .releasing)
@@ -212,7 +214,9 @@ import Synchronization
   private func reduce(_ partition: Int, _ outputs: [SharedOutput], _ memory: TaskMemory) throws -> (
     PartInfo, KeptPart?
   ) {
-    let task = try ReduceTask(code: job.code, setup: job.setup, memory: memory)
+    let task = try ReduceTask(
+      code: job.code, setup: job.setup.naming(MapAttempt(job: job.id, map: partition, attempt: 0)),
+      memory: memory)
     for shared in outputs {
       try task.add(shared.output, partition: partition)
       try check()
@@ -220,8 +224,7 @@ import Synchronization
     try task.finishInput()
     let kept = try job.store.map { _ in try KeptPart(in: job.configuration.spillPath) }
     let path = folder.temporaryPath(partition: partition, attempt: 0)
-    let writer = try PartWriter(
-      to: kept ?? openPart(path), compression: job.setup.compression, syncs: job.setup.syncs)
+    let writer = try task.writer(to: kept ?? openPart(path))
     while try task.step(into: writer) { try check() }
     return (try task.finish(writer), kept)
   }

@@ -1,4 +1,5 @@
 internal import Logging
+import Synchronization
 
 /// A validated job, split into tasks.
 struct PlannedJob {
@@ -12,6 +13,7 @@ struct PlannedJob {
   let id: UInt64
   /// Kept open for the length of the job.
   private let standardInput: StandardInput?
+  private let hasSurveyed: Bool
 
   /// Validates everything that can be validated before the output is touched.
   ///
@@ -25,7 +27,8 @@ struct PlannedJob {
     if let format = jobs.jobs[configuration.job]?.rowFormat, configuration.tableOutput == nil {
       guard [.text, .jsonLines].contains(configuration.format) || !configuration.store.isEmpty
       else {
-        throw MapReduceError(.usage, "this job writes a table; use --format csv, tsv or jsonl")
+        throw MapReduceError(
+          .usage, "this job writes a table; use --format csv, tsv, jsonl or parquet")
       }
       configuration.tableOutput = TableOutput(
         configuration.format == .jsonLines ? .jsonLines : format)
@@ -57,12 +60,21 @@ struct PlannedJob {
           + "does not read"
       )
     }
+    if configuration.tableOutput?.isParquet == true { _ = try ParquetModule.shared() }
     if tables.isEmpty { _ = try code.makeTask(setup) }
     standardInput = try configuration.takeStandardInput(cancellation)
     let files = try InputFiles.find(configuration.inputs)
     try configuration.checkOutput(inputs: configuration.inputs, files: files)
-    setup.tables = try tables.map { try $0.resolved(in: files, configuration) }
-    if !tables.isEmpty { _ = try code.makeTask(setup) }
+    while setup.tables.count < tables.count {
+      let input = TableInput(
+        files: files, configuration: configuration, code: code, cancellation: cancellation)
+      do { setup = try setup.resolving(tables, in: input) } catch let error as MapReduceError
+        where error.code == .unproven && !configuration.surveysTables
+      {
+        configuration.survey(because: error)
+      }
+    }
+    hasSurveyed = configuration.surveysTables
     // Find out now, not after the work is done, whether the trace can be written.
     try JobTrace.write("", to: configuration.trace)
     plan = InputPlan(
@@ -83,39 +95,63 @@ struct PlannedJob {
   ///
   /// A task in the middle of a table knows no line numbers, and has guessed where its first row
   /// begins (see `RowBoundary`). If such a job fails on its input, it runs again with whole files,
-  /// and then either succeeds or names the line.
+  /// and then either succeeds or names the line. If a task meets a cell that the first rows do
+  /// not explain, the job runs again after a survey of all rows.
   static func run(
     _ configuration: JobConfiguration, jobs: JobRegistry, cancellation: JobCancellation,
     _ body: (PlannedJob) throws -> JobSummary
   ) throws -> JobSummary {
-    let start = ContinuousClock.now
-    var summary: JobSummary
-    let job = try PlannedJob(configuration, jobs: jobs, cancellation: cancellation)
-    defer { withExtendedLifetime(job.standardInput) {} }
-    do {
-      summary = try body(job)
-    } catch let error as MapReduceError
-      where job.splitsTable && [.input, .job].contains(error.code)
-    {
-      var whole = configuration
-      whole.note("reading the input again without splitting it, to confirm this: \(error)")
-      whole.inputs = whole.inputs.map { $0 == "-" ? job.standardInput?.path ?? $0 : $0 }
-      whole.splitsTables = false
-      summary = try body(PlannedJob(whole, jobs: jobs, cancellation: cancellation))
+    try JobCancellation.$current.withValue(cancellation) {
+      try attempt(configuration, jobs, cancellation, body)
     }
-    summary.duration = .now - start
-    return summary
+  }
+
+  private static func attempt(
+    _ configuration: JobConfiguration, _ jobs: JobRegistry, _ cancellation: JobCancellation,
+    _ body: (PlannedJob) throws -> JobSummary
+  ) throws -> JobSummary {
+    let start = ContinuousClock.now
+    var next = configuration
+    let said = Mutex(Set<String>())
+    next.note = { line in
+      if said.withLock({ $0.insert(line).inserted }) { configuration.note(line) }
+    }
+    var job = try PlannedJob(next, jobs: jobs, cancellation: cancellation)
+    let input = job.standardInput
+    defer { withExtendedLifetime(input) {} }
+    next.inputs = next.inputs.map { $0 == "-" ? input?.path ?? $0 : $0 }
+    while true {
+      next.surveysTables = job.hasSurveyed
+      do {
+        var summary = try body(job)
+        if job.code.tables != nil { summary.takeWarnings() }
+        for warning in summary.warnings { next.note(JobSummary.warningPrefix + warning) }
+        summary.duration = .now - start
+        return summary
+      } catch let error as MapReduceError where error.code == .unproven && !job.hasSurveyed {
+        next.survey(because: error)
+      } catch let error as MapReduceError
+        where job.splitsTable && [.input, .job].contains(error.code)
+      {
+        next.note("reading the input again without splitting it, to confirm this: \(error)")
+        next.splitsTables = false
+      }
+      job = try PlannedJob(next, jobs: jobs, cancellation: cancellation)
+    }
   }
 
   private var splitsTable: Bool {
-    code.tables != nil && plan.splits.contains { !$0.segments.allSatisfy(\.isWhole) }
+    // Parquet has exact boundaries and row numbers.
+    setup.tables.contains { !$0.isParquet }
+      && plan.splits.contains { !$0.segments.allSatisfy(\.isWhole) }
   }
 
   /// Claims the output for `body`, and discards it if that fails and cannot be resumed.
   func withOutput(
     jobLogID: UInt64?, logger: Logger, _ body: (any JobOutput) throws -> JobSummary
   ) throws -> JobSummary {
-    let output = try configuration.claimOutput(jobLogID: jobLogID, logger: logger)
+    let output = try configuration.claimOutput(
+      partitions: setup.partitions, jobLogID: jobLogID, logger: logger)
     do { return try body(output) } catch {
       let error = MapReduceError(wrapping: error)
       if error.code != .ledger { output.discard() }
@@ -166,7 +202,37 @@ struct PlannedJob {
   var progress: JobProgress { spec.progress }
 }
 
+extension JobConfiguration {
+  fileprivate mutating func survey(because error: MapReduceError) {
+    note("reading all rows before the job: \(error.message.prefix { $0 != ";" })")
+    surveysTables = true
+  }
+}
+
+extension JobSetup {
+  fileprivate func resolving(_ requests: [TableRequest], in input: TableInput) throws -> JobSetup {
+    var setup = self
+    setup.tables = try requests.map { try $0.resolved(in: input) }
+    let keys = Set((input.configuration.table.types ?? [:]).keys)
+    if let unknown = keys.subtracting(setup.tables.flatMap(\.typeKeys)).min() {
+      let mayCome = setup.tables.contains { $0.profile.isTyped && !$0.profile.isComplete }
+      throw MapReduceError(
+        mayCome && !input.configuration.surveysTables ? .unproven : .usage,
+        "--type: the input has no column \(unknown.utf8.excerpt())")
+    }
+    _ = try input.code.makeTask(setup)
+    return setup
+  }
+}
+
 extension JobSummary {
+  /// Moves the first of the tasks' warnings out of the counters.
+  fileprivate mutating func takeWarnings() {
+    let names = counters.keys.filter { $0.hasPrefix(Self.warningPrefix) }.sorted()
+    for name in names { counters[name] = nil }
+    warnings = names.prefix(10).map { String($0.dropFirst(Self.warningPrefix.count)) }
+  }
+
   /// Adds the statistics of a map task's winning attempt.
   mutating func add(_ report: MapReport, names: [JobCounter]) {
     records += report.counters.records

@@ -254,8 +254,9 @@ final class WorkerTasks {
   private func fetching(
     _ assignment: ReduceAssignment, _ attempt: Attempt, _ partition: Int, _ session: Session
   ) throws -> Running {
+    let name = MapAttempt(job: session.job, map: partition, attempt: attempt.number)
     let task = try ReduceTask(
-      code: session.code, setup: session.setup, memory: session.memory)
+      code: session.code, setup: session.setup.naming(name), memory: session.memory)
     let window = min(16 << 20, session.memory.share.pieceBytes)
     let fetch = ShuffleFetch(
       partition: partition, sources: assignment.sources, now: reactor.now.nanoseconds,
@@ -344,7 +345,7 @@ final class WorkerTasks {
         driver.part(partition, attempt: attempt.number)
       }
     return .write(
-      task, try PartWriter(to: file, compression: setup.compression, syncs: setup.syncs), file,
+      task, try task.writer(to: file), file,
       attempt)
   }
 

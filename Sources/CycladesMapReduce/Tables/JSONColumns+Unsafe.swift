@@ -1,38 +1,73 @@
 internal import CCycladesRows
 
-/// Puts the members of JSON objects into columns. An absent key is null.
+/// Puts the members of JSON objects into cells. An absent key is null, and `a.b` is the member `b`
+/// of the object at `a`.
 @safe final class JSONColumns {
-  private let names: ColumnNames
-  /// Whether an unknown key is an error, because the job would lose it.
-  private let isClosed: Bool
+  private var keys: ColumnNames
+  /// The index in `keys` of each cell's name.
+  private var places: [(cell: Int, key: Int)] = []
+  /// The keys that must not be arrays.
+  private var objects: Set<Int> = []
+  private var children: [Int: JSONColumns] = [:]
+  /// The wanted names below each key, whose readers are made when an object needs them.
+  private var paths: [(key: Int, names: [(cell: Int, name: String)])] = []
+  /// Called with the keys that differ from the previous object's, and whether they are known.
+  private let notice: (String, Bool) throws -> Void
+  private let survey: TableSurvey?
+  private let prefix: String
   private let members = UnsafeMutablePointer<cyc_cell>.allocate(capacity: 2 * TableLimit.fields)
-  private let columns: UnsafeMutableBufferPointer<cyc_cell>
+  private let values: UnsafeMutableBufferPointer<cyc_cell>
   /// The keys of the previous object, which the next one usually repeats.
   private var recent: [(name: [UInt8], column: Int?)] = []
 
-  init(_ names: ColumnNames, isClosed: Bool) {
-    self.names = names
-    self.isClosed = isClosed
-    unsafe columns = .allocate(capacity: names.all.count)
+  convenience init(_ row: TableRow, survey: TableSurvey?) {
+    let request = row.request
+    self.init(Array(zip(0..., row.names)), known: row.layout.names, prefix: "", survey) {
+      name, isKnown in
+      survey?.found(key: name)
+      // A job that writes all columns would lose the key.
+      if !isKnown, survey == nil, request.extra == .all {
+        throw request.unexpected(name, in: "the object")
+      }
+    }
+  }
+
+  private init(
+    _ wanted: [(cell: Int, name: String)], known: ColumnNames, prefix: String,
+    _ survey: TableSurvey?,
+    notice: @escaping (String, Bool) throws -> Void
+  ) {
+    var keys = known
+    func index(of name: String) -> Int {
+      if keys.index(of: name) == nil { keys.append(name) }
+      return keys.index(of: name) ?? 0
+    }
+    var below: [Int: [(cell: Int, name: String)]] = [:]
+    for (cell, name) in wanted {
+      places.append((cell, index(of: name)))
+      for dot in name.indices where name[dot] == "." {
+        // Some objects may have the name as one key.
+        guard known.index(of: name) == nil || known.index(of: String(name[..<dot])) != nil else {
+          continue
+        }
+        if known.index(of: name) == nil { objects.insert(index(of: String(name[..<dot]))) }
+        below[index(of: String(name[..<dot])), default: []].append(
+          (cell, String(name[dot...].dropFirst())))
+      }
+    }
+    paths = below.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    (self.keys, self.prefix, self.survey, self.notice) = (keys, prefix, survey, notice)
+    unsafe values = .allocate(capacity: keys.all.count)
   }
 
   deinit {
     unsafe members.deallocate()
-    unsafe columns.deallocate()
-  }
-
-  static func unexpected(_ name: String, in place: String) -> MapReduceError {
-    MapReduceError(
-      .input,
-      "\(place) has a column \(name.utf8.excerpt()) that the start of the input lacks; add it "
-        + "there, "
-        + "or choose the columns of sort and topk with --columns")
+    unsafe values.deallocate()
   }
 
   /// Like `cyc_csv_cells`.
   func select(
-    _ fields: UnsafeMutableBufferPointer<UInt32>, of text: UnsafePointer<UInt8>, _ length: UInt32,
-    into cells: UnsafeMutableBufferPointer<cyc_cell>
+    _ text: UnsafePointer<UInt8>, _ length: UInt32, into cells: UnsafeMutableBufferPointer<cyc_cell>
   ) throws -> UInt32 {
     let count = unsafe Int(cyc_json_members(text, length, members, UInt32(TableLimit.fields)))
     guard count >= 0 else {
@@ -46,18 +81,36 @@ internal import CCycladesRows
     guard count <= TableLimit.fields else {
       throw MapReduceError(.job, "the object has more than \(TableLimit.fields) keys")
     }
-    unsafe columns.initialize(repeating: cyc_cell(bytes: text, length: 0, flags: CYC_CELL_JSON))
+    unsafe values.initialize(repeating: cyc_cell(bytes: text, length: 0, flags: CYC_CELL_JSON))
     for index in 0..<count {
-      if let column = try column(ofMember: index) {
-        unsafe columns[column] = members[2 * index + 1]
-      }
+      if let column = try column(ofMember: index) { unsafe values[column] = members[2 * index + 1] }
     }
     var flags: UInt32 = 0
-    for index in cells.indices {
-      unsafe cells[index] = columns[Int(fields[index])]
-      unsafe flags |= cells[index].flags
+    for (cell, key) in places where unsafe prefix.isEmpty || cells[cell].length == 0 {
+      unsafe cells[cell] = values[key]
+      unsafe flags |= values[key].flags
+    }
+    for (key, names) in paths {
+      let value = unsafe values[key]
+      guard unsafe value.flags & CYC_CELL_JSON != 0, unsafe value.length > 0 else { continue }
+      guard unsafe value.bytes[0] == UInt8(ascii: "{") else {
+        guard unsafe value.bytes[0] == UInt8(ascii: "["), objects.contains(key) else { continue }
+        throw MapReduceError(
+          .job, "\((prefix + keys.all[key]).utf8.excerpt()) is an array, not an object")
+      }
+      flags |= try unsafe child(at: key, names).select(value.bytes, value.length, into: cells)
     }
     return flags
+  }
+
+  private func child(at key: Int, _ names: [(cell: Int, name: String)]) -> JSONColumns {
+    if let child = children[key] { return child }
+    let path = prefix + keys.all[key] + "."
+    let child = JSONColumns(names, known: ColumnNames([]), prefix: path, survey) { [survey] in
+      if $1 { survey?.found(path: path + $0) }
+    }
+    children[key] = child
+    return child
   }
 
   private func column(ofMember index: Int) throws -> Int? {
@@ -67,8 +120,8 @@ internal import CCycladesRows
       return recent[index].column
     }
     let name = unsafe key.copied(nil).text
-    let column = names.index(of: name)
-    if column == nil, isClosed { throw Self.unexpected(name, in: "the object") }
+    let column = keys.index(of: name)
+    try notice(name, column != nil)
     if index == recent.count { recent.append(([], nil)) }
     recent[index] = unsafe (Array(raw), column)
     return column

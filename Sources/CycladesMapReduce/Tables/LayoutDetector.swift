@@ -7,6 +7,7 @@ struct LayoutDetector {
   private let member: InputMember
   private let sample: TableSample
   private let request: TableRequest
+  private let wanted: WantedNames
   private var options: TableOptions
   private var start: Int
 
@@ -21,6 +22,7 @@ struct LayoutDetector {
       try member.stream.peek(size)
       var detector = LayoutDetector(
         member: member, sample: TableSample(member.stream), request: request,
+        wanted: WantedNames(request),
         options: request.options(of: member.name), start: member.start)
       if let layout = try detector.layout(isLastTry: size >= TableLimit.rowBytes) { return layout }
       if member.stream.isComplete { return nil }
@@ -116,10 +118,7 @@ struct LayoutDetector {
       layout.rows.append(row)
     }
     guard !layout.rows.isEmpty else { throw refusal("has no line that is a valid JSON object") }
-    // Look further for a rare key, before telling the user that there is no such column.
-    let lacksKey =
-      request.hasNames == nil && request.wantedNames.contains { layout.names.index(of: $0) == nil }
-    return lacksKey && !sample.isComplete && sample.byteCount < 4 << 20 ? nil : layout
+    return layout
   }
 
   // MARK: Separated values
@@ -141,7 +140,7 @@ struct LayoutDetector {
       // A single column of text has spaces too, so they separate only if the job needs two.
       let spaced = reading(.space)
       let needsTwo =
-        request.wantedNames.isEmpty && !request.columns.allSatisfy { $0 == "1" || $0 == "column1" }
+        wanted.isEmpty && !request.columns.allSatisfy { $0 == "1" || $0 == "column1" }
       if spaced.namedHeader != nil || needsTwo || request.extra == .numeric {
         readings.append(spaced)
       }
@@ -166,7 +165,7 @@ struct LayoutDetector {
         trims: true)
       return TableReading(
         dialect, sample.rows(from: start, dialect, limit: Self.rowCount),
-        wanted: options.hasHeader == false ? [] : request.wantedNames,
+        wanted: options.hasHeader == false ? WantedNames() : wanted,
         hasTitle: options.titleLines == nil)
     }
     let usual = read(options.quoting ?? .doubled)
@@ -178,6 +177,8 @@ struct LayoutDetector {
   private func choose(_ readings: [TableReading]) throws -> TableReading {
     let top = readings.map(\.score).max()
     var best = readings.filter { $0.score == top }
+    // Under a header of one name, semicolons and bars are content.
+    if best[0].width == 1, best[0].namedHeader != nil, top == 1000 { return best[0] }
     // Commas that are all decimal marks do not separate, and text seldom has tabs.
     if best.count > 1, best[0].dialect.separator == .comma, best[1].hasCommasOnlyInNumbers,
       best[1].width > 1
@@ -201,12 +202,17 @@ struct LayoutDetector {
     if options.hasHeader == false { return (reading.firstRow, false) }
     let candidate = reading.firstFullRow
     let missing = MissingCells(options.missing)
+    // Jobs write a header into each part of a table.
+    let isPart =
+      OutputLayout.isPart(member.name)
+      && [".csv", ".tsv"].contains { member.name.suffix(8).contains($0) }
     let looks = reading.isHeader(candidate, missing, hints: request.likelyNames)
     // A name that no row has is reported with the columns of the likeliest header.
     let expected: Bool? =
-      options.hasHeader ?? (request.wantedNames.isEmpty && request.extra != .own ? nil : true)
+      options.hasHeader ?? (wanted.isEmpty && request.extra != .own ? nil : true)
     let isAllText = !reading.rows[candidate].cells.contains(where: CellText.isNumber)
-    let fallback: Bool? = request.hasNames ?? (request.extra == .numeric && isAllText ? true : nil)
+    let fallback: Bool? =
+      request.hasNames ?? (isPart || request.extra == .numeric && isAllText ? true : nil)
     guard let isHeader = expected ?? looks ?? fallback else {
       let row = sample.bytes[reading.rows[candidate].start...].prefix(
         Int(reading.rows[candidate].shape.end))
@@ -215,14 +221,30 @@ struct LayoutDetector {
           + "--no-header"
       )
     }
+    if isHeader, looks == nil, wanted.isEmpty, candidate > reading.firstRow,
+      case let above = reading.rows[candidate - 1], above.filled > 1, !above.isComment
+    {
+      let lines = lineCount(before: reading.rows[candidate].start)
+      throw refusal(
+        "has more fields from line \(lines + 1) on; if that is the header, use --title-lines "
+          + "\(lines), and otherwise --title-lines 0 --short-rows fill")
+    }
     return (isHeader && looks != false ? candidate : reading.firstRow, isHeader)
   }
 
   private func layout(_ reading: TableReading, first: Int, isHeader: Bool) -> TableLayout {
     let row = reading.rows[first]
     let data = reading.rows[(isHeader ? first + 1 : first)...].filter { !$0.isBlank }.map(\.cells)
+    let usedWidth = request.profile.usedWidth
+    let widest = options.shortRows == .fill ? max(usedWidth, data.map(\.count).max() ?? 0) : 0
     var names =
-      isHeader ? row.cells.map(CellText.name) : [String](repeating: "", count: reading.width)
+      isHeader
+      ? wanted.names(in: row, width: reading.width) ?? row.cells.map(CellText.name)
+      : [String](repeating: "", count: max(widest, reading.width))
+    if options.shortRows == .fill {
+      names += repeatElement("", count: max(0, reading.width - names.count))
+    }
+    let headerWidth = isHeader ? names.count : 0
     func isUnused(from column: Int) -> Bool {
       data.allSatisfy { $0.dropFirst(column).allSatisfy(\.isEmpty) }
     }
@@ -230,11 +252,14 @@ struct LayoutDetector {
     if let least = data.map(\.count).min(), least > fieldCount, isUnused(from: fieldCount) {
       fieldCount = least
     }
-    while isHeader, names.count > 1, names.last == "", isUnused(from: names.count - 1) {
+    while isHeader, names.count > max(1, usedWidth), names.last == "",
+      isUnused(from: names.count - 1)
+    {
       names.removeLast()
     }
     var layout = TableLayout(
       dialect: reading.dialect, names: ColumnNames(names), fieldCount: fieldCount, rows: data)
+    layout.headerWidth = headerWidth
     layout.dialect?.trims = !options.isVerbatim
     if isHeader { layout.header = Array(sample.bytes[row.start...].prefix(Int(row.shape.end))) }
     layout.dataStart = isHeader ? row.next : row.start

@@ -47,12 +47,13 @@ final class RowBoundary {
   /// Whether the next rows have the table's shape; nil if the sample ends too early to tell.
   private func fits(_ sample: TableSample, from start: Int) -> Bool? {
     guard let dialect = layout.dialect, dialect.quotes else { return true }
+    let least = layout.shortRowCount > 0 ? 2 : layout.names.all.count
     var offset = start
     for _ in 0..<24 {
       guard let row = sample.rows(from: offset, dialect, limit: 1).first else {
         return sample.isComplete ? true : nil
       }
-      let isWhole = (layout.names.all.count...layout.fieldCount).contains(row.cells.count)
+      let isWhole = (least...layout.fieldCount).contains(row.cells.count)
       guard row.isBlank || isWhole, !row.isMalformed, !row.shape.has_stray_quote else {
         return false
       }

@@ -1,8 +1,10 @@
+internal import CCycladesRows
+
 /// Keys of several cells, whose bytes sort as the cells do. No cell is a prefix of another, so
 /// inverting one reverses its order.
 extension ByteWriter {
   /// Ends the text with 0, and writes its bytes 0 and 1 as 1 1 and 1 2.
-  mutating func appendKey(_ text: RawSpan) {
+  @inline(never) mutating func appendKey(_ text: RawSpan) {
     var isPlain = true
     for index in text.byteOffsets where text.byte(index) <= 1 { isPlain = false }
     if isPlain {
@@ -16,7 +18,15 @@ extension ByteWriter {
     append(0)
   }
 
+  mutating func appendKey(_ date: Timestamp) {
+    // Beside text, dates sort where ISO 8601 would.
+    append(UInt8(ascii: "1"))
+    append(littleEndian: UInt64(date.seconds + 1 << 40).byteSwapped)
+    append(littleEndian: date.nanoseconds.byteSwapped)
+  }
+
   mutating func appendKey(_ number: BigDecimal) {
+    guard number.isFinite else { return append(number.isNegative ? 1 : 5) }
     let count = number.digits.lastIndex { $0 != 0 }.map { $0 + 1 } ?? 0
     appendNumberKey(
       sign: count == 0 ? 0 : number.isNegative ? -1 : 1,
@@ -41,7 +51,7 @@ extension ByteWriter {
   private mutating func appendNumberKey(
     sign: Int, exponent: Int, _ digits: (inout ByteWriter) -> Void
   ) {
-    append(UInt8(2 + sign))
+    append(UInt8(3 + sign))
     guard sign != 0 else { return }
     let start = used
     append(littleEndian: UInt16(exponent + 0x8000).byteSwapped)
@@ -70,5 +80,20 @@ extension RawSpan {
       offset += isEscaped ? 2 : 1
     }
     offset += 1
+  }
+}
+
+extension BigDecimal {
+  /// Reads what `appendKey` wrote.
+  init(key: RawSpan) {
+    let sign = Int(key.byte(0)) - 3
+    guard abs(sign) == 1 else {
+      self = sign == 0 ? Self(0, scale: 0) : Self(special: Double(sign) * .infinity)
+      return
+    }
+    let bytes = key.copied().map { sign < 0 ? ~$0 : $0 }
+    let digits = bytes.dropFirst(3).dropLast().map { $0 - .zeroDigit }
+    let exponent = Int(bytes[1]) << 8 | Int(bytes[2])
+    self.init(isNegative: sign < 0, digits: digits, scale: digits.count - exponent + 0x8000)
   }
 }

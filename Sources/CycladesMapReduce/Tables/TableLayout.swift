@@ -2,7 +2,7 @@ internal import CCycladesRows
 
 /// How one file of a table is written.
 struct TableLayout {
-  /// Nil for JSON Lines.
+  /// Nil for JSON Lines and Parquet.
   var dialect: cyc_csv_dialect?
   var names: ColumnNames
   /// The text of the header row, if there is one.
@@ -18,6 +18,16 @@ struct TableLayout {
   var encoding = "UTF-8"
   /// Whether the text is known to be UTF-8. Otherwise a cell that is not is Windows-1252.
   var isUnicode = true
+  /// In Parquet, the type of each column, and those that are members of a struct.
+  var stored: [StoredType]?
+  var members: Set<Int> = []
+  /// The number of fields of the header, with the unnamed ones at its end.
+  var headerWidth = 0
+
+  var isJSON: Bool { dialect == nil && stored == nil }
+  /// Files of one family are taken to come from one program, and to write values alike.
+  var family: String { dialect.map { "\($0.separator)" } ?? "typed" }
+  var shortRowCount: Int { rows.count { $0.count < names.all.count } }
 
   var hasNames: Bool { dialect == nil || header != nil }
 
@@ -31,6 +41,7 @@ struct TableLayout {
 
   /// What was found, for the user.
   func summary(_ mark: TableOptions.DecimalMark?) -> String {
+    if stored != nil { return "Parquet, \(names.all.count - members.count) columns" }
     var facts = [
       encoding,
       dialect.map { "separated by \(Self.describe(separator: $0.separator))" } ?? "JSON Lines",
@@ -70,9 +81,7 @@ struct TableLayout {
 
   /// The decimal mark that a column's first rows prove.
   func decimalMark(of column: Int) -> TableOptions.DecimalMark? {
-    let cells = cells(of: column)
-    let marked = cells.filter { $0.contains(.point) || $0.contains(.comma) }
-    for cell in marked {
+    for cell in cells(of: column) where cell.contains(.point) || cell.contains(.comma) {
       switch (BigDecimal(cell) != nil, BigDecimal(cell, mark: .comma) != nil) {
       case (true, false): return .point
       case (false, true): return .comma
@@ -80,16 +89,13 @@ struct TableLayout {
       case (true, true): continue
       }
     }
-    // Beside 950, "1,200" has no decimals: a format that pads one number pads all.
-    let hasSmall = cells.contains { (2...3).contains($0.count) && $0.allSatisfy(\.isDigit) }
-    let isPadded = marked.contains { $0.contains(.comma) && $0.last == .zeroDigit }
-    return assumesPoint && hasSmall && isPadded ? .point : nil
+    return nil
   }
 
-  /// The decimal mark on which all columns agree that prove one.
-  var commonDecimalMark: TableOptions.DecimalMark? {
-    let marks = Set(names.all.indices.prefix(256).compactMap(decimalMark))
-    // Between commas, a quoted "1,2" may well be a list.
-    return marks.count == 1 && !(assumesPoint && marks == [.comma]) ? marks.first : nil
+  /// Beside 950, "1,200" has no decimals: a format that pads one number pads all.
+  func suggestsThousands(in column: Int) -> Bool {
+    let cells = cells(of: column)
+    return cells.contains { (2...3).contains($0.count) && $0.allSatisfy(\.isDigit) }
+      && cells.contains { $0.contains(.comma) && $0.last == .zeroDigit }
   }
 }

@@ -6,10 +6,16 @@ protocol RowMapper: AnyObject {
   func map(_ row: TableRow, text: RawSpan, into pairs: inout PairWriter) throws
   /// Called after each window. With `isLast`, it must emit all that it has held back.
   func flush(isLast: Bool) throws
+  /// Whether `binaryNumber` is asked first for a cell, which Parquet then need not turn into text.
+  func takesBinary(_ cell: Int) -> Bool
+  /// Maps some of the first rows of a batch, as far as they need no checks. Returns their number.
+  func mapPlain(_ first: UnsafePointer<cyc_cell>, width: Int, count: Int) -> Int
 }
 
 extension RowMapper {
   func flush(isLast: Bool) {}
+  func takesBinary(_ cell: Int) -> Bool { false }
+  func mapPlain(_ first: UnsafePointer<cyc_cell>, width: Int, count: Int) -> Int { 0 }
 }
 
 /// Reads the tables of a split, and hands their rows to a `RowMapper`.
@@ -20,7 +26,8 @@ extension RowMapper {
   private var members: SplitMembers?
   private var member: InputMember?
   /// The parser of the member, which further splits of the same file reuse.
-  private var row: TableRow?
+  private var parser: RowParser?
+  private var parquet: (file: ParquetFile, row: TableRow)?
   private var bounds: (start: RowBoundary, end: RowBoundary?)?
   /// Where the window begins, how much of it is read, and how large it is to be.
   private var position: InputPosition?
@@ -34,25 +41,32 @@ extension RowMapper {
   }
 
   func begin(_ split: InputSplit) {
-    members = SplitMembers(split, context.access)
+    var access = context.access
+    access.readsTables = true
+    members = SplitMembers(split, access)
     closeMember()
   }
 
   func finish() throws { try mapper.flush(isLast: true) }
 
   private func closeMember() {
-    (member, bounds, position) = (nil, nil, nil)
+    (member, bounds, position, parquet) = (nil, nil, nil, nil)
     (filled, windowBytes) = (0, context.windowBytes)
   }
 
   func step() throws -> Bool {
     guard let members, let member = try member ?? members.next() else { return false }
     self.member = member
+    if let source = member.parquet {
+      try mapParquet(source, member, members.segment)
+      return true
+    }
     if bounds == nil { try open(member, members.segment) }
-    guard let row, let bounds else {
+    guard let parser, let bounds else {
       closeMember()
       return true
     }
+    let row = parser.row
     let (start, end) = (try bounds.start.offset(), try bounds.end?.offset() ?? .max)
     guard start <= end else {
       throw MapReduceError(.input, "cannot tell where rows begin in '\(row.file)' near byte \(end)")
@@ -64,22 +78,85 @@ extension RowMapper {
         line: start == row.layout.dataStart ? row.layout.dataLine : nil)
     let isLast = try fill(member, position.offset..<end, members.segment)
     let used = try mapWindow(
-      row, &position, isLast: isLast, endsFile: end >= members.segment.fileByteCount)
+      parser, &position, isLast: isLast, endsFile: end >= members.segment.fileByteCount)
     try mapper.flush(isLast: false)
     self.position = position
     if isLast { closeMember() } else { try keep(after: used, position) }
     return true
   }
 
+  private func table(of segment: InputSegment) -> Int {
+    requests.firstIndex { $0.sources.contains(segment.source) } ?? 0
+  }
+
+  private func makeRow(_ layout: TableLayout, table: Int, file: String) throws -> TableRow {
+    let row = try TableRow(
+      layout, requests[table], table: table, file: file, memory: context.memory)
+    if let survey = mapper as? TableSurvey { try survey.begin(row) } else { try row.checkSchema() }
+    return row
+  }
+
+  // MARK: Parquet
+
+  /// Maps about as many cells as a window of text has.
+  private func mapParquet(_ source: RangeSource, _ member: InputMember, _ segment: InputSegment)
+    throws
+  {
+    if parquet == nil {
+      let name = StandardInput.name(of: member.name)
+      let file = try ParquetFile(
+        source, name: name, memoryBytes: context.memory.share.byteCount / 2)
+      parquet = (file, try makeRow(file.layout, table: table(of: segment), file: name))
+    }
+    guard let (file, row) = parquet else { return }
+    let (work, mapper) = (context.work, mapper)
+    let columns = row.columns.enumerated().map {
+      Int32($1 ?? -1) | (mapper.takesBinary($0) && !row.missing.hasNumber ? CYC_PARQUET_BINARY : 0)
+    }
+    let bytes = member.isStored ? segment.offset..<segment.offset + segment.byteCount : 0..<Int.max
+    var position = InputPosition(path: member.name, offset: segment.offset)
+    work.beginWindow(at: position, byteCount: 0)
+    var cellsLeft = context.windowBytes / 8
+    while cellsLeft > 0 {
+      guard let batch = try unsafe file.next(columns, within: bytes) else { return closeMember() }
+      var (cells, flags, rows) = unsafe (batch.cells, batch.flags, batch.rows)
+      var pairs = PairWriter(work)
+      var next = rows.lowerBound
+      while flags & (CYC_CELL_INVALID | CYC_CELL_COMBINING) == 0, !columns.contains(-1),
+        next < rows.upperBound,
+        case let count = unsafe mapper.mapPlain(
+          cells, width: columns.count, count: rows.upperBound - next), count > 0
+      {
+        unsafe cells += count * columns.count
+        next += count
+      }
+      for number in next..<rows.upperBound {
+        do {
+          try unsafe row.load(cells, flags: flags)
+          try mapper.map(row, text: RawSpan(), into: &pairs)
+        } catch {
+          pairs.rollBack()
+          position.row = number + 1
+          try work.rowFailed(error, RawSpan(), at: position)
+        }
+        unsafe cells += columns.count
+      }
+      try work.windowDone(records: rows.count, overflowed: pairs.flush())
+      try mapper.flush(isLast: false)
+      cellsLeft -= rows.isEmpty ? cellsLeft : rows.count * (columns.count + 1)
+    }
+  }
+
+  // MARK: Text
+
   private func open(_ member: InputMember, _ segment: InputSegment) throws {
-    let table = requests.firstIndex { $0.sources.contains(segment.source) } ?? 0
-    let file = StandardInput.name(of: member.name)
+    let (table, file, row) = (table(of: segment), StandardInput.name(of: member.name), parser?.row)
     if !member.isStored || row?.table != table || row?.file.utf8.elementsEqual(file.utf8) != true {
-      row = try LayoutDetector.detect(member, for: requests[table]).map {
-        try TableRow($0, requests[table], table: table, file: file, scratch: context.memory.text)
+      parser = try LayoutDetector.detect(member, for: requests[table]).map {
+        RowParser(try makeRow($0, table: table, file: file), survey: mapper as? TableSurvey)
       }
     }
-    guard let layout = row?.layout else { return }
+    guard let layout = parser?.row.layout else { return }
     func boundary(_ cut: Int) throws -> RowBoundary {
       try RowBoundary(near: cut, in: segment, layout, context.access.files)
     }
@@ -124,16 +201,17 @@ extension RowMapper {
 
   /// Maps the whole rows of the window, and returns their length.
   private func mapWindow(
-    _ row: TableRow, _ position: inout InputPosition, isLast: Bool, endsFile: Bool
+    _ parser: RowParser, _ position: inout InputPosition, isLast: Bool, endsFile: Bool
   ) throws -> Int {
     let (work, mapper, filled) = (context.work, mapper, filled)
     let window = unsafe UnsafePointer(
       context.memory.window.start.assumingMemoryBound(to: UInt8.self))
     unsafe context.beginWindow(UnsafeRawBufferPointer(start: window, count: 0), at: position)
-    // Files that were concatenated repeat their header.
-    let header = row.layout.names.all.count > 1 ? row.layout.header ?? [] : []
+    let row = parser.row
+    // In a job's output, a row of separators is a row of missing values.
+    let keepsEmpty = row.layout.names.all.count > 1 && OutputLayout.isPart(row.file)
     var contentEnd = filled
-    while contentEnd > 0, unsafe row.isBlank(window + contentEnd - 1, 1) { contentEnd -= 1 }
+    while contentEnd > 0, unsafe parser.isBlank(window + contentEnd - 1, 1) { contentEnd -= 1 }
     var pairs = PairWriter(work)
     var (offset, lines, records) = (0, 0, 0)
     func place() -> InputPosition {
@@ -143,35 +221,35 @@ extension RowMapper {
     }
     defer { unsafe work.memory.record.pointee = nil }
     while offset < filled {
-      let start = unsafe window + offset
-      let shape = unsafe row.scan(start, filled - offset)
+      // Files that were concatenated repeat their byte order mark.
+      let first = unsafe UnsafeRawPointer(window + offset).loadUnaligned(as: UInt32.self)
+      let mark = first.littleEndian & 0xFF_FFFF == 0xBF_BBEF && offset + 3 <= filled ? 3 : 0
+      let start = unsafe window + offset + mark
+      let shape = unsafe parser.scan(start, filled - offset - mark)
       // The window's last row waits for the next window, which tells whether it is the file's last.
-      let isLastRow = offset + Int(shape.end) >= contentEnd
+      let isLastRow = offset + mark + Int(shape.end) >= contentEnd
       guard isLast || shape.is_terminated && (!isLastRow || offset == 0 || offset >= contentEnd)
       else { break }
       let text = unsafe RawSpan(_unsafeStart: start, byteCount: Int(shape.end))
       unsafe work.memory.record.pointee = start
-      if unsafe !row.isBlank(start, text.byteCount), !text.equals(header),
-        try !work.hasSkips || !work.skipIfKnownBad(text, at: offset)
+      if unsafe !parser.isBlank(start, text.byteCount) || keepsEmpty && shape.fields > 1,
+        try !work.hasSkips || !work.skipIfKnownBad(text, at: offset + mark)
       {
         do {
-          if unsafe !(isLastRow && isLast && endsFile && row.isTotal(start, shape)) {
-            records += 1
-            try unsafe row.load(start, shape)
+          records += 1
+          if try unsafe parser.load(
+            start, shape, followsMark: mark > 0, isLast: isLastRow && isLast && endsFile)
+          {
             try mapper.map(row, text: text, into: &pairs)
-          } else if row.options.totals == nil {
-            throw MapReduceError(
-              .input,
-              "the last row, \(text.copied().excerpt()), looks like a total; choose with "
-                + "--totals skip or --totals keep"
-            )
+          } else {
+            records -= 1
           }
         } catch {
           pairs.rollBack()
           try work.rowFailed(error, text, at: place())
         }
       }
-      offset += Int(shape.next)
+      offset += mark + Int(shape.next)
       lines += Int(shape.lines)
     }
     work.beginWindow(at: position, byteCount: offset)

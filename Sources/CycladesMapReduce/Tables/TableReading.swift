@@ -12,7 +12,7 @@ struct TableReading {
   private(set) var namedHeader: Int?
   private let hasTitle: Bool
 
-  init(_ dialect: cyc_csv_dialect, _ rows: [TableSample.Row], wanted: [String], hasTitle: Bool) {
+  init(_ dialect: cyc_csv_dialect, _ rows: [TableSample.Row], wanted: WantedNames, hasTitle: Bool) {
     self.dialect = dialect
     self.rows = rows
     self.hasTitle = hasTitle
@@ -23,21 +23,19 @@ struct TableReading {
     let common = data.map(\.cells.count).filter { counts[$0] == most }
     width = common.first { $0 > 1 } ?? 1
     guard !wanted.isEmpty else { return }
-    let wanted = wanted.map(ColumnNames.fold)
     // One name may also be a value, but a row that has several is the header below any title.
-    let anyTitleRows = hasTitle && Set(wanted).count > 1 ? 30 : 0
+    let anyTitleRows = hasTitle && wanted.count > 1 ? 30 : 0
     for index in rows.indices
     where !rows[index].isBlank && (index < anyTitleRows || hasOnlyTitle(above: index)) {
-      let names = Set(rows[index].cells.map { ColumnNames.fold(CellText.name($0)) })
-      // A list such as "a,b" is one name or several.
-      guard
-        wanted.allSatisfy({
-          names.contains($0) || TableRequest.names(in: $0).allSatisfy(names.contains)
-        })
-      else { continue }
+      guard wanted.names(in: rows[index], width: width) != nil else { continue }
       // A title may consist of a column's name, so a later and fuller row wins.
-      if namedHeader.map({ rows[$0].filled < rows[index].filled }) ?? true { namedHeader = index }
-      if rows[index].cells.count >= width && rows[index].filled > 1 { break }
+      let earlier = namedHeader.map { rows[$0] }
+      if earlier.map({ $0.filled + ($0.isComment ? 0 : 1) <= rows[index].filled }) ?? true {
+        namedHeader = index
+      }
+      if rows[index].cells.count >= width && rows[index].filled > 1 && !rows[index].isComment {
+        break
+      }
     }
   }
 

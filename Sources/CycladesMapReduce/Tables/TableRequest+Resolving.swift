@@ -10,143 +10,178 @@ extension TableRequest {
     return own
   }
 
-  /// The entries of a list that are not positions.
-  static func names(in list: String) -> [String] {
-    list.split(separator: ",").map(\.trimmed).filter {
-      Int($0.hasPrefix("column") ? $0.dropFirst(6) : $0[...]) == nil
-    }
+  /// The number of cells that the first entries of the original `columns` stand for.
+  func columnCount(ofFirst count: Int) -> Int {
+    terms.prefix(count).joined().reduce(0) { $0 + $1.names.count }
   }
 
-  /// The entries of `columns` by which a header can be recognised.
-  var wantedNames: [String] {
-    hasNames == false
-      ? [] : (columns.isEmpty ? extraColumns : columns).filter { !Self.names(in: $0).isEmpty }
-  }
-
-  /// The number of columns that the first entries of the original `columns` stand for.
-  func columnCount(ofFirst count: Int) -> Int { listLengths.prefix(count).reduce(0, +) }
-
-  /// Throws unless each of these entries stood for one column.
+  /// Throws if one of these entries stood for several columns.
   func checkSingle(_ entries: Range<Int>) throws {
-    guard listLengths[entries].allSatisfy({ $0 == 1 }) else {
+    guard terms[entries].allSatisfy({ $0.count <= 1 }) else {
       throw MapReduceError(
         .usage, "an option that takes one column was given a list; repeat the option instead")
     }
   }
 
-  func resolved(in files: [InputFile], _ configuration: JobConfiguration) throws -> TableRequest {
-    var request = self
-    request.options = configuration.table
-    request.isUnicode = configuration.encoding != nil
-    let files = files.filter { sources.contains($0.source) }
-    let access = InputAccess(encoding: configuration.encoding)
-    var summaries: Set<String> = []
-    for (index, file) in files.enumerated() {
-      // Further files are only described, which is not worth a download.
-      if request.hasNames != nil, index >= 16 || S3Path(file.path) != nil { break }
-      let members = SplitMembers(InputSplit(segments: [file.segment]), access)
-      while let member = try members.next() {
-        guard let layout = try LayoutDetector.detect(member, for: request) else { continue }
-        let name = StandardInput.name(of: member.name)
-        if request.hasNames == nil {
-          try request.resolve(in: layout, of: name)
-          for key in request.columns.prefix(request.columnCount(ofFirst: keyCount)) {
-            guard let (a, b) = layout.names.index(of: key).flatMap(layout.similarCells) else {
-              continue
-            }
-            configuration.note(
-              "warning: \(name): column \(key.utf8.excerpt()) has \(a.excerpt()) and "
-                + "\(b.excerpt()), "
-                + "which are different keys")
-          }
-        }
-        let mark =
-          request.options.decimalMark ?? layout.commonDecimalMark
-          ?? request.columns.compactMap(layout.names.index).compactMap(layout.decimalMark).first
-        let summary = layout.summary(mark)
-        if !file.segment.isFromStore, summaries.insert(summary).inserted {
-          configuration.note("\(name): \(summary)")
-        }
-        break
-      }
-    }
-    guard request.hasNames != nil || extra == .own else {
-      let name = StandardInput.name(of: files.first?.path ?? "")
+  /// Finds the columns in the first file, and their types in the first rows or in all.
+  func resolved(in input: TableInput) throws -> TableRequest {
+    var (blank, input) = (self, input)
+    input.files.removeAll { !sources.contains($0.source) }
+    blank.configure(for: input)
+    let readsAll = input.configuration.surveysTables
+    guard let (layout, file) = try input.firstLayout(for: blank) else {
+      if extra == .own { return blank }
+      let name = StandardInput.name(of: input.files.first?.path ?? "")
       throw MapReduceError(.input, "input '\(name)' is empty: it has no header and no rows")
+    }
+    var request: TableRequest
+    do {
+      request = try blank.bound(to: layout, of: file, input, nil)
+    } catch let error as MapReduceError where error.code == .unproven {
+      // The survey may find the JSON key that the first objects lack.
+      request = blank
+      (request.columns, request.hasNames) = ([], true)
+    }
+    // Keys and fields that a survey finds may be further columns to survey.
+    while extra != .own || readsAll {
+      let survey = try TableSurvey(request, input, readsAll: readsAll)
+      let next = try blank.bound(to: layout, of: file, input, survey)
+      let isSettled = next.columns + next.extraColumns == request.columns + request.extraColumns
+      blank.profile.usedWidth = next.profile.usedWidth
+      request = next
+      guard isSettled else { continue }
+      try request.checkPaths(in: layout, of: file, survey)
+      break
+    }
+    try input.describe(request, first: layout, file)
+    return request
+  }
+
+  private mutating func configure(for input: TableInput) {
+    let configuration = input.configuration
+    options = configuration.table
+    // Who asks to skip bad rows means these too.
+    if configuration.badRecordLimit > 0 { options.shortRows = options.shortRows ?? .refuse }
+    isUnicode = configuration.encoding != nil
+    isOneFile = input.files.count == 1
+    output = configuration.tableOutput ?? output
+    folderColumns = input.folderColumns(belowInputs: false)
+  }
+
+  private func bound(
+    to first: TableLayout, of file: String, _ input: TableInput, _ survey: TableSurvey?
+  )
+    throws -> TableRequest
+  {
+    var (request, layout) = (self, first)
+    request.profile = survey?.profile ?? profile
+    request.profile.usedWidth = max(request.profile.usedWidth, profile.usedWidth)
+    let unnamed = (0..<request.profile.usedWidth).dropFirst(layout.names.all.count).map {
+      "column\($0 + 1)"
+    }
+    func add(_ names: [String]) {
+      for name in names where layout.names.index(of: name) == nil { layout.names.append(name) }
+    }
+    add(layout.isJSON ? survey?.keys.all ?? [] : unnamed)
+    add(input.folderColumns(belowInputs: true))
+    let all = layout.names.all.indices.filter { !layout.members.contains($0) }
+    add(folderColumns)
+    try request.bindTerms(layout, of: file)
+    request.hasNames = layout.hasNames
+    request.isParquet =
+      layout.stored != nil
+      && input.files.allSatisfy { $0.path == file || $0.path.hasSuffix(".parquet") }
+    let missing = MissingCells(options.missing)
+    // A column with digits that does not parse must fail the job, not drop out of it.
+    func isNumeric(_ column: Int) -> Bool {
+      if let type = request.types[layout.names.all[column]] { return type == .number }
+      if let stored = layout.stored {
+        return column < stored.count && stored[column].columnKind == .number
+      }
+      let cells = layout.cells(of: column).filter { !missing.contains($0) }
+      return cells.count(where: CellText.isQuantity) * 2 > cells.count
+    }
+    request.extraColumns = all.filter { extra == .all || extra == .numeric && isNumeric($0) }.map {
+      layout.names.all[$0]
     }
     return request
   }
 
-  private mutating func resolve(in layout: TableLayout, of file: String) throws {
+  private mutating func bindTerms(_ layout: TableLayout, of file: String) throws {
     for index in stride(from: 0, to: likelyNames.count, by: 2).reversed() where prefersLikelyNames {
       let pair = Array(likelyNames[index...index + 1])
       if pair.allSatisfy({ layout.names.index(of: $0) != nil }) { columns = pair }
     }
-    let lists = try columns.map { list in
-      let entries =
-        layout.names.index(of: list) != nil
-        ? [list] : list.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed)
-      return try entries.map { try Self.column($0, in: layout, of: file) }
+    var found: [String] = []
+    terms = try columns.indices.map { entry in
+      let terms = ColumnTerm.parse(columns[entry], syntax(of: entry)) {
+        layout.names.index(of: $0) != nil || layout.isPath($0)
+      }
+      return try terms.map {
+        var term = $0
+        (term.cell, term.names) = (
+          found.count, try term.names.map { try column($0, in: layout, of: file) }
+        )
+        found += term.names
+        return term
+      }
     }
-    let (found, names) = (lists.flatMap(\.self), layout.names.all)
-    let missing = MissingCells(options.missing)
-    func mostly(_ column: Int, _ test: ([UInt8]) -> Bool) -> Bool {
-      let cells = layout.cells(of: column).filter { !missing.contains($0) }
-      return cells.count(where: test) * 2 > cells.count
-    }
-    listLengths = lists.map(\.count)
-    columns = found.map { names[$0] }
-    dates = found.indices.filter { mostly(found[$0], Self.isDate) }
-    hasNames = layout.hasNames
-    if extra == .all { extraColumns = names }
-    if extra == .numeric {
-      // A column with digits that does not parse must fail the job, not drop out of it.
-      extraColumns = names.indices.filter { mostly($0, Self.isQuantity) }.map { names[$0] }
+    columns = found
+    for (key, type) in (options.types ?? [:]).sorted(by: { $0.key < $1.key }) {
+      guard let name = try? column(key, in: layout, of: file) else { continue }
+      types[name] = type
+      typeKeys.append(key)
     }
   }
 
-  static func isDate(_ cell: [UInt8]) -> Bool {
-    cell.count >= 7 && cell[4] == .minus && (cell[..<4] + cell[5..<7]).allSatisfy(\.isDigit)
+  /// Throws if no JSON object has one of the nested keys.
+  private func checkPaths(in layout: TableLayout, of file: String, _ survey: TableSurvey) throws {
+    for name in columns where layout.isJSON && name.contains(".") && !folderColumns.contains(name) {
+      guard survey.keys.index(of: name) != nil || survey.paths.contains(ColumnNames.fold(name))
+      else {
+        throw layout.noColumn(name, in: file, profile.doubt)
+      }
+    }
   }
 
-  /// A number, perhaps with a currency sign or a unit.
-  private static func isQuantity(_ cell: [UInt8]) -> Bool {
-    let words = cell.text.filter { !$0.isCurrencySymbol && $0 != "%" }.split(separator: " ")
-    return CellText.isNumber(cell)
-      || (1...2).contains(words.count) && CellText.isNumber(Array(words[0].utf8))
-  }
-
-  private static func column(_ name: String, in layout: TableLayout, of file: String) throws -> Int
-  {
+  private func column(_ name: String, in layout: TableLayout, of file: String) throws -> String {
     let names = layout.names
     if let index = names.index(of: name) {
       guard !names.repeated.contains(names.all[index]) else {
         throw MapReduceError(
           .input, "input '\(file)' has several columns \"\(name)\"; choose one by its number")
       }
-      return index
+      return names.all[index]
     }
-    guard let number = Int(name) else { throw layout.noColumn(name, in: file) }
+    if layout.isPath(name) { return name }
+    guard let number = Int(name) else {
+      let mayCome =
+        layout.isJSON || ColumnTerm.isPosition(name) && layout.headerWidth > names.all.count
+      throw layout.noColumn(name, in: file, mayCome ? profile.doubt : .input)
+    }
     guard number >= 1, number <= names.all.count else {
       throw MapReduceError(
-        .input,
+        number <= layout.headerWidth ? profile.doubt : .input,
         "input '\(file)' has no column \(number); its columns are numbered 1 to "
           + "\(names.all.count): \(names.listed)"
       )
     }
-    return number - 1
+    return names.all[number - 1]
   }
 }
 
 extension TableLayout {
-  func noColumn(_ name: String, in file: String) -> MapReduceError {
-    let advice =
-      dialect != nil
-      ? "; if they are misread, use --separator or --title-lines" : ""
-    return MapReduceError(
-      .input,
-      "input '\(file)' has no column \(name.utf8.excerpt()); its columns are "
-        + "\(names.listed)\(advice)"
-    )
+  /// Whether a name may be one nested JSON key, such as `user.first-name`, and is no formula.
+  fileprivate func isPath(_ name: String) -> Bool {
+    func isKey(_ text: Substring) -> Bool { names.index(of: String(text)) != nil }
+    guard isJSON, let dot = name.indices.first(where: { name[$0] == "." && isKey(name[..<$0]) })
+    else {
+      return false
+    }
+    let rest = name[dot...]
+    return !rest.contains(where: ",*+():".contains) && !rest.contains(" -")
+      && !rest.split(separator: "-").dropFirst().contains {
+        $0.contains(".") && isKey($0.prefix { $0 != "." })
+      }
   }
 }

@@ -23,8 +23,8 @@ struct JobFlags: ParsableArguments, JobOptionValues {
 
   @Option(
     help: """
-      The output format: csv, tsv or jsonl, and for jobs on text also text or pairs. (default: \
-      csv for tables, otherwise text)
+      The output format: csv, tsv, jsonl or parquet, and for jobs on text also text or pairs. \
+      (default: csv for tables, otherwise text)
       """)
   var format: String?
 
@@ -181,15 +181,27 @@ struct TableFlags: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "What to do with a last row labelled 'Total': keep or skip.", valueName: "action"))
+      "What to do with a row labelled 'Total': keep or skip.", valueName: "action"))
   var totals: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "What to do with rows that lack their last fields: fill or refuse.", valueName: "action"))
+  var shortRows: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "A column's type: text, number, date, or date:FORMAT as in date:%d.%m.%y. Repeatable.",
+      valueName: "column=type"))
+  var type: [String] = []
 
   @Flag(help: "Keep blanks around cells, and do not normalise Unicode to NFC.")
   var verbatim = false
 
   func options() throws -> TableOptions {
     var options = try TableOptions(
-      separator: separator, decimal: decimal, quoting: quoting, totals: totals, missing: missing)
+      separator: separator, decimal: decimal, quoting: quoting, totals: totals, missing: missing,
+      shortRows: shortRows, types: type)
     (options.hasHeader, options.titleLines, options.isVerbatim) = (header, titleLines, verbatim)
     return options
   }

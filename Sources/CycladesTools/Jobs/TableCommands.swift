@@ -11,7 +11,9 @@ struct GroupByCommand: AsyncParsableCommand {
     discussion: """
       A column is its name, in any letter case, or its number from 1. The output has the groups \
       in byte order, and the aggregates in the order of their flags. Sums are exact. Every \
-      aggregate but --count passes over missing cells.
+      aggregate but --count passes over missing cells. --by also takes year(COLUMN), \
+      month(COLUMN), day(COLUMN) and hour(COLUMN). An aggregate also takes a formula with +, - \
+      and *, such as 'price*quantity'.
       """)
 
   @Option(
@@ -28,11 +30,19 @@ struct GroupByCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Average a column.", valueName: "column"))
   var mean: [String] = []
 
-  @Option(help: ArgumentHelp("Find the least number.", valueName: "column"))
+  @Option(help: ArgumentHelp("Find the least number or date.", valueName: "column"))
   var min: [String] = []
 
-  @Option(help: ArgumentHelp("Find the greatest number.", valueName: "column"))
+  @Option(help: ArgumentHelp("Find the greatest number or date.", valueName: "column"))
   var max: [String] = []
+
+  @Option(help: ArgumentHelp("Find the exact median.", valueName: "column"))
+  var median: [String] = []
+
+  @Option(
+    help: ArgumentHelp(
+      "Find an exact, interpolated percentile, as in 95:latency.", valueName: "percent:column"))
+  var percentile: [String] = []
 
   @Option(help: ArgumentHelp("Count different values.", valueName: "column"))
   var distinct: [String] = []
@@ -40,7 +50,8 @@ struct GroupByCommand: AsyncParsableCommand {
   @Option(
     name: .customLong("where"),
     help: ArgumentHelp(
-      "Keep only rows such as 'amount>=3' or 'city=Oslo'. Repeatable.", valueName: "condition"))
+      "Keep only rows such as 'city=Oslo', 'paid<due', 'day>=2024-01-31' or 'v!=null'. Repeatable.",
+      valueName: "condition"))
   var filters: [String] = []
 
   @Argument(help: .hidden) var arguments: [String] = []
@@ -66,6 +77,7 @@ struct GroupByCommand: AsyncParsableCommand {
   private func aggregates(inOrderOf words: [String]) -> [TableGroupBy.Aggregate] {
     var columns: [TableGroupBy.Function: [String?]] = [
       .count: count ? [nil] : [], .sum: sum, .mean: mean, .min: min, .max: max, .distinct: distinct,
+      .median: median, .percentile: percentile,
     ]
     return words.compactMap { word in
       guard word.hasPrefix("--"),
@@ -91,7 +103,7 @@ struct TopKCommand: AsyncParsableCommand {
       "The columns to group by. Without any, all rows are one group.", valueName: "column,..."))
   var by: [String] = []
 
-  @Option(help: ArgumentHelp("The numbers or ISO dates to rank by.", valueName: "column,..."))
+  @Option(help: ArgumentHelp("The numbers or dates to rank by.", valueName: "column,..."))
   var order: [String] = []
 
   @Flag(help: "Keep the smallest instead.")
@@ -128,8 +140,8 @@ struct JoinCommand: AsyncParsableCommand {
     usage: "cyclades mapreduce join --left PATH --right PATH --on customer=id --output -",
     discussion: """
       The output has the left columns, then the right ones but for the key, in byte order of the \
-      key. Keys compare as text, and an empty one matches nothing. A store has the columns 'key' \
-      and 'value'.
+      key. Keys compare as text unless --type gives them a type, and a missing one matches \
+      nothing. A store has the columns 'key' and 'value'.
       """)
 
   @Option(parsing: .upToNextOption, help: ArgumentHelp("The left table.", valueName: "path"))
@@ -188,8 +200,9 @@ struct SortCommand: AsyncParsableCommand {
     commandName: "sort", abstract: "Sort lines, or the rows of a table.",
     usage: "cyclades mapreduce sort [--by amount] [--numeric] --input PATH --output -",
     discussion: """
-      Text sorts by its bytes. With --by, equal rows keep their order, and missing numbers come \
-      last. The parts of the output are in order too.
+      Text sorts by its bytes, and dates by time. Each column may have a type and a direction, as \
+      in --by 'city,amount:number:desc,day:date'. Equal rows keep their order, and missing \
+      numbers come last. The parts of the output are in order too.
       """)
 
   @Option(

@@ -22,6 +22,7 @@ package struct LineSort: SortingJob, JobStep {
       if word.isEmpty { return }
       guard decimalMark != nil || !word.contains(.comma),
         let number = BigDecimal(word, mark: decimalMark?.byte ?? .point)
+          ?? BigDecimal(infinity: word.rawSpan)
       else {
         throw MapReduceError(
           .job,

@@ -10,6 +10,9 @@ package struct GrepPattern: JobStep {
   let isLiteral: Bool
   let ignoresCase: Bool
 
+  /// Whether it has what GNU grep takes for the edge of a word, and PCRE2 for a bracket.
+  package var hasWordEdges: Bool { !isLiteral && (text.contains("\\<") || text.contains("\\>")) }
+
   package init(_ text: String, isLiteral: Bool, ignoresCase: Bool) {
     (self.text, self.isLiteral, self.ignoresCase) = (text, isLiteral, ignoresCase)
   }

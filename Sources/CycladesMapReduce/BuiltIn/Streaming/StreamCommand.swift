@@ -15,6 +15,12 @@ final class StreamCommand {
   /// With pipefail, a command that fails in the middle of a pipeline fails the attempt too.
   private static let shell =
     Files.status("/bin/bash") != nil ? ["/bin/bash", "-o", "pipefail"] : ["/bin/sh"]
+  /// In `sort | head`, SIGPIPE ends sort although nothing has failed.
+  private static let prelude =
+    shell.count == 1
+    ? ""
+    : #"trap 'set -- $? "${PIPESTATUS[@]}"; if [[ $1 = 141 && $# -gt 2 && ${!#} = 0 ]]; then "#
+      + #"for code; do ((code % 141 == 0)) || exit $code; done; exit 0; fi' EXIT; "#
 
   /// It runs in the driver's working folder, if this machine has that.
   init(
@@ -22,13 +28,21 @@ final class StreamCommand {
   ) throws {
     title = "the \(role) \(command.utf8.excerpt(100))"
     self.memory = memory
+    let (name, job) = (setup.attempt, "\(setup.attempt.job)_0001")
+    let number = String(repeating: "0", count: max(0, 6 - "\(name.map)".count)) + "\(name.map)"
+    let task = "\(job)_\(role == "reducer" ? "r" : "m")_\(number)"
     var variables = [
+      "mapreduce_job_id": "job_\(job)", "mapreduce_task_id": "task_\(task)",
+      "mapreduce_task_attempt_id": "attempt_\(task)_\(name.attempt)",
+      "mapreduce_task_partition": "\(name.map)",
       "mapreduce_task_ismap": "\(role != "reducer")",
       "mapreduce_job_reduces": "\(setup.partitions)",
     ]
     for name in ["mapreduce_map_input_file", "map_input_file"] { variables[name] = file }
     process = try PipedProcess(
-      Self.shell + ["-c", "cd \"$1\" 2>/dev/null; shift; \(command)", role, setup.workingFolder],
+      Self.shell + [
+        "-c", Self.prelude + "cd \"$1\" 2>/dev/null; shift; \(command)", role, setup.workingFolder,
+      ],
       variables: variables)
   }
 

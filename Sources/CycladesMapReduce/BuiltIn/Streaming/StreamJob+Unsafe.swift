@@ -24,7 +24,7 @@ package struct StreamJob: JobStep {
         .usage, "a reducer may change keys, so it cannot write to a store's shards; use a folder")
     }
     var running: StreamCommand?
-    return TaskCode(columns: ["key", "value"]) {
+    return TaskCode(columns: ["key", "value"].map { OutputColumn(name: $0) }) {
       try StreamMapper(self, setup, $0)
     } merge: { records, _, output in
       guard let reducer else { return try records.withRecords { try Self.write($0, $1, &output) } }

@@ -4,8 +4,9 @@ extension JobStages {
   /// Whether the input begins with lines of "page TAB rank TAB links", which `PageRank` reads.
   package func hasRankedLines() throws -> Bool {
     let split = InputSplit(segments: try InputFiles.find(final.inputs).map(\.segment))
-    let members = SplitMembers(split, InputAccess(encoding: final.encoding))
+    let members = SplitMembers(split, InputAccess(encoding: final.encoding, readsTables: true))
     while let member = try members.next() {
+      if member.parquet != nil { return false }
       try member.stream.peek(InputDecoder.headBytes)
       let lines = member.stream.head.split { $0 == .lineFeed || $0 == .carriageReturn }
         .filter { $0.first != UInt8(ascii: "#") }.map {
@@ -62,7 +63,9 @@ extension JobStages {
 }
 
 /// A rank, and for a page's own record its links, each with a 32-bit length.
-struct RankedPage: JobValue {
+struct RankedPage: JobValue, HasStoredType {
+  static let storedType = StoredType.double
+
   var rank: Double
   var links: [UInt8]?
 

@@ -48,7 +48,7 @@ extension JobCode {
 }
 
 extension JobSetup {
-  func writer(_ columns: [String]) -> RowWriter {
+  func writer(_ columns: [OutputColumn]) -> RowWriter {
     RowWriter(tableOutput ?? TableOutput(.csv), columns: columns)
   }
 }

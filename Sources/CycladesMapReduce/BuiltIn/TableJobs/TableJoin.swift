@@ -1,7 +1,9 @@
-/// `join`: a sort-merge join of two tables on equal cells. An empty cell matches nothing, as NULL
+internal import CycladesReplication
+
+/// `join`: a sort-merge join of two tables on equal cells. A missing cell matches nothing, as NULL
 /// in SQL.
 ///
-/// A key's right rows sort before its left rows, so only they are held in memory.
+/// A record's key is the cells and a `JoinTag`, and its value is the same tag and the row.
 package struct TableJoin: JobStep {
   package static let name = "join.table"
 
@@ -18,8 +20,7 @@ package struct TableJoin: JobStep {
 }
 
 extension TableJoin: TableJob {
-  private static let unmatched = JobCounter(0, "left rows without a match")
-  private static let heldBytesMax = 256 << 20
+  static let unmatched = JobCounter(0, "left rows without a match")
   static var counters: [JobCounter] { [unmatched] }
 
   var tables: [TableRequest] {
@@ -42,70 +43,91 @@ extension TableJoin: TableJob {
       Array(left.extraColumns.indices),
       right.extraColumns.indices.filter { !right.columns.contains(right.extraColumns[$0]) },
     ]
+    let cells = try zip(kept, setup.tables).map { kept, table in
+      try kept.map { try CellExport(keyCount + $0, of: table) }
+    }
     let taken = ColumnNames(left.extraColumns)
-    let rightNames = kept[1].map { right.extraColumns[$0] }.map {
-      taken.index(of: $0) == nil ? $0 : "\($0)_right"
+    let rightColumns = try kept[1].map {
+      var column = try right.outputColumn(right.extraColumns[$0])
+      if taken.index(of: column.name) != nil { column.name += "_right" }
+      return column
     }
-    let rows = setup.writer(left.extraColumns + rightNames)
-    let mapper = ClosureMapper { row, _, pairs in
-      let isLeft = row.table == 0
-      for index in 0..<keyCount {
-        if !isLeft, row[index].isEmpty { return pairs.rollBack() }
-        pairs.key.appendKey(row[index])
+    let rows = setup.writer(try left.extraColumns.map(left.outputColumn) + rightColumns)
+    let reducer = JoinReducer(rows, leftCount: kept[0].count, keepsUnmatched: keepsUnmatched)
+    var task = TaskCode(columns: rows.columns) { context in
+      var probes = KeyProbes(keyCount: keyCount, isEnabled: !context.work.isSample)
+      let mapper = ClosureMapper { row, _, pairs in
+        let (isLeft, isNull) = (row.table == 0, (0..<keyCount).contains { row.isNull($0) })
+        guard isLeft || !isNull else { return }
+        let tag: JoinTag = isNull ? .leftWithoutKey : isLeft ? .left : .right
+        for index in 0..<keyCount { try Self.appendKey(row, index, to: &pairs.key) }
+        pairs.key.append(tag.rawValue)
+        pairs.value.append(tag.rawValue)
+        try rows.write(
+          cells[row.table], of: row, from: isLeft ? 0 : kept[0].count, into: &pairs.value)
+        pairs.commit()
+        if !isNull { probes.add(row, to: &pairs) }
       }
-      pairs.key.append(isLeft ? 1 : 0)
-      for (column, cell) in zip((isLeft ? 0 : kept[0].count)..., kept[row.table]) {
-        rows.write(
-          column, row[keyCount + cell], isLiteral: row.isLiteral(keyCount + cell),
-          into: &pairs.value)
-      }
-      pairs.commit()
-    }
-    var (group, matches, heldBytes) = (GroupTracker(), [[UInt8]](), 0)
-    var task = TaskCode(columns: rows.columns) {
-      TableMapper($0, setup.tables, mapper)
-    } merge: { records, _, output in
-      try records.withRecords { key, row in
-        if !group.continues(key.extracting(droppingLast: 1)) {
-          group.begin(key.extracting(droppingLast: 1))
-          matches.removeAll(keepingCapacity: true)
-          heldBytes = 0
-        }
-        guard key.byte(key.byteCount - 1) == 0 else {
-          return write(row, matches, rows, kept[0].count, &output)
-        }
-        matches.append(row.copied())
-        heldBytes += row.byteCount + 48
-        guard heldBytes <= Self.heldBytesMax else {
-          throw MapReduceError(
-            .memory,
-            "the right rows of key \(group.key.dropLast().excerpt()) take more than "
-              + "\(Self.heldBytesMax >> 20) MiB; swap --left and --right")
-        }
-      }
+      return TableMapper(context, setup.tables, mapper)
+    } merge: { records, limit, output in
+      try reducer.step(records, limit, &output)
     }
     task.groupLength = { $0.byteCount - 1 }
     return task
   }
 
-  private func write(
-    _ left: RawSpan, _ matches: [[UInt8]], _ rows: RowWriter, _ leftCount: Int,
-    _ output: inout ReduceOutput
-  ) {
-    for right in matches {
-      output.text.append(left)
-      output.text.append(bytes: right)
-      rows.end(&output.text)
-      output.endRecord()
+  /// Keys match as text, unless the user has given them a type.
+  private static func appendKey(_ row: TableRow, _ index: Int, to key: inout ByteWriter) throws {
+    if !row.request.types.isEmpty {
+      let kind = row.request.types[row.names[index]]?.kind
+      if kind == .number, let number = try row.number(index) {
+        try row.replace(index, isLiteral: false) { $0.append(number.trimmed.description) }
+      } else if kind == .date, let date = try row.date(index) {
+        try row.replace(index, isLiteral: false) { date.canonical.write(into: &$0) }
+      }
     }
-    guard matches.isEmpty else { return }
-    output.count(Self.unmatched)
-    guard keepsUnmatched else { return }
-    output.text.append(left)
-    for column in leftCount..<rows.columns.count {
-      rows.write(column, number: nil, into: &output.text)
+    key.appendKey(row[index])
+  }
+}
+
+/// What a record of a join is. Those of one key sort in this order.
+enum JoinTag: UInt8 { case right, rightProbe, left, leftWithoutKey, leftProbe }
+
+/// Finds keys that differ only in form, such as 1.0 and 1, or OSLO and Oslo.
+///
+/// A key that is not in canonical form sends a probe to the key that is, where the reducer sees all
+/// its forms. A task sends only so many, which are all where such keys are rare.
+private struct KeyProbes {
+  let keyCount: Int
+  let isEnabled: Bool
+  /// For each table.
+  private var left = [10_000, 10_000]
+
+  init(keyCount: Int, isEnabled: Bool) { (self.keyCount, self.isEnabled) = (keyCount, isEnabled) }
+
+  mutating func add(_ row: TableRow, to pairs: inout PairWriter) {
+    guard isEnabled, left[row.table] > 0, !(0..<keyCount).allSatisfy({ Self.isPlain(row[$0]) })
+    else { return }
+    left[row.table] -= 1
+    let tag: JoinTag = row.table == 0 ? .leftProbe : .rightProbe
+    pairs.value.append(tag.rawValue)
+    for index in 0..<keyCount {
+      pairs.value.appendKey(row[index])
+      let (text, date) = (row[index].copied(), row.rules(index).dates.read(row[index]))
+      let number = CellText.isNumber(text) ? (try? row.number(index)) ?? BigDecimal(text) : nil
+      if number == nil, date.isDate {
+        date.canonical.write(into: &pairs.key)
+        pairs.key.append(0)
+      } else {
+        let form = Array((number?.trimmed.description ?? ColumnNames.fold(text.text)).utf8)
+        pairs.key.appendKey(form.rawSpan)
+      }
     }
-    rows.end(&output.text)
-    output.endRecord()
+    pairs.key.append(tag.rawValue)
+    pairs.commit()
+  }
+
+  private static func isPlain(_ cell: RawSpan) -> Bool {
+    !cell.isPadded && cell.allSatisfy { $0.isDigit || (0x5F...0x7A).contains($0) }
   }
 }

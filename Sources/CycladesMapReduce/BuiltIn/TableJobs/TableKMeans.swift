@@ -172,7 +172,10 @@ struct KMeansRound: TableJob {
 
   func task(_ setup: JobSetup) -> TaskCode {
     let rows = setup.writer(
-      ["cluster", "count"] + setup.tables[0].columns + setup.tables[0].extraColumns)
+      ["cluster", "count"].map { OutputColumn(name: $0, type: .integer) }
+        + (setup.tables[0].columns + setup.tables[0].extraColumns).map {
+          OutputColumn(name: $0, type: .double)
+        })
     // For each centre the number of its points, then the sums of their coordinates.
     let width = rows.columns.count - 1
     var sums = [Double](repeating: 0, count: centres.count * width)

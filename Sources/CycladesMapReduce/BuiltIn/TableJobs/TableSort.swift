@@ -23,30 +23,30 @@ package struct TableSort: JobStep {
 
 extension TableSort: TableJob {
   var tables: [TableRequest] {
-    [
-      TableRequest(
-        groups + order + columns, extra: columns.isEmpty ? .all : .nothing, keyCount: groups.count)
-    ]
+    var request = TableRequest(
+      groups, extra: columns.isEmpty ? .all : .nothing, keyCount: groups.count)
+    request.add(order, as: .sortKey)
+    request.add(columns, as: .name)
+    return [request]
   }
 
-  func task(_ setup: JobSetup) -> TaskCode {
+  func task(_ setup: JobSetup) throws -> TaskCode {
     let table = setup.tables[0]
     let groupCount = table.columnCount(ofFirst: groups.count)
-    let keyCount = table.columnCount(ofFirst: groups.count + order.count)
-    let rows = setup.writer(table.columns[keyCount...] + table.extraColumns)
+    let keys = try table.terms[groups.count..<groups.count + order.count].joined().map {
+      try SortColumn($0, table, isNumeric: isNumeric, isDescending: isDescending)
+    }
+    let names = (table.columns + table.extraColumns).dropFirst(groupCount + keys.count)
+    let cells = try names.indices.map { try CellExport($0, of: table, keepsAllRows: limit == nil) }
+    let rows = setup.writer(try names.map(table.outputColumn))
     let mapper = ClosureMapper { row, _, pairs in
       for index in 0..<groupCount { pairs.key.appendKey(row[index]) }
-      for index in groupCount..<keyCount {
-        if try appendOrder(row, index, isDate: table.dates.contains(index), &pairs.key) { continue }
+      for key in keys where try !key.append(row, to: &pairs.key) {
         guard limit == nil else { return pairs.rollBack() }
         // Missing values come last in both directions.
         pairs.key.append(0xFF)
       }
-      for column in rows.columns.indices {
-        rows.write(
-          column, row[keyCount + column], isLiteral: row.isLiteral(keyCount + column),
-          into: &pairs.value)
-      }
+      try rows.write(cells, of: row, into: &pairs.value)
       pairs.commit()
     }
     var (group, kept) = (GroupTracker(), 0)
@@ -69,24 +69,70 @@ extension TableSort: TableJob {
     if limit != nil { task.groupLength = { $0.keyEnd(ofCells: groupCount) } }
     return task
   }
+}
 
-  /// Returns false if the value is missing. ISO dates sort as text.
-  private func appendOrder(_ row: TableRow, _ index: Int, isDate: Bool, _ key: inout ByteWriter)
-    throws -> Bool
-  {
-    let start = key.used
-    if !isNumeric {
-      key.appendKey(row[index])
-    } else if let number = row.plainNumber(index) {
-      key.appendKey(number)
-    } else if isDate, !row.isMissing(index) {
-      guard TableRequest.isDate(row[index].copied()) else {
-        throw row.fault(index, "is not an ISO date")
-      }
-      key.appendKey(row[index])
+/// One key of a sort, with its type and direction.
+private struct SortColumn {
+  private let cell: Int
+  private let isDescending: Bool
+  private let order: Order
+
+  private enum Order {
+    case text, number, date
+    /// Dates that nobody declared. Words among them, such as "never", sort as text.
+    case likelyDate
+    /// Text whose first rows have no digits, so that dates may follow.
+    case words
+    /// Text that has dates in it, or for a ranking begins with an ISO date.
+    case partialDate(ranks: Bool)
+  }
+
+  init(_ term: ColumnTerm, _ table: TableRequest, isNumeric: Bool, isDescending: Bool) throws {
+    let (name, profile) = (term.names[0], table.profile[term.names[0]])
+    (cell, self.isDescending) = (term.cell, term.isDescending ?? isDescending)
+    if let kind = term.kind ?? table.types[name]?.kind {
+      order = kind == .text ? .text : kind == .date ? .date : .number
+    } else if profile.partialDates * 2 > profile.values {
+      order = .partialDate(ranks: isNumeric)
+    } else if isNumeric {
+      order = try table.rankingKind(of: name) == .date ? .date : .number
+    } else if profile.values == profile.words, !table.profile.isComplete {
+      order = .words
     } else {
-      guard let number = try row.number(index) else { return false }
-      key.appendKey(number)
+      // Months, and seasons such as 2019-20, are in order as text.
+      let hasDates = (profile.dates - profile.months) * 2 >= max(1, profile.values - profile.words)
+      order = !hasDates ? .text : profile.kind == .date ? .likelyDate : .partialDate(ranks: false)
+    }
+  }
+
+  /// Returns false if the value is missing.
+  func append(_ row: TableRow, to key: inout ByteWriter) throws -> Bool {
+    let start = key.used
+    switch order {
+    case .number:
+      if let number = row.plainNumber(cell) {
+        key.appendKey(number)
+      } else {
+        guard let number = try row.number(cell) else { return false }
+        key.appendKey(number)
+      }
+    case .date:
+      guard let date = try row.date(cell) else { return false }
+      key.appendKey(date)
+    case .likelyDate where row[cell].hasDigit:
+      if let date = try row.date(cell) { key.appendKey(date) } else { key.append(0) }
+    case .words where DateFormat().read(row[cell]).isDate:
+      throw row.fault(cell, "is a date", .unproven)
+    case .partialDate(let ranks):
+      if ranks, row.isMissing(cell) { return false }
+      if ranks, !row[cell].extracting(first: 4).allSatisfy(\.isDigit) {
+        throw row.fault(cell, "is not a number or a date (see --type)")
+      }
+      row.warn(
+        "column \"\(row.names[cell])\" has dates among other text, and sorts as text (see --type)",
+        about: cell)
+      key.appendKey(row[cell])
+    case .text, .likelyDate, .words: key.appendKey(row[cell])
     }
     if isDescending { key.invert(from: start) }
     return true

@@ -1,3 +1,4 @@
+internal import CCycladesRows
 public import CycladesState
 internal import FoundationEssentials
 
@@ -10,15 +11,18 @@ internal import FoundationEssentials
   @usableFromInline let isJSON: Bool
   /// The cell of each of a `FieldDecodable` type's fields.
   @usableFromInline let cells: [Int?]
+  private let names: ColumnNames
   private let properties: [String]
   /// The cell of each property that a `Decoder` has looked up.
   private var columns: [String: Int?] = [:]
 
   init(_ row: TableRow, properties: [String]) {
-    let isJSON = row.layout.dialect == nil
+    let isJSON = row.layout.isJSON
+    let names = ColumnNames(row.names)
+    self.names = names
     (self.row, self.properties, self.isJSON) = (row, properties, isJSON)
     cells = properties.map {
-      (isJSON ? $0 : row.layout.names.name(ofProperty: $0)).flatMap(row.names.firstIndex)
+      (isJSON ? $0 : names.name(ofProperty: $0)).flatMap(row.names.firstIndex)
     }
   }
 
@@ -40,7 +44,7 @@ internal import FoundationEssentials
 
   func column(of property: String) -> Int? {
     if let known = columns[property] { return known }
-    let column = row.layout.names.name(ofProperty: property).flatMap(row.names.firstIndex)
+    let column = names.name(ofProperty: property).flatMap(row.names.firstIndex)
     columns[property] = .some(column)
     return column
   }
@@ -124,7 +128,7 @@ internal import FoundationEssentials
   @usableFromInline
   func other<Value: Decodable>(_ type: Value.Type, _ column: Int, isWholeRow: Bool) throws -> Value
   {
-    if type == Date.self { return try checked(date(column), column, "an ISO 8601 date") as! Value }
+    if type == Date.self { return try checked(date(column), column, "a date") as! Value }
     if let type = type as? any FixedWidthInteger.Type { return try integer(type, column) as! Value }
     if isJSON { throw FastDecoder.mismatch }
     if type == Float.self { return Float(try double(column)) as! Value }
@@ -142,51 +146,13 @@ internal import FoundationEssentials
     try row.number(column).flatMap { $0.fixed == nil ? nil : Decimal(string: $0.description) }
   }
 
-  /// A day, or a day and a time. Without a zone it is UTC.
-  private func date(_ column: Int) -> Date? {
-    let row = row
-    let cell = row[column]
-    if let seconds = cell.plainTimestamp, !isJSON || cell.byteCount == 20 && cell.byte(10) != 0x20 {
-      return Date(timeIntervalSince1970: Double(seconds))
-    }
-    if isJSON { return nil }
-    let text = row.string(column)
-    let time = text.count == 10 ? "00:00:00" : text.dropFirst(11)
-    let zone = time.contains { "Z+-".contains($0) } ? "" : "Z"
-    let style = Date.ISO8601FormatStyle(includingFractionalSeconds: time.contains("."))
-    return try? style.parse("\(text.prefix(10))T\(time)\(zone)")
-  }
-}
-
-extension RawSpan {
-  /// The seconds since 1970 of a valid `2024-02-29`, with or without `T12:30:00` and `Z`.
-  fileprivate var plainTimestamp: Int? {
-    func number(_ offsets: Range<Int>, after mark: Unicode.Scalar?, in range: ClosedRange<Int>)
-      -> Int?
-    {
-      if let mark, byte(offsets.lowerBound - 1) != mark.value { return nil }
-      guard offsets.allSatisfy({ byte($0).isDigit }) else { return nil }
-      let value = offsets.reduce(0) { 10 * $0 + Int(byte($1) - .zeroDigit) }
-      return range.contains(value) ? value : nil
-    }
-    guard byteCount == 10 || byteCount == 19 || byteCount == 20 && byte(19) == UInt8(ascii: "Z"),
-      let year = number(0..<4, after: nil, in: 1600...9999),
-      let month = number(5..<7, after: "-", in: 1...12)
+  private func date(_ column: Int) throws -> Date? {
+    // Of JSON, only 2024-02-29T12:30:00Z.
+    guard !isJSON || row.byteCount(column) == 20, let date = try row.date(column),
+      !isJSON
+        || date.has_t && date.zone == CYC_ZONE_Z && date.seconds > 0
+          && row.string(column).hasSuffix("Z")
     else { return nil }
-    // Years begin in March here, so that a leap day is their last.
-    func firstDay(of month: Int) -> Int {
-      let (years, months) = (12 * year + month - 3).quotientAndRemainder(dividingBy: 12)
-      return 365 * years + years / 4 - years / 100 + years / 400 + (153 * months + 2) / 5 - 719_468
-    }
-    guard
-      let day = number(8..<10, after: "-", in: 1...firstDay(of: month + 1) - firstDay(of: month))
-    else { return nil }
-    let midnight = (firstDay(of: month) + day - 1) * 86_400
-    if byteCount == 10 { return midnight }
-    guard let hour = number(11..<13, after: byte(10) == 0x20 ? " " : "T", in: 0...23),
-      let minute = number(14..<16, after: ":", in: 0...59),
-      let second = number(17..<19, after: ":", in: 0...59)
-    else { return nil }
-    return midnight + 3600 * hour + 60 * minute + second
+    return Date(timeIntervalSince1970: Double(date.seconds) + Double(date.nanoseconds) / 1e9)
   }
 }

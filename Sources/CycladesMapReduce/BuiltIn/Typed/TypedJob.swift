@@ -17,14 +17,14 @@ internal import CycladesReplication
 /// }
 /// ```
 ///
-/// The input is CSV, TSV or JSON Lines, and the output is JSON Lines, which
+/// The input is CSV, TSV, JSON Lines or Parquet, and the output is JSON Lines, which
 /// ``MapReduce/results(of:in:)`` reads. As with ``MapReduceJob``, which is faster and works on
 /// bytes, each task has its own instance, and results must depend only on the input and the
 /// arguments.
 ///
 /// The macro `@FastCodable` of `CycladesState` makes rows, keys and values several times as fast.
 public protocol TypedJob: SendableMetatype {
-  /// A row. In CSV and TSV, a property is the column of its name, whatever its letter case, blanks,
+  /// A row. Except in JSON, a property is the column of its name, whatever its letter case, blanks,
   /// hyphens and underscores. An optional is nil if its cell is missing.
   associatedtype Row: Decodable
   /// The type of the keys.

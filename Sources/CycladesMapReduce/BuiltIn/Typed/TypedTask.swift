@@ -21,7 +21,7 @@ extension JobRegistry {
     register(Job.name, properties: properties) { arguments in
       var state = JobState(job: try Job(arguments: arguments))
       let (keys, values) = (PairCodec<Job.Key>(), PairCodec<Job.Value>())
-      return TypedTask { decoder, text, packer, pairs in
+      return TypedTask(types: [Job.Key.self, Job.Output.self]) { decoder, text, packer, pairs in
         try state.job.map(decode(decoder, text)) { key, value in
           pairs.rollBack()
           try keys.write(key, to: &pairs.key)
@@ -44,8 +44,6 @@ extension JobRegistry {
     makeTask: @escaping @Sendable ([String]) throws -> TypedTask
   ) {
     var code = JobCode(name: name) { try makeTask($0.arguments).code($0, properties) }
-    // Only these jobs pack their values. The others stay compatible with workers of release 0.2.0.
-    if properties != nil { code.version = 2 }
     code.tables = { _ in
       var request = TableRequest([], extra: .own)
       request.properties = properties
@@ -61,19 +59,22 @@ extension JobRegistry {
   @usableFromInline typealias Map = (RowDecoder, RawSpan, ValuePacker?, inout PairWriter) throws ->
     Void
 
+  /// Of the key and the result.
+  private let types: [Any.Type]
   private let map: Map
   /// Returns the key and the result of the current group.
   private let reduce: (GroupCursor) throws -> (any Encodable, any Encodable)
 
   @usableFromInline init(
-    map: @escaping Map,
+    types: [Any.Type], map: @escaping Map,
     reduce: @escaping (GroupCursor) throws -> (any Encodable, any Encodable)
   ) {
-    (self.map, self.reduce) = (map, reduce)
+    (self.types, self.map, self.reduce) = (types, map, reduce)
   }
 
   fileprivate func code(_ setup: JobSetup, _ properties: [String]?) -> TaskCode {
-    let rows = setup.writer(["key", "value"])
+    let rows = setup.writer(
+      zip(["key", "value"], types).map { OutputColumn(name: $0, type: .of($1)) })
     func write<Value: Encodable>(_ column: Int, _ value: Value, _ text: inout ByteWriter) throws {
       let json = Value.self == Int.self ? String(value as! Int) : try JSON.encode(value)
       let cell: String = rows.isJSON || json.utf8.first != .quote ? json : try JSON.decode(json)

@@ -21,14 +21,21 @@ final class S3Client {
 
   /// Sends a request until it succeeds, has one of the `accepted` statuses, or cannot succeed.
   @discardableResult func request(
-    _ method: String, _ path: S3Path, query: [String: String] = [:], headers: [String] = [],
+    _ method: String, _ path: S3Path, query: [String: String] = [:],
+    headers: [String: String] = [:],
     body: [UInt8] = [], accepting accepted: [Int] = []
   ) throws -> S3Response {
     var attempt = 0
     while true {
       attempt += 1
-      let response = connection.send(
-        method, try url(path, query), headers: headers, body: body, settings)
+      let (scheme, host, root) = try address(of: path)
+      let items = query.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.encode($0.value))" }
+      let request = S3Request(
+        method: method, scheme: scheme, host: host,
+        path: root + "/" + Self.encode(path.key, keeping: "/"),
+        query: items.joined(separator: "&"), headers: headers, body: body)
+      let response = connection.send(request, settings)
+      response.isRetry = attempt > 1
       let status = response.status
       // Completing an upload can fail after its status has been sent.
       let failedLate = method == "POST" && status == 200 && response.xml["Code"] != nil
@@ -37,15 +44,20 @@ final class S3Client {
       }
       var mayRetry =
         failedLate || [0, 408, 429, 500, 502, 503, 504].contains(status)
-        || response.xml["Code"] == "RequestTimeout"
+        || ["RequestTimeout", "BadDigest"].contains(response.xml["Code"])
       if let region = response.headers["x-amz-bucket-region"] ?? response.xml["Region"],
         region != settings.region, Self.isName(region)
       {
         (settings.region, mayRetry) = (region, true)
       }
+      try JobCancellation.current?.check()
       guard mayRetry, attempt < settings.attempts else { throw failure(response, path) }
       // Exponential backoff with jitter.
-      usleep(UInt32.random(in: 12_500...25_000) << min(attempt, 9))
+      let pause = UInt32.random(in: 12_500...25_000)
+      for _ in 0..<1 << min(attempt, 9) {
+        usleep(pause)
+        try JobCancellation.current?.check()
+      }
     }
   }
 
@@ -64,21 +76,20 @@ final class S3Client {
   /// Whether a text may be part of a host name.
   private static func isName(_ text: String) -> Bool { !text.isEmpty && encode(text) == text }
 
-  private func url(_ path: S3Path, _ query: [String: String]) throws -> String {
+  private func address(of path: S3Path) throws -> (scheme: String, host: String, root: String) {
     guard Self.isName(path.bucket) else {
       throw MapReduceError(.usage, "'\(path)' has no valid bucket name; use s3://BUCKET/KEY")
     }
-    let host = "s3.\(settings.region).amazonaws.com"
-    // A bucket with a dot does not match the wildcard certificate.
-    var url =
-      path.bucket.contains(".")
-      ? "https://\(host)/\(path.bucket)" : "https://\(path.bucket).\(host)"
     if let endpoint = settings.endpoint {
-      url = endpoint + (endpoint.hasSuffix("/") ? "" : "/") + path.bucket
+      let url = endpoint.contains("://") ? endpoint : "http://" + endpoint
+      let parts = url.trimmed.split(separator: "/").map(String.init)
+      let root = (parts.dropFirst(2) + [path.bucket]).map { "/" + $0 }.joined()
+      return (String(parts[0].dropLast()), parts.dropFirst().first ?? "", root)
     }
-    url += "/" + Self.encode(path.key, keeping: "/")
-    let items = query.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.encode($0.value))" }
-    return items.isEmpty ? url : url + "?" + items.joined(separator: "&")
+    let host = "s3.\(settings.region).\(settings.domain)"
+    // A bucket with a dot does not match the wildcard certificate.
+    return path.bucket.contains(".")
+      ? ("https", host, "/" + path.bucket) : ("https", "\(path.bucket).\(host)", "")
   }
 
   private static func encode(_ text: String, keeping kept: String = "") -> String {
@@ -89,9 +100,10 @@ final class S3Client {
     }.joined()
   }
 
-  /// The object's size and ETag, or nil if it does not exist.
+  /// The object's size and ETag, or nil if it does not exist. Without the right to list its
+  /// key, that is status 403.
   func status(_ path: S3Path) throws -> Object? {
-    let response = try request("HEAD", path, accepting: [404])
+    let response = try request("HEAD", path, accepting: [403, 404])
     guard response.status == 200, let size = Int(response.headers["content-length"] ?? "") else {
       return nil
     }

@@ -2,6 +2,19 @@
   internal import CCurl
 #endif
 
+/// One HTTP request. Its path and query are in canonical form, and its headers in lower case.
+struct S3Request {
+  let method: String
+  let scheme: String
+  let host: String
+  let path: String
+  let query: String
+  let headers: [String: String]
+  let body: [UInt8]
+
+  var hasBody: Bool { method == "PUT" || method == "POST" }
+}
+
 /// The reply to one HTTP request.
 final class S3Response {
   /// 0 if the transfer failed.
@@ -11,6 +24,20 @@ final class S3Response {
   var headers: [String: String] = [:]
   /// Why the transfer failed.
   var failure = ""
+  /// Whether an earlier attempt may have taken effect.
+  var isRetry = false
+  /// The bytes that have moved, when the last did, and for how long none may.
+  fileprivate var progress = (
+    byteCount: 0, time: ContinuousClock.now, timeout: Duration.seconds(30)
+  )
+
+  /// After a cancellation, the requests that clean up still go through while the server answers.
+  fileprivate func isStalled(at byteCount: Int) -> Bool {
+    if byteCount != progress.byteCount { (progress.byteCount, progress.time) = (byteCount, .now) }
+    let silence = progress.time.duration(to: .now)
+    guard JobCancellation.current?.isCancelled == true else { return silence > progress.timeout }
+    return silence > .milliseconds(500) || byteCount > 1 << 20
+  }
 
   var xml: S3Document { S3Document(body[...]) }
 }
@@ -37,38 +64,30 @@ final class S3Response {
       _ = unsafe cyc_curl_set_number(curl, option, number)
     }
 
-    /// Older versions of libcurl sign the URL as it is, so it must be in canonical form.
-    func send(
-      _ method: String, _ url: String, headers: [String], body: [UInt8], _ settings: S3Settings
-    ) -> S3Response {
+    func send(_ request: S3Request, _ settings: S3Settings) -> S3Response {
       unsafe curl_easy_reset(curl)
-      set(CURLOPT_URL, url)
+      let query = request.query.isEmpty ? "" : "?\(request.query)"
+      set(CURLOPT_URL, "\(request.scheme)://\(request.host)\(request.path)\(query)")
       set(CURLOPT_PATH_AS_IS, 1)
-      set(CURLOPT_CUSTOMREQUEST, method)
-      set(CURLOPT_NOBODY, method == "HEAD" ? 1 : 0)
-      set(CURLOPT_AWS_SIGV4, "aws:amz:\(settings.region):s3")
-      set(CURLOPT_USERNAME, settings.accessKey)
-      set(CURLOPT_PASSWORD, settings.secretKey)
+      set(CURLOPT_CUSTOMREQUEST, request.method)
+      set(CURLOPT_NOBODY, request.method == "HEAD" ? 1 : 0)
       if let certificates = settings.certificates { set(CURLOPT_CAINFO, certificates) }
       set(CURLOPT_NOSIGNAL, 1)
       set(CURLOPT_CONNECTTIMEOUT, 5)
-      set(CURLOPT_LOW_SPEED_LIMIT, 1)
-      set(CURLOPT_LOW_SPEED_TIME, 30)
+      set(CURLOPT_NOPROGRESS, 0)
       set(CURLOPT_BUFFERSIZE, 256 << 10)
 
-      let hasBody = method == "PUT" || method == "POST"
-      var lines = headers + ["x-amz-content-sha256: UNSIGNED-PAYLOAD"]
-      if hasBody { lines.append("Content-Type: application/octet-stream") }
-      if let token = settings.sessionToken { lines.append("x-amz-security-token: \(token)") }
       var list: UnsafeMutablePointer<curl_slist>?
-      for line in lines { unsafe list = curl_slist_append(list, line) }
+      for line in request.signedHeaders(settings) { unsafe list = curl_slist_append(list, line) }
       defer { unsafe curl_slist_free_all(list) }
       _ = unsafe cyc_curl_set_pointer(curl, CURLOPT_HTTPHEADER, list)
 
       let response = S3Response()
+      // Completing an upload may take minutes, with a blank now and then.
+      if request.method == "POST" { response.progress.timeout = .seconds(300) }
       collect(into: response)
-      let result = unsafe body.withUnsafeBytes { bytes in
-        if hasBody {
+      let result = unsafe request.body.withUnsafeBytes { bytes in
+        if request.hasBody {
           set(CURLOPT_POSTFIELDSIZE, bytes.count)
           // With a null pointer, libcurl would read the body from standard input.
           _ = unsafe cyc_curl_set_pointer(
@@ -79,14 +98,19 @@ final class S3Response {
       if result == CURLE_OK {
         response.status = unsafe cyc_curl_status(curl)
       } else {
-        response.failure = unsafe String(cString: curl_easy_strerror(result))
+        response.failure = unsafe String(
+          cString: curl_easy_strerror(
+            result == CURLE_ABORTED_BY_CALLBACK ? CURLE_OPERATION_TIMEDOUT : result))
       }
       return response
     }
 
     private func collect(into response: S3Response) {
-      for option in [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA] {
+      for option in [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_XFERINFODATA] {
         _ = unsafe cyc_curl_set_pointer(curl, option, Unmanaged.passUnretained(response).toOpaque())
+      }
+      _ = unsafe cyc_curl_set_progress(curl) { context, _, received, _, sent in
+        unsafe S3Connection.response(context).isStalled(at: received + sent) ? 1 : 0
       }
       _ = unsafe cyc_curl_set_writer(curl, CURLOPT_WRITEFUNCTION) { start, _, count, context in
         let response = unsafe S3Connection.response(context)
@@ -114,7 +138,7 @@ final class S3Response {
       throw MapReduceError(.usage, "cannot use s3://; rebuild this program with the S3 trait")
     }
 
-    func send(_: String, _: String, headers: [String], body: [UInt8], _: S3Settings) -> S3Response {
+    func send(_: S3Request, _: S3Settings) -> S3Response {
       S3Response()
     }
   }

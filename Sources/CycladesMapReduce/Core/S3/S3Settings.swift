@@ -41,7 +41,9 @@ package struct S3Settings {
     let name = environmentVariable("AWS_PROFILE") ?? "default"
     let config = environmentVariable("AWS_CONFIG_FILE") ?? "\(home)/.aws/config"
     let secrets = environmentVariable("AWS_SHARED_CREDENTIALS_FILE") ?? "\(home)/.aws/credentials"
-    let profile = Self.profile(name, in: config).merging(Self.profile(name, in: secrets)) { $1 }
+    let profile = Self.section("profile", name, in: config).merging(
+      Self.section("profile", name, in: secrets)
+    ) { $1 }
     // The three parts of a credential come from one source.
     let isInEnvironment = environmentVariable("AWS_ACCESS_KEY_ID") != nil
     func credential(_ name: String) -> String? {
@@ -64,7 +66,15 @@ package struct S3Settings {
     region =
       ["AWS_REGION", "AWS_DEFAULT_REGION"].compactMap(environmentVariable).first ?? profile[
         "region"] ?? "us-east-1"
-    endpoint = environmentVariable("AWS_ENDPOINT_URL_S3") ?? setting("ENDPOINT_URL")
+    let services = profile["services"].map { Self.section("services", $0, in: config) }
+    guard services?.isEmpty != true else {
+      throw MapReduceError(.input, "\(config) lacks the services section of the profile '\(name)'")
+    }
+    let configured =
+      services?["s3.endpoint_url"] ?? profile["s3.endpoint_url"] ?? profile["endpoint_url"]
+    endpoint =
+      ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"].compactMap(environmentVariable).first
+      ?? configured
     certificates = setting("CA_BUNDLE")
     attempts = max(1, setting("MAX_ATTEMPTS").flatMap { Int($0) } ?? 8)
   }
@@ -79,15 +89,33 @@ package struct S3Settings {
     return variables
   }
 
-  private static func profile(_ name: String, in path: String) -> [String: String] {
+  /// The domain of the region's partition.
+  var domain: String {
+    let partitions = [
+      "cn-": "amazonaws.com.cn", "eusc-": "amazonaws.eu", "us-iso-": "c2s.ic.gov",
+      "us-isob-": "sc2s.sgov.gov", "eu-isoe-": "cloud.adc-e.uk", "us-isof-": "csp.hci.ic.gov",
+    ]
+    return partitions.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com"
+  }
+
+  /// A key that is indented below `s3 =` is `s3.KEY`.
+  private static func section(_ kind: String, _ name: String, in path: String) -> [String: String] {
     var (values, isInside) = ([String: String](), false)
+    var parent: (key: String, indent: Int)?
     let text = ((try? Files.contents(path)) ?? []).text.drop { $0 == "\u{FEFF}" }
-    for line in text.split(whereSeparator: \.isNewline).map(\.trimmed) {
+    for raw in text.split(whereSeparator: \.isNewline) {
+      let (line, indent) = (raw.trimmed, raw.prefix(while: \.isWhitespace).count)
       if line.hasPrefix("[") {
-        isInside = ["[\(name)]", "[profile \(name)]"].contains(where: line.hasPrefix)
+        (isInside, parent) = (
+          ["[\(name)]", "[\(kind) \(name)]"].contains(where: line.hasPrefix), nil
+        )
       }
-      let sides = line.split(separator: "=", maxSplits: 1)
-      if isInside, sides.count == 2 { values[sides[0].trimmed.lowercased()] = sides[1].trimmed }
+      let sides = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(
+        \.trimmed)
+      guard isInside, sides.count == 2, line.first?.isLetter == true else { continue }
+      if indent <= parent?.indent ?? 0 { parent = nil }
+      let key = (parent.map { $0.key + "." } ?? "") + sides[0].lowercased()
+      if sides[1].isEmpty { parent = (key, indent) } else { values[key] = sides[1] }
     }
     return values
   }

@@ -30,20 +30,24 @@ struct S3Backup: Sendable {
   func removeLocalCopy() { staging.remove() }
 
   func checkEmpty() throws {
-    guard try S3Folder(url, for: .output).sizes().isEmpty else {
-      throw CommandFailure("\(url) is not empty. Choose a new prefix for the backup")
-    }
+    guard try S3Folder(url, for: .output).sizes().isEmpty else { throw notEmpty }
+  }
+
+  private var notEmpty: CommandFailure {
+    CommandFailure("\(url) is not empty. Choose a new prefix for the backup")
   }
 
   /// Uploads the manifest last, so that an interrupted upload is never taken for a backup.
   func upload(_ manifest: BackupFolder.Manifest) throws {
-    try checkEmpty()
     let remote = try S3Folder(url, for: .output)
     let progress = Transfer("uploaded", total: manifest.shards.reduce(0) { $0 + $1.bytes })
-    for name in manifest.shards.map(\.file) + [BackupFolder.manifestName] {
-      let file = try OpenFile(reading: "\(localPath)/\(name)")
-      try remote.upload(name) { progress.counting(try file.bytes(upTo: 1 << 20)) }
+    let isWritten = try remote.whileClaimed {
+      for name in manifest.shards.map(\.file) + [BackupFolder.manifestName] {
+        let file = try OpenFile(reading: "\(localPath)/\(name)")
+        try remote.upload(name) { progress.counting(try file.bytes(upTo: 1 << 20)) }
+      }
     }
+    guard isWritten else { throw notEmpty }
   }
 
   func download() throws -> BackupFolder {

@@ -1,0 +1,51 @@
+/// A condition of `--where` as the user wrote it, such as `amount>=3`, `paid<due` or `city='Oslo'`.
+struct Condition {
+  let text: String
+  let column: String
+  let value: String
+  /// The quotes around the value. Backticks name a column.
+  let quote: Character?
+  /// Whether a cell passes that is less than, equal to and greater than the value.
+  let passes: (less: Bool, equal: Bool, greater: Bool)
+
+  var isEquality: Bool { passes.less == passes.greater }
+  var bytes: [UInt8] { CellText.composed(Array(value.utf8)) }
+
+  init(_ condition: String) throws {
+    let name = condition.prefix { !"<>=!".contains($0) }
+    let sign = condition.dropFirst(name.count).prefix { "<>=!".contains($0) }
+    let rest = condition.dropFirst(name.count + sign.count).trimmed
+    (text, column) = (condition, name.trimmed)
+    quote =
+      rest.count >= 2 && rest.first == rest.last && ["'", "\"", "`"].contains(rest.first)
+      ? rest.first : nil
+    value = quote == nil ? rest : String(rest.dropFirst().dropLast())
+    passes =
+      sign == "!="
+      ? (true, false, true) : (sign.contains("<"), sign.contains("="), sign.contains(">"))
+    let isCompound = quote == nil && value.contains { "<>=".contains($0) }
+    guard ["=", "==", "!=", "<>", "<", "<=", ">", ">="].contains(sign), !name.isEmpty, !isCompound
+    else {
+      throw MapReduceError(
+        .usage,
+        "--where '\(condition)' is not one comparison; write COLUMN, one of = != < <= > >=, and a "
+          + "value, and repeat --where for more")
+    }
+    guard quote != nil || !value.contains(",") || !CellText.isNumber(bytes) else {
+      throw refusal("write the number with a decimal point and no comma")
+    }
+  }
+
+  /// Adds two entries: the column, and the value if that names another.
+  func add(to request: inout TableRequest) {
+    let mayBeName =
+      quote == nil && !CellText.isNumber(bytes)
+      && ColumnNames.fold(value) != ColumnNames.fold(column)
+    request.add([column], as: .name)
+    request.add([mayBeName || quote == "`" ? value : "\0"], as: quote == "`" ? .name : .optional)
+  }
+
+  func refusal(_ reason: String) -> MapReduceError {
+    MapReduceError(.usage, "--where '\(text)': \(reason)")
+  }
+}

@@ -1,0 +1,53 @@
+internal import CCycladesRows
+
+/// How to read the numbers and dates in one column of one file.
+///
+/// The user's options decide, then the column's first rows, then all its rows, then the same column
+/// of other files. Another column never does.
+final class ColumnRules {
+  private(set) var mark: TableOptions.DecimalMark?
+  /// Whether the first rows prove the mark.
+  let isProven: Bool
+  /// Without a mark, whether 1.200 has decimals and 1,200 has none. Later rows may overturn both.
+  let assumesPoint: Bool
+  let assumesThousands: Bool
+  /// Whether 1.200 is refused in spite of a decimal comma. In a file that has points as a rule, one
+  /// stray "1,2" must not multiply a column by 1,000.
+  let refusesGroups: Bool
+  /// Whether quotes around 1.200 mean that a job passed it on without knowing its decimal mark.
+  let isQuotedDoubt: Bool
+  private(set) var dates = DateFormat()
+  /// Whether 01.02.2024 has the day first, because no row says otherwise.
+  let assumesDayFirst: Bool
+  let profile: ColumnProfile
+
+  /// `column` is the index in the layout, if the file has it there.
+  init(_ name: String, column: Int?, _ layout: TableLayout, _ request: TableRequest, file: String) {
+    func evidence(_ question: Evidence) -> Evidence {
+      let found = [request.profile.own[name]?[file], request.profile.shared[name]?[layout.family]]
+      return found.compactMap { $0?.intersection(question) }.first { !$0.isEmpty } ?? []
+    }
+    profile = request.profile[name]
+    let (given, proven) = (request.options.decimalMark, column.flatMap(layout.decimalMark))
+    mark = given ?? proven ?? evidence(.marks).mark
+    isProven = proven != nil && proven == mark
+    // The parts of a job and the results of groupby have points, also between tabs.
+    let isComputed = ["sum_", "mean_", "min_", "max_", "median_"].contains(where: name.hasPrefix)
+    let usesPoint =
+      layout.assumesPoint
+      || layout.dialect?.separator == .tab && (OutputLayout.isPart(file) || isComputed)
+    assumesPoint = usesPoint && !evidence(.marks).contains(.comma)
+    assumesThousands = assumesPoint && column.map(layout.suggestsThousands) == true
+    refusesGroups = usesPoint && given == nil && !isProven
+    isQuotedDoubt = layout.header.map { !($0.first == .quote && $0.last == .quote) } ?? false
+
+    assumesDayFirst = request.profile.isComplete && evidence(.orders).isEmpty
+    if case .date(let format?) = request.types[name], let known = try? DateFormat(format) {
+      // Parquet's own dates have no format.
+      if column.flatMap({ layout.stored?[$0].columnKind }) != .date { dates = known }
+    } else {
+      let orders = (column.map(layout.cells) ?? []).lazy.map { DateFormat().read(bytes: $0).order }
+      dates.order = orders.first { $0 != 0 } ?? evidence(.orders).order
+    }
+  }
+}

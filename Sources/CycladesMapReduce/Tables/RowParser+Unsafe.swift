@@ -1,0 +1,246 @@
+internal import CCycladesRows
+
+/// Cuts the text of one file into rows, and checks each against the file's layout.
+@safe final class RowParser {
+  let row: TableRow
+  private let dialect: cyc_csv_dialect
+  private let columnCount: Int
+  private let fieldCount: Int
+  private let cells: UnsafeMutableBufferPointer<cyc_cell>
+  private let fields: UnsafeMutablePointer<UInt32>
+  private let ends: UnsafeMutablePointer<UInt32>
+  private let json: JSONColumns?
+  private let survey: TableSurvey?
+  private let header: [UInt8]
+  /// The names of the columns if a row of them is surely a header, and those with `totals`.
+  private let names: WordSet
+  private let labels: WordSet
+
+  private static let totals = [
+    "total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "gesamtergebnis",
+    "totale", "totaal",
+  ]
+
+  init(_ row: TableRow, survey: TableSurvey?) {
+    let layout = row.layout
+    (self.row, self.survey) = (row, survey)
+    dialect = layout.dialect ?? TableSample.lines
+    (columnCount, fieldCount) = (layout.names.all.count, layout.fieldCount)
+    json = layout.isJSON ? JSONColumns(row, survey: survey) : nil
+    header = layout.header ?? []
+    let areWords = !header.isEmpty && layout.names.all.contains { $0.count > 2 }
+    names = WordSet(areWords ? layout.names.all : [])
+    labels = WordSet(layout.isJSON || columnCount < 2 ? [] : Self.totals + layout.names.all)
+    unsafe cells = .allocate(capacity: row.names.count)
+    unsafe fields = .allocate(capacity: row.names.count)
+    unsafe fields.initialize(from: row.columns.map { UInt32($0 ?? 0) }, count: row.names.count)
+    unsafe ends = .allocate(capacity: fieldCount + Int(CYC_ROWS_SLACK))
+  }
+
+  deinit {
+    unsafe cells.deallocate()
+    unsafe fields.deallocate()
+    unsafe ends.deallocate()
+  }
+
+  /// Finds the end of the row that begins at `text`.
+  func scan(_ text: UnsafePointer<UInt8>, _ byteCount: Int) -> cyc_row {
+    unsafe cyc_csv_row(text, UInt32(byteCount), dialect, ends, UInt32(fieldCount))
+  }
+
+  /// Whether bytes are nothing but blanks, separators, line ends and DOS's end-of-file mark.
+  func isBlank(_ text: UnsafePointer<UInt8>, _ byteCount: Int) -> Bool {
+    for index in 0..<byteCount {
+      switch unsafe text[index] {
+      case dialect.separator, 0x20, 0x09, 0x0A, 0x0D, 0x1A: continue
+      default: return false
+      }
+    }
+    return true
+  }
+
+  /// Makes the row that was scanned last the current one. Returns false if it is a header or a
+  /// total, and throws if it has the wrong shape.
+  @inline(__always)
+  func load(_ text: UnsafePointer<UInt8>, _ shape: cyc_row, followsMark: Bool, isLast: Bool) throws
+    -> Bool
+  {
+    if let json {
+      try unsafe row.load(cells.baseAddress, flags: json.select(text, shape.end, into: cells))
+      return true
+    }
+    // Files that were concatenated repeat their header.
+    if shape.end == header.count, columnCount > 1 || followsMark,
+      unsafe RawSpan(_unsafeStart: text, byteCount: header.count).equals(header)
+    {
+      return false
+    }
+    let quotes = unsafe text[0] == .quote ? 1 : 0
+    if unsafe isLast || labels.mayContain(count: Int(ends[0]) - 2 * quotes, first: text[quotes]),
+      try unsafe isHeader(text, shape) || isTotal(text, shape, isLast: isLast)
+    {
+      return false
+    }
+    if shape.lines > 1 || shape.is_malformed || shape.is_open {
+      try unsafe checkQuotes(text, shape)
+    }
+    if shape.fields < columnCount {
+      try unsafe loadShort(text, shape)
+      return true
+    }
+    if shape.fields > columnCount { try unsafe checkSurplus(text, shape) }
+    let flags = unsafe cyc_csv_cells(
+      text, ends, dialect, fields, UInt32(cells.count), cells.baseAddress)
+    try unsafe row.load(cells.baseAddress, flags: flags)
+    return true
+  }
+
+  private func cell(_ field: Int, _ text: UnsafePointer<UInt8>) -> cyc_cell {
+    var (cell, field) = unsafe (cyc_cell(), UInt32(field))
+    unsafe cyc_csv_cells(text, ends, dialect, &field, 1, &cell)
+    return unsafe cell
+  }
+
+  private func index(_ field: Int, _ text: UnsafePointer<UInt8>, in words: WordSet) -> Int? {
+    let cell = unsafe cell(field, text)
+    return unsafe words.index(of: RawSpan(_unsafeStart: cell.bytes, byteCount: Int(cell.length)))
+  }
+
+  private func excerpt(_ text: UnsafePointer<UInt8>, _ shape: cyc_row, from start: Int = 0)
+    -> String
+  {
+    unsafe [UInt8](
+      UnsafeBufferPointer(start: text + start, count: min(Int(shape.end) - start, 100))
+    ).excerpt()
+  }
+
+  // MARK: Rows that are not data
+
+  /// Whether the row is the header with other quotes or letter case.
+  private func isHeader(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws -> Bool {
+    guard columnCount > 1, shape.fields >= columnCount,
+      (0..<columnCount).allSatisfy({ unsafe index($0, text, in: names) != nil })
+    else { return false }
+    let order = (0..<columnCount).compactMap { unsafe index($0, text, in: names) }
+    guard Set(order).count == columnCount else { return false }
+    guard order == order.sorted() else {
+      throw MapReduceError(
+        .input,
+        "the header is repeated in another order, \(unsafe excerpt(text, shape)); give the files to "
+          + "--input without concatenating them")
+    }
+    return true
+  }
+
+  /// Whether the row is a total that is to be skipped: a label, and otherwise only quantities.
+  private func isTotal(_ text: UnsafePointer<UInt8>, _ shape: cyc_row, isLast: Bool) throws -> Bool
+  {
+    guard unsafe isLast || index(0, text, in: labels) ?? .max < Self.totals.count,
+      row.options.totals != .keep, row.options.totals != nil || !OutputLayout.isPart(row.file)
+    else { return false }
+    let cells = (0..<min(Int(shape.fields), columnCount)).map {
+      unsafe cell($0, text).copied(dialect)
+    }
+    .filter { !row.missing.contains($0) }
+    guard cells.count > 1 else { return false }
+    let label = ColumnNames.fold(cells[0].prefix { $0 != UInt8(ascii: ":") }.text)
+    let skips = row.options.totals == .skip
+    if skips, isLast, Self.totals.contains(where: { (label + " ").hasPrefix($0 + " ") }) {
+      return true
+    }
+    guard Self.totals.contains(label), cells.contains(where: CellText.isQuantity),
+      cells.dropFirst().allSatisfy({
+        CellText.isQuantity($0) || !$0.text.contains(where: \.isLetter)
+      })
+    else { return false }
+    if skips { return true }
+    let message =
+      "\(unsafe excerpt(text, shape)) looks like a total; choose with --totals skip or --totals keep"
+    // A label that recurs may be a category.
+    let above = row.layout.rows.dropLast()
+    if isLast, !above.isEmpty, !above.contains(where: { $0.contains(cells[0]) }) {
+      throw MapReduceError(.input, "the last row \(message)")
+    }
+    row.warn("the row \(message)")
+    return false
+  }
+
+  // MARK: Shapes
+
+  private func checkQuotes(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws {
+    if shape.is_open || shape.is_malformed {
+      // Skipping such a row could take any number of good lines with it.
+      let isFatal = shape.is_open || shape.lines > 1
+      let fault = isFatal ? "is not closed" : "has text after its closing quote"
+      throw MapReduceError(
+        isFatal ? .input : .job,
+        "a quoted field \(fault) in \(unsafe excerpt(text, shape)) (see --quoting)")
+    }
+    // Two ditto or inch marks can enclose whole rows.
+    guard row.options.quoting == nil, columnCount > 1,
+      (0..<Int(shape.end)).count(where: { unsafe text[$0] == dialect.separator })
+        == Int(shape.lines) * (columnCount - 1), !OutputLayout.isPart(row.file)
+    else { return }
+    let lines = unsafe [UInt8](UnsafeBufferPointer(start: text, count: Int(shape.end)))
+      .split { $0 == .lineFeed || $0 == .carriageReturn }
+      .map { $0.split(separator: dialect.separator, omittingEmptySubsequences: false) }
+    let areMarks = lines.joined().allSatisfy { $0.count == 1 || !$0.contains(.quote) }
+    guard lines.allSatisfy({ $0.count == columnCount }), areMarks || dialect.separator == .tab
+    else { return }
+    let message =
+      "\(unsafe excerpt(text, shape)) may be one row with a quoted field, or \(lines.count) rows; "
+      + "choose with --quoting doubled or --quoting off"
+    // CSV has quoting as a rule, but TSV does not.
+    guard dialect.separator == .tab else { return row.warn(message) }
+    throw MapReduceError(.input, message)
+  }
+
+  private func wrongWidth(_ text: UnsafePointer<UInt8>, _ shape: cyc_row, _ detail: String)
+    -> String
+  {
+    "the row has \(shape.fields) field\(shape.fields == 1 ? "" : "s"), but "
+      + "\(header.isEmpty ? "the others have" : "the header has") \(columnCount): \(detail) in "
+      + (unsafe excerpt(text, shape))
+  }
+
+  private func loadShort(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws {
+    func message() -> String {
+      let absent = row.layout.names.all[Int(shape.fields)].utf8.excerpt()
+      return unsafe wrongWidth(text, shape, "column \(absent) is absent")
+    }
+    if row.options.shortRows != .fill {
+      // One field may be a footer, and a last row without its line end a truncated file.
+      guard row.options.shortRows == nil, shape.fields > 1, unsafe text[0] != UInt8(ascii: "#"),
+        shape.next > shape.end || row.layout.shortRowCount > 1
+      else { throw MapReduceError(.job, "\(message()) (--short-rows fill reads it as empty)") }
+      row.warn("\(message()); such cells are read as empty (see --short-rows)")
+    }
+    var flags: UInt32 = 0
+    for index in unsafe cells.indices {
+      unsafe cells[index] =
+        fields[index] < shape.fields
+        ? cell(Int(fields[index]), text) : cyc_cell(bytes: text, length: 0, flags: 0)
+      unsafe flags |= cells[index].flags
+    }
+    try unsafe row.load(cells.baseAddress, flags: flags)
+  }
+
+  private func checkSurplus(_ text: UnsafePointer<UInt8>, _ shape: cyc_row) throws {
+    var (used, code) = (Int(shape.fields), MapReduceError.Code.job)
+    while used <= fieldCount, used > columnCount, unsafe cell(used - 1, text).length == 0 {
+      used -= 1
+    }
+    if used == columnCount { return }
+    // The columns that the first rows leave empty, or without a header leave out.
+    if header.isEmpty ? row.options.shortRows == .fill : used <= row.layout.headerWidth {
+      survey?.found(width: used)
+      guard survey == nil, row.request.extra == .all else { return }
+      code = row.request.profile.doubt
+    }
+    let surplus = unsafe excerpt(text, shape, from: Int(ends[columnCount - 1]) + 1)
+    let advice =
+      columnCount == 1 ? " (see --separator)" : header.isEmpty ? " (see --short-rows)" : ""
+    throw MapReduceError(
+      code, unsafe wrongWidth(text, shape, "column \(columnCount + 1) has \(surplus)") + advice)
+  }
+}

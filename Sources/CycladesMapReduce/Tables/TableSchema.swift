@@ -1,0 +1,92 @@
+/// The columns of each further file, against those of the table.
+extension TableRequest {
+  /// The column of each of a row's cells.
+  func cellNames(in layout: TableLayout) -> [String] {
+    guard extra == .own else { return columns + extraColumns }
+    var known = layout.names
+    // A typed job decodes a line of JSON as a whole.
+    for name in folderColumns where !layout.isJSON && known.index(of: name) == nil {
+      known.append(name)
+    }
+    return properties?.compactMap(known.name(ofProperty:))
+      ?? known.all.filter {
+        layout.names.index(of: $0).flatMap { layout.stored?[$0].isReadable } != false
+      }
+  }
+
+  /// The index of each column in a file. Nil for a folder, and for a JSON key that may still come.
+  func locate(_ names: [String], in layout: TableLayout, of file: String) throws -> [Int?] {
+    try names.map { name in
+      guard let index = layout.names.index(of: name) else {
+        if layout.isJSON || folderColumns.contains(name) { return nil }
+        throw layout.noColumn(name, in: file)
+      }
+      guard layout.stored?[index].isReadable != false else { throw layout.noColumn(name, in: file) }
+      return index
+    }
+  }
+
+  func unexpected(_ name: String, in place: String, mayResolve: Bool = true) -> MapReduceError {
+    MapReduceError(
+      mayResolve ? profile.doubt : .input,
+      "\(place) has a column \(name.utf8.excerpt()) that the first file lacks; add it there, or "
+        + "choose the columns of sort and topk with --columns")
+  }
+}
+
+extension TableLayout {
+  func noColumn(_ name: String, in file: String, _ code: MapReduceError.Code = .input)
+    -> MapReduceError
+  {
+    if let type = names.index(of: name).flatMap({ stored?[$0] }) {
+      return MapReduceError(
+        code,
+        "input '\(file)' has the \(type.kind) column \(name.utf8.excerpt()), which jobs cannot "
+          + "read; leave it out with --columns, or name a struct's member as in 'user.id'")
+    }
+    let advice = dialect != nil ? "; if they are misread, use --separator or --title-lines" : ""
+    return MapReduceError(
+      code,
+      "input '\(file)' has no column \(name.utf8.excerpt()); its columns are "
+        + "\(names.listed)\(advice)")
+  }
+}
+
+extension TableRow {
+  func storedType(_ index: Int) -> StoredType? { columns[index].flatMap { layout.stored?[$0] } }
+
+  /// Whether a cell has the Parquet type of its column, or only nulls. Throws if they conflict.
+  func hasType(of column: ColumnProfile, at index: Int) throws -> Bool {
+    guard let type = storedType(index) else { return false }
+    if type.kind == .null || type == column.stored { return true }
+    guard let first = column.stored, type.conflicts(with: first), request.types[names[index]] == nil
+    else { return false }
+    throw MapReduceError(
+      .input,
+      "input '\(file)' has the type \(type.kind) in column \(names[index].utf8.excerpt()), but "
+        + "'\(column.storedIn)' has \(first.kind); choose one with --type")
+  }
+
+  /// Throws unless the file fits what the driver has seen of the table.
+  func checkSchema() throws {
+    let read = layout.members.union(columns.compactMap(\.self))
+    if request.extra == .all,
+      let other = layout.names.all.indices.first(where: { !read.contains($0) })
+    {
+      throw request.unexpected(
+        layout.names.all[other], in: "input '\(file)'", mayResolve: layout.isJSON)
+    }
+    guard request.extra != .own else { return }
+    for index in names.indices where try !hasType(of: request.profile[names[index]], at: index) {
+      let column = request.profile[names[index]]
+      guard column.stored == nil ? storedType(index) != nil : request.output.isParquet else {
+        continue
+      }
+      try request.profile.requireComplete(
+        "'\(file)' has another type in column \"\(names[index])\"")
+    }
+    if request.output.isJSON, request.profile.isTyped, layout.dialect != nil {
+      try request.profile.requireComplete("'\(file)' has another format than the first file")
+    }
+  }
+}

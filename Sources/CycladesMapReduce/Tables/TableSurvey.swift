@@ -1,0 +1,157 @@
+internal import CCycladesRows
+
+/// Reads a table in the driver, to find out what its columns are.
+final class TableSurvey: RowMapper {
+  private(set) var profile = TableProfile()
+  /// The keys of all JSON objects in order of appearance, and the wanted paths that exist, folded.
+  private(set) var keys = ColumnNames([])
+  private(set) var paths: Set<String> = []
+  private var rowCount = 0
+  /// The current file, and the profiles of its cells with the evidence of that file alone.
+  private var row: TableRow?
+  private var cells: [ColumnProfile] = []
+  private var operands: WordSet
+
+  private static let sampleRows = 2000
+
+  /// Reads the first rows, or with `readsAll` every row.
+  init(_ request: TableRequest, _ input: TableInput, readsAll: Bool) throws {
+    operands = WordSet(
+      request.terms.indices.filter { request.syntax(of: $0) == .optional }.flatMap {
+        request.terms[$0]
+      }.map(\.text))
+    let context = try MapContext(
+      sampling: input.code, input.access, windowBytes: 128 << 10,
+      budget: input.configuration.memoryBytes)
+    let mapper = TableMapper(context, [request], self)
+    mapper.begin(InputSplit(segments: input.files.map(\.segment)))
+    // A step may be a download.
+    var stepsLeft = input.files.contains { S3Path($0.path) != nil } ? 4 : 32
+    while !profile.isComplete, readsAll || rowCount < Self.sampleRows && stepsLeft > 0 {
+      try input.cancellation.check()
+      profile.isComplete = try !mapper.step()
+      stepsLeft -= 1
+    }
+    endFile()
+    // Some files cannot speak for all.
+    if !profile.isComplete { profile.shared = [:] }
+    profile.own = profile.own.filter { name, _ in
+      profile.shared[name]?.values.contains { $0.contains(.marks) || $0.contains(.orders) } == true
+    }
+  }
+
+  func found(key: String) {
+    if keys.index(of: key) == nil, keys.all.count < TableLimit.fields { keys.append(key) }
+  }
+  func found(path: String) { paths.insert(ColumnNames.fold(path)) }
+  func found(width: Int) { profile.usedWidth = max(profile.usedWidth, width) }
+
+  func begin(_ next: TableRow) throws {
+    endFile()
+    if next.layout.dialect != nil { profile.isTyped = false }
+    cells = try next.names.indices.map { index in
+      var column = profile[next.names[index]]
+      column.evidence = []
+      if try !next.hasType(of: column, at: index) {
+        let type = next.storedType(index)
+        column.isMixed = column.isMixed || type == nil || column.stored != nil
+        column.hasFloats = column.hasFloats || type?.kind == .float
+        if column.stored == nil, type != nil {
+          (column.stored, column.storedIn) = (type, next.file)
+        }
+      }
+      return column
+    }
+    row = next
+  }
+
+  private func endFile() {
+    guard let row else { return }
+    for (name, var column) in zip(row.names, cells) {
+      if !column.evidence.isEmpty {
+        profile.own[name, default: [:]][row.file] = column.evidence
+        profile.shared[name, default: [:]][row.layout.family, default: []].formUnion(
+          column.evidence)
+      }
+      column.evidence.formUnion(profile[name].evidence)
+      profile.columns[name] = column
+    }
+    self.row = nil
+  }
+
+  func map(_ row: TableRow, text: RawSpan, into _: inout PairWriter) {
+    rowCount += 1
+    for index in cells.indices where !row.isMissing(index) {
+      cells[index].add(row, index)
+      if operands.index(of: row[index]) != nil { cells[index].hasColumnName = true }
+    }
+  }
+}
+
+extension ColumnProfile {
+  fileprivate mutating func add(_ row: TableRow, _ index: Int) {
+    let cell = row[index]
+    values += 1
+    guard cell.hasDigit else {
+      if BigDecimal(infinity: cell) != nil { return (numbers, hasFloats) = (numbers + 1, true) }
+      words += 1
+      if (2...5).contains(cell.byteCount), cell.allSatisfy(\.isUppercase) { codes += 1 }
+      if row.isLiteral(index), cell.byte(cell.byteCount - 1) == UInt8(ascii: "e") { booleans += 1 }
+      return
+    }
+    let hasFormat = !row.request.types.isEmpty && row.rules(index).dates.pattern != nil
+    if !hasFormat, addPlainNumber(row, index) { return }
+    let date = (hasFormat ? row.rules(index).dates : DateFormat()).read(cell)
+    if date.status == CYC_DATE_PREFIX { return partialDates += 1 }
+    guard date.isDate else { return addOtherNumber(row, index) }
+    dates += 1
+    if date.precision == CYC_DATE_MONTH { months += 1 }
+    evidence.formUnion(Evidence(rawValue: date.order))
+    hasTime = hasTime || date.precision > CYC_DATE_DAY
+    hasZone = hasZone || date.zone != 0
+    hasNanoseconds = hasNanoseconds || date.nanoseconds % 1000 != 0
+  }
+
+  private mutating func addPlainNumber(_ row: TableRow, _ index: Int) -> Bool {
+    let length = row.byteCount(index)
+    if !row.isLiteral(index), let mark = row[index].ambiguousMark {
+      ambiguous.formUnion(mark == .point ? .point : .comma)
+      lacksDefault = lacksDefault || mark == .point && row.lacksDefaultMark(index)
+      addNumber(row, index, whole: 6, scale: 0, proves: [])
+    } else if let scale = row.plainScale(index, mark: .point) {
+      addNumber(row, index, whole: length - scale, scale: scale, proves: scale > 0 ? .point : [])
+    } else if let scale = row.plainScale(index, mark: .comma) {
+      addNumber(row, index, whole: length - scale, scale: scale, proves: .comma)
+    } else {
+      return false
+    }
+    return true
+  }
+
+  private mutating func addOtherNumber(_ row: TableRow, _ index: Int) {
+    guard row[index].allSatisfy({ $0 < 0x3A || $0 > 127 || $0 | 0x20 == UInt8(ascii: "e") }) else {
+      return
+    }
+    let text = row[index].copied()
+    let (point, comma) = (BigDecimal(text), BigDecimal(text, mark: .comma))
+    guard let number = point ?? comma else { return }
+    hasLong = hasLong || number.digits.lastIndex { $0 != 0 } ?? 0 >= 17
+    addNumber(
+      row, index, whole: number.digits.count - number.scale, scale: number.scale,
+      proves: comma == nil ? .point : point == nil ? .comma : [])
+  }
+
+  private mutating func addNumber(
+    _ row: TableRow, _ index: Int, whole: Int, scale: Int, proves: Evidence
+  ) {
+    numbers += 1
+    (wholeDigits, self.scale) = (max(wholeDigits, whole), max(self.scale, scale))
+    (shortest, longest) = (min(shortest, row.byteCount(index)), max(longest, row.byteCount(index)))
+    guard !row.isLiteral(index) else { return }
+    evidence.formUnion(proves)
+    hasPadded = hasPadded || scale == 0 && row[index].isPadded
+    if row.layout.dialect == nil, !hasStrings {
+      hasStrings = !row.request.folderColumns.contains(row.names[index])
+    }
+  }
+}
