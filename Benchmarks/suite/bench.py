@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import library_parts
+import parquet_part
 import report
 import store_parts
 import swift_parts
@@ -40,6 +41,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
         library_parts.mapreduce,
         "Two threads each, on 370 MB of English and TPC-H's lineitem; equal outputs.",
     ),
+    "parquet": (parquet_part.measure, "groupby on TPC-H's lineitem with two threads; equal outputs."),
     "typed": (swift_parts.typed_jobs, "A job with @FastCodable beside the built-in one, on TPC-H's lineitem as CSV."),
 }
 
@@ -56,6 +58,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
     parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
     parser.add_argument("--commands", type=positive(int), help="commands in a turn of the part propose")
+    parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part parquet")
     parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
     parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
     parser.add_argument(
@@ -97,6 +100,7 @@ def measure(options: argparse.Namespace) -> Run:
             options.restart_keys,
             options.commands,
             options.baseline_client,
+            options.baseline,
         )
         run, started, parts = Run(context(setup), [], []), time.monotonic(), distinct(options.only)
         for index, part in enumerate(parts, 1):
@@ -104,7 +108,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            run.targets = store_parts.targets(run.figures) + swift_parts.targets(run.figures)
+            run.targets = [one for part in (store_parts, swift_parts, parquet_part) for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
         note(f"measured in {time.monotonic() - started:.0f} s")

@@ -28,8 +28,9 @@ class Setup:
     restart_keys: int
     # The commands in each turn of the ladder, in place of its time.
     commands: int | None = None
-    # A store-client of another build.
+    # A store-client and a cyclades of another build.
     baseline_client: Path | None = None
+    baseline: Path | None = None
 
 
 @dataclass(frozen=True)

@@ -80,7 +80,7 @@ def ladder(setup: Setup) -> list[Figure]:
         contenders = [
             Contender(
                 "C, without a protocol or a state|bytes",
-                {str(index): member.process.pid for index, member in enumerate(floor.members)},
+                {str(index): floor.members[index].process.pid for index in range(len(floor.members))},
                 lambda count: float(redis_benchmark(floor.port, "set", 64, IN_FLIGHT // 64, count)["rate"]),
             )
         ]
