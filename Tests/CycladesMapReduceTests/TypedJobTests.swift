@@ -68,7 +68,7 @@ struct TypedJobTests {
       (header + "a;web;1;256;no;", #"line 2: column "count" has "256""#),
       (header + "a;web;1;1,5;no;", #"line 2: column "count" has "1,5""#),
       (header + "a;fax;1;1;no;", #"line 2: column "channel" has "fax""#),
-      (header + "a;web;1;1;no;01/02/2024", "not an ISO 8601 date"),
+      (header + "a;web;1;1;no;01/02/2024", "the day or the month first"),
       ("town,channel\na,web", #"no column "city"; its columns are "town", "channel""#),
     ])
   func errors(text: String, message: String) {
