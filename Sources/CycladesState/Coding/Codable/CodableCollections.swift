@@ -87,7 +87,7 @@ struct ElementDecoder {
   var count: Int { coder.value.tree.nodes[cursor.parent].count }
   var isRecord: Bool { cursor.isRecord }
   /// The name of the last field.
-  var name: String { coder.value.tree.input.string(cursor.name) }
+  var name: String { get throws { try coder.value.tree.input.key(cursor.name) } }
 
   mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value {
     let tree = coder.value.tree

@@ -126,6 +126,8 @@ extension Stack<UInt8> {
     }
   }
 
+  func key(_ range: Range<Int>) throws -> String { try unsafe String(key: .init(buffer(range))) }
+
   func string(_ range: Range<Int>) -> String {
     unsafe String(utf8: buffer(range).baseAddress.unsafelyUnwrapped, count: range.count)
   }

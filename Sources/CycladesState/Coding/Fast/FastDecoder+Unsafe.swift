@@ -103,7 +103,7 @@
           || last.count == name.count && last.lexicographicallyPrecedes(name)
       else { throw Self.mismatch }
       unsafe last = name
-      try value(unsafe String(utf8: next - name.count, count: name.count), &self)
+      try value(unsafe String(key: name), &self)
     }
   }
 
@@ -171,6 +171,16 @@
     return try TreeDecoder.pool.lend {
       let rest = unsafe RawSpan(_unsafeStart: start, byteCount: byteCount)
       return try $0.value.decode(type, atStartOf: rest, depth: depth, end: &end)
+    }
+  }
+}
+
+extension String {
+  /// A dictionary's key. It must be valid UTF-8, because repairs could make two keys equal.
+  init(key bytes: UnsafeBufferPointer<UInt8>) throws {
+    unsafe self.init(utf8: bytes.baseAddress.unsafelyUnwrapped, count: bytes.count)
+    guard unsafe bytes.allSatisfy({ $0 < 128 }) || bytes.elementsEqual(utf8) else {
+      throw FastDecoder.mismatch
     }
   }
 }
