@@ -33,6 +33,7 @@ SEEDS ?= 200
 BUG_SEEDS ?= 6000
 NIGHTLY_SEEDS ?= 2000
 STEADY_SEEDS ?= 5000
+TRANSACTION_SEEDS ?= 10000
 CRASH_STATES ?= 4096
 SEED_BLOCKS ?= 100
 SANITIZERS ?= address thread
@@ -61,7 +62,7 @@ differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \
-  packaging rdb-files redis-py-tests redis-tests sanitize sharding soak tables test-bench test-runner \
+  packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
   test-tooling upgrade-test vectors
 # The first word of ARGS may select a part of a target, which then gets the other words.
 NAME := $(firstword $(ARGS))
@@ -218,11 +219,11 @@ fuzz-shuffle: setup ## Fuzz MapReduce's decoders of files and shuffle data for F
 	Tests/Fuzz/shuffle.sh $(FUZZ_SECONDS)
 
 .PHONY: simulate
-ifneq ($(filter $(NAME),nodes steady scale all),)
+ifneq ($(filter $(NAME),nodes transactions steady scale all),)
 simulate:
 	@$(call run,simulate-$(NAME))
 else
-simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, steady, scale or all.
+simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transactions, steady, scale or all.
 	.build/release/cyclades simulate --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 endif
 
@@ -233,10 +234,15 @@ simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults
 	cmp .build/seed-5-1 .build/seed-5-2
 	@echo 'The seed replayed exactly.'
 
+.PHONY: simulate-transactions
+simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and large moves across shards with one shard.
+	.build/release/cyclades simulate --transactions --seeds $(TRANSACTION_SEEDS) --jobs $(JOBS) $(ARGS)
+
 .PHONY: bugs
 bugs: build ## Plant each known bug in Paxos and in transactions, and print how many seeds find it.
 	.build/release/cyclades simulate --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
 	.build/release/cyclades simulate --nodes --bugs --seeds $(BUG_SEEDS) --jobs $(JOBS)
+	.build/release/cyclades simulate --transactions --bugs --seeds $(BUG_SEEDS)
 
 .PHONY: simulate-scale
 simulate-scale: build ## Simulate clusters of SCALE nodes that lose a zone; print idle messages and metadata.
@@ -263,7 +269,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
 NIGHTLY := upgrade-test dependent allocations long-tests engines chart bugs redis-tests histories growth fuzz \
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
-  tables redis-py-tests applications crash-states test-tooling test-bench
+  simulate-transactions sizes tables redis-py-tests applications crash-states test-tooling test-bench
 
 # Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
@@ -388,6 +394,10 @@ operating: package ## Test the package, the HTTP port, the page in Chromium, and
 sharding: tools build ## Test that backups, recovery, eviction and jobs see transactions across shards whole.
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/whole.py $(ARGS)
 
+.PHONY: sizes
+sizes: tools build ## Test large values, moves and pipelines, and kill nodes in the middle of them.
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/sizes.py $(ARGS)
+
 .PHONY: growth
 growth: tools build ## Grow a cluster with --shards auto from three nodes to six under load, and let it shrink.
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/growth.py $(ARGS)
@@ -473,11 +483,11 @@ built-benchmarks: setup
 	done
 
 .PHONY: bench
-ifneq ($(filter $(NAME),store client shards scraping failover paxos propose ring transport mapreduce),)
+ifneq ($(filter $(NAME),store client shards sizes scraping failover paxos propose ring transport mapreduce),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, scraping, failover, paxos, propose, ring, transport or mapreduce.
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
 	@.ci/setup etcd duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -516,6 +526,10 @@ bench-scraping: build ## Measure what scraping every second and an open page cos
 bench-shards: build ## Measure ordered pipelines and transactions across shards; ARGS="--baseline OTHER_BINARY".
 	@.ci/setup redis
 	@$(BENCH_PYTHON) python3 Benchmarks/suite/sharding.py $(ARGS)
+
+.PHONY: bench-sizes
+bench-sizes: build bench-tools ## Measure scripts on large keys, and how long large commands hold up other clients.
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/sizes.py --peer "$(VALKEY)" $(ARGS)
 
 .PHONY: bench-ring
 bench-ring: setup ## Measure the ring against other searches, all in one run.

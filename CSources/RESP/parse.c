@@ -132,7 +132,10 @@ static cyc_resp_status read_arguments(
     case LINE_OK:
       break;
     }
-    if (size < 0 || size > (int64_t)limits->bulk) return CYC_RESP_BAD_LENGTH;
+    if (size < 0 || size > (int64_t)limits->bulk) {
+      request->is_oversized = size > 0;
+      return CYC_RESP_BAD_LENGTH;
+    }
     const size_t end = body + (size_t)size + 2;
     if (end > limits->request) return CYC_RESP_LONG_REQUEST;
     if (end > length) return incomplete(request, end + rest);

@@ -91,6 +91,10 @@ void cyc_script_stop(cyc_script_answer *answer, const char *error) {
   assert(run->spent);
 }
 
+void cyc_script_cap(cyc_script_answer *answer, uint64_t steps) {
+  if (answer->steps > steps) answer->steps = steps;
+}
+
 size_t cyc_script_memory_left(const cyc_script_answer *answer) { return answer->memory; }
 
 void cyc_script_spend_bytes(lua_State *L, size_t length) {

@@ -44,8 +44,9 @@ cyc_entry *cyc_compact_encode(const cyc_entry *entry) {
       || tree->bytes > LEAF_MAX || tree[tree_count - 1].count != tree->count) {
     return NULL;
   }
-  const uint32_t head = tree->order == CYC_TREE_SORTED ? HASH_BYTES : 0;
+  const uint32_t head = tree->order == CYC_TREE_SEQUENCE ? 0 : HASH_BYTES;
   shape form = head == 0 ? LIST : tree_count == 2 ? SORTED_SET : SET;
+  if (tree->order == CYC_TREE_LISTED) form = HASH;
   cyc_tree_item items[ITEMS_MAX];
   cyc_tree_iterator iterator = cyc_tree_iterate(tree, 0);
   for (cyc_tree_item *item = items; cyc_tree_next(&iterator, item); item++) {
@@ -83,6 +84,8 @@ static cyc_decoded parse(const cyc_entry *entry, cyc_tree_item *items) {
       {.count = count_of(entry), .order = form == LIST ? CYC_TREE_SEQUENCE : CYC_TREE_SORTED},
       {.count = form == SORTED_SET ? count_of(entry) : 0, .order = CYC_TREE_INDEX},
   }};
+  /* The fields of a large hash are sorted, however few it has. */
+  if (form == HASH && !(entry->kind & CYC_KIND_LARGE)) decoded.trees[0].order = CYC_TREE_LISTED;
   const uint8_t *at = cyc_entry_value_const(entry) + 1;
   for (cyc_tree_item *item = items; item < items + count_of(entry); item++) {
     item->key_length = *at++;

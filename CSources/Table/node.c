@@ -252,8 +252,8 @@ static cyc_node *add(cyc_node **slot, uint64_t rank, const new_item *item, bool 
   return inner_add(node, i + 1, right);
 }
 
-void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item) {
-  cyc_node *right = add(slot, rank, item, false);
+/* Gives a node that has split a parent. */
+static void grow(cyc_node **slot, cyc_node *right) {
   if (right == NULL) return;
   inner *parent = inner_create((uint16_t)((*slot)->level + 1));
   parent->head.fill = 2;
@@ -263,6 +263,21 @@ void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item) {
   note_child(parent, 1);
   *slot = &parent->head;
 }
+
+void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item) {
+  grow(slot, add(slot, rank, item, false));
+}
+
+static cyc_node *add_leaf(cyc_node **slot, cyc_node *last) {
+  if ((*slot)->level == 0) return last;
+  inner *node = AS_INNER(own(slot));
+  const unsigned i = node->head.fill - 1u;
+  cyc_node *right = add_leaf(&node->children[i], last);
+  note_child(node, i);
+  return right == NULL ? NULL : inner_add(node, i + 1, right);
+}
+
+void cyc_node_append_leaf(cyc_node **slot, cyc_node *last) { grow(slot, add_leaf(slot, last)); }
 
 /* ---- Removal ----------------------------------------------------------------------------------*/
 
@@ -317,6 +332,32 @@ void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage) 
     merge(node, i, garbage);
     if (i > 0) merge(node, i - 1, garbage);
   }
+}
+
+void cyc_node_remove_range(cyc_node **slot, uint64_t from, uint64_t to, cyc_tree_garbage *garbage) {
+  if (own(slot)->level == 0) {
+    const uint8_t *items = AS_LEAF(*slot)->items, *at = skip_items(items, from);
+    const uint32_t size = (uint32_t)(skip_items(at, to - from) - at);
+    cyc_leaf_splice(slot, (uint32_t)(at - items), size, 0)->head.fill -= (uint16_t)(to - from);
+    return;
+  }
+  inner *node = AS_INNER(*slot);
+  unsigned first = 0;
+  uint64_t left = to - from;
+  while (from >= node->counts[first]) from -= node->counts[first++];
+  for (unsigned i = first; left != 0; from = 0) {
+    const uint64_t count = node->counts[i] - from < left ? node->counts[i] - from : left;
+    left -= count;
+    if (count == node->counts[i]) {
+      cyc_node_release(node->children[i], garbage);
+      shift_children(node, i, -1);
+    } else {
+      cyc_node_remove_range(&node->children[i], from, from + count, garbage);
+      note_child(node, i++);
+    }
+  }
+  merge(node, first, garbage);
+  if (first > 0) merge(node, first - 1, garbage);
 }
 
 /* ---- Values -----------------------------------------------------------------------------------*/

@@ -90,6 +90,12 @@ void cyc_node_insert(cyc_node **slot, uint64_t rank, const new_item *item);
 /* Removes an item. The last one leaves an empty node. */
 void cyc_node_remove(cyc_node **slot, uint64_t rank, cyc_tree_garbage *garbage);
 
+/* Removes a range of items, but not all. */
+void cyc_node_remove_range(cyc_node **slot, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
+
+/* Adds a leaf after the last one. */
+void cyc_node_append_leaf(cyc_node **slot, cyc_node *last);
+
 /* Gives an item another value, in its leaf however long it is. */
 void cyc_node_replace(cyc_node **slot, uint64_t rank, const uint8_t *value, uint32_t length);
 

@@ -96,7 +96,29 @@ static uint64_t rank_of(const path *found) {
   return rank;
 }
 
+/* Searches the items below a node one by one, and counts those that it passes. */
+static bool find_listed(const cyc_node *node, const cyc_tree_key *key, uint64_t *rank) {
+  const uint32_t hash = __builtin_bswap32((uint32_t)(lead_of_key(key) >> 32));
+  const uint8_t *at = AS_LEAF(node)->items;
+  for (unsigned i = 0; i < node->fill; i++) {
+    if (node->level != 0) {
+      if (find_listed(AS_INNER(node)->children[i], key, rank)) return true;
+      continue;
+    }
+    cyc_tree_item item;
+    at = read_item(at, &item);
+    if (memcmp(item.key, &hash, sizeof hash) == 0 && compare(&item, key) == 0) return true;
+    ++*rank;
+  }
+  return false;
+}
+
 cyc_tree_found cyc_tree_find(const cyc_tree *tree, const cyc_tree_key *key) {
+  if (tree->order == CYC_TREE_LISTED) {
+    uint64_t rank = 0;
+    const bool is_there = tree->root != NULL && find_listed(tree->root, key, &rank);
+    return (cyc_tree_found){rank, is_there};
+  }
   path found;
   find(tree, key, &found);
   return (cyc_tree_found){rank_of(&found), found.is_there};
@@ -146,10 +168,48 @@ static void put(cyc_tree *tree, path *found, const new_item *item, cyc_tree_garb
 bool cyc_tree_put(
     cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
     cyc_tree_garbage *garbage) {
+  if (tree->order == CYC_TREE_LISTED) cyc_tree_sort(tree, garbage);
   path found;
   find(tree, key, &found);
   put(tree, &found, &(new_item){key, value, value_length}, garbage);
   return !found.is_there;
+}
+
+bool cyc_tree_put_last(
+    cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
+    cyc_tree_garbage *garbage) {
+  const cyc_tree_found found = cyc_tree_find(tree, key);
+  if (found.is_there) {
+    cyc_tree_replace(tree, found.rank, value, value_length, garbage);
+    return false;
+  }
+  if (found.rank != tree->count) tree->order = CYC_TREE_LISTED;
+  cyc_tree_insert(tree, tree->count, key, value, value_length);
+  return true;
+}
+
+void cyc_tree_sort(cyc_tree *tree, cyc_tree_garbage *garbage) {
+  if (tree->order != CYC_TREE_LISTED) return;
+  cyc_tree sorted = {.order = CYC_TREE_SORTED};
+  cyc_tree_iterator iterator = cyc_tree_iterate(tree, 0);
+  for (cyc_tree_item item; cyc_tree_next(&iterator, &item);) {
+    const cyc_tree_key key = {.tail = item.key, .tail_length = item.key_length};
+    cyc_tree_put(&sorted, &key, item.value, item.value_length, garbage);
+  }
+  cyc_tree_drop(tree, garbage);
+  *tree = sorted;
+}
+
+bool cyc_tree_index_scores(cyc_tree *trees, uint64_t from, cyc_tree_garbage *garbage) {
+  cyc_tree_iterator iterator = cyc_tree_iterate(trees, from);
+  for (cyc_tree_item item; cyc_tree_next(&iterator, &item);) {
+    double score = NAN;
+    if (item.value_length == sizeof score) memcpy(&score, item.value, sizeof score);
+    if (isnan(score)) return false;
+    const cyc_tree_key key = cyc_tree_score_key(score, item.key + 4, item.key_length - 4);
+    cyc_tree_put(trees + 1, &key, NULL, 0, garbage);
+  }
+  return true;
 }
 
 static void remove_from_index(cyc_tree *index, const cyc_tree_key *key, cyc_tree_garbage *garbage) {

@@ -361,8 +361,12 @@ cyc_tree *cyc_table_open(
 }
 
 void cyc_table_mark(cyc_table *table, uint8_t bits) {
-  cyc_entry_at(table->open)->kind |= bits;
+  cyc_entry *entry = cyc_entry_at(table->open);
+  entry->kind |= bits;
+  if (bits & CYC_KIND_LARGE) cyc_tree_sort(cyc_entry_trees(entry), &table->garbage);
 }
+
+uint8_t cyc_table_open_kind(const cyc_table *table) { return cyc_entry_at(table->open)->kind; }
 
 bool cyc_table_is_open_timed(const cyc_table *table) {
   return cyc_entry_is_timed(cyc_entry_at(table->open));
@@ -431,6 +435,27 @@ bool cyc_table_copy_from(
     cyc_table *table, const cyc_table *other, const uint8_t *key, uint32_t length) {
   const cyc_table_item item = cyc_table_get(other, key, length);
   return put_copy(table, &item, key, length);
+}
+
+bool cyc_table_move_from(cyc_table *table, cyc_table *other, const uint8_t *key, uint32_t length) {
+  cyc_place at;
+  if (!find(other, cyc_entry_hash(key, length, other->seed), key, length, &at)) return false;
+  cyc_entry *entry = cyc_entry_at(at);
+  /* Copying a collection shares its nodes. */
+  if (entry->kind & CYC_KIND_TREES || other->snapshot != NULL || table->is_undoable) {
+    return cyc_table_copy_from(table, other, key, length) && cyc_table_remove(other, key, length);
+  }
+  const uint64_t deadline = cyc_heap_deadline(&other->space.heap, entry);
+  cyc_table_discount(other, entry);
+  other->counts[cyc_class_of(other, entry)].keys--;
+  cyc_heap_set(&other->space.heap, entry, CYC_DEADLINE_NONE);
+  cyc_space_vacate(&other->space, entry->hash, at);
+  cyc_table_remove(table, key, length);
+  entry->hash = cyc_entry_hash(key, length, table->seed);
+  entry->epoch = 0;
+  cyc_usage_note_new(table, entry);
+  cyc_table_reinstate(table, entry, deadline);
+  return true;
 }
 
 /* ---- Sums -------------------------------------------------------------------------------------*/

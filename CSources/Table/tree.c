@@ -70,13 +70,15 @@ bool cyc_tree_next(cyc_tree_iterator *iterator, cyc_tree_item *item) {
 /* An odd base has an inverse modulo 2^64, which lets the first item go. */
 static const uint64_t BASE = 0x9e3779b97f4a7c15u, INVERSE = 0xf1de83e19937733du;
 
-static uint64_t power(uint64_t exponent) {
+static uint64_t power_of(uint64_t base, uint64_t exponent) {
   uint64_t result = 1;
-  for (uint64_t square = BASE; exponent != 0; exponent >>= 1, square *= square) {
+  for (uint64_t square = base; exponent != 0; exponent >>= 1, square *= square) {
     if (exponent & 1) result *= square;
   }
   return result;
 }
+
+static uint64_t power(uint64_t exponent) { return power_of(BASE, exponent); }
 
 /* The share of the items of a sequence from one rank up to another. */
 static uint64_t digest_between(const cyc_tree *tree, uint64_t from, uint64_t to) {
@@ -164,6 +166,17 @@ void cyc_tree_insert(
   digest_add(tree, &added, rank);
 }
 
+/* Sets the root after a removal, without levels that have become needless. */
+static void shrink(cyc_tree *tree, cyc_node *root, cyc_tree_garbage *garbage) {
+  while (root != NULL && (tree->count == 0 || (root->level != 0 && root->fill == 1))) {
+    cyc_node *below = tree->count == 0 ? NULL : AS_INNER(root)->children[0];
+    if (below != NULL) below->references++;
+    cyc_node_release(root, garbage);
+    root = below;
+  }
+  tree->root = root;
+}
+
 void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage) {
   const cyc_tree_item item = cyc_tree_at(tree, rank);
   digest_remove(tree, &item, rank);
@@ -172,13 +185,56 @@ void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage) {
   cyc_node *root = tree->root;
   cyc_node_remove(&root, rank, garbage);
   tree->count--;
-  while (root != NULL && (tree->count == 0 || (root->level != 0 && root->fill == 1))) {
-    cyc_node *below = tree->count == 0 ? NULL : AS_INNER(root)->children[0];
-    if (below != NULL) below->references++;
-    cyc_node_release(root, garbage);
-    root = below;
+  shrink(tree, root, garbage);
+}
+
+/* What some items add to a tree's sums. */
+typedef struct share {
+  uint64_t digest, bytes;
+} share;
+
+static share share_between(const cyc_tree *tree, uint64_t from, uint64_t to) {
+  const bool is_sequence = tree->order == CYC_TREE_SEQUENCE;
+  uint64_t factor = is_sequence ? power(from) : 1;
+  share sum = {0};
+  while (from < to) {
+    uint64_t rank = from;
+    const cyc_node *node = leaf_at(tree, &rank);
+    const uint8_t *begin = skip_items(AS_LEAF(node)->items, rank), *at = begin;
+    for (cyc_tree_item item; rank < node->fill && from < to; rank++, from++) {
+      at = read_item(at, &item);
+      if (tree->order != CYC_TREE_INDEX) sum.digest += item_hash(&item) * factor;
+      if (is_sequence) factor *= BASE;
+    }
+    sum.bytes += (uint64_t)(at - begin);
   }
-  tree->root = root;
+  return sum;
+}
+
+void cyc_tree_remove_range(cyc_tree *tree, uint64_t from, uint64_t to, cyc_tree_garbage *garbage) {
+  assert(from <= to && to <= tree->count);
+  const uint64_t count = to - from;
+  if (count == 0) return;
+  /* Of the shares before, within and after the range, the largest follows from the other two. */
+  const uint64_t bounds[4] = {0, from, to, tree->count};
+  const unsigned outer = from > tree->count - to ? 0 : 2;
+  const unsigned largest = count > bounds[outer + 1] - bounds[outer] ? 1 : outer;
+  const bool is_sequence = tree->order == CYC_TREE_SEQUENCE;
+  share shares[3] = {0};
+  shares[largest] = (share){tree->digest, tree->bytes};
+  for (unsigned i = 0; i < 3; i++) {
+    /* Only a sequence must tell the two sides apart. */
+    if (i == largest || (!is_sequence && i != 1 && largest != 1)) continue;
+    shares[i] = share_between(tree, bounds[i], bounds[i + 1]);
+    shares[largest].digest -= shares[i].digest;
+    shares[largest].bytes -= shares[i].bytes;
+  }
+  tree->digest = shares[0].digest + shares[2].digest * (is_sequence ? power_of(INVERSE, count) : 1);
+  tree->bytes -= shares[1].bytes;
+  tree->count -= count;
+  cyc_node *root = tree->root;
+  if (tree->count != 0) cyc_node_remove_range(&root, from, to, garbage);
+  shrink(tree, root, garbage);
 }
 
 /* What the item at a rank adds to the digest. */
@@ -209,7 +265,7 @@ static bool is_crowded(const cyc_tree *tree, uint64_t rank, uint32_t more) {
 void cyc_tree_replace(
     cyc_tree *tree, uint64_t rank, const uint8_t *value, uint32_t value_length,
     cyc_tree_garbage *garbage) {
-  assert(tree->order == CYC_TREE_SORTED || tree->order == CYC_TREE_KEYED);
+  assert(tree->order != CYC_TREE_SEQUENCE && tree->order != CYC_TREE_INDEX);
   cyc_tree_item item = cyc_tree_at(tree, rank);
   const uint32_t old = item.value_length;
   if (value_length > old && is_crowded(tree, rank, value_length - old)) {
@@ -268,6 +324,9 @@ const uint8_t *cyc_tree_run(
   return begin;
 }
 
+/* The most members of a listed tree, whose validation is quadratic. */
+enum { LISTED_MAX = 512 };
+
 /* Reads a length of at most 30 bits that nobody has checked. */
 static bool check_length(const uint8_t **at, const uint8_t *end, uint32_t *value) {
   *value = 0;
@@ -286,31 +345,112 @@ static bool is_member_key(const cyc_tree_key *key) {
   return memcmp(expected.head, key->tail, 4) == 0;
 }
 
-static bool is_next(const cyc_tree *tree, const cyc_tree_key *key) {
-  if (tree->order == CYC_TREE_SEQUENCE) return true;
-  if (tree->order == CYC_TREE_SORTED && !is_member_key(key)) return false;
-  if (tree->count == 0) return true;
-  const cyc_tree_item last = cyc_tree_at(tree, tree->count - 1);
-  return compare(&last, key) < 0;
+/* Reads an item that nobody has checked; returns the place after it, or NULL. */
+static const uint8_t *check_item(const uint8_t *at, const uint8_t *end, cyc_tree_item *item) {
+  if (!check_length(&at, end, &item->key_length) || !check_length(&at, end, &item->value_length)
+      || (uint64_t)item->key_length + item->value_length > (uint64_t)(end - at)) {
+    return NULL;
+  }
+  item->key = at;
+  item->value = at + item->key_length;
+  return item->value + item->value_length;
 }
 
+/* Whether an item may follow the last one, which has no key in an empty tree. */
+static bool is_next(const cyc_tree *tree, const cyc_tree_item *last, const cyc_tree_item *item) {
+  const cyc_tree_key key = {.tail = item->key, .tail_length = item->key_length};
+  if (tree->order == CYC_TREE_SEQUENCE) return true;
+  if (tree->order == CYC_TREE_SORTED && !is_member_key(&key)) return false;
+  return last->key == NULL || compare(last, &key) < 0;
+}
+
+static void append_leaf(cyc_tree *tree, const uint8_t *items, uint32_t size, uint16_t count) {
+  cyc_node *last = cyc_node_create(size), *root = tree->root;
+  memcpy(AS_LEAF(last)->items, items, size);
+  last->used = size;
+  last->fill = count;
+  if (root != NULL) cyc_node_append_leaf(&root, last);
+  tree->root = root != NULL ? root : last;
+  tree->count += count;
+  tree->bytes += size;
+}
+
+/* A run has the layout of leaves, so it is copied a leaf at a time. */
 bool cyc_tree_append_run(
     cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items) {
   const uint8_t *at = run, *end = run + byte_count;
-  *items = 0;
-  while (at < end) {
-    uint32_t key_length, value_length;
-    if (!check_length(&at, end, &key_length) || !check_length(&at, end, &value_length)
-        || (uint64_t)key_length + value_length > (uint64_t)(end - at)) {
-      return false;
+  const bool is_sequence = tree->order == CYC_TREE_SEQUENCE;
+  uint64_t factor = is_sequence ? power(tree->count) : 1;
+  cyc_tree_item last = tree->count == 0 ? (cyc_tree_item){0} : cyc_tree_at(tree, tree->count - 1);
+  for (*items = 0; at < end; run = at) {
+    uint16_t count = 0;
+    for (cyc_tree_item item; at < end; count++) {
+      const uint8_t *next = check_item(at, end, &item);
+      if (next == NULL || (count != 0 && next - run > cyc_leaf_limit)) break;
+      if (!is_next(tree, &last, &item)) break;
+      if (tree->order != CYC_TREE_INDEX) tree->digest += item_hash(&item) * factor;
+      if (is_sequence) factor *= BASE;
+      last = item;
+      at = next;
     }
-    const cyc_tree_key key = {.tail = at, .tail_length = key_length};
-    if (!is_next(tree, &key)) return false;
-    cyc_tree_insert(tree, tree->count, &key, at + key_length, value_length);
-    at += key_length + value_length;
-    ++*items;
+    if (count == 0) return false;
+    append_leaf(tree, run, (uint32_t)(at - run), count);
+    *items += count;
   }
   return true;
+}
+
+bool cyc_tree_append_listed(
+    cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items) {
+  const uint8_t *end = run + byte_count;
+  for (*items = 0; run < end; ++*items) {
+    cyc_tree_item item;
+    if ((run = check_item(run, end, &item)) == NULL) return false;
+    const cyc_tree_key key = {.tail = item.key, .tail_length = item.key_length};
+    const cyc_tree_found found = cyc_tree_find(tree, &key);
+    if (found.is_there || !is_member_key(&key)) return false;
+    if (found.rank != tree->count) tree->order = CYC_TREE_LISTED;
+    if (tree->order == CYC_TREE_LISTED && tree->count >= LISTED_MAX) return false;
+    cyc_tree_insert(tree, tree->count, &key, item.value, item.value_length);
+  }
+  return true;
+}
+
+void cyc_tree_remove_scores(
+    cyc_tree *trees, uint64_t from, uint64_t to, cyc_tree_garbage *garbage) {
+  const cyc_tree_item first = cyc_tree_at(trees + 1, from), last = cyc_tree_at(trees + 1, to - 1);
+  const double lowest = cyc_tree_score_of(first.key), highest = cyc_tree_score_of(last.key);
+  cyc_tree kept = {.order = CYC_TREE_SORTED};
+  uint8_t items[LEAF_MAX];
+  uint32_t used = 0;
+  uint16_t count = 0;
+  cyc_tree_iterator iterator = cyc_tree_iterate(trees, to - from == trees->count ? to : 0);
+  for (cyc_tree_item item; cyc_tree_next(&iterator, &item);) {
+    double score;
+    memcpy(&score, item.value, sizeof score);
+    if (score > lowest && score < highest) continue;
+    if (score == lowest || score == highest) {
+      const cyc_tree_key key = cyc_tree_score_key(score, item.key + 4, item.key_length - 4);
+      if (compare(&first, &key) <= 0 && compare(&last, &key) >= 0) continue;
+    }
+    const uint32_t size = length_size(item.key_length) + 1 + item.key_length + item.value_length;
+    if (count != 0 && used + size > cyc_leaf_limit) {
+      append_leaf(&kept, items, used, count);
+      used = count = 0;
+    }
+    kept.digest += item_hash(&item);
+    if (size > LEAF_MAX) {
+      append_leaf(&kept, iterator.at - size, size, 1);
+    } else {
+      memcpy(items + used, iterator.at - size, size);
+      used += size;
+      count++;
+    }
+  }
+  if (count != 0) append_leaf(&kept, items, used, count);
+  cyc_tree_drop(trees, garbage);
+  *trees = kept;
+  cyc_tree_remove_range(trees + 1, from, to, garbage);
 }
 
 bool cyc_tree_is_valid(const cyc_tree *tree) {

@@ -29,10 +29,15 @@ extension StoreServerConfiguration {
   var reactorForValues: ReactorConfiguration {
     var reactor = reactor
     reactor.poolBudgetBytes = max(reactor.poolBudgetBytes, 8 * maximumValueBytes)
+    // The parser refuses a longer request, with an error.
+    reactor.inputLimit = max(reactor.inputLimit, 2 * maximumValueBytes)
     let connectionsMax = max(openFileLimit() - reservedFiles / 2, 1) / reactors
     reactor.connectionsMax = min(reactor.connectionsMax, max(connectionsMax, 1))
     return reactor
   }
+
+  /// The buffers that the replies to all clients of a reactor may take.
+  var replyBytesMax: Int { max(reactor.poolBudgetBytes, 8 * entryValueBytes) / 4 }
 
   /// The number of shard groups, including spare ones. The group after them holds the cluster map.
   package var shardGroups: Int { shards + (spareShards ?? (shards == 1 ? 7 : 0)) }
@@ -40,6 +45,7 @@ extension StoreServerConfiguration {
   /// Makes a parser that accepts values of the configured size.
   func makeParser() -> RequestParser {
     var limits = RequestLimits()
+    limits.argumentsMax = UInt32(Int32.max)
     limits.bulkBytesMax = UInt32(maximumValueBytes)
     return RequestParser(limits: limits)
   }

@@ -66,7 +66,7 @@ public struct StoreServerConfiguration: Sendable {
   /// Whether shards are split and merged by their size and load. It holds for the whole cluster from
   /// the start of any node that has it, and ``spareShards`` is no limit then.
   public var hasAutomaticShards = false
-  /// Glob patterns of keys that stay in one shard, for scripts that use keys which they do not declare.
+  /// Glob patterns of keys that stay in one shard, which makes scripts on them faster.
   ///
   /// The cluster keeps every pattern that any node has been started with.
   public var keepTogether: [String] = []
@@ -88,7 +88,14 @@ public struct StoreServerConfiguration: Sendable {
   ///
   /// A longer one is a protocol error, as in Redis. This limits what a client may send. APPEND and
   /// SETRANGE may build values of up to 512 MiB on every node.
-  public var maximumValueBytes = 16 << 20
+  public var maximumValueBytes: Int {
+    get { chosenValueBytes ?? 512 << 20 }
+    set { chosenValueBytes = newValue }
+  }
+  private var chosenValueBytes: Int?
+  /// The largest value that fits into one log entry. Below cluster version 6 nothing is uploaded in
+  /// pieces, so a limit that was set applies here too, at the price of longer election timeouts.
+  var entryValueBytes: Int { chosenValueBytes ?? 16 << 20 }
   /// The memory limit for this node's keys and values (`maxmemory`), in bytes; `nil` for no limit.
   ///
   /// Once any node reaches its limit, all nodes refuse commands that may need more memory with
@@ -122,7 +129,7 @@ public struct StoreServerConfiguration: Sendable {
   public var evictionGrace: Duration? = .seconds(300)
   /// The output buffer limit of a subscriber, in bytes. One that has more unread messages is
   /// disconnected when the next message arrives. It also limits the names of its subscriptions.
-  public var subscriberBytesMax = 8 << 20
+  public var subscriberBytesMax = 32 << 20
   /// The output buffer limit of a subscriber: another name for ``subscriberBytesMax``.
   public var listenerBytesMax: Int {
     get { subscriberBytesMax }

@@ -24,6 +24,9 @@ package enum Coverage: UInt64, CaseIterable, Sendable {
   case ballastSpent
   case logOutOfSpace
   case backupMetNewLayout
+  case trialWaited
+  case snapshotWithStagedValue
+  case entryUploaded
 
   private static let reached = Atomic<UInt64>(0)
 

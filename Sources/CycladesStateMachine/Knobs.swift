@@ -10,6 +10,12 @@ package struct Knobs: Sendable {
   package var migrationPartBytes = 128 << 10
   /// The target size of a piece of a value that a transaction transfers.
   package var transferPieceBytes = 1 << 20
+  /// The largest value that travels within the steps of a transaction. Larger ones are staged.
+  package var inlineValueBytesMax = 32 << 10
+  /// The largest command that is one log entry. Larger ones are uploaded in pieces.
+  package var entryBytesMax = 17 << 20
+  /// The keys that one step visits while a pattern of `--keep-together` takes effect.
+  package var keysPerStep = 2048
   /// The sessions of nodes that a group deduplicates, and the size of their cached replies.
   package var nodeSessionsMax = 1024
   package var nodeReplyBytesMax = 32 << 20

@@ -13,6 +13,8 @@ public struct Reply {
   /// Makes an empty reply.
   public init() {}
 
+  package mutating func reserve(_ byteCount: Int) { bytes.reserveCapacity(byteCount) }
+
   /// The number of bytes appended so far.
   @inlinable public var byteCount: Int { bytes.count }
 

@@ -24,13 +24,9 @@ from servers import CycladesThree, note
 PORT = int(sys.argv[2]) if sys.argv[1:2] == ["--on"] else 0
 URL = f"redis://127.0.0.1:{PORT}"
 
-# The patterns of --keep-together, for those whose scripts use undeclared keys.
-KEPT = {"bullmq": "bull:*", "dramatiq": "dramatiq*"}
-
 
 class CycladesSixteen(CycladesThree):
     shards = 16
-    flags = [f"--keep-together={pattern}" for pattern in KEPT.values()]
 
 
 def expect(found, expected, what):
@@ -456,8 +452,7 @@ def main():
     print("| --- | --- | --- | --- |")
     for name in names:
         if one[name]:
-            sharded = f"`--keep-together '{KEPT[name]}'`" if name in KEPT else "yes"
-            print(f"| {one[name]} | {sharded if many[name] else 'no'} |")
+            print(f"| {one[name]} | {'yes' if many[name] else 'no'} |")
     failed = [name for name in names if not one[name] or not many[name]]
     if failed:
         raise SystemExit(f"error: failed: {', '.join(failed)}")

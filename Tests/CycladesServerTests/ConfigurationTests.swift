@@ -20,7 +20,7 @@ struct ConfigurationTests {
   @Test("`listenerBytesMax` and `subscriberBytesMax` are one setting")
   func subscriberBytesMax() {
     var configuration = defaults
-    #expect(configuration.subscriberBytesMax == 8 << 20)
+    #expect(configuration.subscriberBytesMax == 32 << 20)
     configuration.listenerBytesMax = 1
     #expect(configuration.subscriberBytesMax == 1)
     configuration.subscriberBytesMax = 2

@@ -66,6 +66,12 @@ struct DifferentialTests {
         Issue.record("\(difference)")
         errors += 1
       }
+      if let difference = try pair.script(
+        (0..<4).map { _ in commands.next(time: Int64(pair.harness.time)) })
+      {
+        Issue.record("\(difference)")
+        errors += 1
+      }
       compared += batch.count + 4
       guard errors < 5 else { return }
     }
@@ -336,9 +342,9 @@ final class Pair {
     }
   }
 
-  /// Runs commands as one transaction in both.
-  func transaction(_ commands: [[[UInt8]]]) throws -> Difference? {
-    let commands = commands.filter { words in
+  /// The commands whose replies must be the same bytes.
+  private func exact(_ commands: [[[UInt8]]]) -> [[[UInt8]]] {
+    commands.filter { words in
       guard let command = found(words[0])?.known(at: harness.shard.clusterVersion),
         command.isTransactional,
         command.accepts(argumentCount: words.count)
@@ -350,6 +356,36 @@ final class Pair {
         && !Self.drawn.contains(name) && !Self.timed.contains(name) && !isKnown(words)
         && isSpecified(words)
     }
+  }
+
+  /// Runs commands in both from a script that declares no keys, and computes them from its arguments.
+  func script(_ commands: [[[UInt8]]]) throws -> Difference? {
+    guard Script.isSupported, Reference.chosen.isValkey else { return nil }
+    let source = """
+      local replies, at = {}, 1
+      while ARGV[at] do
+        local words = {}
+        for i = 1, ARGV[at] do words[i] = ARGV[at + i]:reverse() end
+        local reply = redis.pcall(unpack(words))
+        replies[#replies + 1] = type(reply) == 'table' and reply.err and 'error' or reply
+        at = at + #words + 1
+      end
+      return replies
+      """
+    let calls = exact(commands).filter {
+      found($0[0]).map { $0.isForScripts && !$0.isBlocking } == true
+    }
+    let words =
+      bytes(["EVAL", source, "0"])
+      + calls.flatMap { bytes("\($0.count)") + $0.map { Array($0.reversed()) } }
+    return try run([RandomCommands.sweep, words]).first.map {
+      Difference(words: calls.flatMap { $0 }, ours: $0.ours, theirs: $0.theirs)
+    }
+  }
+
+  /// Runs commands as one transaction in both.
+  func transaction(_ commands: [[[UInt8]]]) throws -> Difference? {
+    let commands = exact(commands)
     // Redis counts keys that ended until somebody asks for them.
     let replies = try redis.call(
       [RandomCommands.sweep, bytes("MULTI")] + commands + [bytes("EXEC")])

@@ -119,7 +119,10 @@ struct RequestParserTests {
     for (text, expected) in cases {
       let bytes = Array(text.utf8)
       #expect(
-        parser.parse(bytes.rawSpan) == .violation(ProtocolViolation(description: expected)),
+        parser.parse(bytes.rawSpan)
+          == .violation(
+            ProtocolViolation(
+              description: expected, isOversized: bytes.contains("$1073741824".utf8))),
         "\(text.prefix(20))")
     }
   }

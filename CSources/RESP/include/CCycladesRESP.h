@@ -53,6 +53,7 @@ typedef struct cyc_resp_request {
   uint32_t count;   /* arguments; 0 for an empty request, which is to be skipped */
   bool in_scratch;  /* arguments lie in the scratch (inline form), else in the input */
   uint8_t unexpected;
+  bool is_oversized; /* a bad length is a number above the limit */
 } cyc_resp_request;
 
 /* How far an incomplete request has been parsed; all zeros for a new one. */

@@ -58,6 +58,9 @@ typedef void cyc_script_call(void *context, const cyc_script_bytes *words, uint3
  * steps left: the command must then not be executed, and the script ends, whatever the reply. */
 bool cyc_script_pay(cyc_script_answer *answer, uint64_t steps);
 
+/* Leaves the script at most so many steps. */
+void cyc_script_cap(cyc_script_answer *answer, uint64_t steps);
+
 /* Ends the script at a limit once the command returns, with an error that it cannot catch. */
 void cyc_script_stop(cyc_script_answer *answer, const char *error);
 

@@ -149,6 +149,10 @@ cyc_tree *cyc_table_open(
     uint32_t count);
 /* Adds bits to the kind of the open key. */
 void cyc_table_mark(cyc_table *table, uint8_t bits);
+/* The bit of a kind that says that the collection has outgrown Redis' compact encodings. Only a
+ * hash without it may be listed. */
+enum { CYC_KIND_LARGE = 0x40 };
+uint8_t cyc_table_open_kind(const cyc_table *table);
 /* Whether the open key has the trees of a timed collection. */
 bool cyc_table_is_open_timed(const cyc_table *table);
 /* The list on which tree functions put nodes to be freed. */
@@ -164,6 +168,9 @@ bool cyc_table_copy(
 /* Gives a key the value and deadline that it has in another table, in the same way. */
 bool cyc_table_copy_from(
     cyc_table *table, const cyc_table *other, const uint8_t *key, uint32_t length);
+
+/* The same, and removes the key from the other table. A string is usually not copied for that. */
+bool cyc_table_move_from(cyc_table *table, cyc_table *other, const uint8_t *key, uint32_t length);
 
 /* Removes every key. O(1): the memory is freed incrementally, as the table is used. */
 void cyc_table_clear(cyc_table *table);
@@ -275,6 +282,8 @@ typedef struct cyc_table_piece {
 
 /* Returns the sums of the table at this moment. O(1), but O(n) once in 65535 calls. */
 cyc_table_state cyc_table_snapshot_begin(cyc_table *table);
+/* Makes a snapshot that has just begun read listed trees as sorted ones. */
+void cyc_table_snapshot_sort(cyc_table *table);
 /* False at the end. The piece is valid until the table next changes or is next asked. */
 bool cyc_table_snapshot_next(cyc_table *table, uint32_t bytes, cyc_table_piece *piece);
 void cyc_table_snapshot_end(cyc_table *table);

@@ -22,6 +22,7 @@ typedef enum cyc_tree_order {
   CYC_TREE_SEQUENCE = 1, /* by rank; the digest reflects the order */
   CYC_TREE_INDEX = 2,    /* sorted, derived from another tree: without digest */
   CYC_TREE_KEYED = 3,    /* as SORTED, by keys of any form */
+  CYC_TREE_LISTED = 4,   /* as SORTED, but few members in the order of insertion */
 } cyc_tree_order;
 
 /* An empty tree is all zeros except for `order`. Packed, because it follows a key of any length. */
@@ -85,6 +86,15 @@ bool cyc_tree_put(
     cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
     cyc_tree_garbage *garbage);
 
+/* As `cyc_tree_put`, for a sorted or listed tree. A new member goes last, so the tree may become
+ * listed, and lookups linear. */
+bool cyc_tree_put_last(
+    cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
+    cyc_tree_garbage *garbage);
+
+/* Makes a listed tree sorted. */
+void cyc_tree_sort(cyc_tree *tree, cyc_tree_garbage *garbage);
+
 /* Sets a member's score in both trees of a sorted set. Returns the old one; NaN if it is new. */
 double cyc_tree_put_score(
     cyc_tree *trees, const uint8_t *member, uint32_t length, double score,
@@ -98,6 +108,13 @@ void cyc_tree_exchange(
 
 /* Removes the item at a rank. */
 void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage);
+
+/* Removes the items from one rank up to another. It hashes them or the others, whichever are fewer,
+ * and leaves their nodes to the garbage list. */
+void cyc_tree_remove_range(cyc_tree *tree, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
+
+/* Removes a range of ranks in score order from both trees of a sorted set. O(n). */
+void cyc_tree_remove_scores(cyc_tree *trees, uint64_t from, uint64_t to, cyc_tree_garbage *garbage);
 
 /* Another tree with the same items. O(1). */
 cyc_tree cyc_tree_share(const cyc_tree *tree);
@@ -147,6 +164,13 @@ const uint8_t *cyc_tree_run(
  * earlier ones stay. */
 bool cyc_tree_append_run(
     cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items);
+
+/* The same for a tree that may be listed. */
+bool cyc_tree_append_listed(
+    cyc_tree *tree, const uint8_t *run, uint32_t byte_count, uint32_t *items);
+
+/* Adds the members of a sorted set from a rank on to its second tree. False if one has no score. */
+bool cyc_tree_index_scores(cyc_tree *trees, uint64_t from, cyc_tree_garbage *garbage);
 
 /* Makes the calling thread split leaves at this size already; 0 restores the usual size. For
  * simulations: no result may depend on it. */

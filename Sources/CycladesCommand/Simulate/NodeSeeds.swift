@@ -104,7 +104,9 @@ struct NodeSeeds {
   /// that finds it.
   func findBugs(named names: [String]) throws {
     try Restart.withDeterministicHashing()
-    let all = TransactionBug.allCases.map(\.rawValue) + HostBug.ofStore.map(\.rawValue)
+    let all =
+      TransactionBug.allCases.dropLast(TransactionBug.interactive.count).map(\.rawValue)
+      + HostBug.ofStore.map(\.rawValue)
     if let unknown = names.first(where: { !all.contains($0) }) {
       throw ValidationError("unknown bug '\(unknown)'. Choose from \(all.joined(separator: ", "))")
     }

@@ -53,6 +53,10 @@ struct SimulateCommand: ParsableCommand {
     help: "Simulate whole nodes, from client protocol to disk sectors, instead of Paxos groups.")
   var nodes = false
 
+  @Flag(
+    help: "Simulate transactions and scripts across shards, and compare them with a single shard.")
+  var transactions = false
+
   @Flag(help: "Plant each known bug in turn, and print how many seeds it takes to find it.")
   var bugs = false
 
@@ -74,6 +78,10 @@ struct SimulateCommand: ParsableCommand {
     guard seeds <= UInt64.max - first else {
       throw ValidationError("--first plus --seeds must fit in 64 bits")
     }
+    guard !transactions || !nodes && seed != .max else {
+      throw ValidationError(
+        "--transactions cannot be combined with --nodes, and takes a lower --seed")
+    }
     guard bug.isEmpty || nodes && bugs else {
       throw ValidationError("--bug needs --nodes and --bugs")
     }
@@ -86,6 +94,12 @@ struct SimulateCommand: ParsableCommand {
   func run() throws {
     let loads = all && !steady && seed == nil ? [false, true] : [steady]
     if !scale.isEmpty { return try runAtScale() }
+    if transactions {
+      try Restart.withDeterministicHashing()
+      let runs = TransactionSeeds(
+        seeds: seed.map { $0..<$0 + 1 } ?? first..<first + seeds, jobs: jobs)
+      return try bugs ? runs.findBugs() : runs.run()
+    }
     if nodes, bugs {
       return try NodeSeeds(seed: nil, first: first, count: seeds, jobs: jobs, isSteady: steady)
         .findBugs(named: bug)

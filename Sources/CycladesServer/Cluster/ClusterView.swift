@@ -35,6 +35,8 @@ final class ClusterView {
   var onSlotsChanged: (([SlotTable.Split]) -> Void)?
   /// Whether the cluster is known to have version 5.
   private(set) var hasTransactions = false
+  /// The same for version 6.
+  private(set) var hasInteractiveTransactions = false
   /// Whether the plain port treats all shards as one server. That holds from the start, unless the
   /// cluster turns out to be older: commands across shards wait for the version.
   private(set) var isOneKeyspace = false
@@ -183,6 +185,7 @@ final class ClusterView {
   /// Records the cluster version, and whether transactions may already be in force elsewhere.
   func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
     hasTransactions = hasTransactions || version.has(.transactions)
+    if version.has(.interactiveTransactions) { hasInteractiveTransactions = true }
     isOneKeyspace = hasTransactions || mayHaveTransactions
     table.shardsAdaptCursors = isOneKeyspace
   }

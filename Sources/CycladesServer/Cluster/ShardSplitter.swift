@@ -207,7 +207,8 @@ final class ShardSplitter {
 
   private func submit(_ step: Step) {
     isStepInFlight = true
-    cluster.write(step.bytes, to: UInt32(step.shard)) { [weak self] outcome, reply in
+    cluster.coordinator.submit(step.bytes, to: step.shard, isWrite: true, late: nil) {
+      [weak self] outcome, reply in
       self?.complete(step, outcome, reply.rawSpan)
     }
   }

@@ -83,9 +83,9 @@ final class VersionUpgrader {
     if let foundedAt { awaitFounders(since: foundedAt) }
     let isHoldingWrites = gate.isHolding(for: Self.holdID)
     var isBusy = foundedAt != nil || isHoldingWrites
-    if !cluster.hasTransactions {
+    if !cluster.hasInteractiveTransactions {
       cluster.note(cluster.map?.version ?? .v1, mayHaveTransactions: mayHaveTransactions)
-      isBusy = isBusy || cluster.isOneKeyspace
+      isBusy = isBusy || cluster.isOneKeyspace && !cluster.hasTransactions
     }
     if let map = cluster.map {
       let leadsMap = cluster.share.has(mapGroup) && host.leader(of: mapGroup) == cluster.id

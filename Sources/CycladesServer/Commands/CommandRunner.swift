@@ -58,7 +58,7 @@ final class CommandRunner: ServerCommandRunner {
       client.pauseReading(.admission(admission))
       return false
     }
-    if command.name == "client", client.node.tracking.pausesForNoLoop(client, arguments) {
+    if command.name == "client", client.node.tracking.pausesForEarlierWrites(client, arguments) {
       return false
     }
     if client.port == .sentinel, let isStarted = SentinelPort.run(command, arguments, for: client) {

@@ -111,10 +111,8 @@ private struct Configuration {
   }
 
   private static let constants: [String: String] = [
-    "activedefrag": "no", "appendfsync": "always", "appendonly": "yes",
-    "cluster-require-full-coverage": "no", "latency-monitor-threshold": "0",
-    "latency-tracking": "yes", "lazyfree-lazy-user-del": "yes", "maxmemory-samples": "16",
-    "protected-mode": "no", "save": "", "stop-writes-on-bgsave-error": "no",
+    "appendfsync": "always", "appendonly": "yes", "cluster-require-full-coverage": "no",
+    "protected-mode": "no", "save": "",
     // Where OBJECT ENCODING changes, and the blocks by which streams are trimmed.
     "hash-max-listpack-entries": "512", "hash-max-listpack-value": "64",
     "set-max-intset-entries": "512", "zset-max-listpack-entries": "128",

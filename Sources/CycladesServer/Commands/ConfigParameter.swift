@@ -30,44 +30,79 @@ struct ConfigParameter: Sendable {
     try? named(name)?.change(to: text)(node)
   }
 
-  static let all: [Self] = [
-    Self(name: "maxmemory", value: { String($0.memory.limit ?? 0) }) { text in
-      guard let bytes = parseByteCount(text) else {
-        throw Refusal(reason: "argument must be a memory value")
-      }
-      return { $0.memory.configure(limit: bytes > 0 ? bytes : nil, policy: $0.memory.policy) }
-    },
-    Self(name: "maxmemory-policy", value: { $0.memory.policy.rawValue }) { text in
-      let policy = try choice(text, MemoryPolicy.allCases.map { ($0.rawValue, $0) })
-      return { $0.memory.configure(limit: $0.memory.limit, policy: policy) }
-    },
-    integer("maxclients", 1...1_000_000, { $0.listeners.maximumClients }) {
-      $0.listeners.maximumClients = min($1, $0.cluster.configuration.clientsPossible)
-    },
-    integer("slowlog-log-slower-than", -1...Int.max, { $0.statistics.slowLog.limits.microseconds })
-    {
-      $0.statistics.slowLog.limits.microseconds = $1
-      $0.feed.logsAll = $1 == 0
-    },
-    integer("slowlog-max-len", 0...10_000, { $0.statistics.slowLog.limits.count }) {
-      $0.statistics.slowLog.limits.count = $1
-    },
-    integer("timeout", 0...Int(Int32.max), { $0.limits.idleSeconds }) {
-      $0.limits.idleSeconds = $1
-    },
-    // The kernel takes no more.
-    integer("tcp-keepalive", 0...32_767, { $0.limits.keepaliveSeconds }) {
-      $0.limits.keepaliveSeconds = $1
-    },
-    Self(name: "client-output-buffer-limit", value: { describeOutput($0.limits) }) { text in
-      let limits = try outputLimits(text)
-      return { for (kind, limit) in limits { $0.limits[outputOf: kind] = limit } }
-    },
-    Self(name: "loglevel", value: { describe($0.cluster.logger.logLevel) }) { text in
-      let level = try choice(text, logLevels)
-      return { ($0.cluster.logger.handler as? AdjustableLogHandler)?.setSharedLevel(level) }
-    },
+  static let all: [Self] =
+    [
+      Self(name: "maxmemory", value: { String($0.memory.limit ?? 0) }) { text in
+        guard let bytes = parseByteCount(text) else {
+          throw Refusal(reason: "argument must be a memory value")
+        }
+        return { $0.memory.configure(limit: bytes > 0 ? bytes : nil, policy: $0.memory.policy) }
+      },
+      Self(name: "maxmemory-policy", value: { $0.memory.policy.rawValue }) { text in
+        let policy = try choice(text, MemoryPolicy.allCases.map { ($0.rawValue, $0) })
+        return { $0.memory.configure(limit: $0.memory.limit, policy: policy) }
+      },
+      integer("maxclients", 1...1_000_000, { $0.listeners.maximumClients }) {
+        $0.listeners.maximumClients = min($1, $0.cluster.configuration.clientsPossible)
+      },
+      integer(
+        "slowlog-log-slower-than", -1...Int.max, { $0.statistics.slowLog.limits.microseconds }
+      ) {
+        $0.statistics.slowLog.limits.microseconds = $1
+        $0.feed.logsAll = $1 == 0
+      },
+      integer("slowlog-max-len", 0...10_000, { $0.statistics.slowLog.limits.count }) {
+        $0.statistics.slowLog.limits.count = $1
+      },
+      integer("timeout", 0...Int(Int32.max), { $0.limits.idleSeconds }) {
+        $0.limits.idleSeconds = $1
+      },
+      // The kernel takes no more.
+      integer("tcp-keepalive", 0...32_767, { $0.limits.keepaliveSeconds }) {
+        $0.limits.keepaliveSeconds = $1
+      },
+      Self(name: "client-output-buffer-limit", value: { describeOutput($0.limits) }) { text in
+        let limits = try outputLimits(text)
+        return { for (kind, limit) in limits { $0.limits[outputOf: kind] = limit } }
+      },
+      Self(name: "client-query-buffer-limit", value: { String($0.clients.backlogBytesMax) }) {
+        text in
+        guard let bytes = parseByteCount(text), bytes >= 1 << 20 else {
+          throw Refusal(reason: "argument must be a memory value of at least 1mb")
+        }
+        return { $0.clients.backlogBytesMax = bytes }
+      },
+      Self(name: "loglevel", value: { describe($0.cluster.logger.logLevel) }) { text in
+        let level = try choice(text, logLevels)
+        return { ($0.cluster.logger.handler as? AdjustableLogHandler)?.setSharedLevel(level) }
+      },
+    ] + inertDefaults.sorted(by: <).map(inert)
+
+  /// Parameters that tune internals of Redis, with their defaults. Clients and test suites set them,
+  /// so they are accepted and reported, but have no effect.
+  private static let inertDefaults = [
+    "activedefrag": "no", "active-expire-effort": "1", "activerehashing": "yes",
+    "aof-rewrite-incremental-fsync": "yes", "aof-use-rdb-preamble": "yes",
+    "auto-aof-rewrite-min-size": "67108864", "auto-aof-rewrite-percentage": "100",
+    "busy-reply-threshold": "5000", "dynamic-hz": "yes", "hz": "10",
+    "jemalloc-bg-thread": "yes", "latency-monitor-threshold": "0", "latency-tracking": "yes",
+    "lazyfree-lazy-eviction": "yes", "lazyfree-lazy-expire": "yes",
+    "lazyfree-lazy-server-del": "yes", "lazyfree-lazy-user-del": "yes",
+    "lazyfree-lazy-user-flush": "yes", "lfu-decay-time": "1", "lfu-log-factor": "10",
+    "list-compress-depth": "0", "lua-time-limit": "5000", "maxmemory-eviction-tenacity": "10",
+    "maxmemory-samples": "16", "rdbcompression": "yes",
+    "repl-backlog-size": "10485760", "repl-timeout": "60", "stop-writes-on-bgsave-error": "no",
   ]
+
+  private static func inert(_ name: String, _ initial: String) -> Self {
+    Self(name: name, value: { $0.settings.inertValues[name] ?? initial }) { text in
+      let value =
+        Int(initial) == nil
+        ? try choice(text, [("yes", "yes"), ("no", "no")]) : parseByteCount(text).map(String.init)
+      guard let value else { throw Refusal(reason: "argument couldn't be parsed into an integer") }
+      return { $0.settings.inertValues[name] = value }
+    }
+  }
 
   private static func integer(
     _ name: String, _ range: ClosedRange<Int>, _ get: @escaping @Sendable (StoreNode) -> Int,

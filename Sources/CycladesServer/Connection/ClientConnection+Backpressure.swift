@@ -1,15 +1,19 @@
+import CycladesReplication
+import CycladesStore
 import CycladesTransport
 
 /// The state of a client that reads none of its replies while it has more requests to send.
 ///
 /// Many clients write a whole pipeline before they read, and would deadlock against a fixed window.
 /// So the window of such a client widens for as long as the node has buffers to spare. When it has
-/// none, a client that has not read for a minute is disconnected.
+/// none, further requests wait in an ``InputBacklog``, and a client that has neither read nor written
+/// for a minute is disconnected.
 struct SlowReader {
   /// Whether a check is scheduled.
   fileprivate var isWatched = false
   /// When the client was first seen not to read.
   fileprivate var since: Instant?
+  fileprivate(set) var backlog: InputBacklog?
 }
 
 extension ClientConnection {
@@ -47,11 +51,60 @@ extension ClientConnection {
     slowReader.since = since
     if clients.replyBudget.hasRoom {
       if window.isFull(reactor.queuedBytes(connection)) { window.widen() }
-    } else if reactor.now - since > Self.slowReaderTimeout {
+    } else if reactor.now - max(since, lastRequestAt) > Self.slowReaderTimeout {
       return reactor.close(connection, flush: false)
+    } else if slowReader.backlog == nil {
+      slowReader.backlog = InputBacklog()
+      reactor.resumeReading(connection)
     }
     resumeIfPossible()
   }
+
+  /// Takes all input while there is a backlog.
+  func appendToBacklog(_ bytes: RawSpan) {
+    guard let count = slowReader.backlog?.byteCount, slowReader.backlog?.hasOverflowed == false
+    else { return }
+    if count + bytes.byteCount > clients.backlogBytesMax
+      || clients.retainedBytes + bytes.byteCount > clients.retainedBytesMax
+    {
+      // The rest is dropped, so that the client gets to read the error.
+      slowReader.backlog?.hasOverflowed = true
+    } else {
+      slowReader.backlog?.append(bytes)
+      clients.retainedBytes += bytes.byteCount
+    }
+    executeBacklog()
+  }
+
+  /// Commands cannot start during a completion.
+  func scheduleBacklog() {
+    if slowReader.backlog != nil {
+      reactor.schedule(after: .zero) { [weak self] in self?.executeBacklog() }
+    }
+  }
+
+  private func executeBacklog() {
+    var needed = 0
+    while pause == nil, let (bytes, offset) = slowReader.backlog?.first(atLeast: needed) {
+      let progress = parse(bytes.rawSpan.extracting(droppingFirst: offset))
+      slowReader.backlog?.removeFirst(progress.consumed)
+      clients.retainedBytes -= progress.consumed
+      needed = max(progress.needs, bytes.count - offset - progress.consumed + 1)
+    }
+    guard pause == nil, let backlog = slowReader.backlog else { return }
+    if backlog.hasOverflowed {
+      respond {
+        $0.appendError(
+          "ERR the pipeline exceeds client-query-buffer-limit; its later commands were not executed"
+        )
+      }
+      end()
+    }
+    if backlog.hasOverflowed || backlog.byteCount == 0 || hasInputEnded { dropBacklog() }
+    resumeOrClose()
+  }
+
+  func dropBacklog() { clients.retainedBytes -= slowReader.backlog.take()?.byteCount ?? 0 }
 
   /// The client has read most of its send queue.
   func drained() {

@@ -2,6 +2,7 @@ import CycladesReplication
 import CycladesStore
 import CycladesTransport
 import DequeModule
+import Logging
 
 /// One client connection: parses requests in place, hands each to the node, and sends the replies
 /// in order.
@@ -75,6 +76,9 @@ final class ClientConnection {
   private var barrier: Barrier?
   /// The lookup for the current command has finished.
   private var isLookupDone = false
+  /// How much of the unparsed input had arrived before the last wait for invalidations began.
+  private var caughtUpBytes = 0
+  private var awaitsInvalidations = false
   /// How far an incomplete request has been parsed.
   private var partialRequest = RequestProgress()
   /// Whether a pause has left requests unparsed.
@@ -127,6 +131,12 @@ final class ClientConnection {
   /// Parses and starts as many requests as have arrived and may start now.
   func received(_ bytes: RawSpan) -> Progress {
     lastRequestAt = reactor.now
+    if slowReader.backlog == nil { return parse(bytes) }
+    appendToBacklog(bytes)
+    return Progress(consumed: bytes.byteCount)
+  }
+
+  func parse(_ bytes: RawSpan) -> Progress {
     hasUnparsedInput = false
     if pushedBytes > 0, reactor.queuedBytes(connection) == 0 { pushedBytes = 0 }
     // After a stall, drop the buffered commands of a client that has disconnected: it may have
@@ -144,6 +154,7 @@ final class ClientConnection {
     defer {
       traffic.totals.requests += requestCount
       traffic.totals.receivedBytes += consumed
+      caughtUpBytes = max(0, caughtUpBytes - consumed)
     }
     var unchecked = 0
     while consumed < bytes.byteCount {
@@ -160,6 +171,10 @@ final class ClientConnection {
         let pendingBefore = replies.count
         let request = rest.extracting(0..<byteCount)
         isPipelining = byteCount < rest.byteCount
+        if flags.contains(.tracking), consumed + byteCount > caughtUpBytes {
+          caughtUpBytes = bytes.byteCount
+          if pausesForInvalidations() { return Progress(consumed: consumed) }
+        }
         guard arguments.count == 0 || execute(arguments, request) else {
           return Progress(consumed: consumed)
         }
@@ -179,7 +194,12 @@ final class ClientConnection {
       case .violation(let violation):
         clients.statistics.counters.protocolErrors += 1
         lastCommand = nil
-        respond { $0.append(violation) }
+        let names = isAuthenticated && violation.isOversized
+        respond {
+          names
+            ? $0.appendError("ERR \(violation): above --max-value (proto-max-bulk-len)")
+            : $0.append(violation)
+        }
         isEnding = true
       }
     }
@@ -279,7 +299,7 @@ final class ClientConnection {
     // CLIENT PAUSE may last long, so the socket is still read to notice a disconnect. Write holds
     // are short, and must not drop the commands of a client that has only shut down its sending
     // side.
-    if !isInClientPause { reactor.pauseReading(connection) }
+    if !isInClientPause, slowReader.backlog == nil { reactor.pauseReading(connection) }
   }
 
   /// Pauses the current command for one lookup at other nodes, unless `isKnown`. Returns whether it
@@ -293,6 +313,19 @@ final class ClientConnection {
     pauseReading(.lookup)
     lookUp { [weak self] in
       self?.isLookupDone = true
+      self?.resumeIfPossible()
+    }
+    return true
+  }
+
+  /// Pauses until the invalidations for all writes that were acknowledged so far are queued. Returns
+  /// whether it paused.
+  private func pausesForInvalidations() -> Bool {
+    guard node.tracking.catchUp.isNeeded else { return false }
+    pauseReading(.invalidations)
+    awaitsInvalidations = true
+    node.tracking.catchUp.wait { [weak self] in
+      self?.awaitsInvalidations = false
       self?.resumeIfPossible()
     }
     return true
@@ -345,6 +378,8 @@ final class ClientConnection {
       guard replies.isEmpty else { return }
     case .lookup:
       guard isLookupDone else { return }
+    case .invalidations:
+      if awaitsInvalidations { return }
     case .barrier:
       guard barrier == nil else { return }
       // The transport offers buffered input again only to a connection that had paused reading.
@@ -355,6 +390,7 @@ final class ClientConnection {
     }
     pause = nil
     reactor.resumeReading(connection)
+    scheduleBacklog()
   }
 
   // MARK: - Replies
@@ -546,6 +582,9 @@ final class ClientConnection {
     pushedBytes = min(pushedBytes, reactor.queuedBytes(connection) + replies.parkedBytes)
     guard pushedBytes <= clients.subscriberBytesMax else {
       clients.statistics.counters.slowSubscribers += 1
+      clients.cluster.logger.warning(
+        "closed a subscriber whose unread messages exceed client-output-buffer-limit",
+        metadata: ["client.address": "\(address)"])
       return kill()
     }
     pushedBytes += message.count
@@ -589,11 +628,13 @@ final class ClientConnection {
     if isBlocked { return .close }
     // As in Redis, drop the commands of a client that gave up during CLIENT PAUSE.
     if isInClientPause { isEnding = true }
+    scheduleBacklog()
     return isDone ? .close : .keepSending
   }
 
   /// The connection has closed. Deferred commands still run; completions will find no client.
   func closed() {
+    dropBacklog()
     barrier = nil
     for command in deferred.queue { _ = clients.compose(command.run) }
     deferred = DeferredCommands()
@@ -603,7 +644,8 @@ final class ClientConnection {
 
   /// Whether nothing more will start and nothing is pending.
   private var isDone: Bool {
-    replies.isEmpty && (isEnding || (hasInputEnded && !hasUnparsedInput))
+    replies.isEmpty
+      && (isEnding || (hasInputEnded && !hasUnparsedInput && slowReader.backlog == nil))
   }
 
   private func closeIfDone() {

@@ -12,10 +12,12 @@ final class Clients {
   /// Accepts little more than AUTH and HELLO need.
   let unauthenticatedParser: RequestParser
   private(set) var stallDetector: StallDetector
-  /// Bytes of MULTI queues and subscriptions, over all clients.
+  /// Bytes of MULTI queues, subscriptions and input backlogs, over all clients.
   var retainedBytes = 0
   /// The limit of `retainedBytes`: a quarter of the buffer budget.
   let retainedBytesMax: Int
+  /// `client-query-buffer-limit`: the limit of a client's ``InputBacklog``.
+  var backlogBytesMax = 1 << 30
   /// The limit of a client's unread pushes, in bytes.
   var subscriberBytesMax: Int
 
@@ -27,7 +29,7 @@ final class Clients {
     self.cluster = cluster
     self.statistics = statistics
     let (reactor, configuration) = (cluster.reactor, cluster.configuration)
-    replyBudget = ReplyBudget(reactor)
+    replyBudget = ReplyBudget(reactor, limitBytes: configuration.replyBytesMax)
     windowLimits = ReplyWindow.Limits(queuedMax: configuration.reactor.sendHighWatermark)
     parser = configuration.makeParser()
     var limits = RequestLimits()

@@ -12,6 +12,8 @@ enum ReadPause {
   case pendingReplies
   /// The next command needs a script or function that other nodes are being asked for.
   case lookup
+  /// Invalidations must precede the next replies.
+  case invalidations
   /// CLIENT PAUSE or a write hold.
   case admission(Admission)
 }

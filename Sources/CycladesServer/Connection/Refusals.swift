@@ -18,7 +18,8 @@ enum Refusals {
       case .overloaded:
         reply.appendError("TRYAGAIN the shard has too many commands in flight; not executed")
       case .tooLarge:
-        reply.appendError("ERR the command exceeds the size limit of a log entry; not executed")
+        reply.appendError(
+          "ERR the command exceeds the size limit of a log entry (--max-value); not executed")
       case .noSuchGroup: noLeader(&reply)
       case .stopping:
         reply.appendError("TRYAGAIN this node is stopping; not executed")

@@ -3,8 +3,8 @@ import CycladesTransport
 /// Keeps all clients of a reactor together from exhausting its buffers.
 ///
 /// A `ReplyWindow` allows each client a megabyte or two, so ten thousand that do not read would
-/// take everything. When the buffers in use plus the expected size of pending replies exceed a
-/// quarter of the pool, a client with a pending or unread reply starts no more commands. A client
+/// take everything. When the buffers in use plus the expected size of pending replies exceed its
+/// limit, a client with a pending or unread reply starts no more commands. A client
 /// that sends one command at a time and reads the reply is never held back.
 ///
 /// A pending reply is expected to have the average size of recent ones, initially 256 KiB. Without
@@ -19,12 +19,13 @@ final class ReplyBudget {
   private var pendingCount = 0
   private var pool = (takenBytes: 0, limitBytes: Int.max)
 
-  init(_ reactor: Reactor) { self.reactor = reactor }
+  init(_ reactor: Reactor, limitBytes: Int) {
+    (self.reactor, pool.limitBytes) = (reactor, limitBytes)
+  }
 
   /// Samples the buffer pool; call once per iteration.
   func sampleBuffers() {
-    let statistics = reactor.pool.statistics
-    pool = (statistics.takenBytes, statistics.budgetBytes / 4)
+    pool.takenBytes = reactor.pool.statistics.takenBytes
   }
 
   /// Records that commands were submitted.

@@ -118,7 +118,8 @@ final class StoreNode {
       sentinel,
       CertificateWatcher(cluster), memory,
       keyspaceEvents, pubSub,
-      tracking, directory, scripts.window, transactions, router, blocking, exports, saves,
+      tracking, directory, scripts.window, transactions, transactions.reservations, router,
+      blocking, exports, saves,
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
       ShardScaler(cluster), waitLog,
     ]

@@ -14,10 +14,17 @@ final class CommandSequencer {
     let packed: [UInt8]
     let deferredBy: UInt32?
     let isPipelinable: Bool
+    /// The one shard of a command that is too large for a log entry.
+    let uploadTarget: UInt32?
 
-    init(_ packed: [UInt8], _ context: RequestContext, deferredBy: UInt32? = nil) {
+    init(
+      _ packed: [UInt8], _ context: RequestContext, deferredBy: UInt32? = nil,
+      uploadTarget: UInt32? = nil
+    ) {
+      self.uploadTarget = uploadTarget
       (self.packed, self.context, self.deferredBy) = (packed, context, deferredBy)
-      isPipelinable = PackedCommand.command(of: packed)?.isPipelinable == true
+      isPipelinable =
+        uploadTarget == nil && PackedCommand.command(of: packed)?.isPipelinable == true
     }
   }
 
@@ -45,9 +52,12 @@ final class CommandSequencer {
   }
 
   /// Queues a command that has begun with the destination `severalShards`.
-  func append(_ packed: [UInt8], _ context: RequestContext, of client: ClientConnection) {
+  func append(
+    _ packed: [UInt8], _ context: RequestContext, of client: ClientConnection,
+    uploadTarget: UInt32? = nil
+  ) {
     let queue = queue(of: client)
-    let item = Item(packed, context)
+    let item = Item(packed, context, uploadTarget: uploadTarget)
     queue.items.append(item)
     if cluster.configuration.leadsNearClients, item.isPipelinable,
       let shard = cluster.coordinator.firstShard(of: packed)
@@ -146,6 +156,12 @@ final class CommandSequencer {
     }
     client.pipelinesAcrossShards = false
     let late: ([UInt8]) -> Void = { [self] in delegate?.completeLate(first.context, $0.rawSpan) }
+    if let shard = first.uploadTarget {
+      return cluster.coordinator.submit(first.packed, to: Int(shard), isWrite: true, late: nil) {
+        outcome, reply in
+        done(outcome == .done ? .executed(reply) : .failed(outcome))
+      }
+    }
     cluster.coordinator.run(
       first.packed, deferredBy: first.deferredBy.map(Int.init), mayWait: mayWait, late: late, done)
   }

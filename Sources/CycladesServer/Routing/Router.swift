@@ -20,6 +20,7 @@ final class Router {
   private var probes = LeaderProbes()
   /// Makes the IDs of this reactor's connections unique in the cluster.
   private let tagBase: UInt64
+  private let entryBytesMax = Knobs.current.entryBytesMax
 
   init(_ clients: Clients, admission: Admission) {
     self.clients = clients
@@ -101,7 +102,10 @@ final class Router {
     case .everyShard(let join):
       return broadcast(command, arguments, join, for: client, toAllShards: toAllShards)
     case .packed(let shard, let query):
-      return submit(.unloggedRead, to: .shard(UInt32(shard)), for: client) {
+      let spansShards = toAllShards && cluster.hasTransactions && !cluster.isUnsharded
+      return submit(
+        .unloggedRead, to: spansShards ? .severalShards : .shard(UInt32(shard)), for: client
+      ) {
         Databases.marking(query, client.database)
       } != nil
     case .nothing:
@@ -206,7 +210,10 @@ final class Router {
   ) -> Bool {
     let kind = ProgramOrder.Kind(command)
     let version = client.session.version
-    if command.flags.contains(.script), admission.exhausted != nil || client.database > 0 {
+    let byteCount = PackedCommand.byteCount(arguments)
+    if byteCount > entryBytesMax
+      || command.flags.contains(.script) && (admission.exhausted != nil || client.database > 0)
+    {
       return submit(kind, to: destination, for: client) {
         var packed = Databases.marking(
           PackedCommand.pack(command, arguments, version), client.database)
@@ -223,7 +230,7 @@ final class Router {
     // checked.
     let pending = client.pendingCommand(
       for: destination, isWrite: isWrite,
-      byteCount: PackedCommand.byteCount(arguments) + command.claimedByteCount(of: arguments))
+      byteCount: byteCount + command.claimedByteCount(of: arguments))
     let id = RequestID(sequence: client.replies.expect(pending))
     guard case .shard(let group) = destination, !(client.flags.contains(.noLoop) && kind == .write)
     else {
@@ -267,9 +274,25 @@ final class Router {
   ) -> UInt64? {
     guard let isWrite = usesLog(kind, to: destination, for: client) else { return nil }
     let bytes = packed()
+    if bytes.count > entryBytesMax, kind != .unloggedRead, cluster.hasInteractiveTransactions,
+      let group = destination.group
+    {
+      return upload(bytes, to: group, for: client)
+    }
     let pending = client.pendingCommand(for: destination, isWrite: isWrite, byteCount: bytes.count)
     let sequence = client.replies.expect(pending)
     submit(bytes, pending, RequestID(sequence: sequence), for: client)
+    return sequence
+  }
+
+  /// The sequencer keeps the connection's later commands from overtaking the pieces.
+  private func upload(_ bytes: [UInt8], to group: UInt32, for client: ClientConnection) -> UInt64 {
+    let pending = client.pendingCommand(for: .severalShards, isWrite: true, byteCount: bytes.count)
+    let sequence = client.replies.expect(pending)
+    client.began(pending)
+    sequencer.append(
+      client.authored(bytes, for: .shard(group)),
+      RequestID(sequence: sequence).context(of: client.connection), of: client, uploadTarget: group)
     return sequence
   }
 

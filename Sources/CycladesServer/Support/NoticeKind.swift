@@ -36,6 +36,10 @@ enum NoticeKind: UInt8 {
   case mapEpoch = 0x70
   /// A reactor is too busy to take more load.
   case busy = 0x71
+  /// As `turn`, with the key that each client may take from.
+  case grantedTurn = 0x72
+  /// A client whose transactions keep failing reserves its watched keys, or releases them.
+  case watchReservation = 0x73
 
   /// The kind of a notice; `nil` if it is empty or of an unknown kind.
   init?(of notice: RawSpan) {

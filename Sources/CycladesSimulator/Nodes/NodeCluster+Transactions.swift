@@ -13,6 +13,7 @@ extension NodeCluster {
     guard nodes.contains(where: { $0.store?.map?.version.has(.transactions) == true }) else {
       return schedule(after: .milliseconds(20)) { [unowned self] in startTransactions() }
     }
+    workload.usesUndeclaredKeys = swarm.firstVersion.has(.interactiveTransactions)
     workload.checksHolds = shardCount > 1 && !mergesShards
     if options.isTracing { workload.trace = { [unowned self] in note($0) } }
     transactionClients = (0..<Self.clientCount).map { _ in

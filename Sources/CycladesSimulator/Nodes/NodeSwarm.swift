@@ -84,6 +84,8 @@ struct NodeSwarm {
     splitsTwice = hasFaults && !hasTinyShards && random.chance(600)
     keepsLogs = replacesDisks && !isSteady && random.chance(400)
     if keepsLogs { hostLimits.logBytesTarget = 1 << 30 }
+    knobs.inlineValueBytesMax = tiny(64...2048) ?? knobs.inlineValueBytesMax
+    knobs.entryBytesMax = tiny(1024...16384) ?? knobs.entryBytesMax
   }
 
   /// Runs `body` under the limits that are not part of a node's configuration.

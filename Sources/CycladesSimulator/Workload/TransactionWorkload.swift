@@ -21,6 +21,8 @@ package final class TransactionWorkload: Workload {
   package private(set) var doneCount = 0
   /// Whether to check the hold of a backup, which stops all writes only while there are several shards.
   package var checksHolds = false
+  /// Whether the cluster has version 6, so that scripts need not declare their keys.
+  package var usesUndeclaredKeys = true
   /// Whether a disk has been full, so that writes may be refused.
   package var mayLackSpace = false
   /// Of a thousand requests, how many read all keys.
@@ -43,6 +45,9 @@ package final class TransactionWorkload: Workload {
   private static let appendsMax = 12
   private static let script =
     "return {redis.call('APPEND', KEYS[1], ARGV[1]), redis.call('APPEND', KEYS[2], ARGV[2]), redis.call('GET', KEYS[3])}"
+
+  private static let undeclaredScript =
+    "local a = redis.call('APPEND', ARGV[3], ARGV[1]) return {a, a > 0 and redis.call('APPEND', ARGV[4], ARGV[2]), redis.call('GET', ARGV[5])}"
 
   /// - Parameter keys: how many keys are in use at a time.
   package init(keys: Int, seed: UInt64) {
@@ -142,6 +147,12 @@ package final class TransactionWorkload: Workload {
       steps = [append(), append(), .read([someKey()])]
       let words = steps.map(Self.words)
       commands = [["EVAL", Self.script, "3"] + words.map { $0[1] } + [words[0][2], words[1][2]]]
+    case 6 where Script.isSupported && usesUndeclaredKeys:
+      steps = [append(), append(), .read([someKey()])]
+      let words = steps.map(Self.words)
+      commands = [
+        ["EVAL", Self.undeclaredScript, "0", words[0][2], words[1][2]] + words.map { $0[1] }
+      ]
     case 5: watched = [someKey(), someKey()]
     default: break
     }

@@ -97,15 +97,15 @@ public enum PackedCommand {
     _ version: RESPVersion
   ) -> [UInt8] {
     let count = UInt32(places.count)
-    var out = [UInt8](repeating: 0, count: unsafe cyc_packed_size(places, count))
-    unsafe out.withUnsafeMutableBufferPointer { out in
+    let size = unsafe cyc_packed_size(places, count)
+    return unsafe [UInt8](unsafeUninitializedCapacity: size) { out, initialized in
+      initialized = size
       unsafe arguments.bytes.withUnsafeBytes { raw in
         unsafe cyc_packed_encode(
           header(command, count, version),
           raw.baseAddress?.assumingMemoryBound(to: UInt8.self), places, out.baseAddress)
       }
     }
-    return out
   }
 
   /// A command without arguments in packed form, such as DBSIZE for one shard.
@@ -131,17 +131,12 @@ public enum PackedCommand {
 
   /// Packs a command from separate arguments.
   static func pack(code: UInt16, _ words: [[UInt8]], _ version: RESPVersion) -> [UInt8] {
-    var bytes: [UInt8] = []
-    var list: [cyc_resp_argument] = []
-    for word in words {
-      list.append(cyc_resp_argument(offset: UInt32(bytes.count), length: UInt32(word.count)))
-      bytes += word
-    }
-    let flags = version == .v3 ? UInt8(CYC_PACKED_RESP3) : 0
-    let header = cyc_packed(code: code, flags: flags, count: UInt32(list.count))
-    var out = [UInt8](repeating: 0, count: unsafe cyc_packed_size(list, header.count))
-    unsafe cyc_packed_encode(header, bytes, list, &out)
-    return out
+    var out = Reply()
+    out.reserve(words.reduce(CYC_PACKED_HEADER) { $0 + MemoryLayout<UInt32>.size + $1.count })
+    out.appendPackedHeader(code: code, count: words.count, version)
+    for word in words { out.append(littleEndian: UInt32(word.count)) }
+    for word in words { out.append(contentsOf: word) }
+    return out.bytes
   }
 
   private static func header(

@@ -30,6 +30,7 @@ package struct WaitOrigin: Hashable, Sendable {
 ///
 /// ```
 ///  argument 0 | u8 action | u32 node | u8 reactor | u64 incarnation | u64 waiter | u64 number |
+///             | u32 key, of a granted attempt |
 ///  argument 1 | the packed blocking command, of an attempt
 /// ```
 package struct WaitRequest {
@@ -52,6 +53,8 @@ package struct WaitRequest {
   /// Unique within the origin.
   let waiter: UInt64
   let number: UInt64
+  /// From cluster version 6, the index of the waiter's key from which its turn lets it take.
+  package var grantedKey: UInt32?
 
   package init(_ action: Action, _ origin: WaitOrigin, waiter: UInt64 = 0, number: UInt64 = 0) {
     self.action = action
@@ -65,9 +68,11 @@ package struct WaitRequest {
     var reader = ByteReader(bytes)
     guard let action = reader.read(UInt8.self).flatMap(Action.init(rawValue:)),
       let origin = try? WaitOrigin(&reader), let waiter = reader.read(UInt64.self),
-      let number = reader.read(UInt64.self), number < 1 << 62, reader.isAtEnd
+      let number = reader.read(UInt64.self), number < 1 << 62
     else { return nil }
     self.init(action, origin, waiter: waiter, number: number)
+    grantedKey = reader.read(UInt32.self)
+    guard reader.isAtEnd else { return nil }
   }
 
   /// The request in packed form; an attempt needs its `command`.
@@ -77,6 +82,7 @@ package struct WaitRequest {
     origin.encode(into: &head)
     head.append(littleEndian: waiter)
     head.append(littleEndian: number)
+    if let grantedKey { head.append(littleEndian: grantedKey) }
     let words = command.map { [head.bytes, $0] } ?? [head.bytes]
     return PackedCommand.pack(code: PackedCommand.waitCode, words, .v2)
   }

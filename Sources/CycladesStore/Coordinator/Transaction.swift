@@ -14,12 +14,14 @@ final class Transaction {
   private var hints = TransactionPlan.Hints()
   private var turn: LocalContention.Turn?
   /// For how many milliseconds participants wait for this coordinator.
-  private var lockTimeout = 1000
+  private var lockTimeout: Int
+  /// Whether the shard with the largest values has been tried as the home.
+  private var hasMetLargeValues = false
 
   /// Larger loans are first reported, because their shard may be the better home.
   private static let smallLoanBytes = 32 << 10
   /// After so many retries a key may expire during the transaction, which might never end otherwise.
-  private static let expiryRetriesMax = 3
+  static let expiryRetriesMax = 3
 
   /// One attempt.
   private final class Round {
@@ -43,6 +45,7 @@ final class Transaction {
   ) {
     (self.program, self.retries, self.done) = (program, retries, done)
     coordinator = retries.coordinator
+    lockTimeout = program.lockTimeout
   }
 
   func start() {
@@ -67,6 +70,9 @@ final class Transaction {
 
   private func prepare(_ plan: TransactionPlan) {
     guard let host = coordinator.host else { return }
+    if host.hasInteractiveTransactions, isInteractive(plan, host.table) {
+      return runInteractively()
+    }
     guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else {
       leaveQueue()
       if !retries.schedule(after: nil, attempt) { finish(.failed(.notDone(.noLeader))) }
@@ -94,6 +100,26 @@ final class Transaction {
     }
   }
 
+  /// Whether loans are known not to serve it, or expected not to.
+  private func isInteractive(_ plan: TransactionPlan, _ table: SlotTable) -> Bool {
+    table.shards.count > 1
+      && (program.reassignment?.isMerge == false
+        || program.form == .multi
+          && program.commands.contains { PackedCommand.command(of: $0)?.scope == .scan }
+        || retries.count == 0 && (plan.hasLoans || program.hasScripts)
+          && coordinator.predictions.expectsInteractive(program, coordinator.list))
+  }
+
+  private func runInteractively(after round: Round? = nil) {
+    if let round {
+      release(round, keepingClaims: false)
+      coordinator.predictions.noteInteractive(program, coordinator.list)
+    }
+    let transaction = InteractiveTransaction(program, retries, finish)
+    transaction.late = late
+    transaction.start()
+  }
+
   /// Goes on once all participants have voted.
   private func count(_ round: Round) {
     var (obstacle, loanBytes) = (StepResult.Status?.none, 0)
@@ -104,6 +130,11 @@ final class Transaction {
       switch vote.status {
       case .ok: continue
       case .failed: return reject(round, vote.replies)
+      case .needsCalls:
+        // A script still needs fewer round trips if all its large keys are in the home.
+        guard program.hasScripts, program.session == nil, !exchange(&hasMetLargeValues, with: true)
+        else { return runInteractively(after: round) }
+        hints.loanBytes[part.shard] = vote.number
       case .oversized:
         if hints.loanBytes.updateValue(vote.number, forKey: part.shard) != nil {
           loanBytes += Loan.bytesMax + 1
@@ -114,6 +145,9 @@ final class Transaction {
       if obstacle == nil || obstacle == .conflict { obstacle = vote.status }
     }
     if loanBytes > Loan.bytesMax {
+      if coordinator.host?.hasInteractiveTransactions == true, program.reassignment == nil {
+        return runInteractively(after: round)
+      }
       return reject(round, round.plan.parts[0].share.failure(Loan.tooLarge))
     }
     if let obstacle { return retry(round, after: obstacle) }
@@ -167,6 +201,7 @@ final class Transaction {
   }
 
   private func decided(_ round: Round, _ result: StepResult) {
+    if result.status == .needsCalls { return runInteractively(after: round) }
     guard [.ok, .undone, .failed].contains(result.status) || whileLocked != nil else {
       if result.status == .needsKeys { hints.discovered += result.keys }
       if result.status == .aborted { lockTimeout *= 2 }

@@ -8,6 +8,8 @@ package protocol TransactionHost: AnyObject {
   var time: UInt64 { get }
   var now: Instant { get }
 
+  /// Whether the cluster has version 6.
+  var hasInteractiveTransactions: Bool { get }
   /// Whether a shard has a leader, and the cluster has version 5.
   func isReachable(_ shard: Int) -> Bool
 
@@ -65,6 +67,9 @@ package enum TransactionResult {
 /// The coordinator stores nothing. If it dies, the participants ask the home
 /// (``TransactionRecovery``). Nobody waits while holding a lock, so there is no deadlock: after a
 /// conflict all locks are released, and a ``Claim`` lets the oldest transaction succeed next time.
+///
+/// A transaction with large values, or with keys that only its scripts know, becomes an
+/// ``InteractiveTransaction``.
 package final class TransactionCoordinator {
   package typealias Completion = (TransactionResult) -> Void
 
@@ -82,6 +87,8 @@ package final class TransactionCoordinator {
   let plantedBug: TransactionBug?
   let list = ArgumentList()
   let contention = LocalContention()
+  let predictions = Predictions()
+  private let entryBytesMax = Knobs.current.entryBytesMax
   private let pipelines = PipelineBatcher()
   private var lastID: TransactionID
   /// By home, the decisions that all participants have applied.
@@ -122,9 +129,12 @@ package final class TransactionCoordinator {
     if let retry = ShardRetry(packed, program, deferredBy: shard, retries, late: late, done) {
       return retry.attempt()
     }
+    if let scan = SpanningScan(program, retries, done) { return scan.start() }
     let transaction = Transaction(program, retries, done)
     transaction.late = late
-    guard program.isPlainRead, shard == nil else { return transaction.start() }
+    guard program.isPlainRead, shard == nil, !needsUpload(packed.count) else {
+      return transaction.start()
+    }
     ValidatedRead(program, retries) { result, stale in
       if let result, !stale.contains(true) { done(result) } else { transaction.start() }
     }.attempt()
@@ -150,6 +160,11 @@ package final class TransactionCoordinator {
       list.count > 0
     else { return nil }
     return table.shard(of: Arguments(packed.rawSpan, list)[0])
+  }
+
+  /// A blocking command with only one of its keys; `nil` if it needs two, as BLMOVE does.
+  package func narrowing(_ packed: [UInt8], to key: [UInt8]) -> [UInt8]? {
+    UnpackedCommand(packed, list)?.narrowed(to: key)
   }
 
   /// Starts the pipelines that were added since the last call.
@@ -200,6 +215,22 @@ package final class TransactionCoordinator {
     return lastID
   }
 
+  /// Whether a write of this size is uploaded in pieces.
+  package func needsUpload(_ byteCount: Int) -> Bool {
+    byteCount > entryBytesMax && host?.hasInteractiveTransactions == true
+  }
+
+  /// Submits a request to one shard. Later ones may overtake a write that needs an upload.
+  package func submit(
+    _ bytes: [UInt8], to shard: Int, isWrite: Bool, late: (([UInt8]) -> Void)?,
+    _ done: @escaping (Outcome, [UInt8]) -> Void
+  ) {
+    if isWrite, needsUpload(bytes.count) {
+      return EntryUpload(bytes, to: shard, self, late: late, done).advance()
+    }
+    host?.submit(bytes, to: shard, isWrite: isWrite, late: late, done)
+  }
+
   /// Submits a step. The result is `nil` unless the outcome is done.
   func send(
     _ step: TransactionStep, _ record: some BinaryRecord, to shard: Int, isWrite: Bool = true,
@@ -207,7 +238,7 @@ package final class TransactionCoordinator {
   ) {
     let late = late.map { late in { (reply: [UInt8]) in late(StepResult(decoding: reply.rawSpan)) }
     }
-    host?.submit(step.packed(record), to: shard, isWrite: isWrite, late: late) {
+    submit(step.packed(record), to: shard, isWrite: isWrite, late: late) {
       [self] outcome, reply in
       let result = outcome == .done ? StepResult(decoding: reply.rawSpan) ?? .malformed : nil
       if let result, result.status == .moved { host?.refreshTable(keeping: result.keys) }
@@ -217,7 +248,7 @@ package final class TransactionCoordinator {
 
   /// Submits a write whose loss ``TransactionRecovery`` would repair.
   func send(_ step: TransactionStep, _ record: some BinaryRecord, to shard: Int) {
-    host?.submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
+    submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
   }
 
   /// Sends a decision to its participants, and has the home forget it if all have applied it.
@@ -226,12 +257,18 @@ package final class TransactionCoordinator {
     var commits: [LogEntryID] = []
     for writeBack in decision.writeBacks {
       let shard = writeBack.shard
-      send(.commit, Commit(id: id, decidedAt: decision.slot, writeBack: writeBack), to: Int(shard))
-      { [self] _, result in
-        guard let result, result.status == .ok else { return }
-        commits.append(LogEntryID(shard: shard, slot: result.slot))
+      commit(Commit(id: id, decidedAt: decision.slot, writeBack: writeBack)) { [self] slot in
+        commits.append(LogEntryID(shard: shard, slot: slot))
         if commits.count == count { forget(id, after: commits, home: home) }
       }
+    }
+  }
+
+  /// Has a participant apply a decision. `done` gets the log slot by which it has.
+  func commit(_ step: Commit, _ done: @escaping (UInt64) -> Void) {
+    send(.commit, step, to: Int(step.writeBack.shard)) { [self] _, result in
+      if result?.status == .unfinished { commit(step, done) }
+      if let result, result.status == .ok { done(result.slot) }
     }
   }
 

@@ -160,6 +160,8 @@ struct TransactionPlan {
       return largest.key
     }
     let keys = commands[0].keys
+    // As a loan, a large value is found before it is copied.
+    if scripts.isEmpty, commands[0].copiesValue { return owner(keys[1]) }
     let source = keys.indices.first {
       commands[0].loan(of: keys[$0], ordinal: $0).extent != .presence
     }
@@ -213,13 +215,7 @@ struct TransactionPlan {
       return layout.append(.single, version, shares: [index])
     }
     isDivided = true
-    var groups = zip(shards, unpacked.positions).map { (shard: $0, positions: [$1]) }
-    // Streams reply in the order of their keys, so each is a part.
-    if division.join != .streams {
-      groups = Dictionary(grouping: groups, by: \.shard).map { ($0, $1.flatMap(\.positions)) }
-        .sorted { $0.shard < $1.shard }
-    }
-    let added = groups.map {
+    let added = division.groups(shards, unpacked.positions).map {
       add(unpacked.packed(division.words($0.positions)), command, to: $0.shard)
     }
     let shares = division.join == .gather ? shards.map { indices[$0] } : added

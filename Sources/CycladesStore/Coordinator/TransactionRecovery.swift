@@ -8,11 +8,18 @@ package final class TransactionRecovery {
   package static let interval = Duration.milliseconds(intervalMilliseconds)
   private static let intervalMilliseconds: UInt32 = 200
   private static let decisionTimeout: UInt32 = 1000
+  private static let uploadTimeout: UInt32 = 5000
 
   private let coordinator: TransactionCoordinator
   /// By shard, for how many milliseconds each transaction has been open. They are counted in calls of
   /// `check`, which do not happen while the reactor is stalled.
-  private var ages: [Int: [TransactionID: UInt32]] = [:]
+  private var ages: [Int: [Subject: UInt32]] = [:]
+
+  /// Each step of an interactive transaction begins a new wait.
+  private struct Subject: Hashable {
+    let id: TransactionID
+    let stepCount: UInt64?
+  }
 
   package init(_ coordinator: TransactionCoordinator) { self.coordinator = coordinator }
 
@@ -21,7 +28,9 @@ package final class TransactionRecovery {
     let before = ages
     ages = [:]
     for (number, store) in shards where store.openTransactionCount > 0 {
+      let workspaces = store.participant.workspaces.all
       func isOverdue(_ id: TransactionID, _ timeout: UInt32) -> Bool {
+        let id = Subject(id: id, stepCount: workspaces[id]?.stepCount)
         let age = before[number]?[id].map { $0 + Self.intervalMilliseconds } ?? 0
         if age < timeout { ages[number, default: [:]][id] = age }
         return age >= timeout
@@ -32,8 +41,16 @@ package final class TransactionRecovery {
         resolve(prepared.attempt, of: number, at: Int(prepared.home))
       }
       for (id, decision) in state.decisions.sorted(by: { $0.key < $1.key })
-      where isOverdue(id, Self.decisionTimeout) {
+      where isOverdue(
+        id,
+        Self.decisionTimeout
+          + UInt32(decision.writeBacks.reduce(0) { $0 + $1.commands.count } / 25_000))
+      {
         coordinator.commit(decision, home: number)
+      }
+      for id in workspaces.keys.sorted()
+      where state.prepared[id] == nil && isOverdue(id, Self.uploadTimeout) {
+        coordinator.send(.release, Release(id: id, ticket: Ticket(id: id)), to: number)
       }
     }
   }
@@ -47,8 +64,9 @@ package final class TransactionRecovery {
       guard let result, result.status != .failed else { return }
       coordinator.counters.recovered += 1
       if let writeBack = result.writeBacks.first(where: { $0.shard == shard }) {
-        coordinator.send(
-          .commit, Commit(id: attempt.id, decidedAt: result.slot, writeBack: writeBack), to: shard)
+        coordinator.commit(Commit(id: attempt.id, decidedAt: result.slot, writeBack: writeBack)) {
+          _ in
+        }
       } else {
         coordinator.send(.release, release, to: shard)
       }

@@ -7,6 +7,14 @@ extension UnpackedCommand {
     let join: ReplyLayout.Join
     /// The arguments of a part, given the positions of its keys.
     let words: ([Int]) -> [[UInt8]]
+
+    /// The positions of each part's keys, given the shard and the position of each key.
+    func groups(_ shards: [Int], _ positions: [Int]) -> [(shard: Int, positions: [Int])] {
+      // Streams reply in the order of their keys, so each is a part.
+      if join == .streams { return zip(shards, positions).map { ($0, [$1]) } }
+      return Dictionary(grouping: zip(shards, positions), by: \.0).map { ($0, $1.map(\.1)) }.sorted
+      { $0.shard < $1.shard }
+    }
   }
 
   /// `nil` if it must see all its keys at once.
@@ -53,6 +61,71 @@ extension UnpackedCommand {
       (0..<KeyName.databaseCount).contains(database)
     else { return keys }
     return keys + [KeyName.kept(KeyName.own(words[0]), in: database)]
+  }
+
+  /// Whether it gives its second key the value of its first, without looking into it.
+  var copiesValue: Bool { ["rename", "renamenx", "copy"].contains(command?.name) }
+
+  /// The pop and the push that a valid LMOVE or RPOPLPUSH consists of.
+  var listSides: (pop: String, push: String)? {
+    if command?.name == "rpoplpush" { return ("rpop", "lpush") }
+    guard command?.name == "lmove" else { return nil }
+    let sides = (2...3).compactMap { has("LEFT", at: $0) ? "l" : has("RIGHT", at: $0) ? "r" : nil }
+    return sides.count == 2 ? (sides[0] + "pop", sides[1] + "push") : nil
+  }
+
+  func narrowed(to key: [UInt8]) -> [UInt8]? {
+    guard let own = positions.first(where: { words[$0] == key }), let first = positions.first,
+      let last = positions.last,
+      command?.name != "blmove", command?.name != "brpoplpush"
+    else { return nil }
+    if command?.group == .stream { return division(isAlone: true).map { packed($0.words([own])) } }
+    var head = Array(words[..<first])
+    if command?.keys?.count != nil { head[first - 1] = Array("1".utf8) }
+    return packed(head + [key] + words[(last + 1)...])
+  }
+
+  /// The COUNT of a SCAN.
+  var scanCount: Int {
+    stride(from: 1, to: words.count, by: 2).reversed().first { has("COUNT", at: $0) }.flatMap {
+      integer(at: $0 + 1)
+    } ?? 10
+  }
+
+  /// This SCAN from another cursor, and perhaps with another COUNT, for the shard that it goes to.
+  func scan(from cursor: UInt64, count: Int? = nil, _ table: SlotTable) -> (
+    shard: Int, packed: [UInt8]
+  ) {
+    let shard = table.shard(of: KeySlot(clamping: ScanCursor(rawValue: cursor).slot))
+    let end =
+      table.successor(of: shard).map {
+        ScanCursor(slots: table.slots(of: $0), position: 0).rawValue
+      } ?? 0
+    let tail = (count.map { ["COUNT", "\($0)"] } ?? []) + ["\(end)"]
+    return (
+      shard,
+      packed([Array("\(cursor)".utf8)] + words.dropFirst().dropLast() + tail.map { Array($0.utf8) })
+    )
+  }
+
+  /// The least loan of each of its keys.
+  var loans: [Loan] {
+    var (loans, indices) = ([Loan](), [[UInt8]: Int]())
+    let hasKeyPatterns = hasKeyPatterns
+    for (ordinal, key) in keys.enumerated() {
+      var loan = loan(of: key, ordinal: ordinal)
+      // A pattern may name the destination.
+      if hasKeyPatterns { loan.extent = .whole }
+      if let index = indices[key] {
+        if loans[index] != loan {
+          loans[index] = Loan(key: key, isWritable: loans[index].isWritable || loan.isWritable)
+        }
+      } else {
+        indices[key] = loans.count
+        loans.append(loan)
+      }
+    }
+    return loans
   }
 
   /// The least loan of one of its keys, if no other command uses that key.

@@ -5,8 +5,8 @@ internal import CycladesStateMachine
 /// It reads all shards, and then asks each whether one of the keys has changed or is locked. If not, all
 /// values were current between the two rounds. Otherwise the caller reads again under shared locks.
 ///
-/// DBSIZE, KEYS and RANDOMKEY take only the first round. They see every acknowledged write, but may see
-/// part of a concurrent one.
+/// DBSIZE and KEYS are valid if no shard has applied anything between the rounds. Otherwise they are
+/// read again while all shards are locked against writes, but still outside the log.
 final class ValidatedRead {
   /// Gets `nil` if it cannot answer, and otherwise whether the reply to each command may be stale.
   typealias Completion = (TransactionResult?, _ stale: [Bool]) -> Void
@@ -16,6 +16,7 @@ final class ValidatedRead {
   private let done: Completion
   /// By shard, the log slot at which it first had locks.
   private var horizons: [Int: UInt64] = [:]
+  private var isUnderCut = false
 
   init(_ program: TransactionProgram, _ retries: Retries, _ done: @escaping Completion) {
     (self.program, self.retries, self.done) = (program, retries, done)
@@ -38,15 +39,45 @@ final class ValidatedRead {
       }
       let reply = TransactionResult.executed(
         plan.layout.reply(program.form, results.map(\.replies)))
-      if program.form == .command && plan.uses.isEmpty || coordinator.plantedBug == .unvalidatedRead
-      {
+      if coordinator.plantedBug == .unvalidatedRead {
         return done(reply, program.commands.map { _ in false })
+      }
+      if program.form == .command, plan.uses.isEmpty {
+        return validateKeyspace(plan, results, reply)
       }
       ask(
         plan, zip(plan.parts, results).map { ShareRead(share: $0.share, unchangedSince: $1.slot) }
       ) { [self] in
         done(reply, plan.layout.marked($0.map(\.values)))
       }
+    }
+  }
+
+  private func validateKeyspace(
+    _ plan: TransactionPlan, _ first: [StepResult], _ reply: TransactionResult
+  ) {
+    guard plan.parts.count > 1, !isUnderCut,
+      PackedCommand.command(of: program.commands[0])?.name != "randomkey"
+    else { return done(reply, [false]) }
+    // A read with a horizon may have passed a transaction that is half applied.
+    guard horizons.isEmpty else { return readUnderCut() }
+    ask(plan, plan.parts.map { _ in ShareRead(unchangedSince: 0) }) { [self] second in
+      first.map(\.slot) == second.map(\.slot) ? done(reply, [false]) : readUnderCut()
+    }
+  }
+
+  private func readUnderCut() {
+    var result: TransactionResult?
+    retries.coordinator.withConsistentCut { [self] unlock in
+      let read = ValidatedRead(program, retries) { found, _ in
+        result = found
+        unlock()
+      }
+      read.isUnderCut = true
+      read.attempt()
+    } done: { [self] hasLasted in
+      // Locks time out during a long KEYS, which the caller then runs as a transaction.
+      done(hasLasted ? result : result == nil ? .timedOut : nil, [false])
     }
   }
 

@@ -39,7 +39,7 @@ extension Shard {
     prefetch(keys)
     var removed: Int64 = 0
     for index in 0..<keys.count {
-      if kind == .evicted, locks.blocks(Footprint.hash(keys[index]), isWrite: true) {
+      if kind == .evicted, locks.blocks(keys[index], Footprint.hash(keys[index]), isWrite: true) {
         continue
       }
       guard table.remove(keys[index]) else { continue }

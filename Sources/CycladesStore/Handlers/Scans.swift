@@ -275,11 +275,18 @@ extension Shard {
     var count = 0
     // Only a hash can have expired members.
     let fields = HashFields(entry, at: table.sums.time)
-    items.forEach(start..<end) { member, value in
+    func visit(_ member: RawSpan, _ value: RawSpan) -> Bool {
       guard !fields.isExpired(member), options.admits(member) else { return true }
       if options.omitsValues { elements.appendBulk(member) }
       count += options.omitsValues ? 1 : append(member, value, &elements)
       return true
+    }
+    if isSmall, kind == .sortedSet, clusterVersion.has(.orderedSmallCollections) {
+      items.forEachOrdered(start..<end) { member, _ in
+        visit(member, items.value(items.find(member).rank))
+      }
+    } else {
+      items.forEach(start..<end, visit)
     }
     guard options.isWithinBudget(clusterVersion, &reply) else { return }
     reply.appendArray(2)

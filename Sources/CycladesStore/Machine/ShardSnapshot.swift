@@ -30,10 +30,14 @@ extension StoreShard {
     }
     do {
       try restorer!.take(part, into: &shard, &sessions)
-      if let state = restorer!.transactionState.take() { participant.restore(state) }
     } catch {
       throw StoreError(.damagedSnapshot, "the shard's snapshot is corrupt: \(error.description)")
     }
+    guard exchange(&restorer!.workspaceRecords, with: []).allSatisfy(participant.workspaces.restore)
+    else {
+      throw StoreError(.damagedSnapshot, "the shard's snapshot has a corrupt staged value")
+    }
+    if let state = restorer!.transactionState.take() { participant.restore(state) }
   }
 }
 
@@ -49,6 +53,7 @@ final class ShardSnapshot: SnapshotSource {
   private let scripts: ScriptState
   /// What is left to write of the encoded transactions.
   private var transactions: ArraySlice<UInt8> = []
+  private var workspaces: Workspaces.Snapshot?
   private let seed: UInt64?
   private let clusterVersion: ClusterVersion
   private var sessionsWritten = 0
@@ -77,6 +82,8 @@ final class ShardSnapshot: SnapshotSource {
       open.encode(to: &encoded)
       transactions = encoded.bytes[...]
     }
+    workspaces = owner.participant.workspaces.snapshot(
+      omitsValues: owner.plantedBug == .snapshotOmitsStaged)
     seed = owner.shard.table.randomSeed
     clusterVersion = owner.clusterVersion
     head = owner.shard.table.beginSnapshot()
@@ -89,6 +96,7 @@ final class ShardSnapshot: SnapshotSource {
     guard !hasEnded else { return }
     hasEnded = true
     wasAborted = true
+    workspaces = nil
     owner.shard.table.endSnapshot()
   }
 
@@ -144,6 +152,13 @@ final class ShardSnapshot: SnapshotSource {
       part.append(SnapshotFormat.Record.transactions.rawValue)
       part.append(sized: Array(transactions.prefix(pieceBytes)))
       transactions = transactions.dropFirst(pieceBytes)
+    }
+    if isExport { workspaces = nil }
+    while part.byteCount - start < byteCountTarget,
+      let record = workspaces?.next(byteCountTarget: pieceBytes)
+    {
+      part.append(SnapshotFormat.Record.workspace.rawValue)
+      part.append(sized: record)
     }
     while sessionsWritten < sessions.count, part.byteCount - start < byteCountTarget {
       part.append(SnapshotFormat.Record.client.rawValue)

@@ -6,6 +6,8 @@ package struct WaitTurn: Hashable {
   package let waiter: UInt64
   /// Its attempts so far. The next one ends the turn.
   package let attemptCount: UInt64
+  /// See ``WaitRequest/grantedKey``.
+  package var grantedKey: UInt32?
 }
 
 // MARK: - Queued waiters
@@ -21,6 +23,7 @@ extension StoreShard {
     let watch = shard.waiters.watch
     watch.listener = signal.map { ($0, number) }
     guard signal != nil else { return }
+    shard.waiters.revokeGrants()
     _ = watch.take()
     watch.noteAll()
   }
@@ -28,6 +31,7 @@ extension StoreShard {
   /// The turns at the keys that have changed since the last call, in the order of service.
   package func takeTurns() -> [WaitTurn] {
     var waiters: [Waiter] = []
+    var offers: [Waiter.Resource: [(key: [UInt8], count: Int, turnsMax: Int)]] = [:]
     for key in shard.waiters.watch.take() {
       for (resource, queue) in shard.waiters.queues(of: key) {
         guard let count = shard.supply(of: resource, at: key) else {
@@ -36,11 +40,19 @@ extension StoreShard {
           continue
         }
         let permitted = WaitQueues.permitted(in: queue, count: count)
-        waiters += permitted.count > Self.serialTurnsMax ? permitted : permitted.prefix(1)
+        let turnsMax = permitted.count > Self.serialTurnsMax ? Int.max : 1
+        if !clusterVersion.has(.grantedTurns) {
+          waiters += permitted.prefix(turnsMax)
+        } else if count > 0 {
+          offers[resource, default: []].append((key, count, turnsMax))
+        }
       }
     }
+    for (resource, offers) in offers { waiters += shard.waiters.grant(resource, offers) }
     return waiters.sorted { $0.precedes($1) }.map {
-      WaitTurn(origin: $0.origin, waiter: $0.id, attemptCount: $0.attemptCount)
+      WaitTurn(
+        origin: $0.origin, waiter: $0.id, attemptCount: $0.attemptCount,
+        grantedKey: $0.grantedKey.map(UInt32.init))
     }
   }
 
@@ -91,10 +103,11 @@ extension StoreShard {
       let waiter = queued ?? Waiter(request, command, Arguments(packed, wrapped))
     else { return perform(packed, context, mayWrite: true, &reply) }
     shard.waiters.removePredecessors(of: request.origin)
-    shard.waiters.withheld = shard.keysWithheld(from: waiter, isQueued: queued != nil)
+    shard.waiters.withheld = shard.keysWithheld(
+      from: waiter, isQueued: queued != nil, granted: request.grantedKey)
     let start = reply.byteCount
     perform(packed, context, mayWrite: true, &reply)
-    shard.waiters.withheld = []
+    let wasWithheld = !exchange(&shard.waiters.withheld, with: []).isEmpty
     if shard.deferral == .conflict { return }
     for key in waiter.keys where shard.supply(of: waiter.resource, at: key) == 0 {
       shard.waiters.noteEmpty(key)
@@ -105,6 +118,10 @@ extension StoreShard {
     }
     guard queued != nil || shard.waiters.add(waiter, at: context.time) else { return }
     waiter.attemptCount &+= 1
+    // Other keys have passed it over for its grant, or have elements that earlier waiters leave.
+    if clusterVersion.has(.grantedTurns), waiter.grantedKey.take() != nil || wasWithheld {
+      for key in waiter.keys { shard.waiters.watch.note(key.rawSpan) }
+    }
     reply.appendArray(2)
     reply.appendInteger(Int64(clamping: waiter.ticket))
     reply.appendInteger(Int64(clamping: shard.waiters.epoch(of: request.origin)))
@@ -130,12 +147,15 @@ extension Shard {
   }
 
   /// The keys of a waiter that have elements, but not for this attempt.
-  fileprivate func keysWithheld(from waiter: Waiter, isQueued: Bool) -> Set<[UInt8]> {
+  fileprivate func keysWithheld(from waiter: Waiter, isQueued: Bool, granted: UInt32?) -> Set<
+    [UInt8]
+  > {
     if waiters.isEmpty { return [] }
+    let granted = isQueued ? granted.flatMap { waiter.keys.dropFirst(Int($0)).first } : nil
     var (permitted, withheld) = ([[UInt8]](), Set<[UInt8]>())
     for key in waiter.keys {
       guard let count = supply(of: waiter.resource, at: key), count > 0 else { continue }
-      if waiters.permits(waiter, at: key, count: count) {
+      if key == granted || waiters.permits(waiter, at: key, count: count) {
         permitted.append(key)
       } else {
         withheld.insert(key)
@@ -143,7 +163,7 @@ extension Shard {
     }
     // Redis would have served it right after the first write. XREADGROUP reads all its streams.
     if isQueued, !waiter.readsStreams {
-      let first = waiters.firstFilled(of: permitted)
+      let first = permitted.first { $0 == granted } ?? waiters.firstFilled(of: permitted)
       withheld.formUnion(permitted.filter { $0 != first })
     }
     return withheld
@@ -195,6 +215,14 @@ extension StoreShard {
 
   /// The awaited keys that have changed since the last call, in order.
   public func takeReady() -> [[UInt8]] { shard.observers.awaited.take() }
+
+  /// The elements of a key, on this replica, for the blocking commands of a group; `nil` if the stream
+  /// or the consumer group is gone.
+  package func supply(for group: Command.Group, consumers: [UInt8], at key: [UInt8]) -> Int? {
+    shard.supply(
+      of: group == .list ? .list : group == .sortedSet ? .sortedSet : .stream(group: consumers),
+      at: key)
+  }
 
   /// Whether, on this replica, a key has the wrong type for the blocking commands of a group.
   package func holdsOther(than group: Command.Group, under key: [UInt8]) -> Bool {

@@ -31,6 +31,13 @@ extension StoreShard {
     return true
   }
 
+  /// The same for a packed wrapper, which may be empty. Returns the error, if any.
+  func enterContext(packed: [UInt8]) -> [UInt8]? {
+    guard PackedCommand.decode(packed.rawSpan, into: wrapped) != nil else { return nil }
+    var error = Reply()
+    return enterContext(Arguments(packed.rawSpan, wrapped), &error) ? nil : error.bytes
+  }
+
   func leaveContext() {
     shard.scripts.context = nil
     if !shard.scripts.compiled.isEmpty { shard.scripts.compiled.removeAll(keepingCapacity: true) }

@@ -76,7 +76,17 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// The patterns of `--keep-together` that this shard has committed.
   package var keptPatterns: [[UInt8]] { shard.ownership.assignment.patterns }
 
+  package var decisionCount: Int { participant.decisionCount }
+
   package var openTransactionCount: Int { participant.openCount }
+
+  /// Says whether any of the transactions that are prepared now is still to be applied; `nil` if there
+  /// are none. Those that have stalled do not count.
+  package var pendingCommits: (() -> Bool)? {
+    let ids = participant.snapshot().activeWriters(at: logTime)
+    return ids.isEmpty
+      ? nil : { [self] in ids.contains { participant.snapshot().prepared[$0] != nil } }
+  }
 
   /// The number of keys.
   public var keyCount: Int { Int(shard.table.count) }
@@ -90,7 +100,9 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   /// cached replies. It depends only on the state, so it is the same on all replicas.
   ///
   /// - Complexity: O(1).
-  public var usedBytes: Int { Int(shard.table.sums.usedBytes) + sessions.byteCount }
+  public var usedBytes: Int {
+    Int(shard.table.sums.usedBytes) + sessions.byteCount + participant.workspaces.usedBytes
+  }
 
   /// An estimate of a snapshot's size, on the high side.
   public var snapshotByteCount: Int? { usedBytes }
@@ -151,7 +163,7 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   }
 
   /// Frees a few hundred of the keys that FLUSHALL removed.
-  package func sweep() -> Bool { shard.table.sweep() }
+  package func sweep() -> Bool { shard.table.sweep() || participant.workspaces.sweep() }
 
   /// Applies a packed command and appends its RESP reply.
   public func apply(_ command: RawSpan, _ context: ApplyContext, reply: inout Reply) {
@@ -321,6 +333,13 @@ public final class StoreShard: StateMachine, SweepingMachine, SeededMachine {
   private func refuseReply(_ reply: inout Reply) {
     refusedReplies += 1
     reply.append(.replyTooLong, clusterVersion)
+  }
+
+  /// The bytes by which the data may grow in a log entry, beyond what is staged.
+  func room(_ context: ApplyContext) -> Int {
+    let stated = context.stateBytesMax > 0 ? Int(clamping: context.stateBytesMax) : Shard.boundless
+    // The leader's limit follows its memory, which includes staged values.
+    return min(memoryBytesMax - usedBytes, stated - Int(shard.table.sums.usedBytes))
   }
 
   var isFull: Bool {

@@ -27,6 +27,12 @@ extension BinaryRecord {
     for value in values { value.encode(to: &bytes) }
   }
 
+  var encoded: [UInt8] {
+    var bytes = Reply()
+    encode(to: &bytes)
+    return bytes.bytes
+  }
+
   /// Decodes all bytes from an offset on; `nil` if they are malformed.
   init?(decoding bytes: RawSpan, at offset: Int = 0) {
     guard offset <= bytes.byteCount else { return nil }

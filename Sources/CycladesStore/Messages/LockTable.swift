@@ -20,6 +20,22 @@ struct Footprint {
 
   mutating func addWhole(isWrite: Bool) { whole = isWrite || whole == .write ? .write : .read }
 
+  /// What it locks beyond another.
+  func subtracting(_ held: Footprint) -> Footprint {
+    var known = Set(held.writes)
+    var rest = Footprint(writes: writes.filter { known.insert($0).inserted })
+    known.formUnion(held.reads)
+    rest.reads = reads.filter { known.insert($0).inserted }
+    if whole.rawValue > held.whole.rawValue { rest.whole = whole }
+    return rest
+  }
+
+  mutating func formUnion(_ other: Footprint) {
+    reads += other.reads
+    writes += other.writes
+    if other.whole != .unused { addWhole(isWrite: other.whole == .write) }
+  }
+
   func conflicts(with other: Footprint) -> Bool {
     if reads.count + writes.count > other.reads.count + other.writes.count {
       return other.conflicts(with: self)
@@ -43,10 +59,17 @@ struct LockTable {
   /// The holders of any lock.
   private var all = Holders()
 
+  /// The keys that match these are locked too, while they move for `--keep-together`.
+  var patterns: [[UInt8]] = []
+
   var isEmpty: Bool { !all.block(isWrite: true) }
 
   func blocks(_ hash: UInt64, isWrite: Bool) -> Bool {
     whole.block(isWrite: isWrite) || keys[hash]?.block(isWrite: isWrite) == true
+  }
+
+  func blocks(_ key: RawSpan, _ hash: UInt64, isWrite: Bool) -> Bool {
+    blocks(hash, isWrite: isWrite) || !patterns.isEmpty && KeySlot.isKept(key, by: patterns)
   }
 
   func blocksWhole(isWrite: Bool) -> Bool { all.block(isWrite: isWrite) }

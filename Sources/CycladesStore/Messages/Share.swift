@@ -33,7 +33,7 @@ struct Share {
 }
 
 /// A key whose value goes to the home shard, because a command there combines it with other keys.
-struct Loan {
+struct Loan: Hashable {
   /// How much of the value the command needs. A pop from a long queue lends only its end.
   enum Extent: UInt8, BinaryRecord {
     case whole
@@ -51,6 +51,7 @@ struct Loan {
   var member: [UInt8] = []
 
   /// The limit on the values that one transaction lends, and on those that it writes back.
+  /// From cluster version 6, a transaction with more is interactive.
   static let bytesMax = 32 << 20
   static let tooLarge = Array(
     ("-ERR the command would move more than 32 MiB between shards; give its keys the same {tag}, "

@@ -32,4 +32,23 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case cutsAtLeaves
   /// A merge takes a shard with few sessions for one that has never evicted any.
   case forgetsEvictions
+  /// A trial gives up the locks of the earlier ones.
+  case trialDropsLocks
+  /// A trial omits the earlier writes that its calls depend on.
+  case trialOmitsWrites
+  /// An interactive transaction commits although a participant has aborted it.
+  case concludesAborted
+  /// A large value is fetched as it was before the transaction changed it.
+  case fetchesStaleValue
+  /// A transfer goes on after one of its pieces was not staged.
+  case ignoresLostPiece
+  /// Snapshots omit staged values.
+  case snapshotOmitsStaged
+  /// An upload is applied without its last piece.
+  case truncatesUpload
+  /// Keys stay writable while they move for `--keep-together`.
+  case patternsUnlocked
+
+  /// Those of interactive transactions, which have a simulation of their own.
+  package static let interactive = allCases.drop { $0 != .trialDropsLocks }
 }

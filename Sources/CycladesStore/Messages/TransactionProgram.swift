@@ -41,6 +41,14 @@ struct UnpackedCommand {
     return given.rawSpan.equals(word)
   }
 
+  /// Whether it is a SORT whose patterns name further keys.
+  var hasKeyPatterns: Bool {
+    command?.name.hasPrefix("sort") == true
+      && words.indices.dropLast().contains {
+        (has("BY", at: $0) || has("GET", at: $0)) && words[$0 + 1].contains(UInt8(ascii: "*"))
+      }
+  }
+
   func integer(at index: Int) -> Int? {
     guard let given = words.dropFirst(index).first else { return nil }
     return given.rawSpan.integer.map(Int.init)
@@ -61,6 +69,15 @@ struct TransactionProgram {
   /// Whether it was an attempt of a queued waiter.
   var isQueuedAttempt = false
   var reassignment: Reassignment?
+
+  var hasScripts: Bool {
+    commands.contains { PackedCommand.command(of: $0)?.flags.contains(.script) == true }
+  }
+
+  var byteCount: Int { commands.reduce(0) { $0 + $1.count } }
+
+  /// For how many milliseconds participants wait for the coordinator at first. Large steps take longer.
+  var lockTimeout: Int { 1000 + byteCount / 25_000 }
 
   /// Whether a ``ValidatedRead`` can answer it, unless it needs loans.
   var isPlainRead: Bool {

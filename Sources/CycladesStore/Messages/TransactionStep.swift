@@ -41,6 +41,10 @@ enum TransactionStep: UInt8 {
   case forget, retry, read
   /// Not part of a transaction: asks whether the shard could be merged; see `ShardMeter`.
   case measure
+  /// From cluster version 6.
+  case trial, fetch, stage, conclude, upload
+
+  var isRead: Bool { self == .read || self == .measure || self == .fetch }
 
   static let code: UInt16 = 312
   static let headerBytes = 3
@@ -171,6 +175,13 @@ struct StepResult {
     case undone
     /// A command uses `keys` that are not among its arguments.
     case needsKeys
+    /// Loans would not do: a value is large, or a script uses undeclared keys of other shards. Of a vote,
+    /// `number` is the size of the loans.
+    case needsCalls
+    /// Younger transactions have a key, so this one may keep its locks and try again.
+    case waiting
+    /// A commit has done a part of its work, and must be sent again.
+    case unfinished
   }
 
   var status = Status.ok

@@ -30,6 +30,8 @@ public struct RequestLimits: Sendable {
 public struct ProtocolViolation: Error, Hashable, Sendable, CustomStringConvertible {
   /// Redis' text, such as "Protocol error: invalid bulk length".
   public let description: String
+  /// Whether an argument is longer than ``RequestLimits/bulkBytesMax``.
+  package var isOversized = false
 }
 
 /// How far an incomplete request has been parsed; see ``RequestParser/parse(_:from:)``.
@@ -130,6 +132,6 @@ public final class RequestParser {
       text.unicodeScalars.append(byte == 13 || byte == 10 ? " " : Unicode.Scalar(byte))
       text += "'"
     }
-    return ProtocolViolation(description: text)
+    return ProtocolViolation(description: text, isOversized: request.is_oversized)
   }
 }

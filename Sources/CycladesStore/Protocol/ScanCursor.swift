@@ -53,7 +53,7 @@ struct ScanCursor {
       rawValue: (UInt64(slot) << Self.sizeBits | UInt64(generation & 15)) << Self.positionBits)
   }
 
-  private init(rawValue: UInt64) { self.rawValue = rawValue }
+  init(rawValue: UInt64) { self.rawValue = rawValue }
 
   /// Whether the cursor was made for the first half of these slots, or less.
   func isOfLowerPart(of slots: Range<Int>) -> Bool {

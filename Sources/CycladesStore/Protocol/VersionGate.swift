@@ -62,6 +62,14 @@ package enum VersionGate {
   case trackedEvictions
   /// An export names the slots that its shard must own.
   case verifiedExportSlots
+  /// Calls go to the shards of their keys, and large values and commands travel in pieces.
+  case interactiveTransactions
+  /// Small hashes keep the order of insertion, and small sorted sets scan by score.
+  case orderedSmallCollections
+  /// The turn of a blocked client names its key.
+  case grantedTurns
+  /// An element of a collection may be as large as a string.
+  case largeElements
 
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
@@ -72,7 +80,9 @@ package enum VersionGate {
       .v3
     case .storedScripts: .v4
     case .transactions, .assignedSlots, .anchoredSessions, .automaticShards, .largeClusters: .v5
-    case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots: .v6
+    case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots, .interactiveTransactions,
+      .orderedSmallCollections, .grantedTurns, .largeElements:
+      .v6
     }
   }
 }

@@ -24,6 +24,7 @@ internal import CycladesStateMachine
 ///  place  |14 | `SlotAssignment` |
 ///  locks  |15 | u32 piece bytes | piece |                    of the `TransactionState`
 ///  evicted|16 | u64 highest evicted session |
+///  staged |17 | u32 piece bytes | piece |                    see `Workspaces`
 /// ```
 ///
 /// Little-endian. The head comes first, and once; nothing follows the end. The key count and the
@@ -47,7 +48,7 @@ internal import CycladesStateMachine
 /// - `stored` follows it if the shard stores scripts (cluster version 4), except in those copies.
 /// - `place` and `locks` are of cluster version 5. Those copies have no `locks`, and `place` only with
 ///   patterns of `--keep-together`.
-/// - `evicted` is of cluster version 6, and not in those copies.
+/// - `evicted` and `staged` are of cluster version 6, and not in those copies.
 /// - Format 1 had no sessions and format 2 no watched keys. Only builds before the first release
 ///   wrote them.
 enum SnapshotFormat {
@@ -57,7 +58,7 @@ enum SnapshotFormat {
 
   enum Record: UInt8 {
     case head, key, more, end, client, slots, watched, seed, rounds, rules, waiters, fieldTTLs,
-      scripts, storedScripts, assignment, transactions, evicted
+      scripts, storedScripts, assignment, transactions, evicted, workspace
   }
 }
 

@@ -13,6 +13,8 @@ struct SnapshotRestorer {
   private var transactions: [UInt8] = []
   /// Set at the end, for the shard's participant to take.
   var transactionState: TransactionState?
+  /// Those of the last part, also for the participant.
+  var workspaceRecords: [[UInt8]] = []
 
   mutating func take(
     _ part: RawSpan, into shard: inout Shard, _ sessions: inout ClientSessions
@@ -51,6 +53,8 @@ struct SnapshotRestorer {
         shard.ownership.assignment = try SlotAssignment(from: &reader)
       case .transactions:
         transactions += try reader.sizedBytes()
+      case .workspace:
+        workspaceRecords.append(try reader.sizedBytes())
       case .rules:
         shard.clusterVersion = ClusterVersion(rawValue: try reader.integer())
       case .scripts:

@@ -13,7 +13,7 @@ struct ValueKind: Equatable {
   static let stream = ValueKind(rawValue: 0x85)
 
   /// Set once a value has outgrown Redis' compact encodings; see OBJECT ENCODING.
-  static let largeBit: UInt8 = 0x40
+  static let largeBit = UInt8(CYC_KIND_LARGE)
 
   /// The kind, whatever its size.
   init(stored: UInt8) { rawValue = stored & ~Self.largeBit }
@@ -57,7 +57,8 @@ struct ValueKind: Equatable {
 /// A read-only view of a collection in the table.
 ///
 /// Hashes, sets and sorted sets are ordered by the hashes of their members, which is the same on
-/// all replicas. Lists keep their own order. The members of a stream are its ``StreamKey``s, in
+/// all replicas. Lists keep their own order, and from cluster version 6 small hashes.
+/// The members of a stream are its ``StreamKey``s, in
 /// byte order.
 @safe struct Collection: ~Escapable {
   private let trees: UnsafePointer<cyc_tree>
@@ -252,6 +253,29 @@ extension Collection {
     }
   }
 
+  private var isSmallHash: Bool { unsafe cyc_table_open_kind(table) == ValueKind.hash.rawValue }
+
+  /// As `put`, for a hash, which may outgrow its compact encoding by that.
+  ///
+  /// - Parameter keepsOrder: whether a new field of a small hash goes last.
+  func putField(_ field: RawSpan, _ value: RawSpan, keepsOrder: Bool) -> Bool {
+    guard isSmallHash else { return put(field, value) }
+    defer {
+      if max(field.byteCount, value.byteCount) > CompactLimits.itemBytes
+        || count > CompactLimits.fields
+      {
+        markLarge()
+      }
+    }
+    guard keepsOrder else { return put(field, value) }
+    return unsafe field.withTreeBytes { bytes, length in
+      unsafe value.withTreeBytes { value, valueLength in
+        var key = unsafe cyc_tree_member_key(bytes, length)
+        return unsafe cyc_tree_put_last(trees, &key, value, valueLength, cyc_table_garbage(table))
+      }
+    }
+  }
+
   /// Inserts a member whose value is a number, as `score(of:)` reads it.
   func put(_ member: RawSpan, _ number: Double) -> Bool {
     unsafe withUnsafeBytes(of: number.bitPattern.littleEndian) {
@@ -385,20 +409,13 @@ extension Collection {
     let before = unsafe trees.pointee.count
     var items: UInt32 = 0
     let isSound = unsafe run.withTreeBytes { bytes, length in
-      unsafe cyc_tree_append_run(trees, bytes, length, &items)
+      unsafe isSmallHash
+        ? cyc_tree_append_listed(trees, bytes, length, &items)
+        : cyc_tree_append_run(trees, bytes, length, &items)
     }
     guard isSound else { return nil }
-    guard isScored else { return Int(items) }
-    for rank in before..<before + UInt64(items) {
-      let item = unsafe cyc_tree_at(trees, rank)
-      guard unsafe item.value_length == 8 else { return nil }
-      let score = scoreAt(rank)
-      guard !score.isNaN else { return nil }
-      var key = unsafe cyc_tree_score_key(score, item.key + 4, item.key_length - 4)
-      let place = unsafe cyc_tree_find(trees + 1, &key)
-      unsafe cyc_tree_insert(trees + 1, place.rank, &key, nil, 0)
-    }
-    return Int(items)
+    return unsafe !isScored || cyc_tree_index_scores(trees, before, cyc_table_garbage(table))
+      ? Int(items) : nil
   }
 }
 

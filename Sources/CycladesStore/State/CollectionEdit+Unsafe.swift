@@ -7,9 +7,15 @@ internal import CCycladesTable
 extension CollectionEdit {
   /// Trims a list to a range of ranks.
   func keep(_ ranks: Range<Int>) {
-    if isMost(count - ranks.count) { return rebuild(keeping: CollectionOfOne(ranks)) }
-    while count > ranks.upperBound { remove(at: count - 1) }
-    for _ in 0..<ranks.lowerBound { remove(at: 0) }
+    remove(range: ranks.upperBound..<count)
+    remove(range: 0..<ranks.lowerBound)
+  }
+
+  /// Removes consecutive items of a list or a stream.
+  func remove(range: Range<Int>) {
+    if range.count == 1 { return remove(at: range.lowerBound) }
+    unsafe cyc_tree_remove_range(
+      trees, UInt64(range.lowerBound), UInt64(range.upperBound), cyc_table_garbage(table))
   }
 
   /// Removes the items of a list, hash or set at some ranks, which are in ascending order.
@@ -30,17 +36,13 @@ extension CollectionEdit {
 
   /// Removes a range of ranks in score order.
   func removeOrdered(at ranks: Range<Int>) {
-    guard isMost(ranks.count) else {
+    // One pass over all members is faster than a lookup for each twentieth.
+    guard ranks.count > 16, ranks.count > count / 20 else {
       for rank in ranks.reversed() { removeOrdered(at: rank) }
       return
     }
-    let kept = [0..<ranks.lowerBound, ranks.upperBound..<count]
-    unsafe cyc_tree_drop(trees, cyc_table_garbage(table))
-    unsafe take(kept, of: trees + 1) { item in
-      let member = unsafe RawSpan(
-        _unsafeStart: item.key + 8, byteCount: Int(item.key_length) - 8)
-      _ = unsafe setScore(member, cyc_tree_score_of(item.key))
-    }
+    unsafe cyc_tree_remove_scores(
+      trees, UInt64(ranks.lowerBound), UInt64(ranks.upperBound), cyc_table_garbage(table))
   }
 
   /// Whether removing so many items makes it cheaper to rebuild the tree.

@@ -14,6 +14,20 @@ final class CommandScope {
   /// Undeclared keys that are in other shards, or may be.
   var missing: [[UInt8]] = []
   var hasMetLock = false
+  /// Set while a coordinator runs a script, on a shard without keys.
+  var router: (any CallRouter)?
+}
+
+/// Takes the calls of a script to the shards of their keys.
+protocol CallRouter: AnyObject {
+  /// Whether some reply was a guess, so that this run only finds calls to try.
+  var isGuessing: Bool { get }
+  /// The reply to a packed command; `nil` ends the run.
+  func reply(to packed: [UInt8]) -> [UInt8]?
+  /// The same for a command that has no handler, given all its words.
+  func reply(toBuiltIn command: Command, _ words: [[UInt8]], _ version: RESPVersion) -> [UInt8]?
+  /// The time at which the transaction's scripts begin, in microseconds.
+  func startTime() -> UInt64
 }
 
 extension Shard {
@@ -47,7 +61,7 @@ extension Shard {
     if locks.isEmpty { return false }
     let hash = Footprint.hash(key)
     scope.footprint?.add(hash, isWrite: isWrite)
-    guard locks.blocks(hash, isWrite: isWrite) else { return false }
+    guard locks.blocks(key, hash, isWrite: isWrite) else { return false }
     scope.hasMetLock = true
     return true
   }

@@ -199,6 +199,12 @@ internal import CCycladesTable
     return true
   }
 
+  /// Takes a key from another table, if it is there.
+  mutating func move(_ key: RawSpan, from other: inout Table) {
+    let source = unsafe other.raw
+    _ = unsafe key.withBytes { unsafe cyc_table_move_from(raw, source, $0, $1) }
+  }
+
   mutating func setDeadline(_ key: RawSpan, _ deadline: UInt64?) {
     if !watched.isEmpty, self.deadline(of: key) != deadline { watched.note(key) }
     _ = unsafe key.withBytes { unsafe cyc_table_set_deadline(raw, $0, $1, deadline ?? Self.none) }
@@ -354,6 +360,9 @@ internal import CCycladesTable
 
   /// Begins a snapshot; the sums are those of the table at this moment.
   mutating func beginSnapshot() -> Sums { unsafe Sums(cyc_table_snapshot_begin(raw)) }
+
+  /// Makes the snapshot that has just begun give the fields of small hashes in the order of large ones.
+  mutating func sortSnapshot() { unsafe cyc_table_snapshot_sort(raw) }
 
   mutating func endSnapshot() { unsafe cyc_table_snapshot_end(raw) }
 

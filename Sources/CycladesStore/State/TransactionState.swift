@@ -14,6 +14,8 @@ struct PreparedTransaction {
   /// The sized commands that wrote in the trial run.
   var redo: [UInt8] = []
   var reassignment: Reassignment?
+  /// Whether it is interactive, and so may still read and write its keys. Its workspace records that.
+  var isInteractive = false
 }
 
 /// The home's record of a committed transaction, until all participants have applied it.
@@ -88,15 +90,32 @@ struct TransactionState {
     prepared.values.contains { $0.slot <= slot && $0.footprint.isWrite }
   }
 
+  func activeWriters(at time: UInt64) -> [TransactionID] {
+    prepared.values.filter { $0.footprint.isWrite && time <= $0.preparedAt + Self.stallAge }.map(
+      \.attempt.id)
+  }
+
   /// Whether a key that a commit still needs has expired by `time`.
   func holdsExpiredKey(at time: UInt64) -> Bool {
-    !prepared.isEmpty && prepared.values.contains { $0.validUntil <= time && $0.footprint.isWrite }
+    !prepared.isEmpty
+      && prepared.values.contains {
+        $0.validUntil <= time && ($0.footprint.isWrite || $0.isInteractive)
+      }
   }
 
   // MARK: - Claims
 
   func isClaimed(_ footprint: Footprint, before ticket: Ticket) -> Bool {
     claims.contains { $0.ticket < ticket && $0.footprint.conflicts(with: footprint) }
+  }
+
+  /// Whether an interactive transaction may wait for some keys without giving up its locks. It waits
+  /// only for younger ones, and for those that never wait, so there is no deadlock (wait-die).
+  func mayWait(for footprint: Footprint, _ ticket: Ticket) -> Bool {
+    !isClaimed(footprint, before: ticket)
+      && !prepared.values.contains {
+        $0.isInteractive && $0.attempt.ticket < ticket && $0.footprint.conflicts(with: footprint)
+      }
   }
 
   /// Records that a transaction waits for keys, unless their holder is stalled.

@@ -142,6 +142,50 @@ struct WaitQueues {
     return count > 0 && satisfied.isEmpty ? queue.prefix(1) : satisfied
   }
 
+  /// Gives the elements of some keys to the longest waiters, each of which takes from one key. So
+  /// waiters on the same keys are served in parallel.
+  ///
+  /// - Parameter offers: for each key, the number of elements and the most waiters to serve.
+  /// - Returns: the waiters that have a grant for one of those keys.
+  func grant(_ resource: Waiter.Resource, _ offers: [(key: [UInt8], count: Int, turnsMax: Int)])
+    -> [Waiter]
+  {
+    var open = offers.map {
+      (
+        key: $0.key, left: $0.count, turnsLeft: $0.turnsMax, isFirst: true,
+        queue: (lines[$0.key]?.queues[resource] ?? [])[...]
+      )
+    }
+    var granted: [Waiter] = []
+    while let waiter = open.compactMap(\.queue.first).min(by: { $0.precedes($1) }) {
+      let own = open.indices.filter { open[$0].queue.first === waiter }
+      for index in own { open[index].queue.removeFirst() }
+      if waiter.grantedKey == nil {
+        let enough = Set(
+          own.filter { open[$0].isFirst || open[$0].left >= waiter.demand }.map { open[$0].key })
+        waiter.grantedKey = firstFilled(of: waiter.keys.filter(enough.contains)).flatMap(
+          waiter.keys.firstIndex)
+      }
+      if let key = waiter.grantedKey,
+        let index = own.first(where: { open[$0].key == waiter.keys[key] })
+      {
+        granted.append(waiter)
+        open[index].left -= waiter.demand
+        open[index].turnsLeft -= 1
+        open[index].isFirst = false
+      }
+      // Nobody overtakes a waiter for whom too little is left.
+      for index in own where waiter.grantedKey == nil { open[index].left = 0 }
+      open.removeAll { $0.left <= 0 || $0.turnsLeft == 0 }
+    }
+    return granted
+  }
+
+  /// Forgets the grants of an earlier term as leader.
+  func revokeGrants() {
+    for waiter in origins.values.lazy.flatMap(\.waiters.values) { waiter.grantedKey = nil }
+  }
+
   // MARK: - The order of keys
 
   mutating func beginCommand() {

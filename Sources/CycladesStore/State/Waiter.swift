@@ -20,6 +20,8 @@ final class Waiter {
   /// Its place in the order of arrival. A newcomer comes after all others.
   var ticket = UInt64.max
   var attemptCount: UInt64 = 0
+  /// The index of the key that the leader has reserved for its next attempt. It is not replicated.
+  var grantedKey: Int?
 
   /// The estimated memory for a waiter, and for each of its keys.
   private static let overhead = 128

@@ -31,7 +31,7 @@ extension NodesCommand {
         --spare-shards in 'cyclades serve --help'.
 
         --cancel aborts a split until the new shard owns the slots. With more than one shard, \
-        scripts must declare their keys, or those must match --keep-together.
+        scripts on keys of both halves are slower, unless those match --keep-together.
         """)
     @Argument(help: "The shard's ID, as shown by 'cyclades status'.") var shard: UInt32
     @Flag(

@@ -60,7 +60,7 @@ package struct ClusterCommand: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "The largest value a client may send, such as 64MB. (default: 16MB)", valueName: "size"))
+      "The largest value a client may send, such as 64MB. (default: 512MB)", valueName: "size"))
   var maxValue: String?
 
   @Option(

@@ -178,7 +178,8 @@ extension ServerTests {
         "CLUSTER SLOT-STATS SLOTSRANGE 7 7": #"[[:7, ["key-count", :0]]]"#,
         "CLUSTER SLOT-STATS SLOTSRANGE 2 1": "-ERR Start slot", "CONFIG REWRITE": "-ERR The server",
         "CONFIG SET timeout 5 loglevel loud": failed, "CONFIG GET timeout": #"["timeout", "0"]"#,
-        "CONFIG SET maxmemory-samples 3": failed, "CONFIG SET tcp-keepalive 60": "+OK",
+        "CONFIG SET appendonly no": failed, "CONFIG SET hz x": failed, "CONFIG SET hz 50": "+OK",
+        "CONFIG GET hz": #"["hz", "50"]"#, "CONFIG SET tcp-keepalive 60": "+OK",
         "CONFIG SET slowlog-log-slower-than 0": "+OK", "SLOWLOG RESET": "+OK", "GET k": "null",
         "SLOWLOG LEN": ":2",
       ]

@@ -72,7 +72,8 @@ extension ServerTests {
       #expect(try client.ask("GET", "a") == .bulk(value))
       try client.send(["SET", "a", value + "v"])
       #expect(
-        try client.read().text == "ERR Protocol error: invalid bulk length")
+        try client.read().text
+          == "ERR Protocol error: invalid bulk length: above --max-value (proto-max-bulk-len)")
       #expect(client.isClosed())
       #expect(try server.client().ask("GET", "a") == .bulk(value))
     }

@@ -155,7 +155,7 @@ extension ServerTests {
 
     @Test("a value that is too large is not done, and what is sent behind it is")
     func tooLarge() async throws {
-      try await withCluster(shards: 1) { cluster in
+      try await withCluster(shards: 1, valueBytes: 16 << 20) { cluster in
         let client = try await connect(cluster)
         try await client.set("n", 0)
         let large = StoreCommand("SET", "large", [UInt8](repeating: 1, count: 17 << 20))

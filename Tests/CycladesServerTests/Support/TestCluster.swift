@@ -14,6 +14,7 @@ import Logging
 func withCluster(
   timeout: Duration = .seconds(10), reactors: [NodeID: Int] = [:], shards: Int = 16,
   leadsNearClients: Bool = false, logBytes: Int? = nil, versions: [ClusterVersion] = [],
+  valueBytes: Int? = nil,
   _ body: (TestCluster) async throws -> Void
 ) async throws {
   let cluster = try TestCluster(
@@ -22,6 +23,9 @@ func withCluster(
   cluster.logBytes = logBytes
   for (node, version) in zip(TestCluster.nodes, versions) {
     cluster.adjust[node] = { $0.supportedVersion = version }
+  }
+  if let valueBytes {
+    for node in TestCluster.nodes { cluster.adjust[node] = { $0.maximumValueBytes = valueBytes } }
   }
   do {
     try await cluster.start()

@@ -96,8 +96,8 @@ struct MembershipOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      Keep the keys that match a glob pattern in one shard, for scripts that use keys which they do \
-      not declare. Repeatable. The cluster remembers every pattern.
+      Keep the keys that match a glob pattern in one shard, which makes scripts on them faster. \
+      Repeatable. The cluster remembers every pattern.
       """, valueName: "pattern"))
   var keepTogether: [String] = []
 
@@ -197,7 +197,7 @@ struct MemoryOptions: ParsableArguments {
     help: ArgumentHelp(
       """
       The largest value a client may send, up to 512MB. A larger one is refused and its connection \
-      is closed. (default: 16MB)
+      is closed. (default: 512MB)
       """, valueName: "size"))
   var maxValue: String?
 }

@@ -44,6 +44,12 @@ final class BlockedPop {
   /// Whether it waits in its shard's replicated queues (``QueuedPops``), instead of watching this
   /// node's replica (``BlockedPops``).
   var isQueued = false
+  /// Whether it takes from keys of several shards, and so waits in ``SpreadPops``.
+  var isSpread: Bool { pending.destination == .severalShards && command.name != "xread" }
+  /// The consumer group of an XREADGROUP that reads only new entries.
+  var consumerGroup: [UInt8]?
+  /// What its latest turn has granted.
+  var grantedKey: UInt32?
   /// Its place in the order of arrival over all nodes; 0 until a shard has assigned one.
   var ticket: UInt64 = 0
   /// The epoch in which it joined its shard's queues; `nil` while it is not in them.

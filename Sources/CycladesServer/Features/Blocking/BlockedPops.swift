@@ -5,8 +5,8 @@ import CycladesTransport
 /// The blocked commands of a reactor's clients that watch this node's replicas, in FIFO queues by
 /// key.
 ///
-/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: those
-/// with keys of several shards, and all below cluster version 3 or when its queues are full. Their order holds only within one reactor.
+/// These are XREAD, which consumes nothing, and the commands that a shard does not queue: all
+/// below cluster version 3, or when its queues are full. Their order holds only within one reactor.
 struct BlockedPops {
   private struct Key: Hashable {
     var group: UInt32
@@ -79,6 +79,9 @@ struct BlockedPops {
     groups[group] = nil
     replicas[group] = nil
   }
+
+  /// Stands for ``SpreadPops`` among the watchers.
+  static let spreadWatcher = -1
 
   /// Notes that clients of another reactor wait for a key.
   mutating func watch(_ group: UInt32, _ bytes: [UInt8], for reactor: Int) {

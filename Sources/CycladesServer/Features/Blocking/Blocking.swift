@@ -7,8 +7,8 @@ import CycladesTransport
 ///
 /// It attempts a client's command, and again whenever it is woken, until it succeeds or times out.
 /// A command waits either for its turn in its shard's queues (``QueuedPops``), or for any change of
-/// its keys in this node's replica (``BlockedPops``). ``BlockedPop`` explains how no element is
-/// lost.
+/// its keys in this node's replica (``BlockedPops``, ``SpreadPops``). ``BlockedPop`` explains how no
+/// element is lost.
 final class Blocking: Feature, BlockingHandler {
   /// Called after an element that was popped for a departed client has been restored.
   var onRestored: (() -> Void)?
@@ -20,7 +20,10 @@ final class Blocking: Feature, BlockingHandler {
   private let siblings: Siblings<Blocking>?
   private var queues = BlockedPops()
   private let queued: QueuedPops
+  private let spread: SpreadPops
   private let turns: WaitTurns
+  /// How many patterns of `--keep-together` the waiters have followed.
+  private var patternCount = 0
   /// The command on which each blocked client waits.
   private var current = ConnectionTable<BlockedPop>()
 
@@ -39,12 +42,21 @@ final class Blocking: Feature, BlockingHandler {
     reactor = cluster.reactor
     queued = QueuedPops(cluster)
     turns = WaitTurns(cluster)
+    spread = SpreadPops(cluster)
+    spread.attempt = { [weak self] in self?.attempt($0, on: $1) }
+    spread.watch = { [weak self] key, group, isWatched in
+      guard isWatched else {
+        return self?.queues.forget(group, key, by: BlockedPops.spreadWatcher) ?? ()
+      }
+      self?.queues.watch(group, key, for: BlockedPops.spreadWatcher)
+      self?.watch([key], of: group)
+    }
     queued.wake = { [weak self] in self?.wake($0) }
     turns.deliverLocally = { [weak self] in self?.deliver($0) }
   }
 
   /// The number of commands that wait.
-  var count: Int { queues.count + queued.count }
+  var count: Int { queues.count + queued.count + spread.count }
 
   /// Whether an element was, or may have been, popped for a client that is gone.
   var hasElementsToRestore: Bool { queues.hasElementsToRestore }
@@ -84,6 +96,7 @@ final class Blocking: Feature, BlockingHandler {
     pop.targetKey = targetKey
     pop.groups = owners(of: pop)
     if command.group == .stream { pop.endsQuery = StreamEnds(arguments, keys) }
+    pop.consumerGroup = command.consumerGroup(arguments, keyCount: keys.count)
     let timeout = command.timeout(arguments)
     pop.isQueued =
       command.name != "xread" && destination != .severalShards
@@ -108,8 +121,10 @@ final class Blocking: Feature, BlockingHandler {
   /// Whether earlier clients wait for all keys of a pop, so that it need not be attempted yet.
   private func isBehindOthers(_ pop: BlockedPop) -> Bool {
     let (keys, command) = (zip(pop.groups, pop.keys), pop.command)
-    return !pop.keys.isEmpty && command.group != .stream
-      && keys.allSatisfy { queues.hasWaiters($0, $1, like: command) }
+    return !pop.keys.isEmpty
+      && (pop.isSpread
+        ? spread.hasWaiters(before: pop)
+        : command.group != .stream && keys.allSatisfy { queues.hasWaiters($0, $1, like: command) })
       // A first attempt must still report WRONGTYPE, which a waiting client ignores.
       && !keys.contains {
         cluster.host.shard($0)?.holdsOther(than: command.group, under: $1) ?? false
@@ -135,6 +150,9 @@ final class Blocking: Feature, BlockingHandler {
   func completeAttempt(of client: ClientConnection, _ outcome: Outcome, _ reply: RawSpan) {
     let pop = current[client.connection]!
     pop.isInFlight = false
+    if pop.isSpread {
+      spread.endAttempt(of: pop, foundNothing: outcome == .done && RESPReader.isNull(reply))
+    }
     let isInQueues =
       pop.isQueued && outcome == .done && !reply.isRetry && queued.record(reply, of: pop)
     if Self.isRetryable(outcome) || reply.isRetry && cluster.hasTransactions {
@@ -213,7 +231,7 @@ final class Blocking: Feature, BlockingHandler {
 
   // MARK: - Feature
 
-  var noticeKinds: [NoticeKind] { [.turn] }
+  var noticeKinds: [NoticeKind] { [.turn, .grantedTurn] }
 
   func start() {
     for group in cluster.host.held { turns.leadershipChanged(UInt32(group)) }
@@ -233,6 +251,7 @@ final class Blocking: Feature, BlockingHandler {
 
   func release() {
     queued.release()
+    spread.release()
     queues = BlockedPops()
     current = ConnectionTable()
     onRestored = nil
@@ -242,6 +261,11 @@ final class Blocking: Feature, BlockingHandler {
   func iterationEnding() {
     turns.announce()
     turns.expireStreams()
+    if patternCount != cluster.frozen.table.keptPatterns.count {
+      patternCount = cluster.table.keptPatterns.count
+      spread.placementChanged()
+      queued.groups.flatMap(queued.pops).filter(hasMoved).forEach(wake)
+    }
     for (group, key) in queues.takeUnwatched() { unwatch(key, of: group) }
     guard !queues.isEmpty else { return }
     for group in queues.groups.keys.sorted() {
@@ -256,11 +280,13 @@ final class Blocking: Feature, BlockingHandler {
       }
       for key in shard.takeReady() { wake(group, key) }
     }
+    spread.serve()
   }
 
   /// Attempts the commands that wait in a split shard, which moves them to the new owner of their
   /// keys.
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {
+    spread.placementChanged()
     for split in completedSplits {
       let source = UInt32(split.source)
       (queued.pops(in: source) + queues.pops(in: source)).forEach(wake)
@@ -289,6 +315,7 @@ final class Blocking: Feature, BlockingHandler {
 
   private func enqueue(_ pop: BlockedPop) {
     if pop.isQueued { return queued.add(pop) }
+    if pop.isSpread { return spread.add(pop) }
     queues.add(pop)
     for (group, key) in zip(pop.groups, pop.keys) { watch([key], of: group) }
     schedulePoll(pop)
@@ -301,7 +328,13 @@ final class Blocking: Feature, BlockingHandler {
   }
 
   private func remove(_ pop: BlockedPop) {
-    if pop.isQueued { queued.remove(pop) } else { queues.remove(pop) }
+    if pop.isQueued {
+      queued.remove(pop)
+    } else if pop.isSpread {
+      spread.remove(pop)
+    } else {
+      queues.remove(pop)
+    }
   }
 
   private func orphan(_ pop: BlockedPop) {
@@ -314,27 +347,13 @@ final class Blocking: Feature, BlockingHandler {
       pop.groups.allSatisfy(cluster.host.isHeld) ? Self.checkInterval : Self.pollInterval
     let (connection, sequence) = (pop.connection, pop.sequence)
     reactor.schedule(after: interval) { [weak self] in
-      guard let self, let pop = current[connection], pop.sequence == sequence else { return }
-      if pop.groups != owners(of: pop) {
-        attempt(pop)
-      } else if !pop.groups.allSatisfy(cluster.host.isHeld) {
-        poll(pop)
-      }
-      schedulePoll(pop)
-    }
-  }
-
-  /// An attempt across shards takes locks, so a read first checks that it could succeed.
-  private func poll(_ pop: BlockedPop) {
-    guard pop.pending.destination == .severalShards, pop.command.group != .stream else {
-      return attempt(pop)
-    }
-    let exists = PackedCommand.pack(Command.named(Array("exists".utf8).rawSpan)!, pop.keys, .v2)
-    cluster.coordinator.run(exists, mayWait: false) { [weak self] result in
-      guard let self, current[pop.connection] === pop, case .executed(let reply) = result else {
+      guard let self, let pop = current[connection], pop.sequence == sequence, !pop.isSpread else {
         return
       }
-      if RESPReader.integer(reply.rawSpan) != 0 { attempt(pop) }
+      if pop.groups != owners(of: pop) || !pop.groups.allSatisfy(cluster.host.isHeld) {
+        attempt(pop)
+      }
+      schedulePoll(pop)
     }
   }
 
@@ -363,7 +382,13 @@ final class Blocking: Feature, BlockingHandler {
 
   /// Wakes the longest waiter of each type on a key, on every reactor that has waiters.
   private func wake(_ group: UInt32, _ key: [UInt8]) {
-    for reactor in queues.watchers(group, key) { siblings?.tell(reactor) { $0.wake(group, key) } }
+    for reactor in queues.watchers(group, key) {
+      if reactor == BlockedPops.spreadWatcher {
+        spread.keyChanged(key)
+      } else {
+        siblings?.tell(reactor) { $0.wake(group, key) }
+      }
+    }
     queues.next(group, key).forEach(wake)
   }
 
@@ -374,7 +399,7 @@ final class Blocking: Feature, BlockingHandler {
   /// Wakes the waiters after a pop that has left its queues. Stream readers are all woken by every
   /// write, and queued pops by their shard's leader.
   private func wakeSuccessors(of pop: BlockedPop) {
-    if pop.isQueued || pop.command.group == .stream { return }
+    if pop.isQueued || pop.isSpread || pop.command.group == .stream { return }
     for (group, key) in zip(pop.groups, pop.keys) { wake(group, key) }
   }
 
@@ -391,6 +416,19 @@ final class Blocking: Feature, BlockingHandler {
     client.replies.redirect(pop.sequence, pop.pending)
     let command = pop.isQueued ? queued.attempt(pop) : pop.endsQuery?.packed ?? pop.packed
     router.submit(command, pop.pending, RequestID(sequence: pop.sequence), for: client)
+  }
+
+  /// Attempts a pop across shards in the shard of one key, which needs no transaction.
+  private func attempt(_ pop: BlockedPop, on key: [UInt8]) {
+    guard let client = clients[pop.connection] else { return }
+    var pending = pop.pending
+    let narrowed = cluster.coordinator.narrowing(pop.packed, to: key)
+    if narrowed != nil {
+      pending.destination = .shard(UInt32(cluster.table.shard(of: key.rawSpan)))
+    }
+    pop.isInFlight = true
+    client.replies.redirect(pop.sequence, pending)
+    router.submit(narrowed ?? pop.packed, pending, RequestID(sequence: pop.sequence), for: client)
   }
 
   /// The shard that owns a pop's keys now.

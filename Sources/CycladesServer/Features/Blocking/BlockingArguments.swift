@@ -52,6 +52,18 @@ extension Command {
     return seconds
   }
 
+  /// The group of an XREADGROUP, if it reads only the new entries of so many streams.
+  func consumerGroup(_ arguments: borrowing Arguments, keyCount: Int) -> [UInt8]? {
+    guard name == "xreadgroup" else { return nil }
+    for index in arguments.count - keyCount..<arguments.count where arguments.string(index) != ">" {
+      return nil
+    }
+    for index in 1..<arguments.count - 1 where arguments.equals(index, "GROUP") {
+      return [UInt8](copying: arguments[index + 1])
+    }
+    return nil
+  }
+
   /// From which side of a list the command pops.
   func isFromLeft(_ arguments: borrowing Arguments) -> Bool {
     switch name {

@@ -43,6 +43,9 @@ final class QueuedPops {
     (pops, orphans, deferred) = ([:], [], [])
   }
 
+  /// The groups in which pops wait.
+  var groups: [UInt32] { pops.keys.sorted() }
+
   /// The pops that wait in a group, in the order of arrival.
   func pops(in group: UInt32) -> [BlockedPop] {
     pops[group]?.values.sorted { $0.number < $1.number } ?? []
@@ -70,7 +73,7 @@ final class QueuedPops {
     if pops[group]?.isEmpty == true { pops[group] = nil }
     count -= 1
     if pop.epoch != nil { leave(pop.number, group) }
-    pop.epoch = nil
+    (pop.epoch, pop.grantedKey) = (nil, nil)
     deferred.removeAll { $0 === pop }
     guard let index = orphans.firstIndex(where: { $0 === pop }) else { return }
     orphans.remove(at: index)
@@ -85,7 +88,9 @@ final class QueuedPops {
 
   /// The request for one attempt at a pop.
   func attempt(_ pop: BlockedPop) -> [UInt8] {
-    WaitRequest(.attempt, origin, waiter: pop.number, number: pop.ticket).packed(around: pop.packed)
+    var request = WaitRequest(.attempt, origin, waiter: pop.number, number: pop.ticket)
+    request.grantedKey = pop.grantedKey.take()
+    return request.packed(around: pop.packed)
   }
 
   /// Records whether an executed attempt has left its pop in the shard's queues, and returns the
@@ -106,8 +111,9 @@ final class QueuedPops {
   func receive(_ notice: TurnNotice) {
     guard notice.reactor == origin.reactor else { return }
     if notice.waiters.isEmpty { check(notice.group) }
-    for number in notice.waiters {
+    for (number, key) in notice.waiters {
       if let pop = pops[notice.group]?[number] {
+        pop.grantedKey = key
         takeTurn(pop)
       } else {
         leave(number, notice.group)

@@ -14,6 +14,16 @@ struct WaitQueue {
   /// All waiters, in order.
   var pops: [BlockedPop] { places[head...].compactMap(\.pop) }
 
+  /// The longest waiters without an attempt in flight.
+  func idle(atMost count: Int) -> [BlockedPop] {
+    var found: [BlockedPop] = []
+    for case (_, let pop?) in places[head...] where !pop.isInFlight {
+      if found.count == count { break }
+      found.append(pop)
+    }
+    return found
+  }
+
   /// Appends a pop, whose number must be the highest.
   mutating func append(_ pop: BlockedPop) {
     precondition(

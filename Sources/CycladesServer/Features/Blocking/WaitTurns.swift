@@ -6,13 +6,13 @@ import CycladesTransport
 /// The notice by which a shard's leader tells a reactor to make attempts for its waiters.
 ///
 /// ```
-/// | NoticeKind u8 | group u32 | reactor u8 | waiter u64 ... |
+/// | NoticeKind u8 | group u32 | reactor u8 | { waiter u64 | key u32, if granted } ... |
 /// ```
 struct TurnNotice: Sendable {
   let group: UInt32
   let reactor: UInt8
   /// Empty if the reactor's waiters may have been dropped.
-  var waiters: [UInt64] = []
+  var waiters: [(number: UInt64, grantedKey: UInt32?)] = []
 
   init(group: UInt32, reactor: UInt8) {
     self.group = group
@@ -26,15 +26,22 @@ struct TurnNotice: Sendable {
       return nil
     }
     self.init(group: group, reactor: reactor)
-    while let waiter = reader.read(UInt64.self) { waiters.append(waiter) }
+    while let waiter = reader.read(UInt64.self) {
+      let key = NoticeKind(of: notice) == .grantedTurn ? reader.read(UInt32.self) : nil
+      waiters.append((waiter, key == .max ? nil : key))
+    }
   }
 
   var bytes: [UInt8] {
     var notice = Reply()
-    notice.append(NoticeKind.turn.rawValue)
+    let hasGrants = waiters.contains { $0.grantedKey != nil }
+    notice.append((hasGrants ? NoticeKind.grantedTurn : .turn).rawValue)
     notice.append(littleEndian: group)
     notice.append(reactor)
-    for waiter in waiters { notice.append(littleEndian: waiter) }
+    for (number, key) in waiters {
+      notice.append(littleEndian: number)
+      if hasGrants { notice.append(littleEndian: key ?? .max) }
+    }
     return notice.bytes
   }
 }
@@ -99,7 +106,7 @@ final class WaitTurns {
         if index == notices.count {
           notices.append((turn.origin, TurnNotice(group: group, reactor: turn.origin.reactor)))
         }
-        notices[index].notice.waiters.append(turn.waiter)
+        notices[index].notice.waiters.append((turn.waiter, turn.grantedKey))
       }
       for (origin, notice) in notices { send(notice, to: origin) }
     }

@@ -67,7 +67,7 @@ final class ShardExports: Feature {
       }
       if let cut = cuts.remove(client.connection) { cut.end(release) } else { release(false) }
     } else if isWellFormed, let shard = shard(in: arguments) {
-      return confirmLeadership(of: shard, owning: cluster.table.slots(of: Int(shard)), for: client)
+      return confirmLeadership(of: shard, owning: nil, for: client)
     } else if arguments.count == 5, let shard = shard(in: arguments),
       let first = arguments.integer(3), let last = arguments.integer(4), first >= 0, first <= last,
       last < KeySlot.count
@@ -100,8 +100,9 @@ final class ShardExports: Feature {
   }
 
   private func confirmLeadership(
-    of group: UInt32, owning slots: Range<Int>, for client: ClientConnection
+    of group: UInt32, owning named: Range<Int>?, for client: ClientConnection
   ) -> Bool {
+    let slots = named ?? cluster.table.slots(of: Int(group))
     guard !slots.isEmpty, slots == cluster.table.slots(of: Int(group)) else {
       client.respond { $0.appendError(ClusterExport.layoutChanged) }
       return true
@@ -127,7 +128,8 @@ final class ShardExports: Feature {
         if let refusal {
           return client.completeBarrier(sequence) { $1.append(contentsOf: refusal) }
         }
-        self?.beginExport(of: group, owning: slots, sequence, for: client)
+        // Readers name the slots from cluster version 6.
+        self?.beginExport(of: group, owning: slots, isOlder: named == nil, sequence, for: client)
       }
     }
     client.wait(for: .shard(sequence: sequence, onReply: onReply))
@@ -135,10 +137,13 @@ final class ShardExports: Feature {
   }
 
   private func beginExport(
-    of group: UInt32, owning slots: Range<Int>, _ sequence: UInt64, for client: ClientConnection
+    of group: UInt32, owning slots: Range<Int>, isOlder: Bool, _ sequence: UInt64,
+    for client: ClientConnection
   ) {
     groups.insert(group, for: client.connection)
-    complete(sequence, for: client, onReactorOf: group) { $0.copy(group, owning: slots, for: $1) }
+    complete(sequence, for: client, onReactorOf: group) {
+      $0.copy(group, owning: slots, isOlder: isOlder, for: $1)
+    }
   }
 
   private func sendNextPart(to client: ClientConnection) {
@@ -197,7 +202,9 @@ final class ShardExports: Feature {
 
   // MARK: - On the shard's reactor
 
-  private func copy(_ group: UInt32, owning slots: Range<Int>, for connection: ConnectionID)
+  private func copy(
+    _ group: UInt32, owning slots: Range<Int>, isOlder: Bool, for connection: ConnectionID
+  )
     -> [UInt8]
   {
     cluster.refreshSplits()
@@ -209,7 +216,7 @@ final class ShardExports: Feature {
       else {
         return reply.appendError(ClusterExport.layoutChanged)
       }
-      guard let copy = shard.copy() else {
+      guard let copy = isOlder ? shard.copyForOlderReaders() : shard.copy() else {
         return reply.appendError("TRYAGAIN another snapshot of the shard is being read")
       }
       exports[connection] = Export(copy: copy, lastUse: cluster.reactor.now)

@@ -19,6 +19,8 @@ final class SharedSettings: Feature {
   /// Gives a parameter on this reactor the value that was set elsewhere.
   var onChange: ((_ name: String, _ value: String) -> Void)?
 
+  /// The parameters without an effect that clients have set.
+  var inertValues: [String: String] = [:]
   private let cluster: ClusterView
   private var entries: [String: Entry] = [:]
   private var isGossiping = false

@@ -5,13 +5,16 @@ import CycladesTransport
 
 /// Waits until this node's replicas have applied and reported all committed writes.
 ///
-/// A follower learns of a commit up to a heartbeat late. A client that has just enabled NOLOOP
-/// would otherwise get invalidations for its own earlier writes, which do not name it.
+/// A follower learns of a commit up to a heartbeat late, and a transaction is acknowledged before all
+/// its shards have applied it. Without this wait a reply could overtake an invalidation, and a client
+/// that has just enabled NOLOOP would get invalidations for its own earlier writes.
 final class ReplicaCatchUp {
   private let cluster: ClusterView
   private let siblings: Siblings<Tracking>?
   /// The callers, and for how many reactors each still waits.
   private var waiting: [UInt64: (reactorCount: Int, done: () -> Void)] = [:]
+  private var callers: [() -> Void] = []
+  private var caughtUp: [() -> Void] = []
   private var lastNumber: UInt64 = 0
 
   /// A needless invalidation is harmless, so a shard without a leader is not waited for longer.
@@ -22,8 +25,25 @@ final class ReplicaCatchUp {
     self.siblings = siblings
   }
 
-  /// Calls `done` in a later iteration.
+  /// False if this reactor has applied all that any client knows of.
+  var isNeeded: Bool {
+    siblings != nil || cluster.quorum > 1
+      || cluster.localShards.contains { $0.openTransactionCount > 0 }
+      || !cluster.host.connectedPeers.isEmpty
+  }
+
+  /// Calls `done` in a later iteration. The callers of one iteration share the work.
   func wait(_ done: @escaping () -> Void) {
+    callers.append(done)
+    guard callers.count == 1 else { return }
+    cluster.reactor.schedule(after: .zero) { [weak self] in
+      guard let self else { return }
+      let batch = exchange(&callers, with: [])
+      begin { for done in batch { done() } }
+    }
+  }
+
+  private func begin(_ done: @escaping () -> Void) {
     lastNumber += 1
     let (number, index) = (lastNumber, cluster.share.index)
     waiting[number] = (cluster.share.count, done)
@@ -44,16 +64,40 @@ final class ReplicaCatchUp {
     if waiting[number]?.reactorCount == 0 { waiting.removeValue(forKey: number)?.done() }
   }
 
+  private func waitForCommits(
+    _ pending: [() -> Bool], until deadline: Instant, _ done: @escaping () -> Void
+  ) {
+    let pending = pending.filter { $0() }
+    guard pending.isEmpty || cluster.reactor.now >= deadline else {
+      cluster.reactor.schedule(after: .milliseconds(1)) { [weak self] in
+        self?.waitForCommits(pending, until: deadline, done)
+      }
+      return
+    }
+    caughtUp.append(done)
+  }
+
+  /// Call once the changes of this iteration are reported.
+  func iterationEnding() {
+    if caughtUp.isEmpty { return }
+    let batch = exchange(&caughtUp, with: [])
+    cluster.reactor.schedule(after: .zero) { for done in batch { done() } }
+  }
+
   private func waitForOwnReplicas(_ done: @escaping () -> Void) {
     var outstanding = 1
-    let arrived: () -> Void = { [reactor = cluster.reactor] in
+    let arrived: () -> Void = { [self] in
       outstanding -= 1
-      // Changes are reported at the end of the iteration.
-      if outstanding == 0 { reactor.schedule(after: .milliseconds(1)) { done() } }
+      guard outstanding == 0 else { return }
+      cluster.reactor.schedule(after: .zero) { [self] in
+        waitForCommits(
+          cluster.localShards.compactMap(\.pendingCommits),
+          until: cluster.reactor.now + Self.timeout, done)
+      }
     }
     if let host = (cluster.host as? SharedHost)?.host ?? cluster.host as? ReplicaHost {
       for group in cluster.table.shards.map({ UInt32($0) })
-      where host.shard(group) != nil && host.leader(of: group) != cluster.id {
+      where host.shard(group) != nil && host.leader(of: group) ?? cluster.id != cluster.id {
         outstanding += 1
         host.readHere(group, cluster.register { _, _ in arrived() }, RawSpan())
       }

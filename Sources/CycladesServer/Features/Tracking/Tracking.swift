@@ -7,7 +7,8 @@ import CycladesTransport
 /// cached.
 ///
 /// The node that a client reads from invalidates, when its own replica applies a change; a follower
-/// does so within a heartbeat. Reads are linearizable, so a change before a read is in its reply,
+/// does so within a heartbeat, and before it starts the client's next command (``ReplicaCatchUp``).
+/// Reads are linearizable, so a change before a read is in its reply,
 /// and a later one finds the key tracked. An invalidation is queued after the pending replies, or
 /// the client would cache a stale value for ever.
 ///
@@ -73,11 +74,13 @@ final class Tracking: Feature, KeyChangeObserver {
   /// The options of a client; `nil` if it does not track.
   func options(of client: ClientConnection) -> TrackingOptions? { trackers[client.connection] }
 
-  /// Pauses a CLIENT TRACKING ON with NOLOOP until the client's earlier writes are reported. Returns
-  /// whether it paused.
-  func pausesForNoLoop(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool {
+  /// Pauses a CLIENT TRACKING ON with NOLOOP or BCAST until earlier writes are reported. Returns whether
+  /// it paused.
+  func pausesForEarlierWrites(_ client: ClientConnection, _ arguments: borrowing Arguments) -> Bool
+  {
     guard arguments.count > 3, arguments.equals(1, "TRACKING") else { return false }
-    for index in 3..<arguments.count where arguments.equals(index, "NOLOOP") {
+    for index in 3..<arguments.count
+    where arguments.equals(index, "NOLOOP") || arguments.equals(index, "BCAST") {
       if client.pendingCount == 0 { return client.pausesForLookup(unless: false, catchUp.wait) }
       client.pauseReading(.pendingReplies)
       return true
@@ -150,6 +153,8 @@ final class Tracking: Feature, KeyChangeObserver {
   func slotsChanged(_ completedSplits: [SlotTable.Split]) {
     if events.isRecording { invalidateOnAllReactors(nil) }
   }
+
+  func iterationEnding() { catchUp.iterationEnding() }
 
   func connectionReset(_ client: ClientConnection) { disable(for: client) }
 

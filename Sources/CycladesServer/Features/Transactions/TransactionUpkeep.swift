@@ -36,6 +36,7 @@ final class TransactionUpkeep: Feature {
   private func tick() {
     if isStopped { return }
     recovery.check(cluster.ledShards)
+    for shard in cluster.localShards { cluster.keep(shard.keptPatterns) }
     cluster.reactor.schedule(after: TransactionRecovery.interval) { [weak self] in self?.tick() }
   }
 
@@ -50,13 +51,11 @@ final class TransactionUpkeep: Feature {
       if case .executed = result {
         cluster.keep(patterns)
         delay = .zero
-      } else if case .rejected = result {
+      } else if case .rejected(let reply) = result {
         cluster.logger.error(
-          """
-          --keep-together is not in effect: more than 32 MiB of matching keys are outside the first shard. \
-          Delete some, or back up and restore into a new cluster that has the option
-          """)
-        delay = .seconds(600)
+          "--keep-together is not in effect yet",
+          metadata: ["cause": "\(String(decoding: reply.dropFirst().dropLast(2), as: UTF8.self))"])
+        delay = .seconds(60)
       }
       cluster.reactor.schedule(after: delay) { [weak self] in self?.keepTogether() }
     }

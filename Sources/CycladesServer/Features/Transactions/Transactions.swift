@@ -25,6 +25,7 @@ protocol ServerCommandRunner: AnyObject {
 ///
 /// A method that returns `Bool` returns false when the command must wait.
 final class Transactions: Feature {
+  let reservations: WatchReservations
   private let clients: Clients
   private let cluster: ClusterView
   private let admission: Admission
@@ -45,6 +46,7 @@ final class Transactions: Feature {
     self.tracking = tracking
     self.runner = runner
     cluster = clients.cluster
+    reservations = WatchReservations(cluster)
   }
 
   /// The number of commands that a client has queued, and of keys that it watches.
@@ -62,6 +64,13 @@ final class Transactions: Feature {
 
   /// Drops the client's queued commands and watched keys.
   func discard(for client: ClientConnection) {
+    if transactions[client.connection]?.watchedCount ?? 0 > 0 {
+      reservations.ended(for: client, hasFailed: false)
+    }
+    drop(for: client)
+  }
+
+  private func drop(for client: ClientConnection) {
     client.flags.remove(.multi)
     client.queuedDatabase = nil
     guard let transaction = transactions.remove(client.connection) else { return }
@@ -159,9 +168,11 @@ final class Transactions: Feature {
   /// command.
   private func fits(_ byteCount: Int, for client: ClientConnection) -> Bool {
     let retained = transaction(of: client).byteCount
-    guard retained + byteCount <= cluster.configuration.maximumValueBytes else {
+    // With room for the framing of the largest value.
+    let limit = cluster.configuration.maximumValueBytes
+    guard retained + byteCount <= limit + limit / 512 else {
       return client.reject {
-        $0.appendError("ERR the transaction exceeds the size limit of a log entry")
+        $0.appendError("ERR the transaction exceeds the size limit of a log entry (--max-value)")
       }
     }
     return client.mayRetain(byteCount, besides: retained)
@@ -293,6 +304,9 @@ final class Transactions: Feature {
       keys.append([UInt8](copying: arguments[position]))
     }
     let byteCount = keys.reduce(0) { $0 + $1.count + ClientTransaction.itemBytes }
+    if reservations.pauses(client, watching: keys, isFirst: transaction.watchedCount == 0) {
+      return false
+    }
     guard fits(byteCount, for: client) else { return true }
     guard let sequence = router.submit(.write, to: own, for: client, { PackedCommand.watch(keys) })
     else { return false }
@@ -356,18 +370,21 @@ final class Transactions: Feature {
         { transaction.builder.finish(version) }
       )
     else { return false }
-    if !pending.hasOnlyShardCommands {
+    let isWatching = transaction.watchedCount > 0
+    if isWatching || !pending.hasOnlyShardCommands {
       client.wait(
         for: .shard(
           sequence: sequence,
           onReply: { [self, unowned client] reply in
+            if isWatching { reservations.ended(for: client, hasFailed: RESPReader.isNull(reply)) }
+            if pending.hasOnlyShardCommands { return client.complete(sequence, reply) }
             // Server commands may inspect shards, which is not allowed during a completion.
             client.continueAsTask(sequence)
             complete(sequence, pending, [UInt8](copying: reply), for: client)
           }))
     }
     for key in transaction.reads { tracking.track(key.rawSpan, for: client) }
-    discard(for: client)
+    drop(for: client)
     return true
   }
 

@@ -51,6 +51,10 @@ extension Shard {
   /// Whether an element of this size is allowed; replies with an error if not.
   func admits(elementLength: Int, _ reply: inout Reply) -> Bool {
     if elementLength <= min(valueBytesMax, StoreLimits.elementBytesMax) { return true }
+    // A hash field counts with its value.
+    if clusterVersion.has(.largeElements), elementLength <= valueBytesMax + valueBytesMax / 512 {
+      return true
+    }
     reply.appendError("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
     return false
   }
@@ -65,14 +69,6 @@ extension Shard {
     }
     return true
   }
-}
-
-/// The default limits of Redis' compact encodings.
-enum CompactLimits {
-  static let fields = 512
-  static let members = 128
-  static let integers = 512
-  static let itemBytes = 64
 }
 
 extension Reply {

@@ -64,16 +64,13 @@ extension Shard {
       return 0
     }
     let deadline = ttl.deadline.map { UInt64($0) }
+    let keepsOrder = clusterVersion.has(.orderedSmallCollections)
     return table.edit(call[0], .hash, creates: true, setsTTLs: deadline != nil) { edit in
       var added: Int64 = 0
-      var isLarge = false
       for index in positions {
-        if edit.put(call[index], call[index + 1]) { added += 1 }
+        if edit.putField(call[index], call[index + 1], keepsOrder: keepsOrder) { added += 1 }
         if ttl != .keep { edit.setDeadline(of: call[index], deadline) }
-        isLarge =
-          isLarge || max(call[index].byteCount, call[index + 1].byteCount) > CompactLimits.itemBytes
       }
-      if isLarge || edit.count > CompactLimits.fields { edit.markLarge() }
       return added
     }
   }
@@ -251,10 +248,9 @@ extension Shard {
 
   /// Sets the field that a call names, and keeps its TTL.
   private mutating func putField(_ call: borrowing Invocation, _ value: RawSpan) {
-    _ = table.edit(call[0], .hash, creates: true) { edit in
-      _ = edit.put(call[1], value)
-      let longest = max(call[1].byteCount, value.byteCount)
-      if longest > CompactLimits.itemBytes || edit.count > CompactLimits.fields { edit.markLarge() }
+    let keepsOrder = clusterVersion.has(.orderedSmallCollections)
+    _ = table.edit(call[0], .hash, creates: true) {
+      $0.putField(call[1], value, keepsOrder: keepsOrder)
     }
   }
 

@@ -28,12 +28,15 @@
     private let permissions: ScriptPermissions?
     /// The time at which the script began, in microseconds.
     private let startedAt: UInt64
+    private let router: (any CallRouter)?
     private let list: ArgumentList
     private var words = Reply()
     private var reply = Reply()
 
     /// The reply limit of one command before cluster version 3: more than a script's memory holds.
     private static let replyBytesMax = 64 << 20
+    /// A wrong guess of the router may send a script into an endless loop.
+    private static let guessingStepsMax: UInt64 = 20_000_000
 
     init(
       _ shard: UnsafeMutablePointer<Shard>, _ call: borrowing Invocation, _ slots: Set<KeySlot>,
@@ -56,6 +59,7 @@
         unsafe sentAt != nil && shard.pointee.clusterVersion.has(.redis74Scripts)
       unsafe permissions = shard.pointee.scripts.context?.permissions
       unsafe startedAt = unsafe shard.pointee.scripts.clock.start(of: call, sentAt: sentAt ?? 0)
+      unsafe router = shard.pointee.scope.router
       unsafe list = shard.pointee.scripts.buffers.list
       unsafe swapBuffers()
     }
@@ -194,6 +198,10 @@
       guard unsafe usesOnlyKeysGiven(command, arguments) else {
         return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
       }
+      if !command.hasKeySpec, unsafe needsTransactionForKeyspace {
+        unsafe shard.pointee.deferral = .needsKeys
+        return unsafe cyc_script_stop(answer, "ERR the script needs all shards")
+      }
       guard unsafe command.hasKeySpec || shard.pointee.hasAllSlots else {
         return unsafe reply.append(
           .scriptNeedsAllShards(command: command.name), shard.pointee.clusterVersion)
@@ -205,6 +213,12 @@
           })
       else {
         return unsafe reply.append(.keyTooLong, shard.pointee.clusterVersion)
+      }
+      if let router = unsafe router {
+        var packed = PackedCommand.pack(command, arguments, version)
+        unsafe PackedCommand.note(database: database, in: &packed)
+        unsafe hasWritten = hasWritten || !command.isReadOnly
+        return unsafe take(router.reply(to: packed), answer)
       }
       guard unsafe admits(command, arguments) else {
         let error = "ERR Script attempted to access a non local key in a cluster node"
@@ -239,11 +253,34 @@
       }
     }
 
+    /// Whether a command on all keys needs other shards, or may meet a lock.
+    private var needsTransactionForKeyspace: Bool {
+      unsafe shard.pointee.clusterVersion.has(.interactiveTransactions)
+        && (shard.pointee.hasAllSlots
+          ? !shard.pointee.locks.isEmpty : shard.pointee.scripts.context?.isClusterPort == false)
+    }
+
+    /// Takes a reply of the router.
+    private mutating func take(_ routed: [UInt8]?, _ answer: OpaquePointer?) {
+      guard let routed else {
+        return unsafe cyc_script_stop(answer, "ERR the script waits for replies")
+      }
+      if unsafe router?.isGuessing == true { unsafe cyc_script_cap(answer, Self.guessingStepsMax) }
+      unsafe reply.append(contentsOf: routed)
+    }
+
     /// Executes the commands that have no handler in the shard.
     private mutating func executeBuiltIn(
       _ command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion, mayWrite: Bool,
       _ answer: OpaquePointer?
     ) {
+      if let router = unsafe router,
+        unsafe command.name.hasSuffix("publish")
+          ? mayWrite && mayPublish : hasAllCommands && ["info", "pubsub"].contains(command.name)
+      {
+        let words = (0..<arguments.count).map { arguments[$0].array }
+        return unsafe take(router.reply(toBuiltIn: command, words, version), answer)
+      }
       switch command.name {
       case "time":
         let (seconds, microseconds) = unsafe now(answer)
@@ -274,7 +311,8 @@
         return unsafe (time / 1000, time % 1000 * 1000)
       }
       let now = unsafe shard.pointee.scripts.clock.next(
-        atLeast: startedAt + cyc_script_microseconds(answer), isLogged: isLogged)
+        atLeast: (router?.startTime() ?? startedAt) + cyc_script_microseconds(answer),
+        isLogged: isLogged)
       return (Int64(now / 1_000_000), Int64(now % 1_000_000))
     }
 

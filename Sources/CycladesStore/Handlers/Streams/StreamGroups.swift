@@ -144,7 +144,7 @@ extension Shard {
     }
     guard let sections else { return false }
     _ = table.edit(key, .stream, creates: false) { edit in
-      for ranks in sections { for _ in ranks { edit.remove(at: ranks.lowerBound) } }
+      for ranks in sections { edit.remove(range: ranks) }
       _ = edit.remove(StreamKey.group(group).rawSpan)
     }
     notify(.stream, "xgroup-destroy", key)

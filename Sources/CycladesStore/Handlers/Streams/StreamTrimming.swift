@@ -105,12 +105,26 @@ extension Collection {
     return StreamCut(entryCount: Int(Swift.max(0, count)))
   }
 
+  private static var searchedMin: Int { 200 }
+
   /// Takes whole nodes while the rule and the limit allow it; without `~`, also the rest.
   fileprivate func cut(_ rule: StreamTrim.Rule, _ trim: StreamTrim) -> StreamCut {
     let excess = excess(rule)
     var cut = StreamCut()
     if case .length = rule, excess == 0 { return cut }
     let (start, nodes) = (entries().lowerBound, nodes)
+    // Without a limit, the nodes well before the end of the cut need no look.
+    if trim.limit == nil, !trim.isApproximate {
+      var high = nodes.count
+      while excess > Self.searchedMin, cut.nodeCount < high {
+        let middle = (cut.nodeCount + high) / 2
+        if entries(through: node(at: nodes.lowerBound + middle).last).count < excess {
+          cut.nodeCount = middle + 1
+        } else {
+          high = middle
+        }
+      }
+    }
     while true {
       let recorded = nodes.dropFirst(cut.nodeCount).first
       let (next, end) = (start + cut.entryCount, endOfOlderEntries(before: recorded))
@@ -145,8 +159,8 @@ extension Shard {
     }
     guard let (cut, firstEntry, firstNode) = found else { return 0 }
     _ = table.edit(key, .stream, creates: false) { edit in
-      for _ in 0..<cut.nodeCount { edit.remove(at: firstNode) }
-      for _ in 0..<cut.entryCount { edit.remove(at: firstEntry) }
+      edit.remove(range: firstNode..<firstNode + cut.nodeCount)
+      edit.remove(range: firstEntry..<firstEntry + cut.entryCount)
     }
     if cut.entryCount > 0 { notify(.stream, "xtrim", key) }
     return Int64(cut.entryCount)

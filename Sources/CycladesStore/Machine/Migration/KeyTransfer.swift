@@ -127,9 +127,18 @@ extension Shard {
   /// Appends about `byteCount` bytes of a key's value from a position, but at least one item, or a
   /// record that the key is missing. Returns the next position; `nil` at the end.
   func appendPiece(
-    of key: RawSpan, from position: KeyTransfer.Position, byteCount: Int, to part: inout Reply
+    of key: RawSpan, as name: [UInt8]? = nil, from position: KeyTransfer.Position, byteCount: Int,
+    to part: inout Reply
   ) -> KeyTransfer.Position? {
-    guard let entry = table.find(key) else {
+    guard let name else { return appendPiece(of: key, key, position, byteCount, &part) }
+    return appendPiece(of: key, name.rawSpan, position, byteCount, &part)
+  }
+
+  private func appendPiece(
+    of source: RawSpan, _ key: RawSpan, _ position: KeyTransfer.Position, _ byteCount: Int,
+    _ part: inout Reply
+  ) -> KeyTransfer.Position? {
+    guard let entry = table.find(source) else {
       part.append(KeyTransfer.Record.gone.rawValue)
       part.append(littleEndian: UInt32(key.byteCount))
       part.append(key)

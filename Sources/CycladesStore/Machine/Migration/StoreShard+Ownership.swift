@@ -158,7 +158,7 @@ extension StoreShard {
     if location.footprint == nil, shard.locks.isEmpty { return }
     let hash = Footprint.hash(key)
     location.footprint?.add(hash, isWrite: mayWrite)
-    if shard.locks.blocks(hash, isWrite: mayWrite) { location.isLocked = true }
+    if shard.locks.blocks(key, hash, isWrite: mayWrite) { location.isLocked = true }
     if let time = location.validUntil { location.validUntil = min(time, shard.nextExpiry(of: key)) }
   }
 

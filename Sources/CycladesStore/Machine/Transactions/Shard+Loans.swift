@@ -7,6 +7,13 @@ extension Shard {
 
   // MARK: - At a participant
 
+  /// Whether a loan is too large to travel within a step.
+  func needsStaging(_ loan: Loan) -> Bool {
+    let key = loan.key
+    return clusterVersion.has(.interactiveTransactions) && loan.extent == .whole
+      && table.usedBytes(of: key.rawSpan) > Knobs.current.inlineValueBytesMax
+  }
+
   func lend(_ loans: [Loan], bytesMax: Int) -> StepResult {
     let whole = loans.filter { $0.extent == .whole }.map(\.key)
     let size = whole.reduce(0) { $0 + table.usedBytes(of: $1.rawSpan) }
@@ -17,15 +24,16 @@ extension Shard {
   }
 
   /// Appends the ``KeyTransfer`` records of a whole key.
-  func appendRecords(of key: [UInt8], to values: inout Reply) {
+  func appendRecords(of key: [UInt8], as name: [UInt8]? = nil, to values: inout Reply) {
     var position = Optional(KeyTransfer.Position.start)
     let pieceBytes = Knobs.current.transferPieceBytes
     while let start = position {
-      position = appendPiece(of: key.rawSpan, from: start, byteCount: pieceBytes, to: &values)
+      position = appendPiece(
+        of: key.rawSpan, as: name, from: start, byteCount: pieceBytes, to: &values)
     }
   }
 
-  private func append(_ loan: Loan, to values: inout Reply) {
+  func append(_ loan: Loan, to values: inout Reply) {
     let (key, member) = (loan.key, loan.member)
     guard loan.extent != .whole, let entry = table.find(key.rawSpan) else {
       return appendRecords(of: key, to: &values)
@@ -59,12 +67,15 @@ extension Shard {
   /// Installs the values that the home has changed.
   mutating func takeBack(_ writeBack: WriteBack) {
     _ = install(writeBack.values)
-    for key in writeBack.keys {
-      noteChange(of: key.rawSpan)
-      if !table.watched.isEmpty { table.watched.note(key.rawSpan) }
-      notify(.generic, "set", key.rawSpan)
-      signalReady(key.rawSpan)
-    }
+    for key in writeBack.keys { noteReplaced(key.rawSpan) }
+  }
+
+  /// Tells splits, watches and waiters that a key has got a value from another shard.
+  mutating func noteReplaced(_ key: RawSpan) {
+    noteChange(of: key)
+    if !table.watched.isEmpty { table.watched.note(key) }
+    notify(.generic, "set", key)
+    signalReady(key)
   }
 
   /// Applies ``KeyTransfer`` records; false if they are malformed.
@@ -79,6 +90,11 @@ extension Shard {
   mutating func borrow(from participants: [Participant]) -> Borrowed? {
     if scope.borrowed.isEmpty { return [:] }
     for participant in participants where !install(participant.values) { return nil }
+    return beginBorrowing()
+  }
+
+  /// Begins to record changes of the borrowed keys, which are in the table.
+  mutating func beginBorrowing() -> Borrowed {
     var borrowed = Borrowed()
     for key in scope.borrowed {
       borrowed[key] = (table.version(of: key.rawSpan), elementCount(key))
@@ -102,18 +118,15 @@ extension Shard {
       var (keys, values, commands) = ([[UInt8]](), Reply(), Reply())
       for loan in participant.loans where loan.isWritable {
         let key = loan.key
-        guard let old = before[key],
-          participant.replacesAll || observers.events.borrowed[key] == true
-            || table.version(of: key.rawSpan) != old.version
-        else { continue }
+        guard participant.replacesAll || hasChanged(key, since: before) else { continue }
         if loan.extent.kind != nil {
-          if let edit = edit(of: loan, growth: elementCount(key) - old.count) {
+          if let edit = edit(of: loan, since: before) {
             commands.append(sized: edit)
           }
           continue
         }
         size += table.usedBytes(of: key.rawSpan)
-        guard size <= Loan.bytesMax else { return nil }
+        guard size <= Loan.bytesMax, !needsStaging(Loan(key: key)) else { return nil }
         keys.append(key)
         appendRecords(of: key, to: &values)
       }
@@ -129,6 +142,10 @@ extension Shard {
     return all
   }
 
+  func hasChanged(_ key: [UInt8], since before: Borrowed) -> Bool {
+    observers.events.borrowed[key] == true || table.version(of: key.rawSpan) != before[key]?.version
+  }
+
   private func elementCount(_ key: [UInt8]) -> Int {
     guard let entry = table.find(key.rawSpan), ValueKind(stored: entry.kind) != .string else {
       return 0
@@ -137,7 +154,8 @@ extension Shard {
   }
 
   /// The command that does to a whole collection what was done to its lent part.
-  private func edit(of loan: Loan, growth: Int) -> [UInt8]? {
+  func edit(of loan: Loan, since before: Borrowed) -> [UInt8]? {
+    let growth = elementCount(loan.key) - (before[loan.key]?.count ?? 0)
     if growth == 0 { return nil }
     let key = loan.key
     var argument = Array(String(-growth).utf8)
@@ -160,7 +178,7 @@ extension Shard {
 
 extension Loan.Extent {
   /// The type of which it lends some elements.
-  fileprivate var kind: ValueKind? {
+  var kind: ValueKind? {
     switch self {
     case .whole, .presence: nil
     case .listHead, .listTail: .list

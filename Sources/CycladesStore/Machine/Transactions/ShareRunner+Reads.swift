@@ -34,7 +34,7 @@ extension ShareRunner {
       for position in command.keyPositions(ofPacked: arguments) {
         let hash = Footprint.hash(arguments[position])
         if recent.mayHaveChanged(hash, after: slot)
-          || store.shard.locks.blocks(hash, isWrite: false)
+          || store.shard.locks.blocks(arguments[position], hash, isWrite: false)
         {
           isValid = false
         } else if store.shard.isMoving,

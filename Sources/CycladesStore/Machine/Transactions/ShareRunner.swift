@@ -164,13 +164,8 @@ struct ShareRunner {
 
   /// Runs the home's share with the borrowed keys in the table, and undoes it unless it succeeds.
   func runWithLoans(_ decide: Decide, _ context: ApplyContext) -> StepResult {
-    let (author, wrapper) = (decide.attempt.author, decide.context)
-    if PackedCommand.decode(wrapper.rawSpan, into: store.wrapped) != nil {
-      var error = Reply()
-      guard store.enterContext(Arguments(wrapper.rawSpan, store.wrapped), &error) else {
-        return .failed(error.bytes)
-      }
-    }
+    let author = decide.attempt.author
+    if let error = store.enterContext(packed: decide.context) { return .failed(error) }
     defer { store.leaveContext() }
     store.shard.observers.events.author = CommandAuthor(author.rawSpan)
     _ = store.shard.beginCheckpoint()
@@ -179,8 +174,13 @@ struct ShareRunner {
     guard let borrowed = store.shard.borrow(from: decide.participants) else { return result }
     defer { store.shard.stopBorrowing(removingKeys: store.plantedBug != .keepsBorrowedKeys) }
     let run = run(decide.share, context, mayWrite: true)
+    let hasCalls = store.clusterVersion.has(.interactiveTransactions)
     if store.shard.scope.hasMetLock {
       result = StepResult(status: .conflict)
+    } else if hasCalls, store.shard.deferral == .needsKeys,
+      !decide.mayRelocate || store.shard.scope.missing.isEmpty
+    {
+      result = StepResult(status: .needsCalls)
     } else if !store.shard.scope.missing.isEmpty, run.failure == nil || decide.mayRelocate {
       Coverage.mark(.scriptMissedKeys)
       result = StepResult(status: .needsKeys, keys: store.shard.scope.missing)
@@ -191,7 +191,8 @@ struct ShareRunner {
     } else if let writeBacks = store.shard.writeBacks(to: decide.participants, since: borrowed) {
       result = StepResult(replies: run.replies.bytes, writeBacks: writeBacks)
     } else {
-      result = .failed(decide.share.failure(Loan.tooLarge))
+      result =
+        hasCalls ? StepResult(status: .needsCalls) : .failed(decide.share.failure(Loan.tooLarge))
     }
     return result
   }
@@ -224,5 +225,5 @@ struct ShareRunner {
 }
 
 extension Shard {
-  fileprivate var isScriptStopped: Bool { checkpoint?.isStopped == true }
+  var isScriptStopped: Bool { checkpoint?.isStopped == true }
 }

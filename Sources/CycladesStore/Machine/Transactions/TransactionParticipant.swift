@@ -10,6 +10,9 @@ internal import CycladesTransport
 /// The home's log has the decision: `decide` commits an attempt, or an earlier `resolve` has aborted
 /// it. The home's own keys are never locked.
 final class TransactionParticipant {
+  let workspaces = Workspaces()
+  /// The transactions that have committed with this shard as their home, since this replica began.
+  private(set) var decisionCount = 0
   private unowned var store: StoreShard!
   private let guardedState = Guarded(TransactionState())
   /// Reads are not logged, so their fences are this replica's own.
@@ -20,6 +23,7 @@ final class TransactionParticipant {
     _modify { yield &guardedState.value }
   }
   private var shares: ShareRunner { ShareRunner(store: store) }
+  private var stager: ValueStager { ValueStager(store: store) }
   private var reassigner: KeyReassigner { KeyReassigner(store: store) }
 
   /// Called once, by the shard that owns this participant.
@@ -27,10 +31,13 @@ final class TransactionParticipant {
 
   // MARK: - For the rest of the shard
 
-  var digest: UInt64 { state.digest }
+  var digest: UInt64 { state.digest &+ workspaces.digest }
 
   /// The number of transactions that hold locks here, and of decisions that others may still need.
-  var openCount: Int { state.prepared.count + state.decisions.count }
+  var openCount: Int {
+    state.prepared.count + state.decisions.count
+      + workspaces.all.keys.count { state.prepared[$0] == nil }
+  }
 
   /// Whether a prepared transaction moves keys of this shard for good.
   var isReassigning: Bool { state.prepared.values.contains { $0.reassignment != nil } }
@@ -78,6 +85,11 @@ final class TransactionParticipant {
   func restore(_ snapshot: TransactionState) {
     (state, store.shard.locks) = (snapshot, LockTable())
     for prepared in snapshot.prepared.values { store.shard.locks.add(prepared.footprint) }
+    for id in workspaces.all.keys {
+      guard var prepared = unlock(id) else { continue }
+      prepared.isInteractive = true
+      lock(prepared)
+    }
   }
 
   func rewriteDecisions(_ rewrite: (WriteBack) -> WriteBack) {
@@ -95,9 +107,8 @@ final class TransactionParticipant {
       guard let writeBack = decision?.writeBacks.first(where: { $0.shard == group }) else {
         continue
       }
-      _ = commit(
-        Commit(id: id, writeBack: writeBack),
-        ApplyContext(group: group, slot: slot, time: store.logTime))
+      let context = ApplyContext(group: group, slot: slot, time: store.logTime)
+      while commit(Commit(id: id, writeBack: writeBack), context).status == .unfinished {}
       store.shard.resetScope()
     }
   }
@@ -110,7 +121,7 @@ final class TransactionParticipant {
   ) {
     let offset = TransactionStep.headerBytes
     guard bytes.byteCount >= offset, let step = TransactionStep(rawValue: bytes.byte(offset - 1)),
-      step == .retry || mayWrite == (step != .read && step != .measure)
+      step == .retry || mayWrite != step.isRead
     else { return StepResult.malformed.encode(to: &reply) }
     // The cluster map reaches a version a moment before its shards do.
     if mayWrite {
@@ -118,6 +129,9 @@ final class TransactionParticipant {
     }
     store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
     defer { store.shard.resetScope() }
+    if step == .upload, let upload = Upload(decoding: bytes, at: offset) {
+      return stager.apply(upload, context, &reply)
+    }
     var result: StepResult? =
       switch step {
       case .prepare: Prepare(decoding: bytes, at: offset).map { prepare($0, context) }
@@ -132,6 +146,14 @@ final class TransactionParticipant {
           number: UInt64(store.usedBytes))
       case .retry: Retry(decoding: bytes, at: offset).map { retry($0, context, mayWrite: mayWrite) }
       case .read: ShareRead(decoding: bytes, at: offset).map { shares.read($0, context) }
+      case .trial: Trial(decoding: bytes, at: offset).map { trial($0, context) }
+      case .fetch: Fetch(decoding: bytes, at: offset).map { fetch($0, context) }
+      case .stage:
+        Stage(decoding: bytes, at: offset).map {
+          stager.stage($0, isBounded: state.prepared[$0.id] != nil, context)
+        }
+      case .conclude: Conclude(decoding: bytes, at: offset).map { conclude($0, context) }
+      case .upload: nil
       }
     result?.slot = context.slot
     (result ?? .malformed).encode(to: &reply)
@@ -168,6 +190,10 @@ final class TransactionParticipant {
     }
     state.dropClaim(attempt.ticket)
     if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
+    if share.loans.contains(where: { store.shard.needsStaging($0) }) {
+      return StepResult(
+        status: .needsCalls, number: store.shard.lend(share.loans, bytesMax: 0).number)
+    }
     let limit = Int(prepare.loanBytesMax)
     var vote =
       share.reassignment.map { reassigner.offer($0, bytesMax: limit) }
@@ -197,9 +223,76 @@ final class TransactionParticipant {
     return vote
   }
 
+  private func trial(_ trial: Trial, _ context: ApplyContext) -> StepResult {
+    guard store.clusterVersion.has(.interactiveTransactions) else { return shares.moved }
+    let (id, ticket) = (trial.attempt.id, trial.attempt.ticket)
+    guard trial.isOpen == (state.prepared[id] != nil) else { return StepResult(status: .aborted) }
+    if trial.isOpen, trial.calls.isEmpty {
+      workspaces.update(id)
+      return StepResult()
+    }
+    // Its own locks must not be in its way.
+    var held = unlock(id)
+    defer { if let held { lock(held) } }
+    var prepared =
+      held
+      ?? PreparedTransaction(
+        attempt: trial.attempt, home: trial.home, timeout: trial.timeout, slot: context.slot,
+        preparedAt: context.time, isInteractive: true)
+    if held == nil { prepared.attempt.time = shares.time(of: trial.attempt) }
+    if store.plantedBug == .trialDropsLocks { prepared.footprint = Footprint() }
+    let runner = CallRunner(store: store, id: id, slots: trial.slots)
+    guard
+      let location = shares.at(prepared.attempt.time, context, { _ in runner.survey(trial.calls) }),
+      var added = location.footprint?.subtracting(prepared.footprint)
+    else { return shares.moved }
+    if location.isLocked || state.isClaimed(added, before: ticket) {
+      let mayWait = store.shard.locks.patterns.isEmpty && state.mayWait(for: added, ticket)
+      let status = state.claim(added, ticket, at: context.time)
+      return StepResult(status: status == .conflict && mayWait ? .waiting : status)
+    }
+    state.dropClaim(ticket)
+    let validUntil = location.validUntil ?? .max
+    let isWhole = added.whole != .unused
+    prepared.validUntil = min(
+      prepared.validUntil, validUntil, isWhole ? store.shard.table.nextDeadline ?? .max : .max)
+    let patterns = trial.calls.first { $0.kind == .keepTogether }?.loans.map(\.key) ?? []
+    // The whole shard had to be free, but other keys need not stay locked.
+    if !patterns.isEmpty { added = Footprint(writes: [id.digest]) }
+    prepared.footprint.formUnion(added)
+    held = prepared
+    workspaces.update(id) { ($0.slots, $0.patterns) = (trial.slots, patterns) }
+
+    if let error = store.enterContext(packed: trial.context) { return .failed(error) }
+    defer { store.leaveContext() }
+    let results = shares.at(prepared.attempt.time, context) { runner.trial(trial.calls, $0) }
+    return StepResult(
+      replies: TrialResults(results: results, room: UInt64(clamping: store.room(context))).encoded,
+      number: store.logTime, validUntil: validUntil)
+  }
+
+  private func fetch(_ fetch: Fetch, _ context: ApplyContext) -> StepResult {
+    guard let time = state.prepared[fetch.id]?.attempt.time else {
+      return StepResult(status: .aborted)
+    }
+    return shares.at(time, context) { _ in stager.fetch(fetch) }
+  }
+
   /// Idempotent, and cannot fail: memory limits were checked at prepare.
   private func commit(_ commit: Commit, _ context: ApplyContext) -> StepResult {
     guard let prepared = unlock(commit.id) else { return StepResult() }
+    let workspace = prepared.isInteractive ? workspaces.all[commit.id] : nil
+    if let workspace, !workspace.patterns.isEmpty {
+      store.replay?.floor = context.slot
+      guard
+        shares.at(
+          prepared.attempt.time, context, { _ in stager.advanceHandover(commit.id, workspace) })
+      else {
+        lock(prepared)
+        return StepResult(status: .unfinished)
+      }
+    }
+    defer { workspaces.remove(commit.id) }
     if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return StepResult() }
     store.replay?.note(
       context.slot, follows: LogEntryID(shard: prepared.home, slot: commit.decidedAt))
@@ -211,6 +304,11 @@ final class TransactionParticipant {
     var context = context
     context.stateBytesMax = 0
     shares.at(prepared.attempt.time, context) { context in
+      if let workspace {
+        let calls = commit.writeBack.commands
+        return CallRunner(store: store, id: commit.id, slots: workspace.slots).commit(
+          [Call](decoding: calls.rawSpan) ?? [], context)
+      }
       shares.redo(prepared.redo, context, seed: commit.id.digest)
       // The home has announced the events of the lent keys.
       let wasAnnouncing = store.shard.observers.isAnnouncing
@@ -225,6 +323,7 @@ final class TransactionParticipant {
 
   private func release(_ release: Release, _ context: ApplyContext) -> StepResult {
     let prepared = unlock(release.id)
+    workspaces.remove(release.id)
     if !release.keepsClaim {
       state.dropClaim(release.ticket)
     } else if let prepared {
@@ -235,13 +334,23 @@ final class TransactionParticipant {
 
   private func lock(_ prepared: PreparedTransaction) {
     state.add(prepared)
+    if let patterns = patterns(of: prepared) { store.shard.locks.patterns = patterns }
     store.shard.locks.add(prepared.footprint)
   }
 
   private func unlock(_ id: TransactionID) -> PreparedTransaction? {
     guard let prepared = state.remove(id) else { return nil }
     store.shard.locks.remove(prepared.footprint)
+    if patterns(of: prepared) != nil { store.shard.locks.patterns = [] }
     return prepared
+  }
+
+  /// The patterns that a transaction locks, if any.
+  private func patterns(of prepared: PreparedTransaction) -> [[UInt8]]? {
+    guard prepared.isInteractive, store.plantedBug != .patternsUnlocked,
+      let patterns = workspaces.all[prepared.attempt.id]?.patterns, !patterns.isEmpty
+    else { return nil }
+    return patterns
   }
 
   // MARK: - The steps of the home
@@ -251,9 +360,42 @@ final class TransactionParticipant {
       return StepResult(status: .aborted)
     }
     guard let call = decide.session else { return runHome(decide, context) }
-    guard call.numbers.count == 3, call.numbers[2] > 0, call.numbers[1] >= call.numbers[2],
-      call.layout.isValid(shareCount: decide.participants.count + 1)
-    else { return .malformed }
+    guard call.layout.isValid(shareCount: decide.participants.count + 1) else { return .malformed }
+    return once(call, context) {
+      runHome(decide, context)
+    } reply: {
+      call.layout.reply(decide.share.form, [$0.replies] + decide.participants.map(\.replies))
+    }
+  }
+
+  /// `number` is 1 if the home's own commit is unfinished.
+  private func conclude(_ conclude: Conclude, _ context: ApplyContext) -> StepResult {
+    let id = conclude.id
+    guard state.prepared[id] != nil && !state.isAborted(id) || store.plantedBug == .concludesAborted
+    else {
+      return StepResult(status: .aborted)
+    }
+    func decide() -> StepResult {
+      guard store.logTime < conclude.validUntil else { return StepResult(status: .conflict) }
+      decisionCount += 1
+      for entry in conclude.follows { store.replay?.note(context.slot, follows: entry) }
+      let own = conclude.writes.first { $0.shard == context.group } ?? WriteBack()
+      let isDone = commit(Commit(id: id, writeBack: own), context).status == .ok
+      let open = conclude.writes.filter { $0.shard != context.group || !isDone }
+      if !open.isEmpty { state.record(Decision(id: id, slot: context.slot, writeBacks: open)) }
+      return StepResult(number: isDone ? 0 : 1)
+    }
+    return conclude.session.map { once($0, context, decide) { _ in conclude.reply } } ?? decide()
+  }
+
+  /// Decides a numbered transaction unless it is a duplicate, and caches its reply.
+  private func once(
+    _ call: SessionCall, _ context: ApplyContext, _ decide: () -> StepResult,
+    reply: (StepResult) -> [UInt8]
+  ) -> StepResult {
+    guard call.numbers.count == 3, call.numbers[2] > 0, call.numbers[1] >= call.numbers[2] else {
+      return .malformed
+    }
     guard store.shard.ownership.serves(KeySlot(clamping: Int(call.slot))) else {
       return shares.moved
     }
@@ -270,14 +412,13 @@ final class TransactionParticipant {
       reply.append(error, store.clusterVersion)
       return .failed(reply.bytes)
     case .perform:
-      let result = call.failure.map(StepResult.failed) ?? runHome(decide, context)
+      let result = call.failure.map(StepResult.failed) ?? decide()
       if result.status == .failed {
         store.sessions.record(number, reply: result.replies)
       } else if result.status == .ok || result.status == .undone,
         store.plantedBug != .unrecordedSession
       {
-        let replies = [result.replies] + decide.participants.map(\.replies)
-        store.sessions.record(number, reply: call.layout.reply(decide.share.form, replies))
+        store.sessions.record(number, reply: reply(result))
       }
       return result
     }
@@ -309,6 +450,7 @@ final class TransactionParticipant {
       result.status = state.claim(footprint, attempt.ticket, at: context.time)
     }
     guard result.status == .ok else { return result }
+    decisionCount += 1
     if footprint.whole == .write { store.shard.restartMigration() }
     for one in decide.participants
     where store.replay != nil && result.writeBacks.contains(where: { $0.shard == one.shard }) {

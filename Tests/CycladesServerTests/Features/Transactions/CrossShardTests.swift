@@ -16,8 +16,17 @@ struct CrossShardTests {
     #expect(cluster.run { cluster.stores.allSatisfy { $0?.openTransactionCount ?? 0 == 0 } })
   }
 
-  @Test("four shards answer as one does")
-  func asOneShard() throws {
+  @Test(
+    "four shards answer as one does, also if all values count as large", arguments: [false, true])
+  func asOneShard(isLarge: Bool) throws {
+    var knobs = Knobs()
+    if isLarge {
+      (knobs.inlineValueBytesMax, knobs.transferPieceBytes, knobs.entryBytesMax) = (0, 8, 400)
+    }
+    try Knobs.$current.withValue(knobs, operation: compareWithOneShard)
+  }
+
+  private func compareWithOneShard() throws {
     let (one, four) = (try VirtualCluster(), try makeCluster())
     defer { for cluster in [one, four] { cluster.stop() } }
     let clients = [one.client(of: 0), four.client(of: 0)]
@@ -34,6 +43,16 @@ struct CrossShardTests {
       "RPUSH a b c; MSET b 2 c 1; SORT a BY * GET * STORE d; LRANGE d 0 -1",
       #"RPUSH a b c; MSET b 2 c 1; EVAL "return redis.call('SORT', KEYS[1], 'BY', '*')" 1 a"#,
       "XADD a 1 f v; XADD b 2 f v; XREAD STREAMS a c b 0 0 0",
+      "XADD a 1 f v; XADD b 2 f v; XGROUP CREATE a g 0; MULTI; XREADGROUP GROUP g c STREAMS a b > >; XPENDING a g; EXEC",
+      #"SET a b; SET b c; EVAL "return redis.call('INCR', redis.call('GET', redis.call('GET', 'a')))" 0"#,
+      #"MSET a 1 b 2 c 3; EVAL "return redis.call('DEL', unpack(redis.call('KEYS', '[ab]')))" 0"#,
+      #"MSET a 1 b 2 c 3; EVAL_RO "return #redis.call('SCAN', 0, 'COUNT', 9)[2]" 0"#,
+      #"SET b 1; EVAL "redis.call('MOVE', 'b', 1) redis.call('SELECT', 1) return redis.call('GET', 'b')" 1 a"#,
+      #"SET b 1; EVAL "redis.call('FLUSHALL') redis.call('SET', 'c', 1) return redis.call('RANDOMKEY')" 0"#,
+      #"EVAL "redis.call('SET', 'b', 1) return redis.call('TIME')[2] ~= redis.call('TIME')[2]" 1 a"#,
+      #"EVAL "redis.call('SET', 'b', 1) redis.call('LPOP', 'b')" 1 a; GET b"#,
+      "MSET a 1 b 2 c 3; SCAN 0 MATCH a COUNT 100; MULTI; SCAN 0 MATCH c; EXEC",
+      "SET a \(String(repeating: "x", count: 2000)); APPEND a y; STRLEN a",
       "SET a 1; EVAL \(script) 2 a b; MGET a b",
       "MSET a 1 b x; MULTI; INCR a; INCR b; DBSIZE; FLUSHDB; SET c 1; RENAME c d; KEYS *; EXEC",
       "WATCH a b; SET b 1; MULTI; SET c 1; EXEC; WATCH a b; MULTI; INCR c; INCR d; EXEC",
@@ -72,10 +91,10 @@ struct CrossShardTests {
   }
 
   @Test(
-    "a script that misses a key is undone, and works once its keys are kept together",
+    "at version 5 a script that misses a key is undone, and works once its keys are kept together",
     .enabled(if: Script.isSupported))
   func keepTogether() throws {
-    let cluster = try makeCluster()
+    let cluster = try VirtualCluster(version: .v5) { ($0.shards, $0.spareShards) = (4, 0) }
     defer { cluster.stop() }
     let script = #"EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', 'q:{d}')" 1 q:{a}"#
     let refusal = cluster.client(of: 0).call("MSET q:{a} 1 q:{d} 5; \(script); MGET q:{a} q:{d}")
@@ -85,6 +104,110 @@ struct CrossShardTests {
     try cluster.start(2)
     cluster.run(for: .seconds(2))
     #expect(cluster.client(of: 0).call("\(script); MGET q:{a} q:{d}; DBSIZE") == ":6 2 6 :2")
+  }
+
+  @Test("a script across shards publishes once", .enabled(if: Script.isSupported))
+  func publishing() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    let subscriber = cluster.client(of: 1)
+    subscriber.ask("SUBSCRIBE news")
+    cluster.run(for: .seconds(1))
+    let script = "local n = redis.call('INCR', 'b') return redis.call('PUBLISH', 'news', n)"
+    #expect(cluster.client(of: 0).call(#"EVAL "\#(script)" 1 a"#) == ":1")
+    cluster.run(for: .milliseconds(100))
+    #expect(subscriber.take() == "message news 1")
+  }
+
+  @Test("a loop of calls takes few round trips", .enabled(if: Script.isSupported))
+  func loops() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    let client = cluster.client(of: 0)
+    var start = cluster.now
+    for _ in 0..<100 { client.call("RPUSH a 1 2 3 4 5 6 7 8 9 10") }
+    let hundredWrites = cluster.now - start
+    start = cluster.now
+    let script =
+      "local n = 0 while redis.call('RPOPLPUSH', 'a', 'b') do n = n + redis.call('INCR', 'n' .. n) end return n"
+    #expect(client.call(#"EVAL "\#(script)" 0; LLEN b"#) == ":1000 :1000")
+    #expect(cluster.now - start < hundredWrites)
+  }
+
+  @Test("a new pattern takes its keys and their waiters along")
+  func patternWithWaiter() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    let (waiter, client) = (cluster.client(of: 0), cluster.client(of: 1))
+    client.call("MSET q:{a} 1 q:{d} 5 c 7")
+    waiter.send("BLPOP q:{c} 0")
+    cluster.adjust = { ($0.shards, $0.spareShards, $0.keepTogether) = (4, 0, ["q:*"]) }
+    cluster.kill(2)
+    try cluster.start(2)
+    cluster.run(for: .seconds(2))
+    #expect(client.call("MGET q:{a} q:{d} c; DBSIZE; RPUSH q:{c} x") == "1 5 7 :3 :1")
+    #expect(waiter.awaitReplies() == "q:{c} x")
+  }
+
+  @Test("DBSIZE never sees half a transaction")
+  func wholeCounts() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    cluster.client(of: 1).write(
+      (0..<200).map { "MSET {a}\($0) 1 {b}\($0) 1 {c}\($0) 1" }.flatMap { ["MULTI", $0, "EXEC"] })
+    let reader = cluster.client(of: 0)
+    for _ in 0..<40 { #expect(Int(reader.call("DBSIZE").dropFirst())?.isMultiple(of: 3) == true) }
+  }
+
+  @Test("workers on many queues are served in parallel", arguments: [1, 4])
+  func manyQueues(shards: Int) throws {
+    let cluster = try VirtualCluster { ($0.shards, $0.spareShards) = (shards, 0) }
+    defer { cluster.stop() }
+    let queues = (0..<40).map { "queue:\($0)" }
+    let workers = queues.map { _ in cluster.client(of: 0) }
+    for worker in workers { worker.send("BRPOP \(queues.joined(separator: " ")) 0") }
+    let producer = cluster.client(of: 0)
+    var start = cluster.now
+    for _ in 0..<15 { producer.call("INCR other") }
+    let writes = cluster.now - start
+    start = cluster.now
+    producer.write(queues.map { "LPUSH \($0) x" })
+    var replies: Set<String> = []
+    #expect(
+      cluster.run {
+        replies.formUnion(workers.map { $0.take() })
+        return replies.isSuperset(of: queues.map { "\($0) x" })
+      })
+    // A follower may learn of the pushes a heartbeat late.
+    #expect(cluster.now - start < writes + .milliseconds(shards == 1 ? 0 : 100))
+  }
+
+  @Test(
+    "an invalidation precedes the next reply", arguments: ["SET a 1", "MSET b 1 a 1", "FLUSHALL"])
+  func invalidations(write: String) throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    for node in 0..<3 {
+      let (reader, writer) = (cluster.client(of: node), cluster.client(of: (node + 1) % 3))
+      reader.call("HELLO 3; CLIENT TRACKING ON; GET a")
+      writer.call(write)
+      #expect(reader.call("ECHO next").hasPrefix("invalidate"))
+    }
+  }
+
+  @Test("a client whose EXEC keeps failing gets its turn")
+  func starvedWatch() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    let (slow, fast) = (cluster.client(of: 0), cluster.client(of: 1))
+    let commits = (0..<8).map { _ in
+      slow.call("WATCH a")
+      fast.write(["WATCH a", "MULTI", "INCR a", "EXEC"])
+      cluster.run(for: .milliseconds(30))
+      defer { #expect(!fast.awaitReplies().contains("-")) }
+      return !slow.call("MULTI; INCR a; EXEC").hasSuffix("nil")
+    }
+    #expect(commits.first == false && commits.contains(true))
   }
 
   @Test("nobody starves on a hot key")

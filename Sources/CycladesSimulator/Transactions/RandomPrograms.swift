@@ -1,0 +1,91 @@
+internal import CycladesPaxos
+internal import CycladesReplication
+internal import CycladesStore
+
+/// Commands, transactions and scripts with computed keys, whose replies depend only on the data.
+struct RandomPrograms {
+  private var random: SplitMix
+  private let parser = RequestParser()
+
+  static let keys = "slezh".flatMap { type in (0..<keysPerType).map { "\(type)\($0)" } }
+  private static let keysPerType = 4
+
+  /// `@` and a letter is a key of that type, `#` a number, and `~` a string.
+  private static let commands = [
+    "APPEND @s ~", "GET @s", "MGET @s @s @s", "MSET @s ~ @s ~", "MSETNX @s ~ @s ~",
+    "BITOP XOR @s @s @s", "RENAME @s @s", "COPY @s @s REPLACE",
+    "RPUSH @l ~ ~ # #", "LPOP @l", "LMOVE @l @l LEFT RIGHT", "RPOPLPUSH @l @l",
+    "LMPOP 2 @l @l RIGHT COUNT 2", "RENAME @l @l", "LRANGE @l 0 -1",
+    "SADD @e # # ~", "SMOVE @e @e #", "SUNIONSTORE @e @e @e", "SINTERCARD 2 @e @e",
+    "SDIFFSTORE @e @e @e",
+    "ZADD @z # ~ # #", "ZPOPMIN @z", "ZUNIONSTORE @z 2 @z @e", "ZRANGESTORE @z @z 0 #",
+    "RENAMENX @z @z", "COPY @z @z",
+    "HSET @h # ~ # #", "HGETALL @h", "HEXPIREAT @h 9999999999 FIELDS 1 #", "RENAME @h @h",
+    "SORT @l BY s* ALPHA GET h*->1 LIMIT 0 3 STORE @l", "DEL @s @l @z", "EXISTS @e @h",
+    "EXPIREAT @l 9999999999", "RPOPLPUSH @l @s", "MOVE @s 1", "DBSIZE",
+  ]
+
+  private static let scripts = [
+    // Each key depends on the last reply.
+    "local n = ARGV[1] for i = 1, 4 do n = redis.call('APPEND', 's' .. n % 4, i) end return n",
+    "local n = 0 while n < 9 do local job = redis.call('LPOP', 'l' .. ARGV[1] % 4) if not job then break end n = n + 1 redis.call('ZADD', 'z' .. #job % 4, n, job) end return n",
+    "local found = redis.call('KEYS', 's*') table.sort(found) for _, key in ipairs(found) do redis.call('APPEND', key, #found) end return found",
+    "local at, n = '0', 0 repeat local page = redis.call('SCAN', at, 'MATCH', '?' .. ARGV[1], 'COUNT', 2) at = page[1] for _, key in ipairs(page[2]) do n = n + redis.call('DEL', key) end until at == '0' return n",
+    "redis.call('SELECT', 1) local value = redis.call('GETDEL', 's' .. ARGV[1] % 4) redis.call('SELECT', 0) return redis.call('RPUSH', 'l1', value or '')",
+    "redis.call('APPEND', 's0', ARGV[1]) redis.call('APPEND', 's1', ARGV[1]) return redis.call('INCR', 'l0')",
+  ]
+  private static let runsCommands =
+    "local replies = {} for i, line in ipairs(ARGV) do local words = {} for word in line:gmatch('%S+') do words[#words + 1] = word end replies[i] = redis.pcall(unpack(words)) end return replies"
+
+  init(seed: UInt64) { random = SplitMix(seed: seed) }
+
+  private mutating func command() -> [String] {
+    Self.commands[random.index(below: Self.commands.count)].split(separator: " ").map { word in
+      switch word.first {
+      case "@": "\(word.dropFirst())\(random.index(below: Self.keysPerType))"
+      case "#": "\(random.index(below: 6))"
+      case "~":
+        String(repeating: "\(random.index(below: 1000))x", count: 1 + random.index(below: 12))
+      default: String(word)
+      }
+    }
+  }
+
+  private mutating func commandOrScript() -> [String] {
+    guard Script.isSupported, random.chance(400) else { return command() }
+    let keys = (0..<random.index(below: 3)).map { _ in
+      Self.keys[random.index(below: Self.keys.count)]
+    }
+    if random.chance(500) {
+      return ["EVAL", Self.scripts[random.index(below: Self.scripts.count)], "\(keys.count)"] + keys
+        + ["\(random.index(below: 6))"]
+    }
+    return ["EVAL", Self.runsCommands, "\(keys.count)"] + keys
+      + (0...random.index(below: 4)).map { _ in command().joined(separator: " ") }
+  }
+
+  /// A packed program, and its words for a report.
+  mutating func next() -> (packed: [UInt8], words: [[String]]) {
+    let commands = (0...random.index(below: 3)).map { _ in commandOrScript() }
+    return (pack(commands), commands)
+  }
+
+  /// A single command with keys is no transaction.
+  func pack(_ commands: [[String]]) -> [UInt8] {
+    var builder = TransactionBuilder()
+    for words in commands {
+      var request = Reply()
+      request.appendArray(words.count)
+      for word in words { request.appendBulk(word) }
+      let bytes = request.bytes
+      _ = parser.parse(bytes.rawSpan)
+      let arguments = parser.arguments(of: bytes.rawSpan)
+      let command = Command.named(arguments[0])!
+      if commands.count == 1, command.hasKeySpec {
+        return ScriptContext().wrap(PackedCommand.pack(command, arguments, .v2))
+      }
+      builder.append(command, arguments, .v2)
+    }
+    return ScriptContext().wrap(builder.finish(.v2))
+  }
+}

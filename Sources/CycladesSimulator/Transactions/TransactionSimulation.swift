@@ -1,0 +1,261 @@
+internal import CycladesPaxos
+internal import CycladesReplication
+package import CycladesStore
+internal import CycladesTransport
+
+/// A deterministic simulation of coordinators and shards without the replication layer, which makes it
+/// far faster than ``NodeSimulation``.
+///
+/// Steps are delayed, lost, or lose their replies. Coordinators pause and die, and replicas are
+/// restored from snapshots. A single shard runs each transaction at the moment of its decision, and
+/// must give the same replies and end with the same data.
+package final class TransactionSimulation {
+  /// A coordinator with one transaction at a time, and its links to the shards.
+  private final class Node: TransactionHost {
+    unowned let world: TransactionSimulation
+    var coordinator: TransactionCoordinator!
+    var table: SlotTable
+    var request: Request?
+    var isDead = false
+    /// When its last step arrives at each shard, and when its pause ends.
+    var arrivals: [Int: UInt64] = [:]
+    var pausedUntil: UInt64 = 0
+
+    init(_ world: TransactionSimulation) {
+      (self.world, table) = (world, SlotTable(foundingCount: world.shards.count))
+      coordinator = TransactionCoordinator(
+        self, id: world.random.next(), timeout: .seconds(10), plantedBug: world.bug)
+    }
+
+    var time: UInt64 { world.time }
+    var now: Instant { Instant(nanoseconds: world.microseconds * 1000) }
+    var hasInteractiveTransactions: Bool { true }
+    func isReachable(_ shard: Int) -> Bool { true }
+    func refreshTable(keeping patterns: [[UInt8]]) {
+      if !patterns.isEmpty { table.keptPatterns = patterns }
+    }
+
+    func submit(
+      _ step: [UInt8], to shard: Int, isWrite: Bool, late: (([UInt8]) -> Void)?,
+      _ done: @escaping (Outcome, [UInt8]) -> Void
+    ) {
+      world.carry(step, from: self, to: shard, isWrite: isWrite, done)
+    }
+
+    func schedule(after delay: Duration, _ body: @escaping () -> Void) {
+      world.schedule(at: max(pausedUntil, world.microseconds + UInt64(delay / .microseconds(1)))) {
+        [self] in
+        if !isDead { pausedUntil > world.microseconds ? schedule(after: .zero, body) : body() }
+      }
+    }
+  }
+
+  private final class Request {
+    let program: (packed: [UInt8], words: [[String]])
+    /// The single shard's reply, once it has committed.
+    var expected: [UInt8]?
+    var isRefused = false
+
+    init(_ program: (packed: [UInt8], words: [[String]])) { self.program = program }
+  }
+
+  private let bug: TransactionBug?
+  private var random: SplitMix
+  private var programs: RandomPrograms
+  /// Two replicas of each, and the length of its log.
+  private var shards: [(replicas: [StoreShard], slot: UInt64)] = []
+  private var model: StoreShard!
+  private var nodes: [Node] = []
+  /// The latest first.
+  private var events: [(time: UInt64, body: () -> Void)] = []
+  private var microseconds: UInt64 = 0
+  private var (requestsLeft, busyCount, executedCount) = (60, 0, 0)
+  /// Of a thousand steps.
+  private var faultRate = 0
+  private var failure: String?
+
+  private var time: UInt64 { 1_700_000_000_000 + microseconds / 1000 }
+
+  /// Runs a seed. Returns what went wrong, if anything, and how many transactions were executed.
+  package static func run(seed: UInt64, bug: TransactionBug? = nil) -> (
+    failure: String?, executedCount: Int
+  ) {
+    var (random, knobs) = (SplitMix(seed: ~seed), Knobs())
+    knobs.inlineValueBytesMax = 32 << random.index(below: 6)
+    knobs.transferPieceBytes = 128 << random.index(below: 5)
+    knobs.entryBytesMax = 512 << random.index(below: 6)
+    knobs.keysPerStep = 1 + random.index(below: 8)
+    return Knobs.$current.withValue(knobs) {
+      StoreShard.withLeaves(of: 32 << random.index(below: 6)) {
+        TransactionSimulation(seed: seed, bug: bug).run()
+      }
+    }
+  }
+
+  private init(seed: UInt64, bug: TransactionBug?) {
+    (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
+    model = makeShard(isAlone: true)
+    shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
+    faultRate = [0, 5, 20][random.index(below: 3)]
+  }
+
+  private func makeShard(isAlone: Bool = false) -> StoreShard {
+    let shard = StoreShard(seed: 1, isAlone: isAlone)
+    shard.plantedBug = bug
+    _ = execute(PackedCommand.upgrade(to: .latest), on: shard)
+    return shard
+  }
+
+  private func makeNode() -> Node {
+    nodes.append(Node(self))
+    return nodes.last!
+  }
+
+  private func run() -> (failure: String?, executedCount: Int) {
+    let leader = makeNode()
+    recover(TransactionRecovery(leader.coordinator), on: leader)
+    for _ in 0..<2 + random.index(below: 4) { work(on: makeNode()) }
+    if random.chance(400) {
+      let node = makeNode()
+      busyCount += 1
+      node.schedule(after: .milliseconds(random.index(below: 300))) { [unowned self] in
+        node.coordinator.keepTogether([Array("?[12]".utf8)]) { [unowned self] _ in busyCount -= 1 }
+      }
+    }
+    while failure == nil,
+      busyCount > 0 || shards.contains(where: { $0.replicas[0].openTransactionCount > 0 })
+        || nodes.contains(where: { $0.arrivals.values.contains { $0 >= microseconds } }),
+      let event = events.popLast()
+    {
+      microseconds = event.time
+      event.body()
+      if microseconds > 600_000_000 { fail("a transaction, a lock or a staged value is left") }
+    }
+    // All tables have the same seed, so their digests add up.
+    if shards.reduce(0, { $0 &+ $1.replicas[0].digest }) != model.digest {
+      fail("the shards have other data than a single one")
+    }
+    for node in nodes { node.coordinator.release() }
+    events = []
+    return (failure, executedCount)
+  }
+
+  private func fail(_ message: String) { failure = failure ?? message }
+
+  private func schedule(at time: UInt64, _ body: @escaping () -> Void) {
+    events.insert((time, body), at: events.lastIndex { $0.time > time }.map { $0 + 1 } ?? 0)
+  }
+
+  private func recover(_ recovery: TransactionRecovery, on node: Node) {
+    recovery.check(shards.indices.map { ($0, shards[$0].replicas[0]) })
+    node.schedule(after: TransactionRecovery.interval) { [unowned self] in
+      recover(recovery, on: node)
+    }
+  }
+
+  private func work(on node: Node) {
+    guard requestsLeft > 0 else { return }
+    requestsLeft -= 1
+    busyCount += 1
+    let request = Request(programs.next())
+    node.request = request
+    // As a deferred command, even a read has a decision.
+    node.coordinator.run(request.program.packed, deferredBy: 0) { [unowned self] result in
+      if node.isDead { return }
+      check(result, of: request)
+      node.request = nil
+      busyCount -= 1
+      work(on: node)
+    }
+  }
+
+  private func check(_ result: TransactionResult, of request: Request) {
+    let (outcome, reply) = result.completion
+    if outcome == .unknown { return }
+    request.isRefused = outcome != .done || reply.starts(with: "-TRYAGAIN".utf8)
+    if request.isRefused, faultRate == 0 {
+      fail("\(request.program.words) was refused without a fault")
+    }
+    if !request.isRefused { executedCount += 1 }
+    guard request.expected != (request.isRefused ? nil : reply) else { return }
+    let texts = [reply, request.expected ?? []].map {
+      String(decoding: $0, as: UTF8.self).debugDescription
+    }
+    fail("a wrong reply\n\(request.program.words) got \(texts[0]) instead of \(texts[1])")
+  }
+
+  // MARK: - Steps
+
+  private func carry(
+    _ step: [UInt8], from node: Node, to shard: Int, isWrite: Bool,
+    _ done: @escaping (Outcome, [UInt8]) -> Void
+  ) {
+    if node.isDead { return }
+    let fault = random.index(below: 1000) < faultRate ? random.index(below: 4) : nil
+    let (isLost, isUnanswered, request) = (fault == 0, fault == 1, node.request)
+    let arrival = max(node.arrivals[shard] ?? 0, microseconds + random.uniform(50...2000))
+    node.arrivals[shard] = arrival
+    schedule(at: arrival) { [unowned self] in
+      let reply = isLost ? [] : deliver(step, to: shard, isWrite: isWrite, of: request)
+      node.schedule(after: .microseconds(random.index(below: 1000))) {
+        isLost || isUnanswered
+          ? done(isWrite ? .unknown : .notDone(.noLeader), []) : done(.done, reply)
+      }
+    }
+    if fault == 2 { node.pausedUntil = microseconds + random.uniform(100_000...3_000_000) }
+    guard fault == 3, request != nil else { return }
+    node.isDead = true
+    schedule(at: microseconds) { [unowned self] in
+      busyCount -= 1
+      work(on: makeNode())
+    }
+  }
+
+  private func deliver(_ step: [UInt8], to number: Int, isWrite: Bool, of request: Request?)
+    -> [UInt8]
+  {
+    if random.chance(20) { failOver(number) }
+    let replicas = shards[number].replicas
+    guard isWrite else { return execute(step, on: replicas[0], number, isWrite: false) }
+    shards[number].slot += 1
+    let before = replicas[0].decisionCount
+    let replies = replicas.map { execute(step, on: $0, number) }
+    if replies[0] != replies[1] || replicas[0].stateDigest != replicas[1].stateDigest {
+      fail("replicas have diverged")
+    }
+    if replicas[0].decisionCount > before, let request {
+      if request.expected != nil || request.isRefused {
+        fail("\(request.program.words) has committed twice, or after its refusal")
+      }
+      request.expected = execute(request.program.packed, on: model)
+    }
+    return replies[0]
+  }
+
+  private func execute(
+    _ bytes: [UInt8], on shard: StoreShard, _ number: Int? = nil, isWrite: Bool = true
+  ) -> [UInt8] {
+    var reply = Reply()
+    let context = ApplyContext(
+      group: UInt32(number ?? 0), slot: number.map { shards[$0].slot } ?? 0,
+      time: isWrite ? time : shard.logTime)
+    if isWrite { shard.advance(to: time) }
+    isWrite
+      ? shard.apply(bytes.rawSpan, context, reply: &reply)
+      : shard.read(bytes.rawSpan, context, reply: &reply)
+    return reply.bytes
+  }
+
+  /// Makes a replica that is restored from a snapshot the leader.
+  private func failOver(_ number: Int) {
+    var source = shards[number].replicas[0].snapshot()
+    let restored = StoreShard(seed: 1)
+    restored.plantedBug = bug
+    var part = Reply()
+    while source.next(into: &part, byteCountTarget: 256) {
+      let bytes = exchange(&part, with: Reply()).bytes
+      do { try restored.restore(bytes.rawSpan) } catch { return fail("\(error)") }
+    }
+    shards[number].replicas[0] = restored
+  }
+}

@@ -1,0 +1,142 @@
+internal import CycladesStateMachine
+
+/// What a shard keeps for an interactive transaction besides its locks, or for an upload.
+struct Workspace {
+  /// The shard's slots by the word of the coordinator.
+  var slots = 0..<0
+  /// Counts its steps, so that ``TransactionRecovery`` can tell that the coordinator is alive.
+  var stepCount: UInt64 = 0
+  /// The patterns of `--keep-together` that it has locked, and how far its commit has scanned.
+  var patterns: [[UInt8]] = []
+  var cursor: UInt64 = 0
+  /// Large values, by number. Each is a shard of its own, for its table and its snapshots.
+  fileprivate(set) var staged: [UInt32: StoreShard] = [:]
+}
+
+extension Workspace: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &slots)
+    try reader.decode(into: &stepCount)
+    try reader.decode(into: &patterns)
+    try reader.decode(into: &cursor)
+  }
+
+  func encode(to bytes: inout Reply) {
+    slots.encode(to: &bytes)
+    stepCount.encode(to: &bytes)
+    patterns.encode(to: &bytes)
+    cursor.encode(to: &bytes)
+  }
+}
+
+/// A shard's replicated workspaces, from cluster version 6.
+final class Workspaces {
+  private(set) var all: [TransactionID: Workspace] = [:]
+  /// Staged values that wait to be freed, a part at a time.
+  private var discarded: [StoreShard] = []
+
+  private var staged: some Sequence<StoreShard> { all.values.lazy.flatMap(\.staged.values) }
+
+  var usedBytes: Int { all.isEmpty ? 0 : staged.reduce(0) { $0 + $1.usedBytes } }
+
+  var digest: UInt64 { all.isEmpty ? 0 : staged.reduce(0) { $0 &+ $1.digest } }
+
+  /// Changes a workspace, which is created if need be, and counts a step.
+  func update(_ id: TransactionID, _ change: (inout Workspace) -> Void = { _ in }) {
+    all[id, default: Workspace()].stepCount += 1
+    change(&all[id]!)
+  }
+
+  /// The staged values of a number, which begin empty.
+  func values(_ number: UInt32, of id: TransactionID) -> StoreShard {
+    if let values = all[id]?.staged[number] { return values }
+    let values = StoreShard(seed: id.digest, valueBytesMax: StoreLimits.largestValueByteCount)
+    values.shard.clusterVersion = VersionGate.interactiveTransactions.version
+    all[id]?.staged[number] = values
+    return values
+  }
+
+  func remove(_ id: TransactionID) {
+    guard !all.isEmpty, let workspace = all.removeValue(forKey: id) else { return }
+    discarded += workspace.staged.values
+    _ = sweep()
+  }
+
+  /// Frees a part of the discarded values; returns true while more remain.
+  func sweep() -> Bool {
+    if discarded.last?.dismantle() == false { discarded.removeLast() }
+    return !discarded.isEmpty
+  }
+
+  // MARK: - Snapshots
+
+  /// A workspace, or a part of the snapshot of some of its staged values.
+  fileprivate struct Record {
+    var id = TransactionID()
+    var workspace: Workspace?
+    var number: UInt32 = 0
+    var part: [UInt8] = []
+  }
+
+  /// A point-in-time copy.
+  struct Snapshot {
+    fileprivate var sources: ArraySlice<(record: Record, values: (any SnapshotSource)?)> = []
+
+    /// The next record; `nil` at the end.
+    mutating func next(byteCountTarget: Int) -> [UInt8]? {
+      while var record = sources.first?.record {
+
+        var part = Reply()
+        if sources[sources.startIndex].values?.next(into: &part, byteCountTarget: byteCountTarget)
+          != true
+        {
+          sources.removeFirst()
+        }
+        record.part = part.bytes
+        if record.workspace != nil || !record.part.isEmpty { return record.encoded }
+      }
+      return nil
+    }
+  }
+
+  func snapshot(omitsValues: Bool) -> Snapshot {
+    var snapshot = Snapshot()
+    for (id, workspace) in all.sorted(by: { $0.key < $1.key }) {
+      snapshot.sources.append((Record(id: id, workspace: workspace), nil))
+      for (number, values) in workspace.staged.sorted(by: { $0.key < $1.key }) where !omitsValues {
+        Coverage.mark(.snapshotWithStagedValue)
+        snapshot.sources.append((Record(id: id, number: number), values.snapshot()))
+      }
+    }
+    return snapshot
+  }
+
+  /// Restores a record of a snapshot; false if it is corrupt.
+  func restore(_ bytes: [UInt8]) -> Bool {
+    guard let record = Record(decoding: bytes.rawSpan) else { return false }
+    if let workspace = record.workspace {
+      return all.updateValue(workspace, forKey: record.id) == nil
+    }
+    let part = record.part
+    return all[record.id] != nil
+      && (try? values(record.number, of: record.id).restore(part.rawSpan)) != nil
+  }
+}
+
+extension Workspaces.Record: BinaryRecord {
+  init(from reader: inout ByteReader) throws(RecordError) {
+    self.init()
+    try reader.decode(into: &id)
+    try reader.decode(into: &workspace)
+    try reader.decode(into: &number)
+    try reader.decode(into: &part)
+  }
+
+  func encode(to bytes: inout Reply) {
+    id.encode(to: &bytes)
+    workspace.encode(to: &bytes)
+    number.encode(to: &bytes)
+    part.encode(to: &bytes)
+  }
+}
