@@ -49,7 +49,8 @@ class SuiteTests(unittest.TestCase):
             servers = Path(f"/proc/{bench.pid}/task/{bench.pid}/children").read_text().split()
             bench.send_signal(signal.SIGTERM)
             self.assertNotIn(b"Traceback", bench.communicate()[1])
-        self.assertEqual([Path(f"/proc/{pid}").exists() for pid in servers], [False])
+        # The second server may have started too.
+        self.assertEqual({Path(f"/proc/{pid}").exists() for pid in servers}, {False})
         self.assertEqual(list(self.folder.iterdir()), [])
 
     def test_other_files_are_refused_by_name(self):

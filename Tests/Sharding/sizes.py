@@ -26,7 +26,7 @@ def fill(client, key, call, total):
 
 class SizesTest(NodeTest):
     def expect_nothing_open(self, nodes):
-        wait_for(lambda: all(node.metrics()["store_transactions_open"] == 0 for node in nodes), seconds=30)
+        wait_for(lambda: all(node.metrics()["transactions_open"] == 0 for node in nodes), seconds=30)
 
     def test_values_move_in_pieces(self):
         nodes = self.nodes(3, "--shards=16")
@@ -98,7 +98,7 @@ class SizesTest(NodeTest):
             self.assertEqual((client.eval(script, 0), client.dbsize()), (100_000, 0))
 
     def test_an_endless_script_is_undone(self):
-        nodes = self.nodes(1, "--shards=16")
+        nodes = self.nodes(1, "--shards=16", "--request-timeout=3")
         with self.assertRaisesRegex(redis.ResponseError, "limit|timeout"):
             connect(nodes[0]).eval("while true do redis.call('INCR', 'a') redis.call('INCR', 'b') end", 0)
         self.assertEqual(connect(nodes[0]).dbsize(), 0)

@@ -456,6 +456,7 @@ final class ClientConnection {
     if order.sequencedCount > 0, order.directCount == 0, pending.destination != .severalShards {
       node.router.sequencer.wake(self)
     }
+    if pending.isWrite, clients.hasTrackers { node.tracking.catchUp.hurry() }
     window.ended(pending)
     clients.replyBudget.ended()
     submittedCount -= 1

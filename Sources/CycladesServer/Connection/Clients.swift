@@ -18,6 +18,8 @@ final class Clients {
   let retainedBytesMax: Int
   /// `client-query-buffer-limit`: the limit of a client's ``InputBacklog``.
   var backlogBytesMax = 1 << 30
+  /// Whether any client has CLIENT TRACKING on.
+  var hasTrackers = false
   /// The limit of a client's unread pushes, in bytes.
   var subscriberBytesMax: Int
 

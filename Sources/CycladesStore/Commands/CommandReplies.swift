@@ -277,6 +277,7 @@ extension CommandReplies {
   ) {
     var commands = all
     var pattern: GlobPattern?
+    var members: Set<String>?
     if arguments.count > 2 {
       guard arguments.count == 5, arguments.equals(2, "FILTERBY") else {
         return reply.appendSyntaxError()
@@ -285,7 +286,7 @@ extension CommandReplies {
       if arguments.equals(3, "MODULE") {
         commands = []
       } else if arguments.equals(3, "ACLCAT") {
-        commands.removeAll { !$0.accessCategories.contains(operand.lowercased()) }
+        members = Set(Command.accessNames(in: operand.lowercased()))
       } else if arguments.equals(3, "PATTERN") {
         pattern = GlobPattern(operand.lowercased())
       } else {
@@ -295,6 +296,7 @@ extension CommandReplies {
     var names = commands.flatMap { command in
       [command.name] + command.subcommands.map { command.fullName($0) }
     }
+    if let members { names.removeAll { !members.contains($0) } }
     if let pattern { names.removeAll { !pattern.matches($0) } }
     reply.appendArray(names.count)
     for name in names { reply.appendBulk(name) }

@@ -15,6 +15,8 @@ final class ReplicaCatchUp {
   private var waiting: [UInt64: (reactorCount: Int, done: () -> Void)] = [:]
   private var callers: [() -> Void] = []
   private var caughtUp: [() -> Void] = []
+  /// The calls of `hurry` since its wait began.
+  private var hurryCount = 0
   private var lastNumber: UInt64 = 0
 
   /// A needless invalidation is harmless, so a shard without a leader is not waited for longer.
@@ -40,6 +42,17 @@ final class ReplicaCatchUp {
       guard let self else { return }
       let batch = exchange(&callers, with: [])
       begin { for done in batch { done() } }
+    }
+  }
+
+  /// A client of this reactor has written. Catches up now, so that idle clients need not wait for a
+  /// heartbeat to get their invalidations.
+  func hurry() {
+    hurryCount += 1
+    guard hurryCount == 1 else { return }
+    wait { [weak self] in
+      guard let self, exchange(&hurryCount, with: 0) > 1 else { return }
+      hurry()
     }
   }
 

@@ -92,6 +92,7 @@ final class Tracking: Feature, KeyChangeObserver {
   func enable(_ options: TrackingOptions, for client: ClientConnection) {
     trackers[client.connection] = options
     client.flags.insert(.tracking)
+    clients.hasTrackers = true
     setNoLoop(options.isNoLoop, for: client)
     observeChanges()
   }
@@ -100,6 +101,7 @@ final class Tracking: Feature, KeyChangeObserver {
   func disable(for client: ClientConnection) {
     guard client.flags.remove(.tracking) != nil else { return }
     trackers[client.connection] = nil
+    clients.hasTrackers = !trackers.isEmpty
     setNoLoop(false, for: client)
   }
 
