@@ -78,14 +78,12 @@ class WholeTest(NodeTest):
             while (values := set(client.mget(*"abcd"))) != {None}:
                 self.assertEqual(values, {b"1"})
 
-    def test_limits(self):
+    def test_large_values_and_many_keys(self):
         client = connect(self.sharded(1)[0])
         for _ in range(34):
             client.rpush("a", bytes(1 << 20))
-        with self.assertRaisesRegex(redis.ResponseError, "more than 32 MiB"):
-            client.rename("a", "b")
-        with self.assertRaisesRegex(redis.ResponseError, "more than 32 MiB"):
-            client.pipeline().set("c", 1).copy("a", "b").execute()
+        client.rename("a", "b")
+        self.assertEqual(client.pipeline().copy("b", "a").delete("b").execute(), [True, 1])
         self.assertEqual(client.keys(), [b"a"])
         client.lmove("a", "b")
         self.assertEqual((client.llen("a"), client.llen("b")), (33, 1))
