@@ -25,7 +25,9 @@ debug=$root/lib/debug/.build-id/${id:0:2}/${id:2}.debug
 mkdir -p "$(dirname "$debug")"
 objcopy --only-keep-debug --compress-debug-sections "$binary" "$debug"
 chmod 644 "$debug"
-objcopy --strip-debug --remove-section=.swift_ast "$binary" "$root/bin/.cyclades.new"
+# The "symbolic" ones only label the type names of Swift's metadata.
+objcopy --strip-debug --remove-section=.swift_ast --wildcard --strip-symbol='symbolic *' \
+  "$binary" "$root/bin/.cyclades.new"
 chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
 mv "$root/bin/.cyclades.new" "$root/bin/cyclades"
