@@ -160,23 +160,20 @@ struct WaitQueues {
     while let waiter = open.compactMap(\.queue.first).min(by: { $0.precedes($1) }) {
       let own = open.indices.filter { open[$0].queue.first === waiter }
       for index in own { open[index].queue.removeFirst() }
-      if waiter.grantedKey == nil {
-        let enough = Set(
-          own.filter { open[$0].isFirst || open[$0].left >= waiter.demand }.map { open[$0].key })
-        waiter.grantedKey = firstFilled(of: waiter.keys.filter(enough.contains)).flatMap(
-          waiter.keys.firstIndex)
+      let offered = Set(own.map { open[$0].key })
+      let key =
+        waiter.grantedKey.map { waiter.keys[$0] }
+        ?? firstFilled(of: waiter.keys.filter(offered.contains))
+      guard let index = own.first(where: { open[$0].key == key }) else { continue }
+      // Otherwise its elements are set aside until those before it have taken theirs.
+      if open[index].turnsLeft > 0, open[index].isFirst || open[index].left >= waiter.demand {
+        waiter.grantedKey = waiter.keys.firstIndex(of: open[index].key)
       }
-      if let key = waiter.grantedKey,
-        let index = own.first(where: { open[$0].key == waiter.keys[key] })
-      {
-        granted.append(waiter)
-        open[index].left -= waiter.demand
-        open[index].turnsLeft -= 1
-        open[index].isFirst = false
-      }
-      // Nobody overtakes a waiter for whom too little is left.
-      for index in own where waiter.grantedKey == nil { open[index].left = 0 }
-      open.removeAll { $0.left <= 0 || $0.turnsLeft == 0 }
+      if waiter.grantedKey != nil { granted.append(waiter) }
+      open[index].left -= waiter.demand
+      open[index].turnsLeft -= 1
+      open[index].isFirst = false
+      if open[index].left <= 0 { open.remove(at: index) }
     }
     return granted
   }

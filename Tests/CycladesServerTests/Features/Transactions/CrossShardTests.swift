@@ -159,6 +159,19 @@ struct CrossShardTests {
     for _ in 0..<40 { #expect(Int(reader.call("DBSIZE").dropFirst())?.isMultiple(of: 3) == true) }
   }
 
+  @Test("a waiter takes the rest of its first key before it turns to the next")
+  func keyOrder() throws {
+    let cluster = try VirtualCluster()
+    defer { cluster.stop() }
+    let waiters = [1, 10, 10].map { count in
+      let waiter = cluster.client(of: 0)
+      waiter.send("BLMPOP 0 2 a b LEFT COUNT \(count)")
+      return waiter
+    }
+    cluster.client(of: 1).call("MULTI; RPUSH a 1 2 3; RPUSH b 4 5; EXEC")
+    #expect(waiters.map { $0.awaitReplies() } == ["a 1", "a 2 3", "b 4 5"])
+  }
+
   @Test("workers on many queues are served in parallel", arguments: [1, 4])
   func manyQueues(shards: Int) throws {
     let cluster = try VirtualCluster { ($0.shards, $0.spareShards) = (shards, 0) }
