@@ -29,6 +29,7 @@ cyc_node *cyc_node_create(uint32_t capacity) { return &leaf_create(capacity)->he
 static inner *inner_create(uint16_t level) {
   inner *node = cyc_table_allocate(NULL, sizeof *node);
   node->head = (cyc_node){.references = 1, .level = level};
+  node->cached.bytes = 0;
   return node;
 }
 
@@ -53,7 +54,10 @@ void cyc_tree_sweep(cyc_tree_garbage *garbage, uint64_t nodes) {
 /* Makes the node at a slot one that only this tree has. */
 static cyc_node *own(cyc_node **slot) {
   cyc_node *node = *slot;
-  if (node->references == 1) return node;
+  if (node->references == 1) {
+    if (node->level != 0) AS_INNER(node)->cached.bytes = 0;
+    return node;
+  }
   node->references--;
   if (node->level == 0) {
     leaf *copy = leaf_create(node->used);
@@ -65,6 +69,7 @@ static cyc_node *own(cyc_node **slot) {
   inner *copy = cyc_table_allocate(NULL, sizeof *copy);
   memcpy(copy, node, sizeof *copy);
   copy->head.references = 1;
+  copy->cached.bytes = 0;
   for (unsigned i = 0; i < node->fill; i++) copy->children[i]->references++;
   return *slot = &copy->head;
 }
@@ -219,11 +224,19 @@ static inner *inner_split(inner *node, unsigned at) {
   return right;
 }
 
+static void cache_summary(inner *node) {
+  uint64_t bytes = 0;
+  for (unsigned i = 0; i < node->head.fill; i++) bytes += node->children[i]->used;
+  /* Hashing large items once more would stall this insertion. */
+  if (bytes <= 1 << 20) node->cached = cyc_node_summarize(node);
+}
+
 /* Puts a child into a node that may be full; returns what becomes its right neighbour, or NULL. */
 static cyc_node *inner_add(inner *node, unsigned at, cyc_node *child) {
   inner *right = NULL, *target = node;
   if (node->head.fill == FAN) {
     right = inner_split(node, at == FAN ? FAN - 1 : at == 1 ? 1 : FAN / 2);
+    if (node->head.level == 1 && (at == FAN || at == 1)) cache_summary(at == FAN ? node : right);
     if (at > node->head.fill) {
       at -= node->head.fill;
       target = right;
@@ -404,6 +417,10 @@ bool cyc_node_is_valid(const cyc_node *node) {
         || parent->counts[i] != cyc_node_count(child) || parent->leads[i] != lead_of_node(child)) {
       return false;
     }
+  }
+  if (parent->cached.bytes != 0) {
+    const summary actual = cyc_node_summarize(parent);
+    if (memcmp(&actual, &parent->cached, sizeof actual) != 0) return false;
   }
   return node->fill <= FAN;
 }

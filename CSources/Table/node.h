@@ -39,11 +39,20 @@ typedef struct leaf {
   uint8_t items[];
 } leaf;
 
+/* What some items add to a tree's sums: the digest of a sorted tree, that of a sequence which
+ * begins with them, and their size. */
+typedef struct summary {
+  uint64_t sum, polynomial, bytes;
+} summary;
+
 typedef struct inner {
   cyc_node head;
   uint64_t leads[FAN];
   uint64_t counts[FAN];
   cyc_node *children[FAN];
+  /* Lets a trim skip the items below. It is set when a parent of leaves fills up at one end, as in
+   * lists and streams, and any change below clears its `bytes`. */
+  summary cached;
 } inner;
 
 #define AS_LEAF(node) ((leaf *)(void *)(node))
@@ -74,6 +83,9 @@ void cyc_node_append(cyc_node *node, const new_item *item);
 
 /* The digest of a tree, from its items. */
 uint64_t cyc_tree_compute_digest(const cyc_tree *tree);
+
+/* The summary of the items below a parent of leaves. */
+summary cyc_node_summarize(const inner *node);
 
 /* Drops one reference. An unreferenced node goes to the garbage list. */
 void cyc_node_release(cyc_node *node, cyc_tree_garbage *garbage);

@@ -124,6 +124,10 @@ cyc_tree_found cyc_tree_find(const cyc_tree *tree, const cyc_tree_key *key) {
   return (cyc_tree_found){rank_of(&found), found.is_there};
 }
 
+static void clear_summary(const path *found) {
+  if (found->depth != 0) found->parents[found->depth - 1]->cached.bytes = 0;
+}
+
 /* Inserts or removes the bytes of one item in the leaf of a path. It must not be the leaf's first,
  * whose lead the parents have. */
 static uint8_t *splice(cyc_tree *tree, const path *found, uint32_t removed, uint32_t added) {
@@ -131,6 +135,7 @@ static uint8_t *splice(cyc_tree *tree, const path *found, uint32_t removed, uint
   for (unsigned level = 0; level < found->depth; level++) {
     found->parents[level]->counts[found->children[level]] += change;
   }
+  clear_summary(found);
   tree->count += change;
   tree->bytes += (uint64_t)added - removed;
   const unsigned last = found->depth - 1;
@@ -151,6 +156,7 @@ static void put(cyc_tree *tree, path *found, const new_item *item, cyc_tree_garb
       cyc_tree_replace(tree, rank_of(found), item->value, length, garbage);
       return;
     }
+    clear_summary(found);
     tree->digest -= item_hash(&found->item);
     if (length != 0) memcpy((uint8_t *)found->item.value, item->value, length);
   } else {

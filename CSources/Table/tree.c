@@ -188,27 +188,66 @@ void cyc_tree_remove(cyc_tree *tree, uint64_t rank, cyc_tree_garbage *garbage) {
   shrink(tree, root, garbage);
 }
 
-/* What some items add to a tree's sums. */
+summary cyc_node_summarize(const inner *node) {
+  summary total = {0};
+  uint64_t factor = 1;
+  for (unsigned i = 0; i < node->head.fill; i++) {
+    const uint8_t *at = AS_LEAF(node->children[i])->items, *end = at + node->children[i]->used;
+    for (cyc_tree_item item; at < end; factor *= BASE) {
+      at = read_item(at, &item);
+      const uint64_t hash = item_hash(&item);
+      total.sum += hash;
+      total.polynomial += hash * factor;
+    }
+    total.bytes += node->children[i]->used;
+  }
+  return total;
+}
+
+/* Adds a range of the items below a node; `factor` is that of the next item in the polynomial. */
+static void add_range(
+  const cyc_node *node, uint64_t from, uint64_t to, bool is_hashed, uint64_t *factor,
+  summary *total) {
+  if (node->level == 0) {
+    const uint8_t *begin = skip_items(AS_LEAF(node)->items, from), *at = begin;
+    for (cyc_tree_item item; from < to; from++, *factor *= BASE) {
+      at = read_item(at, &item);
+      const uint64_t hash = is_hashed ? item_hash(&item) : 0;
+      total->sum += hash;
+      total->polynomial += hash * *factor;
+    }
+    total->bytes += (uint64_t)(at - begin);
+    return;
+  }
+  for (uint64_t i = 0, start = 0; start < to; start += AS_INNER(node)->counts[i++]) {
+    const uint64_t count = AS_INNER(node)->counts[i];
+    if (start + count <= from) continue;
+    const uint64_t low = from > start ? from - start : 0;
+    const uint64_t high = to - start < count ? to - start : count;
+    const cyc_node *child = AS_INNER(node)->children[i];
+    if (node->level != 2 || high - low != count || AS_INNER(child)->cached.bytes == 0) {
+      add_range(child, low, high, is_hashed, factor, total);
+      continue;
+    }
+    total->sum += AS_INNER(child)->cached.sum;
+    total->polynomial += AS_INNER(child)->cached.polynomial * *factor;
+    total->bytes += AS_INNER(child)->cached.bytes;
+    *factor *= power(count);
+  }
+}
+
+/* A summary, with the digest that a tree's order calls for. */
 typedef struct share {
   uint64_t digest, bytes;
 } share;
 
 static share share_between(const cyc_tree *tree, uint64_t from, uint64_t to) {
-  const bool is_sequence = tree->order == CYC_TREE_SEQUENCE;
-  uint64_t factor = is_sequence ? power(from) : 1;
-  share sum = {0};
-  while (from < to) {
-    uint64_t rank = from;
-    const cyc_node *node = leaf_at(tree, &rank);
-    const uint8_t *begin = skip_items(AS_LEAF(node)->items, rank), *at = begin;
-    for (cyc_tree_item item; rank < node->fill && from < to; rank++, from++) {
-      at = read_item(at, &item);
-      if (tree->order != CYC_TREE_INDEX) sum.digest += item_hash(&item) * factor;
-      if (is_sequence) factor *= BASE;
-    }
-    sum.bytes += (uint64_t)(at - begin);
-  }
-  return sum;
+  const bool is_hashed = tree->order != CYC_TREE_INDEX;
+  uint64_t factor = power(from);
+  summary total = {0};
+  if (from < to) add_range(tree->root, from, to, is_hashed, &factor, &total);
+  const uint64_t digest = tree->order == CYC_TREE_SEQUENCE ? total.polynomial : total.sum;
+  return (share){is_hashed ? digest : 0, total.bytes};
 }
 
 void cyc_tree_remove_range(cyc_tree *tree, uint64_t from, uint64_t to, cyc_tree_garbage *garbage) {
@@ -297,12 +336,15 @@ void cyc_tree_drop(cyc_tree *tree, cyc_tree_garbage *garbage) {
   *tree = (cyc_tree){.order = tree->order};
 }
 
+/* A leaf's share of its parent. Replicas must agree on costs, so it does not follow the layout. */
+enum { PARENT_SHARE = 37 };
+
 uint64_t cyc_tree_cost(const cyc_tree *tree) {
   if (tree->count == 0) return 0;
   /* Items, a third of free room in leaves, and the nodes' heads and places in their parents. */
   const uint64_t leaves = tree->bytes / (LEAF_MAX * 2 / 3) + 1;
   return tree->bytes + (leaves > 1 ? tree->bytes / 3 : 0)
-      + leaves * (sizeof(leaf) + 8 + (leaves > 1 ? sizeof(inner) / (FAN * 2 / 3) : 0));
+      + leaves * (sizeof(leaf) + 8 + (leaves > 1 ? PARENT_SHARE : 0));
 }
 
 /* ---- Runs -------------------------------------------------------------------------------------*/

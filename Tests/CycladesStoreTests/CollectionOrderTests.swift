@@ -78,10 +78,17 @@ struct CollectionOrderTests {
     var random = SeededRandom(seed)
     StoreShard.withLeaves(of: 40) {
       for number in 1...1500 {
-        for line in ["RPUSH l \(number)", "ZADD z \(number % 7) \(number)", "XADD x \(number) f v"]
-        { _ = harness.run(bytes(line)) }
+        for line in [
+          "RPUSH l \(number)", "ZADD z \(number % 7) \(number)", "XADD x \(number) f v",
+          "LPUSH m \(number)", "XADD y \(number) f v",
+        ] { _ = harness.run(bytes(line)) }
       }
     }
+    // Changes in the middle must clear the summaries of full nodes.
+    for number in [300, 900] {
+      for line in ["XDEL y \(number)", "LSET m \(number) other"] { _ = harness.run(bytes(line)) }
+    }
+    for line in ["LTRIM m 700 -1", "XTRIM y MAXLEN 800"] { _ = harness.run(bytes(line)) }
     // Copies share the nodes that are cut.
     for key in ["l", "z", "x"] { _ = harness("COPY", key, key + "2") }
     let start = Int.random(in: 0..<1500, using: &random)
