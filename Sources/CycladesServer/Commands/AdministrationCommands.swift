@@ -120,13 +120,21 @@ extension ServerCommands {
   ) throws(CommandError) {
     let count = arguments.count
     switch arguments.string(1).uppercased() {
-    case "LIST" where count == 2: reply.appendArray(0)
+    case "LIST" where count == 2:
+      // Valkey 9.1 lists its built-in Lua engine in the same way.
+      reply.appendArray(Script.isSupported ? 1 : 0)
+      guard Script.isSupported else { return }
+      reply.appendMap(4, client.session.version)
+      for word in ["name", "lua", "ver"] { reply.appendBulk(word) }
+      reply.appendInteger(1)
+      for word in ["path", "lua", "args"] { reply.appendBulk(word) }
+      reply.appendArray(0)
     case "LOAD" where count > 2, "LOADEX" where count > 2, "UNLOAD" where count == 3:
-      throw .other("ERR MODULE command not allowed. This server has no modules.")
+      throw .other("ERR MODULE command not allowed. This server cannot load modules.")
     case "HELP" where count == 2:
       reply.appendHelp([
         "MODULE <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        "LIST", "    Return an empty list: this server has no modules.",
+        "LIST", "    Return the built-in scripting engine. No other module can be loaded.",
       ])
     default: throw .badSubcommand
     }
