@@ -6,8 +6,11 @@ import CycladesTransport
 /// A change of a key in a replica.
 struct KeyChange: Sendable {
   let key: [UInt8]
-  /// The ID of the client that made it, if that is a client of this node with NOLOOP.
-  var author: UInt64?
+  /// The client that made it, if that has NOLOOP.
+  var author: CommandAuthor?
+
+  /// The author's client ID, if it is a client of a node.
+  func client(of node: NodeID) -> UInt64? { author?.node == node.rawValue ? author?.client : nil }
 }
 
 /// Wants to know which keys change in the replicas of a reactor.
@@ -97,8 +100,7 @@ final class KeyspaceEvents: Feature {
         if event.kind == .changes {
           changed = nil
         } else if event.kind.isDisjoint(with: .lookups) {
-          let author = event.author?.node == cluster.id.rawValue ? event.author?.client : nil
-          changed?.append(KeyChange(key: event.key, author: author))
+          changed?.append(KeyChange(key: event.key, author: event.author))
         }
         if event.isAnnounced, config.kinds.contains(event.kind) { publish(event) }
       }

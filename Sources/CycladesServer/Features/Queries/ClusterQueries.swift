@@ -30,6 +30,8 @@ final class ClusterQueries: Feature {
     case mapEpoch
     /// The answer is a ``ReactorSample``.
     case sample
+    /// The keys that have changed in a reactor's replicas; see ``ChangeJournal``.
+    case changes
   }
 
   /// The answer of one reactor.
@@ -66,6 +68,7 @@ final class ClusterQueries: Feature {
   private let host: ReplicaHost?
   private let siblings: Siblings<ClusterQueries>?
   private var responders: [Topic: ([UInt8]) -> [[UInt8]]] = [:]
+  private var delays: [Topic: (@escaping () -> Void) -> Void] = [:]
   private var queries: [UInt64: Query] = [:]
   private var lastNumber: UInt64
 
@@ -93,6 +96,11 @@ final class ClusterQueries: Feature {
   /// Sets how this reactor answers the queries about a topic.
   func respond(to topic: Topic, with responder: @escaping ([UInt8]) -> [[UInt8]]) {
     responders[topic] = responder
+  }
+
+  /// Has other nodes' queries about a topic answered only when `wait` calls back.
+  func delayAnswers(to topic: Topic, until wait: @escaping (@escaping () -> Void) -> Void) {
+    delays[topic] = wait
   }
 
   /// Asks the other reactors of this node and all reactors of `peers`. Calls `done` in a later
@@ -175,6 +183,7 @@ final class ClusterQueries: Feature {
 
   func release() {
     responders = [:]
+    delays = [:]
     queries = [:]
   }
 
@@ -186,14 +195,18 @@ final class ClusterQueries: Feature {
     let rest = notice.extracting(reader.offset..<notice.byteCount)
     switch Form(rawValue: form) {
     case .query:
-      var reply = Self.notice(.answer, reactor: reactor, number: number)
-      reply.append(UInt8(cluster.share.index))
-      reply.append(UInt8(cluster.share.count))
-      for record in answer(Topic(rawValue: subject), [UInt8](copying: rest)).records {
-        reply.append(littleEndian: UInt32(record.count))
-        reply.append(contentsOf: record)
+      let (topic, question) = (Topic(rawValue: subject), [UInt8](copying: rest))
+      let send = { [self] in
+        var reply = Self.notice(.answer, reactor: reactor, number: number)
+        reply.append(UInt8(cluster.share.index))
+        reply.append(UInt8(cluster.share.count))
+        for record in answer(topic, question).records {
+          reply.append(littleEndian: UInt32(record.count))
+          reply.append(contentsOf: record)
+        }
+        cluster.host.notify(reply.bytes.rawSpan, to: peer)
       }
-      cluster.host.notify(reply.bytes.rawSpan, to: peer)
+      if let topic, let wait = delays[topic] { wait(send) } else { send() }
     case .answer where Int(reactor) == cluster.share.index && rest.byteCount > 0:
       var answer = Answer(node: peer, reactor: Int(subject), records: [])
       _ = SizedItems.forEach(rest.extracting(1..<rest.byteCount)) {

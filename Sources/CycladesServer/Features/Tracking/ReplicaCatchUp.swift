@@ -10,8 +10,9 @@ import CycladesTransport
 /// that has just enabled NOLOOP would get invalidations for its own earlier writes.
 final class ReplicaCatchUp {
   private let cluster: ClusterView
+  private let poller: ChangePoller
   private let siblings: Siblings<Tracking>?
-  /// The callers, and for how many reactors each still waits.
+  /// The callers, and for how many reactors each still waits. The poller counts as one.
   private var waiting: [UInt64: (reactorCount: Int, done: () -> Void)] = [:]
   private var callers: [() -> Void] = []
   private var caughtUp: [() -> Void] = []
@@ -22,7 +23,8 @@ final class ReplicaCatchUp {
   /// A needless invalidation is harmless, so a shard without a leader is not waited for longer.
   private static let timeout = Duration.milliseconds(500)
 
-  init(_ cluster: ClusterView, siblings: Siblings<Tracking>?) {
+  init(_ cluster: ClusterView, poller: ChangePoller, siblings: Siblings<Tracking>?) {
+    self.poller = poller
     self.cluster = cluster
     self.siblings = siblings
   }
@@ -59,11 +61,12 @@ final class ReplicaCatchUp {
   private func begin(_ done: @escaping () -> Void) {
     lastNumber += 1
     let (number, index) = (lastNumber, cluster.share.index)
-    waiting[number] = (cluster.share.count, done)
+    waiting[number] = (cluster.share.count + 1, done)
     cluster.reactor.schedule(after: Self.timeout) { [weak self] in
       self?.waiting.removeValue(forKey: number)?.done()
     }
     waitForOwnReplicas { [weak self] in self?.reactorCaughtUp(number) }
+    poller.catchUp { [weak self] in self?.reactorCaughtUp(number) }
     siblings?.tellOthers { tracking in
       let other = tracking.catchUp
       other.waitForOwnReplicas {
@@ -75,6 +78,15 @@ final class ReplicaCatchUp {
   private func reactorCaughtUp(_ number: UInt64) {
     waiting[number]?.reactorCount -= 1
     if waiting[number]?.reactorCount == 0 { waiting.removeValue(forKey: number)?.done() }
+  }
+
+  /// Waits until the transactions that are prepared in this reactor's replicas are applied and reported.
+  func waitForCommits(_ done: @escaping () -> Void) {
+    cluster.reactor.schedule(after: .zero) { [self] in
+      waitForCommits(
+        cluster.localShards.compactMap(\.pendingCommits), until: cluster.reactor.now + Self.timeout,
+        done)
+    }
   }
 
   private func waitForCommits(
@@ -102,11 +114,7 @@ final class ReplicaCatchUp {
     let arrived: () -> Void = { [self] in
       outstanding -= 1
       guard outstanding == 0 else { return }
-      cluster.reactor.schedule(after: .zero) { [self] in
-        waitForCommits(
-          cluster.localShards.compactMap(\.pendingCommits),
-          until: cluster.reactor.now + Self.timeout, done)
-      }
+      waitForCommits(done)
     }
     if let host = (cluster.host as? SharedHost)?.host ?? cluster.host as? ReplicaHost {
       for group in cluster.table.shards.map({ UInt32($0) })

@@ -12,8 +12,10 @@ import CycladesTransport
 /// and a later one finds the key tracked. An invalidation is queued after the pending replies, or
 /// the client would cache a stale value for ever.
 ///
+/// Without a replica, it asks the shard's leader for the changes (``ChangePoller``).
+///
 /// Where the node could miss changes, it invalidates in advance:
-///  - For a shard of which it has no replica: a key as soon as it is read, and all keys of BCAST
+///  - While that leader does not answer: a key as soon as it is read, and all keys of BCAST
 ///    clients once a second.
 ///  - All keys when a replica is replaced, when slots move, and when a shard has had no known
 ///    leader for a while, because the other nodes may have elected one.
@@ -32,6 +34,9 @@ final class Tracking: Feature, KeyChangeObserver {
   private let events: KeyspaceEvents
   private let siblings: Siblings<Tracking>?
   private let remote: RemoteInvalidations
+  private let poller: ChangePoller
+  private var journal: ChangeJournal?
+  private var polledAt: Instant?
   /// The options of this reactor's tracking clients.
   private var trackers: [ConnectionID: TrackingOptions] = [:]
   /// The connections of those with NOLOOP, by client ID.
@@ -58,10 +63,15 @@ final class Tracking: Feature, KeyChangeObserver {
     self.events = events
     self.siblings = siblings
     cluster = clients.cluster
-    catchUp = ReplicaCatchUp(cluster, siblings: siblings)
+    poller = ChangePoller(cluster, queries: queries)
+    catchUp = ReplicaCatchUp(cluster, poller: poller, siblings: siblings)
     remote = RemoteInvalidations(clients, queries: queries)
     events.observer = self
     remote.onArrival { [self] in push($0, toClient: $1) }
+    poller.onChanges = { [weak self] in self?.invalidate($0) }
+    poller.onFollow = { [weak self] in self?.flushBroadcastClients() }
+    queries.delayAnswers(to: .changes, until: catchUp.waitForCommits)
+    queries.respond(to: .changes) { [self] in ChangeJournal.Question($0).map(answer) ?? [] }
   }
 
   private var now: Instant { cluster.reactor.now }
@@ -141,7 +151,7 @@ final class Tracking: Feature, KeyChangeObserver {
   /// Records that a client reads a key.
   func track(_ key: RawSpan, for client: ClientConnection) {
     let copy = [UInt8](copying: key)
-    if !cluster.host.isHeld(UInt32(cluster.table.shard(of: key))) {
+    if !poller.covers(cluster.table.shard(of: key)) {
       invalidate([copy], for: client.connection)
     } else if !keys.note(copy, client.connection) {
       // The table is full: invalidate everything and start over.
@@ -164,7 +174,7 @@ final class Tracking: Feature, KeyChangeObserver {
 
   func needsChanges(at now: Instant) -> Bool {
     // A reactor that is in a long command cannot renew its request.
-    !trackers.isEmpty
+    !trackers.isEmpty || journal != nil
       || siblingsTrackUntil.map { now < $0 || cluster.host.isStalled(cluster.id) } == true
   }
 
@@ -173,7 +183,27 @@ final class Tracking: Feature, KeyChangeObserver {
     guard isSweep else { return }
     remindSiblings()
     checkSources()
-    flushBroadcastClients()
+    if let polledAt, now - polledAt > Self.validity { journal = nil }
+    if trackers.isEmpty { return }
+    poller.poll()
+    if flushedAt.map({ now - $0 >= Self.interval }) ?? true,
+      !cluster.table.shards.allSatisfy(poller.covers)
+    {
+      flushBroadcastClients()
+    }
+  }
+
+  private func answer(_ question: ChangeJournal.Question) -> [[UInt8]] {
+    let current = journal ?? ChangeJournal(position: cluster.reactor.random())
+    (journal, polledAt) = (current, now)
+    observeChanges()
+    // A deposed leader may be cut off from the changes.
+    let shards = question.shards.filter {
+      cluster.host.shard($0) != nil && cluster.host.leader(of: $0) == cluster.id
+    }
+    return current.page(
+      after: question.positions.dropFirst(cluster.share.index).first, of: shards, cluster.table
+    ).records(for: question.node)
   }
 
   func changesNotReported() { sources = [] }
@@ -213,12 +243,7 @@ final class Tracking: Feature, KeyChangeObserver {
     if mayHaveMissed { invalidateOnAllReactors(nil) }
   }
 
-  /// Invalidates all keys of BCAST clients periodically while this node lacks a replica of some
-  /// shard.
   private func flushBroadcastClients() {
-    guard flushedAt.map({ now - $0 >= Self.interval }) ?? true,
-      cluster.table.shards.contains(where: { !cluster.host.isHeld(UInt32($0)) })
-    else { return }
     flushedAt = now
     for connection in broadcastClients.keys { invalidate(nil, for: connection) }
   }
@@ -232,6 +257,7 @@ final class Tracking: Feature, KeyChangeObserver {
   /// In this and the following methods, `nil` means all keys.
   private func invalidateOnAllReactors(_ changed: [KeyChange]?) {
     guard changed?.isEmpty != true else { return }
+    journal?.append(changed)
     invalidate(changed)
     siblings?.tellOthers { $0.invalidate(changed) }
   }
@@ -249,7 +275,7 @@ final class Tracking: Feature, KeyChangeObserver {
     // As in Redis, a reader gets one message per key, and a BCAST client one per prefix.
     var batches: [ConnectionID: [Int: [[UInt8]]]] = [:]
     for change in Self.merged(changed) {
-      let (key, author) = (change.key, change.author.flatMap { authors[$0] })
+      let (key, author) = (change.key, change.client(of: cluster.id).flatMap { authors[$0] })
       // A client that read the key before it switched to BCAST is told only once.
       for connection in keys.take(key, except: author) where broadcastClients[connection] == nil {
         invalidate([key], for: connection)

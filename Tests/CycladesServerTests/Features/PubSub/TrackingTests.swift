@@ -154,7 +154,7 @@ extension ServerTests {
       }
     }
 
-    @Test("who is to hear of all keys forgets them now and then on a node that has not all shards")
+    @Test("a node without a replica invalidates a key when it is written, and not before")
     func withoutCopies() async throws {
       let cluster = try TestCluster()
       try await cluster.start()
@@ -165,9 +165,20 @@ extension ServerTests {
         if held > 0, held < cluster.shards { break }
         try await Task.sleep(for: .milliseconds(50))
       }
-      let client = try reader(cluster, 4, "BCAST")
-      client.interruption = nil
-      for _ in 0..<2 { #expect(try client.read() == flush) }
+      let (writer, keys) = (try cluster.client(of: 1), (0..<40).map { "key\($0)" })
+      func isExact(_ options: [String]) throws -> Bool {
+        let client = try cluster.client(of: 4)
+        try client.send(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"] + options, ["EXISTS"] + keys)
+        for _ in 0..<3 { _ = try client.read() }
+        return try client.ask("ECHO", "quiet") == .bulk("quiet")
+          && keys.allSatisfy { key in
+            try writer.ask("SET", key, "1") == .ok && client.ask("ECHO", "after") == told(key)
+              && client.read() == .bulk("after")
+          }
+
+      }
+      // The node rightly invalidates in advance while replicas and leaders are still moving.
+      for options in [[], ["BCAST"]] { #expect(try eventually { try isExact(options) }) }
       await cluster.stop()
     }
 
