@@ -471,7 +471,7 @@ BENCH = $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" Benchmarks/suite/bench.py \
 
 .PHONY: bench-tools
 bench-tools:
-	@.ci/setup redis redis_server plots "$(TOOLS)/plots"
+	@.ci/setup redis redis_server sockets plots "$(TOOLS)/plots"
 	@.ci/setup valkey "$(TOOLS)/valkey" || echo 'warning: comparing with redis-server instead' >&2
 
 .PHONY: built-benchmarks
@@ -483,11 +483,11 @@ built-benchmarks: setup
 	done
 
 .PHONY: bench
-ifneq ($(filter $(NAME),store client shards sizes scraping failover paxos propose ring transport mapreduce),)
+ifneq ($(filter $(NAME),store scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
 	@.ci/setup etcd duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
@@ -499,11 +499,13 @@ profile: build ## Draw a flame graph of the store under a load; ARGS="zadd --clu
 
 .PHONY: test-bench
 test-bench: build ## Test the benchmark suite itself, on short runs.
-	@.ci/setup redis redis_server plots "$(TOOLS)/plots"
+	@.ci/setup redis redis_server sockets plots "$(TOOLS)/plots"
 	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" -m unittest discover --start-directory Tests/Benchmarks
 
 .PHONY: allocations
-allocations: build ## Count the allocations per command on the fast paths of the Swift API.
+allocations: build ## Count the allocations per command on the fast paths of the Swift API and across shards.
+	@.ci/setup redis
+	$(BENCH_PYTHON) python3 Tests/Allocations/across_shards.py .build/release/cyclades
 	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	  --product count-allocations $(BUILD_FLAGS)
 	$(BENCH_PYTHON) python3 Tests/Allocations/allocations.py .build/release/cyclades \
@@ -512,6 +514,10 @@ allocations: build ## Count the allocations per command on the fast paths of the
 .PHONY: bench-store
 bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.
 	@$(BENCH) --only store memory $(ARGS)
+
+.PHONY: bench-scaling
+bench-scaling: build bench-tools ## Project the throughput of 3, 6 and 12 nodes, beside Valkey Cluster.
+	@$(BENCH) --only scaling $(ARGS)
 
 .PHONY: bench-client
 bench-client: build built-benchmarks bench-tools ## The Swift client's part of `make bench`.

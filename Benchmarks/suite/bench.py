@@ -13,6 +13,7 @@ from pathlib import Path
 import library_parts
 import parquet_part
 import report
+import scaling_part
 import store_parts
 import swift_parts
 import tables
@@ -27,6 +28,10 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "store": (
         store_parts.throughput,
         "Durable servers in alternating turns; 50 clients and 64-byte values unless said.",
+    ),
+    "scaling": (
+        scaling_part.measure,
+        "A projection: with a machine for each node, the busiest node's CPU time limits a cluster. 16 clients per node.",
     ),
     "latency": (store_parts.latency, "A fixed offered load on 50 connections, timed from when each command was due."),
     "memory": (store_parts.memory, "Growth of a new process' resident memory, for a million items."),
@@ -108,7 +113,8 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            run.targets = [one for part in (store_parts, swift_parts, parquet_part) for one in part.targets(run.figures)]
+            judged = (store_parts, scaling_part, swift_parts, parquet_part)
+            run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
         note(f"measured in {time.monotonic() - started:.0f} s")

@@ -12,6 +12,8 @@ FORMAT = 1
 
 RATE = "operations per second"
 RATIO = "throughput ratio"
+PROJECTED = "projected commands per second"
+HIGHER_IS_BETTER = (RATE, RATIO, PROJECTED)
 CPU = "CPU µs per operation"
 SECONDS = "seconds"
 BYTES = "bytes per item"
@@ -87,7 +89,7 @@ class Change:
 
     @property
     def is_better(self) -> bool:
-        return (self.new.value > self.old.value) == (self.new.metric in (RATE, RATIO))
+        return (self.new.value > self.old.value) == (self.new.metric in HIGHER_IS_BETTER)
 
     @property
     def is_significant(self) -> bool:

@@ -55,10 +55,10 @@ LOADS = {
     "get-pipelined": Load("GET, pipeline 16", GET, pipeline=16, filler=SET, is_sharded=True),
     "mset": Load("MSET of 10", ("MSET", *(KEY, VALUE) * 10), is_sharded=True),
     "lrange": Load("LRANGE of 100", ("LRANGE", "list", "0", "99"), keys=1000, filler=("RPUSH", "list", MEMBER)),
-    "hset": Load("HSET, pipeline 16", ("HSET", "hash", MEMBER, VALUE), pipeline=16),
+    "hset": Load("HSET, pipeline 16", ("HSET", "hash", MEMBER, VALUE), pipeline=16, is_sharded=True),
     "lpush": Load("LPUSH, pipeline 16", ("LPUSH", "list", VALUE), pipeline=16),
     "zadd": Load("ZADD, pipeline 16", ("ZADD", "zset", "__rand_int__", MEMBER), pipeline=16),
     "xadd": Load("XADD, pipeline 16", ("XADD", "stream", "*", "field", VALUE), pipeline=16),
-    "script": Load("EVAL", SCRIPT),
-    "script-pipelined": Load("EVAL, pipeline 16", SCRIPT, pipeline=16),
+    "script": Load("EVAL", SCRIPT, is_sharded=True),
+    "script-pipelined": Load("EVAL, pipeline 16", SCRIPT, pipeline=16, is_sharded=True),
 }

@@ -6,7 +6,7 @@ import io
 
 import matplotlib
 import tables
-from figures import RATE, RATIO, Figure, Run, distinct, number
+from figures import HIGHER_IS_BETTER, RATIO, Figure, Run, distinct, number
 from matplotlib.figure import Figure as Canvas
 from matplotlib.patches import Patch
 
@@ -63,7 +63,7 @@ def plot(figures: list[Figure], title: str) -> str:
     axes.set_ylim(position - 0.7, -1)
     axes.spines[["top", "right"]].set_visible(False)
     axes.set_title(
-        f"{title} ({'higher' if figures[0].metric in (RATE, RATIO) else 'lower'} is better)", size=10, loc="left"
+        f"{title} ({'higher' if figures[0].metric in HIGHER_IS_BETTER else 'lower'} is better)", size=10, loc="left"
     )
     legend = [Patch(color=colour, label=system) for system, colour in colours.items()]
     canvas.legend(handles=legend, loc="outside lower center", ncols=4, frameon=False)  # type: ignore[call-overload, unused-ignore]

@@ -59,7 +59,7 @@ def settle(pids: Collection[int], interval: float = 0.03) -> None:
     for _ in range(1000):
         before = sum(map(cpu_seconds, pids))
         time.sleep(interval)
-        if sum(map(cpu_seconds, pids)) - before < interval / 5:
+        if sum(map(cpu_seconds, pids)) - before < interval / 5 * max(1, len(pids) / 3):
             return
 
 

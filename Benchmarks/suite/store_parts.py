@@ -133,11 +133,14 @@ def targets(figures: list[Figure]) -> list[Target]:
         return list(zip(found[::2], found[1::2], strict=True))
 
     found = []
-    for system, mean, least, exempt in ((ONE_NODE, 1.3, 0.95, ""), (THREE_NODES, 0.85, 0.5, LOADS["get-single"].title)):
+    for system, mean, least, exempt in ((ONE_NODE, 1.3, 0.95, ""), (THREE_NODES, 0.85, 0.55, LOADS["get-single"].title)):
         if len(own := ratios(system)) == len(LOADS):
             found.append(Target(f"{system}: geometric mean", statistics.geometric_mean(own.values()), mean))
             value, title = min((value, title) for title, value in own.items() if title != exempt)
             found.append(Target(f"{system}: lowest ({title})", value, least))
+    if len(own := ratios(SHARDED)) == sum(load.is_sharded for load in LOADS.values()):
+        found.append(Target(f"{SHARDED}: geometric mean", statistics.geometric_mean(own.values()), 0.55))
+        found.append(Target(f"{SHARDED}: lowest ({min(own, key=own.__getitem__)})", min(own.values()), 0.4))
     if (title := LOADS["get-pipelined"].title) in ratios(SHARDED):
         found.append(Target(f"{SHARDED}: {title}", ratios(SHARDED)[title], 0.7))
     found += [

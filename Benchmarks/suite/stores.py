@@ -19,7 +19,7 @@ def encode(words: Sequence[str]) -> bytes:
 
 
 class Store:
-    """One or more server processes. Clients connect to `port`."""
+    """One or more server processes. Clients connect to `port`; the other processes have the next ports."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -58,9 +58,9 @@ class Store:
         while self.processes:
             self.processes.pop().wait()
 
-    def ask(self, *words: str) -> str:
+    def ask(self, *words: str, process: int = 0) -> str:
         """Sends a command whose reply is a string or an integer."""
-        with socket.create_connection(("127.0.0.1", self.port), timeout=120) as connection:
+        with socket.create_connection(("127.0.0.1", self.port + process), timeout=120) as connection:
             connection.sendall(encode(words))
             replies = connection.makefile("rb")
             line = replies.readline().decode().rstrip()
@@ -68,10 +68,10 @@ class Store:
                 raise Failure(f"{self.name} answered {words[0]} with '{line}'")
             return replies.read(max(0, int(line[1:]))).decode() if line[0] == "$" else line[1:]
 
-    def fill(self, words: Sequence[str], count: int, pipeline: int = 1000) -> None:
+    def fill(self, words: Sequence[str], count: int, pipeline: int = 1000, port: int | None = None) -> None:
         """Sends a command `count` times, with __rand_int__ counting up in redis-benchmark's format."""
         template = encode(words).replace(b"__rand_int__", b"%012d")
-        with socket.create_connection(("127.0.0.1", self.port), timeout=120) as connection:
+        with socket.create_connection(("127.0.0.1", port or self.port), timeout=120) as connection:
             replied = 0
             # Each batch is built while the server works on the one before. The last is empty.
             for first in [*range(0, count, pipeline), count]:
@@ -102,8 +102,11 @@ class Peer(Store):
 
     def commands(self) -> list[list[object]]:
         self.port = free_ports(1)
+        return [self._command(self.port, self.folder)]
+
+    def _command(self, port: int, folder: Path) -> list[object]:
         durable = ["--save", "", "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
-        return [[self._program, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, *durable]]
+        return [self._program, "--bind", "127.0.0.1", "--port", port, "--dir", folder, *durable]
 
 
 ONE_NODE, THREE_NODES, SHARDED = "one node", "three replicas", "16 shards"
@@ -114,16 +117,16 @@ SHAPES = {ONE_NODE: (1, 1), THREE_NODES: (3, 1), SHARDED: (3, 16)}
 class Cluster(Store):
     """Cyclades with default settings. Clients use the plain port of node 1, which leads a sole shard."""
 
-    def __init__(self, program: Path, shape: str, *flags: str) -> None:
+    def __init__(self, program: Path, shape: str, *flags: str, size: tuple[int, int] | None = None) -> None:
         super().__init__(shape)
         self._program, self._flags = program, flags
-        self._nodes, self._shards = SHAPES[shape]
+        self._nodes, self._shards = size or SHAPES[shape]
 
     def commands(self) -> list[list[object]]:
-        self.port = self.port or free_ports(9)
+        self.port = self.port or free_ports(3 * self._nodes)
 
         def address(node: int, kind: int) -> str:
-            return f"127.0.0.1:{self.port + 3 * kind + node - 1}"
+            return f"127.0.0.1:{self.port + self._nodes * kind + node - 1}"
 
         nodes = range(1, self._nodes + 1)
         common = ["--peers", ",".join(f"{node}={address(node, 2)}" for node in nodes), "--shards", self._shards]

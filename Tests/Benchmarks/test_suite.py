@@ -9,11 +9,13 @@ import unittest
 from pathlib import Path
 
 import flame
+import scaling_part
 import store_parts
 from figures import CPU, RATIO, Change, Figure, Run, read_run
 from harness import wait_for
 from loads import LOADS
 from servers import Failure
+from stores import running
 
 BENCH = [sys.executable, "Benchmarks/suite/bench.py"]
 
@@ -41,6 +43,18 @@ class SuiteTests(unittest.TestCase):
         self.assertIn("&lt;script&gt;", page)
         self.assertEqual(page.count("<img"), 4)
         self.assertEqual(list(self.folder.glob("data-*")), [])
+
+    def test_scaling_counts_entries_and_messages(self):
+        ours, peer = scaling_part.OwnCluster(Path(".build/release/cyclades"), 6), scaling_part.PeerCluster("redis-server", 6)
+
+        def turn(cluster, name, is_plain=False):
+            return scaling_part.turn(cluster, scaling_part.generators(cluster, LOADS[name], is_plain), 200)
+
+        with running(self.folder, ours, peer):
+            writes, reads = turn(ours, "mset", is_plain=True), turn(ours, "get")
+            self.assertGreater(writes[scaling_part.ENTRIES], 2 * reads[scaling_part.ENTRIES])
+            self.assertGreater(writes[scaling_part.TOTAL], 2 * writes[scaling_part.BUSIEST])
+            self.assertGreater(turn(peer, "mset")[scaling_part.MESSAGES], 0)
 
     def test_an_interrupt_leaves_nothing_behind(self):
         command = [*BENCH, "--only", "memory", "--output", self.folder]

@@ -1,0 +1,191 @@
+"""What larger clusters would serve, projected from the CPU time of their busiest node."""
+
+import binascii
+import contextlib
+import itertools
+import json
+import re
+import statistics
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from figures import PROJECTED, Figure, Target
+from loads import KEY, LOADS, Load
+from rounds import Setup, cpu_seconds, output_of, settle, summary
+from servers import Failure, free_ports, note
+from stores import Cluster, Peer, running
+
+# By the number of nodes, the shards that `--shards auto` aims for.
+SHARD_COUNTS = {3: 1, 6: 2, 12: 4}
+# The commands that each node's clients send for a second of --seconds.
+WORK = {
+    "set": 12_000,
+    "get": 24_000,
+    "set-pipelined": 64_000,
+    "get-pipelined": 128_000,
+    "mset": 6_000,
+    "script-pipelined": 20_000,
+}
+CLIENTS, KEYS, SLOTS = 16, 1_000_000, 16384
+BUSIEST, TOTAL = "CPU µs per command, busiest node", "CPU µs per command, all nodes"
+MESSAGES, ENTRIES, SYNCS = (f"{name} per 1,000 commands" for name in ("TCP segments between nodes", "log entries", "syncs"))
+PLAIN, ROUTED = "Cyclades, plain ports", "Cyclades, cluster ports"
+
+
+def segments(first_port: int, count: int) -> int:
+    """The data segments that were sent on the open connections of some ports."""
+    ends = (f"( {end} >= :{first_port} and {end} < :{first_port + count} )" for end in ("sport", "dport"))
+    return sum(map(int, re.findall(r"data_segs_out:(\d+)", output_of("ss", "-Htin", " or ".join(ends)))))
+
+
+class OwnCluster(Cluster):
+    def __init__(self, program: Path, nodes: int) -> None:
+        super().__init__(program, f"{nodes} nodes", size=(nodes, SHARD_COUNTS[nodes]))
+
+    def _statuses(self) -> list[dict[str, Any]]:
+        return [json.loads(self.ask("CYCLADES", "STATUS", process=index)) for index in range(self._nodes)]
+
+    def _led_shards(self) -> list[dict[str, Any]]:
+        led = (shard for status in self._statuses() for shard in status["shards"] if shard.get("leader") == status["node"])
+        return sorted(led, key=lambda shard: shard["id"])
+
+    def is_ready(self) -> bool:
+        return len(self._led_shards()) == self._shards and self.ask("DBSIZE") == "0"
+
+    def shard_ports(self) -> list[int]:
+        return [self.port + self._nodes + shard["leader"] - 1 for shard in self._led_shards()]
+
+    def counters(self) -> dict[str, int]:
+        return {
+            MESSAGES: segments(self.port + 2 * self._nodes, self._nodes),
+            ENTRIES: sum(shard["commit"] for shard in self._led_shards()),
+            SYNCS: sum(status["log"]["syncs"] for status in self._statuses()),
+        }
+
+
+class PeerCluster(Peer):
+    """Three copies of each key here too, but a primary does not wait for its two replicas."""
+
+    def __init__(self, program: str, nodes: int) -> None:
+        super().__init__(program)
+        self.name += " Cluster"
+        self._nodes, self._shards = nodes, nodes // 3
+
+    def commands(self) -> list[list[object]]:
+        self.port = free_ports(2 * self._nodes)
+        commands = []
+        for index in range(self._nodes):
+            (folder := self.folder / str(index)).mkdir()
+            flags = ["--cluster-enabled", "yes", "--cluster-port", self.port + self._nodes + index]
+            commands.append([*self._command(self.port + index, folder), *flags, "--repl-diskless-sync-delay", 0])
+        return commands
+
+    def is_ready(self) -> bool:
+        # Not short-circuited: every node must take its next step.
+        return sum(self._join(index) for index in range(self._nodes)) == self._nodes
+
+    def _join(self, index: int) -> bool:
+        """Takes a node's next step into the cluster, and returns whether it had arrived."""
+
+        def ask(*words: object) -> str:
+            return self.ask(*map(str, words), process=index)
+
+        info, role = ask("CLUSTER", "INFO"), ask("INFO", "replication")
+        if index > 0 and "cluster_known_nodes:1\r" in info:
+            ask("CLUSTER", "MEET", "127.0.0.1", self.port, self.port + self._nodes)
+        # The first fails once it is done, and the second until the primary is known.
+        with contextlib.suppress(Failure):
+            if index < self._shards:
+                ask("CLUSTER", "ADDSLOTSRANGE", index * SLOTS // self._shards, (index + 1) * SLOTS // self._shards - 1)
+            elif "role:master" in role:
+                ask("CLUSTER", "REPLICATE", self.ask("CLUSTER", "MYID", process=index % self._shards))
+        return "cluster_state:ok" in info and (index < self._shards or "master_link_status:up" in role)
+
+    def shard_ports(self) -> list[int]:
+        return [self.port + shard for shard in range(self._shards)]
+
+    def counters(self) -> dict[str, int]:
+        return {MESSAGES: segments(self.port, 2 * self._nodes)}
+
+
+def _tagged(words: tuple[str, ...], shard: int, shards: int) -> tuple[str, ...]:
+    tag = next(tag for tag in itertools.count() if binascii.crc_hqx(b"%d" % tag, 0) % SLOTS * shards // SLOTS == shard)
+    return tuple(f"{{{tag}}}{word}" if word == KEY else word for word in words)
+
+
+def generators(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool) -> list[tuple[int, Load]]:
+    """The load of each port. Cluster clients go to the leaders, with keys of their shards."""
+    nodes = len(cluster.processes)
+    if is_plain:
+        return [(cluster.port + index, replace(load, clients=CLIENTS, keys=KEYS)) for index in range(nodes)]
+    ports = cluster.shard_ports()
+    count = len(ports)
+    load = replace(load, clients=CLIENTS * nodes // count, keys=KEYS // count)
+    return [
+        (port, replace(load, command=_tagged(load.command, shard, count), filler=_tagged(load.filler, shard, count)))
+        for shard, port in enumerate(ports)
+    ]
+
+
+def turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work: float) -> dict[str, float]:
+    pids = [process.pid for process in cluster.processes]
+    in_flight = loads[0][1].clients * loads[0][1].pipeline
+    each = in_flight * max(4, round(work * len(pids) / len(loads) / in_flight))
+    counters, clocks = cluster.counters(), list(map(cpu_seconds, pids))
+    with ThreadPoolExecutor(len(loads)) as pool:
+        list(pool.map(lambda pair: pair[1].run(pair[0], each), loads))
+    settle(pids)
+    count = each * len(loads)
+    times = [(cpu_seconds(pid) - before) / count * 1e6 for pid, before in zip(pids, clocks, strict=True)]
+    rates = {metric: (value - counters[metric]) / count * 1000 for metric, value in cluster.counters().items()}
+    return {PROJECTED: 1e6 / max(times), BUSIEST: max(times), TOTAL: sum(times)} | rates
+
+
+def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster], names: list[str]) -> list[Figure]:
+    figures, is_filled = [], False
+    # The script needs keys without a string, and reads need keys with one.
+    for name in sorted(names, key=lambda name: "script" not in name):
+        note(f"  {system}: {LOADS[name].title}")
+        if "script" not in name and not is_filled:
+            is_filled = True
+            for cluster in clusters:
+                for port, load in generators(cluster, LOADS["get"], system == PLAIN)[: 1 if system == PLAIN else None]:
+                    cluster.fill(load.filler, load.keys, port=port)
+        turns: list[list[dict[str, float]]] = [[] for _ in clusters]
+        # The first round warms up.
+        for _ in range(setup.rounds + 1):
+            for cluster, own in zip(clusters, turns, strict=True):
+                own.append(turn(cluster, generators(cluster, LOADS[name], system == PLAIN), WORK[name] * setup.turn_seconds))
+        for cluster, own in zip(clusters, turns, strict=True):
+            workload = _workload(name, len(cluster.processes))
+            figures += [summary("scaling", workload, system, metric, [one[metric] for one in own[1:]]) for metric in own[0]]
+    return figures
+
+
+def _workload(name: str, nodes: int) -> str:
+    return f"{LOADS[name].title}; {nodes} nodes"
+
+
+def measure(setup: Setup) -> list[Figure]:
+    names, figures = [name for name in WORK if name in setup.loads], []
+    for system in (PLAIN, ROUTED, None) if names else ():
+        clusters: list[OwnCluster | PeerCluster] = [
+            OwnCluster(setup.cyclades, nodes) if system else PeerCluster(setup.peer, nodes) for nodes in SHARD_COUNTS
+        ]
+        with running(setup.scratch, *clusters):
+            figures += _measure(setup, system or clusters[0].name, clusters, names)
+    return figures
+
+
+def targets(figures: list[Figure]) -> list[Target]:
+    rates = {f.workload: f.value for f in figures if (f.part, f.system, f.metric) == ("scaling", PLAIN, PROJECTED)}
+    if len(rates) < len(WORK) * len(SHARD_COUNTS):
+        return []
+    six, twelve = ([rates[_workload(name, nodes)] / rates[_workload(name, 3)] for name in WORK] for nodes in (6, 12))
+    return [
+        Target("projected gain over 3 nodes, at 6: geometric mean", statistics.geometric_mean(six), 1.2),
+        Target("projected gain over 3 nodes, at 12: geometric mean", statistics.geometric_mean(twelve), 1.7),
+        Target("projected gain over 3 nodes, at 12: lowest", min(twelve), 0.9),
+    ]
