@@ -132,6 +132,9 @@ final class FrameFile: FileCompletion {
       proceed()
     case Token.partSync:
       if result < 0 { return fail("sync", Int32(-result)) }
+      // Snapshots are rarely read, and cached they would take as much memory as the state. A page that
+      // the last range ended in is still there.
+      Files.evictPages(descriptor, in: max(0, synced - Self.unsyncedBytesMax)..<written)
       synced = written
       proceed()
     case Token.sync:
