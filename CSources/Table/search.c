@@ -49,6 +49,17 @@ static unsigned child_of_key(const inner *node, const cyc_tree_key *key, uint64_
   return low;
 }
 
+/* The IDs of a stream's neighbours share their leads, so the next words are compared inline. */
+static inline int compare_after_lead(const cyc_tree_item *item, const cyc_tree_key *key) {
+  const uint32_t length = item->key_length;
+  if (key->head_length != 0 || length != key->tail_length || length < 16 || length > 24) {
+    return compare(item, key);
+  }
+  const uint32_t at = memcmp(item->key + 8, key->tail + 8, 8) != 0 ? 8 : length - 8;
+  const uint64_t own = big_endian(item->key + at, 8), other = big_endian(key->tail + at, 8);
+  return own < other ? -1 : own > other;
+}
+
 static void find(const cyc_tree *tree, const cyc_tree_key *key, path *found) {
   cyc_node *node = tree->root;
   found->depth = found->rank = 0;
@@ -76,7 +87,8 @@ static void find(const cyc_tree *tree, const cyc_tree_key *key, path *found) {
     cyc_tree_item item;
     const uint8_t *next = read_item(at, &item);
     const uint64_t own = big_endian(item.key, item.key_length);
-    const int order = own < lead ? -1 : own > lead ? 1 : compare(&item, key);
+    int order = own < lead ? -1 : own > lead;
+    if (order == 0) order = compare_after_lead(&item, key);
     if (order >= 0) {
       found->is_there = order == 0;
       found->item = item;

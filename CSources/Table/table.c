@@ -145,6 +145,18 @@ void cyc_table_remove_at(cyc_table *table, cyc_place at) {
   balance(table);
 }
 
+uint64_t cyc_table_detach(cyc_table *table, cyc_place at) {
+  cyc_entry *entry = cyc_entry_at(at);
+  const uint64_t deadline = cyc_heap_deadline(&table->space.heap, entry);
+  cyc_table_discount(table, entry);
+  table->counts[cyc_class_of(table, entry)].keys--;
+  cyc_snapshot_preserve(table, entry, CYC_CHANGES);
+  cyc_heap_set(&table->space.heap, entry, CYC_DEADLINE_NONE);
+  cyc_space_vacate(&table->space, entry->hash, at);
+  entry->epoch = 0;
+  return deadline;
+}
+
 cyc_table_item cyc_table_item_of(const cyc_table *table, const cyc_entry *entry) {
   return cyc_entry_item(entry, cyc_heap_deadline(&table->space.heap, entry));
 }
@@ -445,14 +457,9 @@ bool cyc_table_move_from(cyc_table *table, cyc_table *other, const uint8_t *key,
   if (entry->kind & CYC_KIND_TREES || other->snapshot != NULL || table->is_undoable) {
     return cyc_table_copy_from(table, other, key, length) && cyc_table_remove(other, key, length);
   }
-  const uint64_t deadline = cyc_heap_deadline(&other->space.heap, entry);
-  cyc_table_discount(other, entry);
-  other->counts[cyc_class_of(other, entry)].keys--;
-  cyc_heap_set(&other->space.heap, entry, CYC_DEADLINE_NONE);
-  cyc_space_vacate(&other->space, entry->hash, at);
+  const uint64_t deadline = cyc_table_detach(other, at);
   cyc_table_remove(table, key, length);
   entry->hash = cyc_entry_hash(key, length, table->seed);
-  entry->epoch = 0;
   cyc_usage_note_new(table, entry);
   cyc_table_reinstate(table, entry, deadline);
   return true;

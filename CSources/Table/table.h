@@ -80,6 +80,8 @@ void cyc_table_note_written(cyc_table *table, uint64_t hash);
 
 void cyc_table_remove_at(cyc_table *table, cyc_place at);
 
+/* Takes an entry out of the table without freeing it, and returns its deadline. */
+uint64_t cyc_table_detach(cyc_table *table, cyc_place at);
 /* Adds a complete entry, without a timer, whose key is not there. */
 void cyc_table_reinstate(cyc_table *table, cyc_entry *entry, uint64_t deadline);
 

@@ -318,3 +318,67 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back) {
   if (undo->slots != undo->first_slots) free(undo->slots);
   reset(undo);
 }
+
+/* ---- Write sets -------------------------------------------------------------------------------*/
+
+typedef struct written {
+  cyc_entry *entry;
+  uint64_t deadline;
+  bool is_removed; /* the entry only names the key */
+} written;
+
+struct cyc_write_set {
+  uint64_t count;
+  written keys[];
+};
+
+static written detach(cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length) {
+  cyc_place at;
+  if (!cyc_space_find(&table->space, hash, key, length, &at)) {
+    return (written){cyc_entry_create(hash, key, length, 0), CYC_DEADLINE_NONE, true};
+  }
+  cyc_entry *entry = cyc_entry_at(at);
+  return (written){entry, cyc_table_detach(table, at), false};
+}
+
+cyc_write_set *cyc_table_undo_detach(cyc_table *table) {
+  const cyc_undo *undo = table->undo;
+  bool is_possible = undo->cleared == NULL;
+  for (const record *saved = undo->last; saved != NULL; saved = saved->previous) {
+    is_possible &= saved->kind != PATCH;
+  }
+  cyc_write_set *writes = NULL;
+  if (is_possible) {
+    /* Without patches, each key has one record. */
+    writes = cyc_table_allocate(NULL, sizeof *writes + undo->key_count * sizeof(written));
+    writes->count = 0;
+    for (const record *saved = undo->last; saved != NULL; saved = saved->previous) {
+      writes->keys[writes->count++] = saved->kind == ABSENT
+          ? detach(table, saved->key->hash, saved->key->bytes, saved->key->length)
+          : detach(table, saved->entry->hash, saved->entry->bytes, saved->entry->key_length);
+    }
+  }
+  cyc_table_undo_end(table, true);
+  return writes;
+}
+
+void cyc_table_install(cyc_table *table, cyc_write_set *writes) {
+  assert(!table->is_undoable);
+  while (writes->count != 0) {
+    const written key = writes->keys[--writes->count];
+    discard(table, key.entry->hash, key.entry->bytes, key.entry->key_length);
+    if (key.is_removed) {
+      free(key.entry);
+      continue;
+    }
+    cyc_table_reinstate(table, key.entry, key.deadline);
+    if (cyc_entry_tree_count(key.entry) != 0) cyc_table_note_written(table, key.entry->hash);
+  }
+}
+
+void cyc_write_set_free(cyc_write_set *writes) {
+  cyc_tree_garbage garbage = {0};
+  for (uint64_t i = 0; i < writes->count; i++) cyc_entry_free(writes->keys[i].entry, &garbage);
+  cyc_tree_sweep(&garbage, UINT64_MAX);
+  free(writes);
+}

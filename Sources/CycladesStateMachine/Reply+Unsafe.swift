@@ -57,6 +57,19 @@ public struct Reply {
     unsafe bytes.append(contentsOf: new)
   }
 
+  /// Appends bytes that `fill` writes in place, whatever the limit.
+  package mutating func append(byteCount: Int, _ fill: (UnsafeMutableRawPointer) -> Void) {
+    let start = bytes.count
+    bytes.append(contentsOf: repeatElement(0, count: byteCount))
+    unsafe bytes.withUnsafeMutableBytes { unsafe fill($0.baseAddress! + start) }
+  }
+
+  /// Appends bytes after their 32-bit size.
+  package mutating func append(sized span: RawSpan) {
+    append(littleEndian: UInt32(span.byteCount))
+    append(span)
+  }
+
   /// How many more bytes fit within the limit.
   package var room: Int { byteCountMax - bytes.count }
 

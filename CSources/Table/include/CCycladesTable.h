@@ -10,6 +10,7 @@
  *   expiry.c    the removal of what has expired
  *   snapshot.c  copy-on-write snapshots
  *   undo.c      the undo log
+ *   locks.c     the locks of transactions (CCycladesLocks.h)
  *   usage.c     access statistics and eviction
  *   tree.c      ordered collections, which values may consist of (CCycladesTree.h)
  *   search.c    their lookups and changes by key
@@ -29,6 +30,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "CCycladesLocks.h"
 #include "CCycladesTimed.h"
 #include "CCycladesTree.h"
 
@@ -259,6 +261,14 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back);
 /* The memory of the undo log, without the old values that it retains. It depends only on the state
  * at `begin` and on the changes since. */
 uint64_t cyc_table_undo_bytes(const cyc_table *table);
+
+/* As a rollback, but returns the new values of the changed keys. NULL if they cannot be kept: a
+ * large string was patched, or all keys were removed. */
+typedef struct cyc_write_set cyc_write_set;
+cyc_write_set *cyc_table_undo_detach(cyc_table *table);
+/* Moves those values into the table, whose keys must be as the rollback has left them. */
+void cyc_table_install(cyc_table *table, cyc_write_set *writes);
+void cyc_write_set_free(cyc_write_set *writes);
 
 /*
  * Snapshots. After `begin`, `next` returns the table as it was then, piece by piece, while the

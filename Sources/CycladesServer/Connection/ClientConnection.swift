@@ -64,6 +64,8 @@ final class ClientConnection {
   private(set) var isPipelining = false
   /// Whether its last pipeline had keys of several shards, as the next one then probably has.
   var pipelinesAcrossShards = false
+  /// False once one of its scripts could not share a transaction.
+  var pipelinesScripts = true
   var window: ReplyWindow
   var slowReader = SlowReader()
   /// Commands and parts of commands that were submitted to shards and have not completed.
@@ -153,6 +155,7 @@ final class ClientConnection {
     var requestCount = 0
     defer {
       traffic.totals.requests += requestCount
+      if requestCount > 1, wantsStrictOrder { traffic.pipelinedCount += requestCount }
       traffic.totals.receivedBytes += consumed
       caughtUpBytes = max(0, caughtUpBytes - consumed)
     }

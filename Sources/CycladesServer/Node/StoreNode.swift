@@ -121,7 +121,7 @@ final class StoreNode {
       tracking, directory, scripts.window, transactions, transactions.reservations, router,
       blocking, exports, saves,
       dumpTransfers, TransactionUpkeep(cluster, gate: admission), MapFollower(cluster),
-      ShardScaler(cluster), waitLog,
+      ShardScaler(cluster, traffic: statistics.traffic, memory: memory), waitLog,
     ]
     if let upgrader { all.insert(upgrader, at: 0) }
     features = FeatureList(all)

@@ -9,42 +9,13 @@ import DequeModule
 /// A connection's queue starts once none of its commands is in flight to a shard. Consecutive simple
 /// commands then run together, and any other alone.
 final class CommandSequencer {
-  private struct Item {
-    let context: RequestContext
-    let packed: [UInt8]
-    let deferredBy: UInt32?
-    let isPipelinable: Bool
-    /// The one shard of a command that is too large for a log entry.
-    let uploadTarget: UInt32?
-
-    init(
-      _ packed: [UInt8], _ context: RequestContext, deferredBy: UInt32? = nil,
-      uploadTarget: UInt32? = nil
-    ) {
-      self.uploadTarget = uploadTarget
-      (self.packed, self.context, self.deferredBy) = (packed, context, deferredBy)
-      isPipelinable =
-        uploadTarget == nil && PackedCommand.command(of: packed)?.isPipelinable == true
-    }
-  }
-
-  private final class Queue {
-    var items: Deque<Item> = []
-    var isRunning = false
-    var isAwake = false
-    var batchCountMax = CommandSequencer.batchCountMax
-    /// The commands up to this one have waited for a whole timeout already.
-    var overdue: RequestContext?
-  }
+  private typealias Item = CommandQueue.Item
 
   private let clients: Clients
   private let cluster: ClusterView
-  private var queues = ConnectionTable<Queue>()
+  private var queues = ConnectionTable<CommandQueue>()
   private var awake: [ConnectionID] = []
   private lazy var delegate = cluster.host.delegate as? any BatchDelegate
-
-  private static let batchCountMax = 4096
-  private static let batchBytesMax = 256 << 10
 
   init(_ clients: Clients) {
     self.clients = clients
@@ -57,26 +28,35 @@ final class CommandSequencer {
     uploadTarget: UInt32? = nil
   ) {
     let queue = queue(of: client)
-    let item = Item(packed, context, uploadTarget: uploadTarget)
-    queue.items.append(item)
-    if cluster.configuration.leadsNearClients, item.isPipelinable,
-      let shard = cluster.coordinator.firstShard(of: packed)
-    {
-      cluster.rebalancer?.shardLoad?.note(UInt32(shard), isPinned: true)
-    }
+    queue.unpack()
+    queue.items.append(Item(packed: packed, context: context, uploadTarget: uploadTarget))
+    if !queue.isRunning { wake(client) }
+  }
+
+  /// The same for a command of a `Pipeline`, which `pack` adds to a run.
+  ///
+  /// - Parameter shard: that of its first key.
+  @inline(__always)
+  func append(
+    of client: ClientConnection, in shard: UInt32, _ pack: (inout CommandQueue.Run) -> Void
+  ) {
+    let queue = queue(of: client)
+    pack(&queue.open)
+    queue.sealIfFull()
+    cluster.rebalancer?.shardLoad?.note(shard, isPinned: true)
     if !queue.isAwake, !queue.isRunning { wake(client) }
   }
 
   /// Takes over a command that its shard has deferred.
   func resubmit(_ command: DeferredCommand, _ context: RequestContext) {
-    let item = Item(command.packed, context, deferredBy: command.shard)
+    let item = Item(packed: command.packed, context: context, deferredBy: command.shard)
     if context.isInternal {
       return cluster.coordinator.run(item.packed, deferredBy: Int(command.shard)) {
-        self.complete([item], $0)
+        self.complete([context], $0)
       }
     }
     guard let client = clients[ConnectionID(rawValue: context.a)] else {
-      return complete([item], .failed(.notDone(.stopping)))
+      return complete([context], .failed(.notDone(.stopping)))
     }
     client.resequence(RequestID(context))
     let queue = queue(of: client)
@@ -97,9 +77,12 @@ final class CommandSequencer {
 
   /// Drops the commands of a client that is gone, unless they have started.
   func connectionClosed(_ client: ClientConnection) {
-    guard let queue = queues.remove(client.connection), !queue.items.isEmpty else { return }
+    guard let queue = queues.remove(client.connection) else { return }
+    queue.done = nil
+    if queue.isEmpty { return }
+    queue.unpack()
     cluster.reactor.schedule(after: .zero) { [weak self] in
-      self?.complete(Array(queue.items), .failed(.notDone(.stopping)))
+      self?.complete(queue.items.map(\.context), .failed(.notDone(.stopping)))
     }
   }
 
@@ -110,21 +93,32 @@ final class CommandSequencer {
     for connection in connections {
       guard let queue = queues[connection], let client = clients[connection] else { continue }
       queue.isAwake = false
-      if !queue.isRunning, !queue.items.isEmpty, client.order.directCount == 0 {
+      if !queue.isRunning, !queue.isEmpty, client.order.directCount == 0 {
         start(queue, of: client)
       }
     }
     cluster.coordinator.flush()
   }
 
-  private func queue(of client: ClientConnection) -> Queue {
+  private func queue(of client: ClientConnection) -> CommandQueue {
     if let queue = queues[client.connection] { return queue }
-    let queue = Queue()
+    let queue = CommandQueue()
+    // It is made once, and keeps the queue until the connection closes.
+    queue.done = { [weak self, connection = client.connection] in
+      self?.finishRun(queue, connection, $0, $1)
+    }
     queues.insert(queue, for: client.connection)
     return queue
   }
 
-  private func start(_ queue: Queue, of client: ClientConnection) {
+  private func start(_ queue: CommandQueue, of client: ClientConnection) {
+    queue.isRunning = true
+    guard let first = queue.items.popFirst() else {
+      queue.takeRun()
+      client.pipelinesAcrossShards =
+        queue.running.pipeline.count > 2 && queue.running.destination == .severalShards
+      return startRun(queue, isDeferred: false)
+    }
     // A shard's fence prevents this, except for reads after a failover, or if this node was unaware
     // of the cluster's shards. Running the command now would break the order.
     func isOvertaken(_ item: Item) -> Bool {
@@ -133,26 +127,27 @@ final class CommandSequencer {
       }
       return client.order.isOvertaken(RequestID(item.context).sequence, in: shard)
     }
-    let first = queue.items.removeFirst()
+    let done = { [self, connection = client.connection] (result: TransactionResult) in
+      complete([first.context], result)
+      finish(queue, connection, result)
+    }
+    if isOvertaken(first) { return done(.timedOut) }
     var (batch, byteCount) = ([first], first.packed.count)
-    while first.isPipelinable, batch.count < queue.batchCountMax, let next = queue.items.first,
-      next.isPipelinable,
-      byteCount + next.packed.count <= Self.batchBytesMax, isOvertaken(next) == isOvertaken(first)
+    while first.isPipelinable, batch.count < queue.countMax, byteCount < CommandQueue.bytesMax,
+      let next = queue.items.first, next.isPipelinable, !isOvertaken(next)
     {
       byteCount += next.packed.count
       batch.append(queue.items.removeFirst())
     }
-    queue.isRunning = true
-    let mayWait = queue.overdue.map { $0.b < first.context.b } ?? true
-    let done = { [self, batch, connection = client.connection] in
-      finish(batch, $0, queue, connection)
-    }
-    if isOvertaken(first) { return done(.timedOut) }
     if batch.count > 1 {
-      let commands = batch.map(\.packed)
-      client.pipelinesAcrossShards = batch.count > 2 && cluster.coordinator.crossesShards(commands)
-      return cluster.coordinator.run(
-        pipeline: commands, isDeferred: first.deferredBy != nil, mayWait: mayWait, done)
+      for item in batch {
+        let packed = item.packed
+        queue.running.pipeline.commands.append(sized: packed.rawSpan)
+        queue.running.add(
+          item.context, isRead: PackedCommand.command(of: item.packed)?.isValidatable == true,
+          to: .severalShards)
+      }
+      return startRun(queue, isDeferred: first.deferredBy != nil)
     }
     client.pipelinesAcrossShards = false
     let late: ([UInt8]) -> Void = { [self] in delegate?.completeLate(first.context, $0.rawSpan) }
@@ -163,33 +158,55 @@ final class CommandSequencer {
       }
     }
     cluster.coordinator.run(
-      first.packed, deferredBy: first.deferredBy.map(Int.init), mayWait: mayWait, late: late, done)
+      first.source.map { ScriptContext.adding($0.bytes, to: first.packed) } ?? first.packed,
+      deferredBy: first.deferredBy.map(Int.init), mayWait: queue.mayWait(first.context), late: late,
+      done)
+  }
+
+  private func startRun(_ queue: CommandQueue, isDeferred: Bool) {
+    // A copy, because the completion may run at once and change the queue.
+    let pipeline = queue.running.pipeline
+    cluster.coordinator.run(
+      pipeline, isDeferred: isDeferred, mayWait: queue.mayWait(queue.running.contexts[0]),
+      queue.done!)
+  }
+
+  private func finishRun(
+    _ queue: CommandQueue, _ connection: ConnectionID, _ result: TransactionResult,
+    _ range: Range<Int>
+  ) {
+    switch result {
+    case .executed(let replies):
+      delegate?.complete(queue.running.contexts, replies.rawSpan.extracting(range))
+    case .rejected:
+      guard let client = clients[connection] else {
+        return complete(queue.running.contexts, .failed(.notDone(.stopping)))
+      }
+      if !queue.running.sources.isEmpty { client.pipelinesScripts = false }
+      queue.countMax = queue.running.pipeline.count / 2
+      queue.unpack()
+      queue.items.prepend(contentsOf: queue.running.items)
+    case .timedOut, .failed: complete(queue.running.contexts, result)
+    }
+    queue.running.removeAll()
+    finish(queue, connection, result)
   }
 
   private func finish(
-    _ batch: [Item], _ result: TransactionResult, _ queue: Queue, _ connection: ConnectionID
+    _ queue: CommandQueue, _ connection: ConnectionID, _ result: TransactionResult
   ) {
     queue.isRunning = false
     switch result {
-    case .rejected where batch.count > 1:
-      queue.batchCountMax = batch.count / 2
-      queue.items.prepend(contentsOf: batch)
-    case .executed, .rejected:
-      queue.batchCountMax = min(
-        queue.batchCountMax + queue.batchCountMax / 4 + 1, Self.batchCountMax)
-      complete(batch, result)
-    case .timedOut, .failed:
-      queue.overdue = queue.items.last?.context
-      complete(batch, result)
+    case .executed:
+      queue.countMax = min(queue.countMax + queue.countMax / 4 + 1, CommandQueue.countMax)
+    case .rejected: break
+    case .timedOut, .failed: queue.overdue = queue.last
     }
-    if !queue.items.isEmpty, let client = clients[connection] { wake(client) }
+    if !queue.isEmpty, let client = clients[connection] { wake(client) }
   }
 
-  private func complete(_ batch: [Item], _ result: TransactionResult) {
-    if batch.count > 1, case .executed(let replies) = result {
-      return delegate?.complete(batch.map(\.context), replies.rawSpan) ?? ()
-    }
+  private func complete(_ contexts: [RequestContext], _ result: TransactionResult) {
     let (outcome, reply) = result.completion
-    for item in batch { cluster.host.delegate?.completed(item.context, outcome, reply.rawSpan) }
+    for context in contexts { cluster.host.delegate?.completed(context, outcome, reply.rawSpan) }
   }
 }

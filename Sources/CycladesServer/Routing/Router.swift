@@ -22,6 +22,9 @@ final class Router {
   private let tagBase: UInt64
   private let entryBytesMax = Knobs.current.entryBytesMax
 
+  /// A shard searches the keys of a pipelined script one by one.
+  private static let pipelinedKeysMax: Int64 = 16
+
   init(_ clients: Clients, admission: Admission) {
     self.clients = clients
     self.admission = admission
@@ -221,10 +224,10 @@ final class Router {
         return packed
       } != nil
     }
-    let destination =
-      !cluster.isUnsharded && client.hasStrictOrder
-        && isSequenced(command, to: destination, for: client)
-      ? .severalShards : destination
+    let owner = destination
+    let isPipelined =
+      !cluster.isUnsharded && followsOtherShards(owner, for: client) && command.isPipelinable
+    let destination = isPipelined ? .severalShards : owner
     guard let isWrite = usesLog(kind, to: destination, for: client) else { return false }
     // Count the value that the command creates too, or a whole pipeline would run before memory is
     // checked.
@@ -232,8 +235,18 @@ final class Router {
       for: destination, isWrite: isWrite,
       byteCount: byteCount + command.claimedByteCount(of: arguments))
     let id = RequestID(sequence: client.replies.expect(pending))
-    guard case .shard(let group) = destination, !(client.flags.contains(.noLoop) && kind == .write)
-    else {
+    let isAuthored = client.flags.contains(.noLoop) && kind == .write
+    if isPipelined, !isAuthored, byteCount <= Pipeline.commandBytesMax {
+      client.began(pending)
+      sequencer.append(
+        of: client, in: owner.group ?? UInt32(cluster.frozen.table.shard(of: arguments[1]))
+      ) { run in
+        run.pipeline.commands.append(sized: command, arguments.dropFirst(1), version)
+        run.add(id.context(of: client.connection), isRead: command.isValidatable, to: owner)
+      }
+      return true
+    }
+    guard case .shard(let group) = destination, !isAuthored else {
       submit(PackedCommand.pack(command, arguments, version), pending, id, for: client)
       return true
     }
@@ -245,18 +258,43 @@ final class Router {
     return true
   }
 
-  /// Whether a command of one shard joins a pipeline across shards, instead of waiting for it.
-  private func isSequenced(
-    _ command: Command, to destination: Destination, for client: ClientConnection
-  )
-    -> Bool
+  /// Whether a command should join a pipeline across shards, instead of waiting for it.
+  private func followsOtherShards(_ destination: Destination, for client: ClientConnection) -> Bool
   {
     guard case .shard(let group) = destination else { return true }
-    let follows =
-      client.order.sequencedCount > 0
-      || client.order.directCount > client.order.pendingCount(in: group)
-      || client.isPipelining && client.pipelinesAcrossShards
-    return follows && command.isPipelinable
+    return client.hasStrictOrder
+      && (client.order.sequencedCount > 0
+        || client.order.directCount > client.order.pendingCount(in: group)
+        || client.isPipelining && client.pipelinesAcrossShards)
+  }
+
+  /// Whether a script call joins a pipeline across shards. No split can separate keys of one slot.
+  func pipelines(
+    script command: Command, _ arguments: borrowing Arguments, in group: UInt32,
+    for client: ClientConnection
+  ) -> Bool {
+    !cluster.isUnsharded && followsOtherShards(.shard(group), for: client)
+      && client.pipelinesScripts
+      && cluster.hasInteractiveTransactions && !client.flags.contains(.noLoop)
+      && (1...Self.pipelinedKeysMax).contains(arguments.integer(2) ?? 0)
+      && PackedCommand.byteCount(arguments) <= Pipeline.commandBytesMax
+      && (arguments.integer(2) == 1
+        || cluster.table.keptPatterns.isEmpty && SlotTable.commonSlot(command, arguments) != nil)
+  }
+
+  /// Adds a call by digest to the connection's pipeline.
+  func pipeline(
+    _ wrapper: [UInt8], _ source: ScriptSource, in group: UInt32, for client: ClientConnection
+  ) {
+    let pending = client.pendingCommand(
+      for: .severalShards, isWrite: true, byteCount: wrapper.count)
+    let context = RequestID(sequence: client.replies.expect(pending)).context(of: client.connection)
+    client.began(pending)
+    sequencer.append(of: client, in: group) { run in
+      run.pipeline.commands.append(sized: wrapper.rawSpan)
+      run.sources.append(source)
+      run.add(context, isRead: false, to: .shard(group))
+    }
   }
 
   /// The tag of a command that has just begun. A single shard has no locks, and needs none.

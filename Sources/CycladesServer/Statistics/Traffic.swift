@@ -10,6 +10,8 @@ final class Traffic {
   }
 
   var totals = Amounts()
+  /// The requests that came in pipelines whose order holds across shards, since ``ShardScaler`` last looked.
+  var pipelinedCount = 0
   /// Rates are taken since the older sample.
   private var samples: (older: Sample, newer: Sample)
 

@@ -65,7 +65,7 @@ struct NodeSwarm {
     hostLimits.requestsInFlightMax = tiny(1...4) ?? hostLimits.requestsInFlightMax
 
     (scaling.interval, scaling.coldIntervals) = (.milliseconds(150), 2 + random.index(below: 8))
-    scaling.busyTimeShare = .infinity
+    (scaling.busyTimeShare, scaling.crowdedShare, scaling.crossingCost) = (.infinity, 0, .zero)
     hasTinyShards = random.chance(250)
     if hasTinyShards {
       scaling.splitBytesMin = (random.chance(500) ? 128 : 256) << 10

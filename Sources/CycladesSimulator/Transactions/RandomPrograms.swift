@@ -65,13 +65,33 @@ struct RandomPrograms {
   }
 
   /// A packed program, and its words for a report.
-  mutating func next() -> (packed: [UInt8], words: [[String]]) {
+  mutating func next() -> (packed: [[UInt8]], words: [[String]]) {
     let commands = (0...random.index(below: 3)).map { _ in commandOrScript() }
-    return (pack(commands), commands)
+    return ([pack(commands)], commands)
+  }
+
+  /// Commands that can share a transaction, and scripts that now and then use an undeclared key.
+  mutating func nextPipeline() -> (packed: [[UInt8]], words: [[String]]) {
+    var commands: [[String]] = []
+    for _ in 0..<4 + random.index(below: 8) {
+      let words = command()
+      guard Command.named(Array(words[0].utf8).rawSpan)?.isPipelinable == true else { continue }
+      let isScript = Script.isSupported && random.chance(300)
+      commands.append(
+        isScript
+          ? [
+            "EVAL", Self.runsCommands, "1", words[1], words.joined(separator: " "),
+            "TYPE \(words[1])",
+          ] : words)
+    }
+    commands.append([
+      "SET", "s\(random.index(below: Self.keysPerType))", "\(random.index(below: 1000))",
+    ])
+    return (commands.map { pack([$0], isWrapped: $0[0] == "EVAL") }, commands)
   }
 
   /// A single command with keys is no transaction.
-  func pack(_ commands: [[String]]) -> [UInt8] {
+  func pack(_ commands: [[String]], isWrapped: Bool = true) -> [UInt8] {
     var builder = TransactionBuilder()
     for words in commands {
       var request = Reply()
@@ -82,7 +102,8 @@ struct RandomPrograms {
       let arguments = parser.arguments(of: bytes.rawSpan)
       let command = Command.named(arguments[0])!
       if commands.count == 1, command.hasKeySpec {
-        return ScriptContext().wrap(PackedCommand.pack(command, arguments, .v2))
+        let packed = PackedCommand.pack(command, arguments, .v2)
+        return isWrapped ? ScriptContext().wrap(packed) : packed
       }
       builder.append(command, arguments, .v2)
     }

@@ -51,12 +51,16 @@ package final class TransactionSimulation {
   }
 
   private final class Request {
-    let program: (packed: [UInt8], words: [[String]])
+    let program: (packed: [[UInt8]], words: [[String]])
+    let isPipeline: Bool
     /// The single shard's reply, once it has committed.
     var expected: [UInt8]?
     var isRefused = false
 
-    init(_ program: (packed: [UInt8], words: [[String]])) { self.program = program }
+    init(_ programs: inout RandomPrograms, isPipeline: Bool) {
+      self.isPipeline = isPipeline
+      program = isPipeline ? programs.nextPipeline() : programs.next()
+    }
   }
 
   private let bug: TransactionBug?
@@ -72,6 +76,7 @@ package final class TransactionSimulation {
   private var (requestsLeft, busyCount, executedCount) = (60, 0, 0)
   /// Of a thousand steps.
   private var faultRate = 0
+  private var pipelineRate: UInt64 = 0
   private var failure: String?
 
   private var time: UInt64 { 1_700_000_000_000 + microseconds / 1000 }
@@ -96,6 +101,7 @@ package final class TransactionSimulation {
     (self.bug, random, programs) = (bug, SplitMix(seed: seed), RandomPrograms(seed: seed &* 31))
     model = makeShard(isAlone: true)
     shards = (0..<2 + random.index(below: 5)).map { _ in ([makeShard(), makeShard()], 0) }
+    pipelineRate = [0, 250, 750][random.index(below: 3)]
     faultRate = [0, 5, 20][random.index(below: 3)]
   }
 
@@ -157,16 +163,22 @@ package final class TransactionSimulation {
     guard requestsLeft > 0 else { return }
     requestsLeft -= 1
     busyCount += 1
-    let request = Request(programs.next())
+    let request = Request(&programs, isPipeline: random.chance(pipelineRate))
     node.request = request
-    // As a deferred command, even a read has a decision.
-    node.coordinator.run(request.program.packed, deferredBy: 0) { [unowned self] result in
+    let done: TransactionCoordinator.Completion = { [unowned self] result in
       if node.isDead { return }
       check(result, of: request)
       node.request = nil
       busyCount -= 1
       work(on: node)
     }
+    // As a deferred command, even a read has a decision.
+    guard request.isPipeline else {
+      return node.coordinator.run(request.program.packed[0], deferredBy: 0, done)
+    }
+    var pipeline = Pipeline()
+    for packed in request.program.packed { pipeline.commands.append(sized: packed.rawSpan) }
+    node.coordinator.run(pipeline, isDeferred: true, mayWait: true) { result, _ in done(result) }
   }
 
   private func check(_ result: TransactionResult, of request: Request) {
@@ -175,6 +187,11 @@ package final class TransactionSimulation {
     request.isRefused = outcome != .done || reply.starts(with: "-TRYAGAIN".utf8)
     if request.isRefused, faultRate == 0 {
       fail("\(request.program.words) was refused without a fault")
+    }
+    if case .rejected = result, request.isPipeline,
+      request.program.words.contains(where: { $0[0] == "EVAL" })
+    {
+      request.isRefused = true
     }
     if !request.isRefused { executedCount += 1 }
     guard request.expected != (request.isRefused ? nil : reply) else { return }
@@ -227,7 +244,12 @@ package final class TransactionSimulation {
       if request.expected != nil || request.isRefused {
         fail("\(request.program.words) has committed twice, or after its refusal")
       }
-      request.expected = execute(request.program.packed, on: model)
+      var expected = Reply()
+      for packed in request.program.packed {
+        let reply = execute(packed, on: model)
+        request.isPipeline ? expected.append(sized: reply.rawSpan) : expected.append(reply.rawSpan)
+      }
+      request.expected = expected.bytes
     }
     return replies[0]
   }

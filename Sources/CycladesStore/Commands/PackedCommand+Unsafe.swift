@@ -164,6 +164,17 @@ public enum PackedCommand {
     packed[Int(CYC_PACKED_FLAGS)] |= UInt8(database) << UInt8(CYC_PACKED_DATABASE_SHIFT)
   }
 
+  /// The call inside a ``ScriptContext``; any other command itself.
+  @_lifetime(copy bytes)
+  @inline(__always)
+  static func unwrapped(_ bytes: RawSpan) -> RawSpan {
+    guard code(of: bytes) == scriptContextCode else { return bytes }
+    let place = unsafe bytes.withUnsafeBytes {
+      unsafe cyc_packed_argument($0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count, 1)
+    }
+    return bytes.extracting(Int(place.offset)..<Int(place.offset) + Int(place.length))
+  }
+
   /// What precedes the arguments of a packed command.
   struct Header {
     let code: UInt16
@@ -196,6 +207,27 @@ public enum PackedCommand {
 }
 
 extension Reply {
+  /// Appends a packed command after its 32-bit size.
+  ///
+  /// - Parameter arguments: without the command's name.
+  package mutating func append(
+    sized command: Command, _ arguments: borrowing Arguments, _ version: RESPVersion,
+    database: Int = 0
+  ) {
+    let flags = (version == .v3 ? CYC_PACKED_RESP3 : 0) | database << CYC_PACKED_DATABASE_SHIFT
+    let header = cyc_packed(code: command.code, flags: UInt8(flags), count: UInt32(arguments.count))
+    let places = unsafe arguments.places
+    let size = unsafe cyc_packed_size(places, header.count)
+    unsafe append(byteCount: 4 + size) { out in
+      unsafe out.storeBytes(of: UInt32(size).littleEndian, as: UInt32.self)
+      unsafe arguments.bytes.withUnsafeBytes { raw in
+        unsafe cyc_packed_encode(
+          header, raw.baseAddress?.assumingMemoryBound(to: UInt8.self), places,
+          (out + 4).assumingMemoryBound(to: UInt8.self))
+      }
+    }
+  }
+
   /// Appends the header of a packed command. The lengths of its arguments follow, then their bytes.
   mutating func appendPackedHeader(
     code: UInt16, count: Int, _ version: RESPVersion, database: Int = 0

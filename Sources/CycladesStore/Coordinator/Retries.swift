@@ -23,6 +23,12 @@ final class Retries {
       + (mayWait ? coordinator.timeout : Self.shortTimeout)
   }
 
+  /// Retries of their own, with the age and the deadline of others.
+  init(within shared: Retries) {
+    (coordinator, mayWait, deadline) = (shared.coordinator, shared.mayWait, shared.deadline)
+    ticket = Ticket(time: shared.ticket.time, id: coordinator.nextID())
+  }
+
   var isOverdue: Bool { coordinator.host?.now ?? deadline >= deadline }
 
   /// Schedules the next attempt; false if it is too late for one.

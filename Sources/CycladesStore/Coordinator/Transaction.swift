@@ -23,6 +23,9 @@ final class Transaction {
   /// After so many retries a key may expire during the transaction, which might never end otherwise.
   static let expiryRetriesMax = 3
 
+  /// Bounds the wait of a pipeline that holds locks, which also ends any deadlock.
+  private static let repeatsMax = 3
+
   /// One attempt.
   private final class Round {
     let plan: TransactionPlan
@@ -30,6 +33,8 @@ final class Transaction {
     /// By part; `nil` for the home, and for a participant that has not answered.
     var votes: [StepResult?]
     var failure: Outcome?
+    /// How often steps were repeated after a conflict.
+    var repeatCount = 0
 
     init(_ plan: TransactionPlan, _ attempt: Attempt) {
       (self.plan, self.attempt) = (plan, attempt)
@@ -82,9 +87,14 @@ final class Transaction {
       plan,
       Attempt(
         id: coordinator.nextID(), ticket: retries.ticket, time: host.time, author: program.author))
-    var left = round.participants.count
+    collectVotes(round, from: Array(round.participants))
+  }
+
+  private func collectVotes(_ round: Round, from voters: [Int]) {
+    let plan = round.plan
+    var left = voters.count
     if left == 0 { return count(round) }
-    for index in round.participants {
+    for index in voters {
       let part = plan.parts[index]
       let isLarge =
         hints.loanBytes[part.shard] != nil || program.reassignment != nil || program.session != nil
@@ -150,9 +160,29 @@ final class Transaction {
       }
       return reject(round, round.plan.parts[0].share.failure(Loan.tooLarge))
     }
+    if obstacle == .conflict {
+      let locked = round.participants.filter { round.votes[$0]?.status != .ok }
+      if mayRepeat(round, inShards: locked.count) {
+        if coordinator.plantedBug == .repeatsWithoutLocks { release(round, keepingClaims: false) }
+        return collectVotes(round, from: locked)
+      }
+
+    }
     if let obstacle { return retry(round, after: obstacle) }
     guard let whileLocked else { return decide(round) }
     whileLocked { [self] in decide(round) }
+  }
+
+  /// Whether a pipeline keeps its locks and asks some shards again. Large batches often share a key by
+  /// chance, and beginning anew would repeat the work of all shards. With many conflicts, the other
+  /// transaction probably waits for this one too.
+  private func mayRepeat(_ round: Round, inShards count: Int) -> Bool {
+    guard program.form == .pipeline, retries.count == 0, round.repeatCount < Self.repeatsMax,
+      2 * count <= round.plan.parts.count
+    else { return false }
+    round.repeatCount += 1
+    coordinator.counters.conflicts += 1
+    return true
   }
 
   /// A numbered transaction may have been executed before, which only its home knows.
@@ -178,7 +208,7 @@ final class Transaction {
       SessionCall(
         numbers: $0, slot: UInt32(plan.sessionSlot.rawValue), layout: plan.layout, failure: failure)
     }
-    if program.form != .pipeline, retries.count < Self.expiryRetriesMax,
+    if program.form != .pipeline || plan.isDivided, retries.count < Self.expiryRetriesMax,
       let end = votes.map(\.validUntil).min()
     {
       decide.validUntil = votes.allSatisfy { $0.number < end } ? end : 0
@@ -202,6 +232,7 @@ final class Transaction {
 
   private func decided(_ round: Round, _ result: StepResult) {
     if result.status == .needsCalls { return runInteractively(after: round) }
+    if result.status == .conflict, mayRepeat(round, inShards: 1) { return decide(round) }
     guard [.ok, .undone, .failed].contains(result.status) || whileLocked != nil else {
       if result.status == .needsKeys { hints.discovered += result.keys }
       if result.status == .aborted { lockTimeout *= 2 }
@@ -249,7 +280,7 @@ final class Transaction {
   private func release(_ round: Round, keepingClaims: Bool) {
     let release = Release(id: round.attempt.id, ticket: retries.ticket, keepsClaim: keepingClaims)
     for (index, part) in round.plan.parts.enumerated() {
-      let mayHaveClaim = index > 0 || retries.count > 0
+      let mayHaveClaim = index > 0 || retries.count + round.repeatCount > 0
       if round.votes[index]?.status == .ok || !keepingClaims && mayHaveClaim {
         coordinator.send(.release, release, to: part.shard)
       }

@@ -65,7 +65,7 @@ package enum TransactionResult {
 /// transactions strictly serializable.
 ///
 /// The coordinator stores nothing. If it dies, the participants ask the home
-/// (``TransactionRecovery``). Nobody waits while holding a lock, so there is no deadlock: after a
+/// (``TransactionRecovery``). Nobody waits for long while holding a lock, so there is no deadlock: after a
 /// conflict all locks are released, and a ``Claim`` lets the oldest transaction succeed next time.
 ///
 /// A transaction with large values, or with keys that only its scripts know, becomes an
@@ -94,7 +94,8 @@ package final class TransactionCoordinator {
   /// By home, the decisions that all participants have applied.
   private var applied: [Int: Forget] = [:]
 
-  private static let forgetDelay = Duration.milliseconds(50)
+  /// How long `forget` waits for another step to its shard, whose log entry it would share.
+  private static let forgetDelay = Duration.milliseconds(200)
 
   /// - Parameter id: random, so that no other coordinator ever has it.
   package init(
@@ -140,26 +141,14 @@ package final class TransactionCoordinator {
     }.attempt()
   }
 
-  /// Runs some of a connection's commands in their order, after `flush`. All must be
-  /// ``Command/isPipelinable``. If they are rejected, fewer at a time may succeed.
+  /// Runs a pipeline's commands in their order, after `flush`. If they are rejected, fewer at a time may
+  /// succeed.
   package func run(
-    pipeline: [[UInt8]], isDeferred: Bool, mayWait: Bool, _ done: @escaping Completion
+    _ pipeline: borrowing Pipeline, isDeferred: Bool, mayWait: Bool,
+    _ done: @escaping Pipeline.Completion
   ) {
-    pipelines.add(pipeline, isAlone: isDeferred || !mayWait, Retries(self, mayWait: mayWait), done)
-  }
-
-  /// Whether the first keys of some pipelinable commands are in several shards.
-  package func crossesShards(_ commands: [[UInt8]]) -> Bool {
-    let first = commands.first.flatMap(firstShard)
-    return commands.contains { firstShard(of: $0) != first }
-  }
-
-  /// The shard of a pipelinable command's first key.
-  package func firstShard(of packed: [UInt8]) -> Int? {
-    guard let table = host?.table, PackedCommand.decode(packed.rawSpan, into: list) != nil,
-      list.count > 0
-    else { return nil }
-    return table.shard(of: Arguments(packed.rawSpan, list)[0])
+    guard isDeferred || !mayWait else { return pipelines.add(pipeline, self, done) }
+    PipelineBatcher.runAlone(pipeline.commands.bytes, Retries(self, mayWait: mayWait), done)
   }
 
   /// A blocking command with only one of its keys; `nil` if it needs two, as BLMOVE does.
@@ -236,6 +225,7 @@ package final class TransactionCoordinator {
     _ step: TransactionStep, _ record: some BinaryRecord, to shard: Int, isWrite: Bool = true,
     late: ((StepResult?) -> Void)? = nil, _ done: @escaping (Outcome, StepResult?) -> Void
   ) {
+    if isWrite, !applied.isEmpty { sendForget(to: shard) }
     let late = late.map { late in { (reply: [UInt8]) in late(StepResult(decoding: reply.rawSpan)) }
     }
     submit(step.packed(record), to: shard, isWrite: isWrite, late: late) {
@@ -277,7 +267,11 @@ package final class TransactionCoordinator {
     applied[home]?.commits += commits
     guard applied[home]?.ids.count == 1 else { return }
     host?.schedule(after: Self.forgetDelay) { [self] in
-      if let forget = applied.removeValue(forKey: home) { send(.forget, forget, to: home) }
+      if applied[home]?.ids.first == id { sendForget(to: home) }
     }
+  }
+
+  private func sendForget(to home: Int) {
+    if let forget = applied.removeValue(forKey: home) { send(.forget, forget, to: home) }
   }
 }

@@ -32,7 +32,7 @@ struct TransactionPlan {
   private(set) var uses: [(hash: UInt64, shard: Int, isWrite: Bool)] = []
   /// The slot whose owner has the session: its anchor, or else the hash slot of the first key.
   private(set) var sessionSlot = KeySlot(clamping: 0)
-  /// Whether a command runs in parts.
+  /// Whether a command runs in parts. In a pipeline MSET does not count, since it reads no key.
   private(set) var isDivided = false
   private(set) var mayRelocate = false
 
@@ -40,6 +40,8 @@ struct TransactionPlan {
   private let template: Share
   /// By shard, its index in `parts`; -1 if it has none.
   private var indices: [Int] = []
+  /// The expected size of a share.
+  private var shareBytes = 0
   private var lent: Set<[UInt8]> = []
 
   var home: Int { parts[0].shard }
@@ -53,7 +55,9 @@ struct TransactionPlan {
     } else if program.form == .cut {
       parts = [Part(shard: table.shards[0], share: Share())]
       for shard in table.shards { _ = index(of: shard) }
-    } else if program.form != .pipeline || !planPipeline(program.commands, hints, list) {
+    } else if program.form == .pipeline {
+      planPipeline(program.pipeline, hints, list)
+    } else {
       plan(program, program.commands.compactMap { UnpackedCommand($0, list) }, hints)
     }
     for index in parts.indices { parts[index].share.commands = parts[index].commands.bytes }
@@ -66,6 +70,7 @@ struct TransactionPlan {
       var share = template
       share.slots = table.slots(of: shard)
       parts.append(Part(shard: shard, share: share))
+      parts[parts.count - 1].commands.reserve(shareBytes)
     }
     return indices[shard]
   }
@@ -86,27 +91,43 @@ struct TransactionPlan {
     }
   }
 
-  /// Plans commands that need no loans, without taking most of them apart.
-  private mutating func planPipeline(_ commands: [[UInt8]], _ hints: Hints, _ list: ArgumentList)
-    -> Bool
-  {
-    guard commands.allSatisfy({ $0.count <= StoreLimits.keyBytesMax }) else { return false }
+  /// Copies each command to its shard's share. One with several keys becomes a command for each.
+  private mutating func planPipeline(_ commands: [UInt8], _ hints: Hints, _ list: ArgumentList) {
+    shareBytes = commands.count * 3 / 2 / table.shards.count
+    layout.codes.reserveCapacity(commands.count / 8)
     if let shard = hints.contended { _ = index(of: shard) }
-    for packed in commands {
-      guard let header = PackedCommand.decode(packed.rawSpan, into: list),
+    _ = SizedItems.forEach(commands.rawSpan) { item in
+      let bytes = PackedCommand.unwrapped(item)
+      guard let header = PackedCommand.decode(bytes, into: list),
         let command = Command.coded(header.code)
-      else { continue }
-      if command.scope != .shard, let unpacked = UnpackedCommand(packed, list) {
-        place(unpacked, packed, isAlone: false)
-        continue
+      else { return }
+      let arguments = Arguments(bytes, list)
+      guard case .keys(let join) = command.scope else {
+        var (positions, shard) = (command.keyPositions(ofPacked: arguments), table.shards[0])
+        if let position = positions.next() { shard = table.shard(of: arguments[position]) }
+        layout.begin(.single, .v2, count: 1)
+        let index = place(command, in: shard)
+        return parts[index].commands.append(sized: item)
       }
-      let arguments = Arguments(packed.rawSpan, list)
-      var (positions, shard) = (command.keyPositions(ofPacked: arguments), 0)
-      if let position = positions.next() { shard = table.shard(of: arguments[position]) }
-      let index = add(packed, command, to: shard)
-      layout.append(.single, .v2, shares: CollectionOfOne(index))
+      let (single, step) = join == .allOK ? (Command.coded(StoreShard.setCode)!, 2) : (command, 1)
+      if join != .allOK, arguments.count > 1 { isDivided = true }
+      layout.begin(
+        join == .gather ? .elements : .init(join), header.version, count: arguments.count / step)
+      for position in stride(from: 0, to: arguments.count, by: step) {
+        let index = place(command, in: table.shard(of: arguments[position]))
+        parts[index].commands.append(
+          sized: single, arguments.slice(position, count: step), header.version)
+      }
     }
-    return true
+  }
+
+  /// The part that gets the next command of a pipeline.
+  @inline(__always)
+  private mutating func place(_ command: Command, in shard: Int) -> Int {
+    let index = shard < indices.count && indices[shard] >= 0 ? indices[shard] : index(of: shard)
+    if !command.isReadOnly { parts[index].hasWrites = true }
+    layout.codes.append(UInt32(index))
+    return index
   }
 
   private mutating func plan(

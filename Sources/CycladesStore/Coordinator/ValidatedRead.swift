@@ -8,7 +8,8 @@ internal import CycladesStateMachine
 /// DBSIZE and KEYS are valid if no shard has applied anything between the rounds. Otherwise they are
 /// read again while all shards are locked against writes, but still outside the log.
 final class ValidatedRead {
-  /// Gets `nil` if it cannot answer, and otherwise whether the reply to each command may be stale.
+  /// Gets `nil` if it cannot answer, and otherwise whether the reply to each command may be stale;
+  /// nothing if none is.
   typealias Completion = (TransactionResult?, _ stale: [Bool]) -> Void
 
   private let program: TransactionProgram
@@ -40,7 +41,7 @@ final class ValidatedRead {
       let reply = TransactionResult.executed(
         plan.layout.reply(program.form, results.map(\.replies)))
       if coordinator.plantedBug == .unvalidatedRead {
-        return done(reply, program.commands.map { _ in false })
+        return done(reply, [])
       }
       if program.form == .command, plan.uses.isEmpty {
         return validateKeyspace(plan, results, reply)

@@ -178,6 +178,7 @@ extension Shard {
   /// blocked on several keys.
   @inline(__always)
   mutating func signalReady(_ key: RawSpan) {
+    if let journal = table.events?.journal { journal.note([], "", key) }
     if !waiters.isEmpty { waiters.noteFilled(key) }
   }
 

@@ -48,8 +48,7 @@ extension StoreShard {
     guard parts.count == 2, let digest = try? ScriptContext(parts).digest,
       let source = shard.scripts.stored[digest]
     else { return nil }
-    return PackedCommand.pack(
-      code: PackedCommand.scriptContextCode, [parts[0].array, parts[1].array, source], .v2)
+    return ScriptContext.adding(source, to: parts.bytes.array)
   }
 }
 

@@ -62,12 +62,15 @@ extension StoreShard {
   }
 
   /// The slot that halves the shard's commands; `nil` if one key or tag gets most of them.
-  package func medianOfLoad() -> Int? {
+  /// Also the share of commands with keys on both sides.
+  package func medianOfLoad() -> (slot: Int, crossingShare: Double)? {
     let list = ArgumentList()
-    let commands = (meter?.samples ?? []).compactMap {
-      TransactionProgram($0, list)?.commands.first
+    let keys = (meter?.samples ?? []).compactMap {
+      TransactionProgram($0, list)?.commands.flatMap { UnpackedCommand($0, list)?.keys ?? [] }
     }
-    return median(of: commands.compactMap { UnpackedCommand($0, list)?.keys.first }) { _ in 1 }
+    guard let median = median(of: keys.compactMap(\.first), weight: { _ in 1 }) else { return nil }
+    let crossing = keys.count { Set($0.map { slot(of: $0.rawSpan).rawValue < median }).count > 1 }
+    return (median, Double(crossing) / Double(keys.count))
   }
 
   private func median(of keys: [[UInt8]], weight: ([UInt8]) -> Int) -> Int? {

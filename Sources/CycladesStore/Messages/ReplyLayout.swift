@@ -4,6 +4,8 @@ internal import CycladesStateMachine
 struct ReplyLayout {
   enum Join: UInt32 {
     case single, sum, gather, allOK, concatenate, anyOne, streams, scan
+    /// Each part is an array of one element. Only pipelines have it, so it is in no log.
+    case elements
 
     init(_ join: Command.Join) {
       switch join {
@@ -22,9 +24,14 @@ struct ReplyLayout {
 
   private static let resp3: UInt32 = 0x100
 
-  mutating func append(_ join: Join, _ version: RESPVersion, shares: some Swift.Collection<Int>) {
+  /// Begins a command, whose `count` shares the caller appends to `codes`.
+  mutating func begin(_ join: Join, _ version: RESPVersion, count: Int) {
     codes.append(join.rawValue | (version == .v3 ? Self.resp3 : 0))
-    codes.append(UInt32(shares.count))
+    codes.append(UInt32(count))
+  }
+
+  mutating func append(_ join: Join, _ version: RESPVersion, shares: some Swift.Collection<Int>) {
+    begin(join, version, count: shares.count)
     for share in shares { codes.append(UInt32(share)) }
   }
 
@@ -44,8 +51,9 @@ struct ReplyLayout {
     }
   }
 
-  /// For each command, whether any of its parts has a mark other than 0.
+  /// For each command, whether any of its parts has a mark other than 0; empty if none has.
   func marked(_ marks: [[UInt8]]) -> [Bool] {
+    if marks.allSatisfy({ !$0.isEmpty && !$0.contains(1) }) { return [] }
     var (marks, result) = (marks.map { $0[...] }, [Bool]())
     forEach { join, _, shares in
       let parts = join == .gather ? ArraySlice(Set(shares)) : shares
@@ -57,6 +65,7 @@ struct ReplyLayout {
   /// The reply to the client, given the sized replies of each share. For a pipeline it is the sized
   /// replies to its commands.
   func reply(_ form: Share.Form, _ replies: [[UInt8]]) -> [UInt8] {
+    if form == .pipeline { return pipelineReplies(replies) }
     var offsets = [Int](repeating: 0, count: replies.count)
     func next(_ share: UInt32, _ body: (RawSpan) -> Void) {
       let all = replies[Int(share)]
@@ -74,7 +83,7 @@ struct ReplyLayout {
       reply.appendArray(count)
     }
     forEach { join, version, shares in
-      let start = form == .pipeline ? reply.beginSized() : nil
+
       switch join {
       case .single: next(shares.first!) { reply.append($0) }
       case .gather:
@@ -87,7 +96,50 @@ struct ReplyLayout {
         for share in shares { next(share) { parts.append($0.array) } }
         Self.append(parts, join, version, to: &reply)
       }
-      if let start { reply.endSized(at: start) }
+
+    }
+    return reply.bytes
+  }
+
+  private func pipelineReplies(_ replies: [[UInt8]]) -> [UInt8] {
+    var (joined, offsets, reply) = ([UInt8](), [Int](), Reply())
+    joined.reserveCapacity(replies.reduce(0) { $0 + $1.count })
+    for share in replies {
+      offsets.append(joined.count)
+      joined += share
+    }
+    let all = joined
+    let bytes = all.rawSpan
+    reply.reserve(all.count)
+    var index = 0
+    while index < codes.count {
+      let (join, count) = (Join(rawValue: codes[index] & ~Self.resp3), Int(codes[index + 1]))
+      let start = join == .single ? 0 : reply.beginSized()
+      var (sum, error) = (Int64(0), Range<Int>?.none)
+      if join == .elements { reply.appendArray(count) }
+      for position in index + 2..<index + 2 + count {
+        let at = offsets[Int(codes[position])] + 4
+        let end = at + Int(bytes.littleEndianInteger(at: at - 4, as: UInt32.self)!)
+        offsets[Int(codes[position])] = end
+        if join == .single {
+          reply.append(bytes.extracting(at - 4..<end))
+        } else if bytes.byte(at) == UInt8(ascii: "-") {
+          error = error ?? at..<end
+        } else if join == .elements {
+          reply.append(bytes.extracting(at + "*1\r\n".utf8.count..<end))
+        } else if join == .sum {
+          sum += bytes.extracting(at + 1..<end - 2).integer ?? 0
+        }
+      }
+      index += 2 + count
+      if join == .single { continue }
+      if let error {
+        reply.keepFirst(start + 4)
+        reply.append(bytes.extracting(error))
+      } else if join != .elements {
+        join == .sum ? reply.appendInteger(sum) : reply.appendOK()
+      }
+      reply.endSized(at: start)
     }
     return reply.bytes
   }

@@ -48,7 +48,11 @@ package enum TransactionBug: String, CaseIterable, Sendable {
   case truncatesUpload
   /// Keys stay writable while they move for `--keep-together`.
   case patternsUnlocked
+  /// A script of a pipeline uses keys that it has not declared, and that are not locked.
+  case scriptLeavesItsKeys
+  /// A pipeline gives up its locks before it asks a shard again, but keeps the votes.
+  case repeatsWithoutLocks
 
-  /// Those of interactive transactions, which have a simulation of their own.
+  /// Those of interactive transactions and pipelines, which have a simulation of their own.
   package static let interactive = allCases.drop { $0 != .trialDropsLocks }
 }

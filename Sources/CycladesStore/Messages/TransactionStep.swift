@@ -51,6 +51,7 @@ enum TransactionStep: UInt8 {
 
   func packed(_ record: some BinaryRecord) -> [UInt8] {
     var bytes = Reply()
+    bytes.reserve(256)
     bytes.append(littleEndian: Self.code)
     bytes.append(rawValue)
     record.encode(to: &bytes)

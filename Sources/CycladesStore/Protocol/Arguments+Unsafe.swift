@@ -75,6 +75,11 @@ public struct Arguments: ~Escapable {
   /// Where an argument lies in the bytes.
   func place(_ index: Int) -> cyc_resp_argument { list[index + skipped] }
 
+  /// The places of all, until the list is refilled.
+  var places: UnsafePointer<cyc_resp_argument> {
+    unsafe UnsafePointer(list.storage.baseAddress! + skipped)
+  }
+
   /// The number of arguments.
   public var count: Int { list.count - skipped - dropped }
 

@@ -88,6 +88,15 @@ package struct ScriptContext {
     wrapper.setSize(wrapper.byteCount - start, at: lengths + 4)
   }
 
+  /// Adds the source to a wrapped call by digest.
+  package static func adding(_ source: [UInt8], to wrapper: [UInt8]) -> [UInt8] {
+    let list = ArgumentList()
+    _ = PackedCommand.decode(wrapper.rawSpan, into: list)
+    let parts = Arguments(wrapper.rawSpan, list)
+    return PackedCommand.pack(
+      code: PackedCommand.scriptContextCode, [parts[0].array, parts[1].array, source], .v2)
+  }
+
   private func encode(into head: inout Reply) {
     head.append(littleEndian: sentAt)
     head.append(littleEndian: subscribers)
@@ -96,7 +105,9 @@ package struct ScriptContext {
     if callsFunction { flags |= Flag.callsFunction }
     head.append(flags)
     head.append(littleEndian: UInt32(references.count))
-    for (name, reference) in references.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+    let sorted =
+      references.isEmpty ? [] : references.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    for (name, reference) in sorted {
       head.append(sized: name)
       head.append(sized: reference.function)
       head.append(littleEndian: UInt32(reference.source))

@@ -14,8 +14,24 @@ final class CommandScope {
   /// Undeclared keys that are in other shards, or may be.
   var missing: [[UInt8]] = []
   var hasMetLock = false
+  /// Set while a script runs as part of a pipeline across shards.
+  var pipelined: PipelinedScript?
   /// Set while a coordinator runs a script, on a shard without keys.
   var router: (any CallRouter)?
+}
+
+/// The hash slots of a script's declared keys. Most scripts have one, which needs no allocation.
+struct DeclaredSlots {
+  private var first: KeySlot?
+  private var others: Set<KeySlot> = []
+
+  var isEmpty: Bool { first == nil }
+
+  func contains(_ slot: KeySlot) -> Bool { first == slot || others.contains(slot) }
+
+  mutating func insert(_ slot: KeySlot) {
+    if first ?? slot == slot { first = slot } else { others.insert(slot) }
+  }
 }
 
 /// Takes the calls of a script to the shards of their keys.
@@ -42,7 +58,7 @@ extension Shard {
   /// Whether a script or SORT may use a key that is not among its arguments. If not, `scope` says why.
   ///
   /// - Parameter declared: the slots of its declared keys.
-  func mayUse(_ key: RawSpan, isWrite: Bool, declared: Set<KeySlot> = []) -> Bool {
+  func mayUse(_ key: RawSpan, isWrite: Bool, declared: DeclaredSlots = DeclaredSlots()) -> Bool {
     if !scope.borrowed.isEmpty, scope.borrowed.contains(key.array) { return true }
     let slot = ownership.slot(of: key)
     let slots = ownership.assignment.slots ?? scope.slots

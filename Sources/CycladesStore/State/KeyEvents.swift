@@ -112,6 +112,8 @@ package final class KeyEvents {
   /// The keys that other shards have lent to this one, and whether each was written.
   var borrowed: [[UInt8]: Bool] = [:]
   var recentWrites: RecentWrites?
+  /// Takes all events during a trial run.
+  var journal: EventJournal?
 
   private var kinds: Kinds = []
   private var signal = Signal()
@@ -124,7 +126,7 @@ package final class KeyEvents {
   /// Whether anyone is interested in events.
   var isNeeded: Bool {
     !kinds.isEmpty || watches.local != nil || watches.queued != nil || recentWrites != nil
-      || !borrowed.isEmpty
+      || !borrowed.isEmpty || journal != nil
   }
 
   /// Whether commands must look up their keys before they run.
@@ -142,6 +144,7 @@ package final class KeyEvents {
   /// - Parameter isExpiry: whether time caused the event, and not the current command.
   func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan, isExpiry: Bool = false) {
     let isChange = kind.isDisjoint(with: .lookups)
+    if let journal { return isChange ? journal.note(kind, name, key) : () }
     let isBorrowed = !borrowed.isEmpty && borrowed[key.array] != nil
     if isChange {
       if isBorrowed { borrowed[key.array] = true }

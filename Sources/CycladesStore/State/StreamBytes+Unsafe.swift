@@ -25,12 +25,52 @@ extension [UInt8] {
   }
 }
 
+extension StreamID {
+  var bigEndian: (UInt64, UInt64) { (milliseconds.bigEndian, sequence.bigEndian) }
+}
+
+extension StreamFields {
+  /// Calls `body` with the encoding of a command's arguments from `first` on.
+  static func withEncoding(
+    of call: borrowing Invocation, from first: Int, _ body: (RawSpan) -> Void
+  ) {
+    unsafe withUnsafeTemporaryAllocation(
+      byteCount: call.arguments.bytes.byteCount + 4 * call.count, alignment: 4
+    ) { buffer in
+      unsafe buffer.storeBytes(of: UInt32(call.count - first).bigEndian, as: UInt32.self)
+      var end = 4
+      for index in first..<call.count {
+        unsafe call[index].withUnsafeBytes { text in
+          unsafe buffer.storeBytes(
+            of: UInt32(text.count).bigEndian, toByteOffset: end, as: UInt32.self)
+          unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[(end + 4)...]).copyMemory(
+            from: text)
+          end += 4 + text.count
+        }
+      }
+      unsafe body(RawSpan(_unsafeStart: buffer.baseAddress!, byteCount: end))
+    }
+  }
+}
+
 extension CollectionEdit {
   /// Sets the part whose key is a one-byte section and an ID, without allocating that key.
-  func put(_ section: [UInt8], _ id: StreamID, _ value: [UInt8]) {
+  func put(_ section: [UInt8], _ id: StreamID, _ value: RawSpan) {
     let words = (UInt64(section[0]).bigEndian, id.milliseconds.bigEndian, id.sequence.bigEndian)
     unsafe withUnsafeBytes(of: words) { key in
-      unsafe value.withUnsafeBytes { _ = unsafe put(key.bytes.extracting(last: 17), $0.bytes) }
+      _ = unsafe put(key.bytes.extracting(last: 17), value)
+    }
+  }
+
+  func put(_ state: StreamState) {
+    let words = (state.last.bigEndian, state.deleted.bigEndian, state.added.bigEndian)
+    let key = StreamKey.whole
+    unsafe withUnsafeBytes(of: words) { _ = unsafe put(key.rawSpan, $0.bytes) }
+  }
+
+  func put(_ node: StreamNode) {
+    unsafe withUnsafeBytes(of: node.words) {
+      unsafe put(StreamKey.nodes, node.first, $0.bytes.extracting(first: StreamNode.storedBytes))
     }
   }
 }

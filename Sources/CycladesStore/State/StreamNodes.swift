@@ -17,6 +17,7 @@ struct StreamNode {
   /// Redis' defaults of `stream-node-max-entries` and `stream-node-max-bytes`.
   static let entriesMax = 100
   private static let bytesMax = 4096
+  static let storedBytes = 29
 
   /// Makes a node of one entry, whose fields are encoded as ``StreamFields``.
   init(_ id: StreamID, _ fields: RawSpan) {
@@ -29,7 +30,7 @@ struct StreamNode {
 
   fileprivate init(first: StreamID, stored bytes: RawSpan) {
     self.first = first
-    guard bytes.byteCount == 29 else {
+    guard bytes.byteCount == Self.storedBytes else {
       (last, count, byteCount, names) = (first, Self.entriesMax, 0, 0)
       return
     }
@@ -37,13 +38,12 @@ struct StreamNode {
     (count, byteCount) = (Int(bytes.byte(24)), Int(bytes.bigEndian(at: 25, byteCount: 4)))
   }
 
-  var bytes: [UInt8] {
-    var bytes = [UInt8](capacity: 29)
-    bytes.append(last)
-    bytes.append(bigEndian: names)
-    bytes.append(UInt8(count))
-    bytes.append(bigEndian: UInt64(byteCount), byteCount: 4)
-    return bytes
+  /// Its first `storedBytes` are the encoding: the last ID, the names, a u8 count and a u32 size.
+  var words: ((UInt64, UInt64), UInt64, UInt64) {
+    (
+      last.bigEndian, names.bigEndian,
+      (UInt64(count) << 56 | UInt64(UInt32(truncatingIfNeeded: byteCount)) << 24).bigEndian
+    )
   }
 
   /// Adds an entry; returns false if the node has no room for it.

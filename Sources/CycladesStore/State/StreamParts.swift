@@ -79,13 +79,6 @@ struct StreamState {
     added = Int64(bitPattern: bytes.bigEndian(at: 32))
   }
 
-  var bytes: [UInt8] {
-    var bytes = [UInt8](capacity: 40)
-    bytes.append(last)
-    bytes.append(deleted)
-    bytes.append(bigEndian: UInt64(bitPattern: added))
-    return bytes
-  }
 }
 
 /// The position of a consumer group.
@@ -302,15 +295,6 @@ extension CollectionEdit {
 /// The encoding of an entry's fields and values: their number, then each with its length first.
 /// Numbers take four bytes.
 enum StreamFields {
-  static func encode(_ call: borrowing Invocation, from first: Int) -> [UInt8] {
-    var bytes = [UInt8](capacity: call.arguments.bytes.byteCount + 4 * call.count)
-    bytes.append(bigEndian: UInt64(call.count - first), byteCount: 4)
-    for index in first..<call.count {
-      bytes.append(bigEndian: UInt64(call[index].byteCount), byteCount: 4)
-      bytes.append(bytes: call[index])
-    }
-    return bytes
-  }
 
   static func forEach(_ bytes: RawSpan, _ visit: (RawSpan) -> Void) {
     var offset = 4

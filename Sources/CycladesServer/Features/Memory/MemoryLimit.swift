@@ -38,7 +38,7 @@ struct MemoryLimit {
   /// Which keys are evicted at the limit.
   var policy: MemoryPolicy
   /// The memory available for data regardless of the limit; `nil` if unknown.
-  private let ceiling: Int?
+  let ceiling: Int?
   /// This node's shortage.
   private(set) var own: Shortage?
   /// The bytes above the limit at the last measurement; negative if below it.

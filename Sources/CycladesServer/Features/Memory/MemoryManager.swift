@@ -40,6 +40,8 @@ final class MemoryManager: Feature {
 
   /// `maxmemory` in bytes; `nil` for no limit.
   var limit: Int? { state.value.limit }
+  /// The most bytes of data that this node can hold.
+  var capacity: Int { limit ?? state.value.ceiling ?? .max }
   var policy: MemoryPolicy { state.value.policy }
   /// Whether this node's disk is almost full.
   var isDiskFull: Bool { state.value.isDiskFull }

@@ -101,7 +101,7 @@ final class Scripts {
     if !admission.isRestricted, case .shard(let group) = destination,
       call.source.uploads.isStored(call.source.bytes, in: group, of: cluster)
     {
-      return router.submit(kind, to: destination, for: client) {
+      func wrap() -> [UInt8] {
         var context = context(for: client, kind, needs, to: destination)
         context.digest = call.source.digest
         context.callsFunction = call.function?.isEmpty == false
@@ -109,7 +109,14 @@ final class Scripts {
           command, arguments, hasSource: call.function == nil, version, database: client.database,
           into: &wrapper)
         return wrapper.bytes
-      } != nil
+      }
+      guard needs.isDisjoint(with: [.publishing, .subscribers]),
+        router.pipelines(script: command, arguments, in: group, for: client)
+      else {
+        return router.submit(kind, to: destination, for: client, wrap) != nil
+      }
+      router.pipeline(wrap(), call.source, in: group, for: client)
+      return true
     }
     var calls = ScriptBatch()
     calls.add(call, arguments)

@@ -40,7 +40,7 @@ internal import CycladesStateMachine
       }
       guard stated >= 0 else { return reply.appendError("ERR Number of keys can't be negative") }
       let keyCount = Int(stated)
-      var slots: Set<KeySlot> = []
+      var slots = DeclaredSlots()
       for index in 2..<2 + keyCount where !hasAllSlots || observers.meter != nil {
         slots.insert(ownership.slot(of: call[index]))
       }
@@ -59,16 +59,21 @@ internal import CycladesStateMachine
         defer { unsafe calls.returnBuffers() }
         unsafe withUnsafeMutablePointer(to: &calls) { calls in
           unsafe call.arguments.bytes.withUnsafeBytes { raw in
-            let words = unsafe (0..<call.count).map { index in
-              let place = call.arguments.place(index)
-              // A script sees its keys without the database prefix.
-              let isKey = index >= 2 && index < 2 + keyCount
-              let marked = isKey ? call[index].byteCount - KeyName.own(call[index]).byteCount : 0
-              let start = Int(place.offset) + marked
-              return unsafe cyc_script_bytes(
-                UnsafeRawBufferPointer(rebasing: raw[start..<start + Int(place.length) - marked]))
-            }
-            unsafe words.withUnsafeBufferPointer { words in
+            unsafe withUnsafeTemporaryAllocation(of: cyc_script_bytes.self, capacity: call.count) {
+              storage in
+              for index in 0..<call.count {
+                let place = call.arguments.place(index)
+                // A script sees its keys without the database prefix.
+                let isKey = index >= 2 && index < 2 + keyCount
+                let marked = isKey ? call[index].byteCount - KeyName.own(call[index]).byteCount : 0
+                let start = Int(place.offset) + marked
+                unsafe storage.initializeElement(
+                  at: index,
+                  to: cyc_script_bytes(
+                    UnsafeRawBufferPointer(
+                      rebasing: raw[start..<start + Int(place.length) - marked])))
+              }
+              let words = UnsafeBufferPointer(storage)
               var script = unsafe cyc_script()
               unsafe script.source = words[0]
               unsafe script.keys = words.baseAddress! + 2

@@ -18,7 +18,7 @@
     private var database: Int
     private var hasWritten = false
     /// The slots of the declared keys.
-    private let slots: Set<KeySlot>
+    private let slots: DeclaredSlots
     /// The keys that the script may use; `nil` allows any key in `slots`.
     private let keys: Set<[UInt8]>?
     private let mayPublish: Bool
@@ -29,6 +29,7 @@
     /// The time at which the script began, in microseconds.
     private let startedAt: UInt64
     private let router: (any CallRouter)?
+    private let pipelined: PipelinedScript?
     private let list: ArgumentList
     private var words = Reply()
     private var reply = Reply()
@@ -39,7 +40,7 @@
     private static let guessingStepsMax: UInt64 = 20_000_000
 
     init(
-      _ shard: UnsafeMutablePointer<Shard>, _ call: borrowing Invocation, _ slots: Set<KeySlot>,
+      _ shard: UnsafeMutablePointer<Shard>, _ call: borrowing Invocation, _ slots: DeclaredSlots,
       _ keys: Set<[UInt8]>?, mayPublish: Bool
     ) {
       unsafe self.shard = unsafe shard
@@ -60,6 +61,7 @@
       unsafe permissions = shard.pointee.scripts.context?.permissions
       unsafe startedAt = unsafe shard.pointee.scripts.clock.start(of: call, sentAt: sentAt ?? 0)
       unsafe router = shard.pointee.scope.router
+      unsafe pipelined = shard.pointee.scope.pipelined
       unsafe list = shard.pointee.scripts.buffers.list
       unsafe swapBuffers()
     }
@@ -198,6 +200,11 @@
       guard unsafe usesOnlyKeysGiven(command, arguments) else {
         return unsafe reply.append(.scriptKeyUndeclared, shard.pointee.clusterVersion)
       }
+      if unsafe pipelined?.admits(command, arguments) == false,
+        unsafe shard.pointee.plantedBug != .scriptLeavesItsKeys
+      {
+        return unsafe cyc_script_stop(answer, PipelinedScript.refusal)
+      }
       if !command.hasKeySpec, unsafe needsTransactionForKeyspace {
         unsafe shard.pointee.deferral = .needsKeys
         return unsafe cyc_script_stop(answer, "ERR the script needs all shards")
@@ -220,7 +227,7 @@
         unsafe hasWritten = hasWritten || !command.isReadOnly
         return unsafe take(router.reply(to: packed), answer)
       }
-      guard unsafe admits(command, arguments) else {
+      guard unsafe pipelined != nil || admits(command, arguments) else {
         let error = "ERR Script attempted to access a non local key in a cluster node"
         unsafe reply.appendError(error)
         guard unsafe shard.pointee.deferral != nil else { return }
@@ -245,7 +252,14 @@
             cyc_script_room(answer), elementBytes: Int(CYC_SCRIPT_ELEMENT_BYTES))
         }
       unsafe shard.pointee.notifyLookups(call)
+      if let pipelined = unsafe pipelined {
+        unsafe shard.pointee.scope.seed = pipelined.redo.nextSeed(for: command)
+      }
       unsafe run(&shard.pointee, call, &reply)
+      if let pipelined = unsafe pipelined, unsafe pipelined.redo.needs(command, reply: reply) {
+        unsafe pipelined.redo.commands.append(
+          sized: command, call.arguments, version, database: database)
+      }
       if unsafe reply.endLimit(start) {
         unsafe reply.append(.scriptReplyTooLong, shard.pointee.clusterVersion)
         // Charge for the reply that was built and discarded.
@@ -335,6 +349,7 @@
       guard unsafe mayPublish else {
         return unsafe reply.append(.scriptMayNotPublish, shard.pointee.clusterVersion)
       }
+      if unsafe pipelined != nil { return unsafe cyc_script_stop(answer, PipelinedScript.refusal) }
       let message = Outbox.Message(
         isSharded: command.name == "spublish", channel: arguments[1].array,
         payload: arguments[2].array)

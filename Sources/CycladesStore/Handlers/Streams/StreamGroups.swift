@@ -112,7 +112,7 @@ extension Shard {
     }
     let isNew = !table.contains(call[1])
     _ = table.edit(call[1], .stream, creates: true) { edit in
-      if isNew { edit.put(StreamKey.whole, StreamState().bytes) }
+      if isNew { edit.put(StreamState()) }
       edit.put(StreamKey.group(group), StreamGroup(last: last, read: options.read).bytes)
     }
     notify(.stream, "xgroup-create", call[1])

@@ -44,25 +44,26 @@ extension Shard {
       return reply.appendError(
         "ERR The ID specified in XADD is equal or smaller than the target stream top item")
     }
-    let fields = StreamFields.encode(call, from: first)
-    guard admits(elementLength: fields.count, &reply) else { return }
-    state.last = id
-    // Wrapping, because XSETID may have set the largest value.
-    state.added &+= 1
-    var node: StreamNode?
-    if clusterVersion.has(.redis74Streams) {
-      node =
-        withStream(at: call[0]) { $0.lastNode(adding: id, fields.rawSpan) }
-        ?? StreamNode(id, fields.rawSpan)
+    StreamFields.withEncoding(of: call, from: first) { fields in
+      guard admits(elementLength: fields.byteCount, &reply) else { return }
+      state.last = id
+      // Wrapping, because XSETID may have set the largest value.
+      state.added &+= 1
+      var node: StreamNode?
+      if clusterVersion.has(.redis74Streams) {
+        node =
+          withStream(at: call[0]) { $0.lastNode(adding: id, fields) }
+          ?? StreamNode(id, fields)
+      }
+      _ = table.edit(call[0], .stream, creates: true) { edit in
+        edit.put(state)
+        edit.put(StreamKey.entries, id, fields)
+        if let node { edit.put(node) }
+      }
+      reply.append(id)
+      notify(.stream, "xadd", call[0])
+      _ = shorten(call[0], trim)
     }
-    _ = table.edit(call[0], .stream, creates: true) { edit in
-      edit.put(StreamKey.whole, state.bytes)
-      edit.put(StreamKey.entries, id, fields)
-      if let node { edit.put(StreamKey.nodes, node.first, node.bytes) }
-    }
-    reply.append(id)
-    notify(.stream, "xadd", call[0])
-    _ = shorten(call[0], trim)
   }
 
   /// The ID argument of XADD.
@@ -114,7 +115,7 @@ extension Shard {
         removed.append(id)
         state.deleted = max(state.deleted, id)
       }
-      if !removed.isEmpty { edit.put(StreamKey.whole, state.bytes) }
+      if !removed.isEmpty { edit.put(state) }
     }
     for id in removed {
       guard let node = withStream(at: call[0], { $0.emptyNode(around: id) }) else { continue }
@@ -201,7 +202,7 @@ extension Shard {
     state.last = last
     if let added { state.added = added }
     if deleted != .zero { state.deleted = deleted }
-    _ = table.edit(call[0], .stream, creates: false) { $0.put(StreamKey.whole, state.bytes) }
+    _ = table.edit(call[0], .stream, creates: false) { $0.put(state) }
     notify(.stream, "xsetid", call[0])
     reply.appendOK()
   }

@@ -3,11 +3,13 @@ internal import CycladesStateMachine
 /// The result of running the commands of a share.
 struct ShareRun {
   var replies = Reply()
-  /// The commands that have written.
-  var redo = Reply()
+  var redo = RedoLog()
   var hasError = false
   /// The reply to the client if a limit has stopped the share.
   var failure: [UInt8]?
+
+  /// Whether it has writes, and its values may stand in for their redo.
+  var isLikeRedo: Bool { failure == nil && redo.isExact && redo.commands.byteCount > 0 }
 }
 
 /// Runs a shard's part of a transaction: on trial, for good, or as a read.
@@ -18,6 +20,9 @@ struct ShareRunner {
   private static let lagMax: UInt64 = 250
   /// A pipeline with more replies than this from one shard runs in smaller pieces.
   private static let pipelineReplyBytesMax = 4 << 20
+
+  /// A long script runs on its own, so it should not take long to find that out.
+  private static let pipelineStepsMax: UInt64 = 20_000_000
 
   /// The reply to a step with keys that this shard does not own.
   var moved: StepResult {
@@ -31,7 +36,8 @@ struct ShareRunner {
       validUntil: mayWrite && store.shard.table.nextDeadline != nil ? .max : nil)
     var readsWhole = false
     let commands = share.commands
-    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+    _ = SizedItems.forEach(commands.rawSpan) { item in
+      let bytes = PackedCommand.unwrapped(item)
       guard let header = PackedCommand.decode(bytes, into: store.inner),
         let command = Command.coded(header.code)
       else { return }
@@ -105,12 +111,18 @@ struct ShareRunner {
   /// - Parameter seed: set for a trial run.
   func run(_ share: Share, _ context: ApplyContext, mayWrite: Bool, seed: UInt64? = nil) -> ShareRun
   {
-    var (run, budget, reply) = (ShareRun(), WorkBudget(), Reply())
+    var (run, budget, reply) = (ShareRun(redo: RedoLog(seed: seed)), WorkBudget(), Reply())
     let limit = share.form == .pipeline ? Self.pipelineReplyBytesMax : store.replyBytesMax
-    let commands = share.commands
+    if share.form == .pipeline { store.shard.checkpoint?.budget.steps = Self.pipelineStepsMax }
+    let (commands, meter) = (share.commands, store.shard.observers.meter)
+    run.replies.reserve(commands.count)
     store.warm(commands.rawSpan)
-    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+    _ = SizedItems.forEach(commands.rawSpan) { item in
       guard run.failure == nil else { return }
+      let isSampled = meter?.begin(item) == true
+      defer { if isSampled { meter?.end() } }
+      if !mayWrite, readPlain(item, limit: limit, &run.replies) { return }
+      let bytes = PackedCommand.unwrapped(item)
       guard let header = PackedCommand.decode(bytes, into: store.inner),
         let command = Command.coded(header.code),
         command.accepts(argumentCount: store.inner.count + 1)
@@ -121,27 +133,55 @@ struct ShareRunner {
         reply.append(.transactionTooCostly, store.clusterVersion)
         return run.failure = reply.bytes
       }
-      let refusedBefore = store.refusedReplies
-      if let seed {
-        store.shard.scope.seed = command.isReadOnly ? nil : seed &+ UInt64(run.redo.byteCount)
-      }
+      let (refusedBefore, room) = (store.refusedReplies, max(0, limit - run.replies.byteCount))
       store.shard.table.releaseViews()
-      if seed == nil, let meter = store.shard.observers.meter { _ = meter.begin(bytes) }
-      store.perform(
-        header, arguments, context, mayWrite: mayWrite, room: max(0, limit - run.replies.byteCount),
-        &reply)
+      if bytes.byteCount < item.byteCount {
+        withScript(item, command, arguments, &run) {
+          store.perform(header, arguments, context, mayWrite: mayWrite, room: room, &reply)
+        }
+      } else {
+        if seed != nil { store.shard.scope.seed = run.redo.nextSeed(for: command) }
+        store.perform(header, arguments, context, mayWrite: mayWrite, room: room, &reply)
+        if run.redo.needs(command, reply: reply) { run.redo.commands.append(sized: bytes) }
+      }
       guard store.refusedReplies == refusedBefore, !store.shard.isScriptStopped else {
         return run.failure = share.failure(reply.bytes)
       }
       run.replies.append(sized: reply.bytes)
-      if reply.bytes.first == UInt8(ascii: "-") {
-        run.hasError = true
-      } else if seed != nil, !command.isReadOnly {
-        run.redo.append(littleEndian: UInt32(bytes.byteCount))
-        run.redo.append(bytes)
-      }
+      if reply.bytes.first == UInt8(ascii: "-") { run.hasError = true }
     }
     return run
+  }
+
+  /// Appends the reply to a GET, if that is the command and the reply fits.
+  private func readPlain(_ bytes: RawSpan, limit: Int, _ replies: inout Reply) -> Bool {
+    let start = replies.beginSized()
+    let isDone =
+      store.performPlain(bytes, mayWrite: false, isFull: false, &replies)
+      && replies.byteCount <= limit
+    isDone ? replies.endSized(at: start) : replies.keepFirst(start)
+    return isDone
+  }
+
+  /// Runs a script of a pipeline in its own ``ScriptContext``.
+  private func withScript(
+    _ wrapper: RawSpan, _ command: Command, _ arguments: Arguments, _ run: inout ShareRun,
+    _ body: () -> Void
+  ) {
+    var error = Reply()
+    guard PackedCommand.decode(wrapper, into: store.wrapped) != nil,
+      store.enterContext(Arguments(wrapper, store.wrapped), &error)
+    else { return run.failure = error.bytes }
+    let scope = store.shard.scope
+    let script = scope.pipelined ?? PipelinedScript()
+    scope.pipelined = script
+    script.declare(keysOf: command, arguments)
+    // Each script needs its own `math.random`, even if those before it wrote nothing.
+    scope.seed = run.redo.seed.map { ~$0 &+ UInt64(run.replies.byteCount) }
+    swap(&script.redo, &run.redo)
+    body()
+    swap(&script.redo, &run.redo)
+    store.leaveContext()
   }
 
   /// The result of a share of small SETs and MSETs, which needs no trial; `nil` for any other.
@@ -158,12 +198,21 @@ struct ShareRunner {
       run.replies.append("\u{5}\0\0\0+OK\r\n")
     }
     guard isBlind else { return nil }
-    run.redo.append(contentsOf: commands)
+    run.redo.commands.append(contentsOf: commands)
     return run
   }
 
   /// Runs the home's share with the borrowed keys in the table, and undoes it unless it succeeds.
   func runWithLoans(_ decide: Decide, _ context: ApplyContext) -> StepResult {
+    if decide.share.form == .pipeline, store.shard.scope.borrowed.isEmpty,
+      let run = blindRun(decide.share)
+    {
+      // These cannot fail, so they need no undo log.
+      redo(decide.share.commands, context, seed: 0)
+      return StepResult(
+        replies: run.replies.bytes,
+        writeBacks: store.shard.writeBacks(to: decide.participants, since: [:]) ?? [])
+    }
     let author = decide.attempt.author
     if let error = store.enterContext(packed: decide.context) { return .failed(error) }
     defer { store.leaveContext() }
@@ -197,8 +246,27 @@ struct ShareRunner {
     return result
   }
 
+  /// Whether a write set has all effects of its commands. It lacks those on watches and on a split.
+  func mayInstall(_ writes: WriteSet, inPlaceOf commands: [UInt8]) -> Bool {
+    guard writes.version == store.clusterVersion, store.shard.changes == nil,
+      !store.shard.needsLookups
+    else { return false }
+    if store.shard.table.watched.isEmpty { return true }
+    var isWatched = false
+    _ = SizedItems.forEach(commands.rawSpan) { bytes in
+      guard let header = PackedCommand.decode(bytes, into: store.inner),
+        let command = Command.coded(header.code)
+      else { return }
+      let arguments = Arguments(bytes, store.inner)
+      for position in command.keyPositions(ofPacked: arguments)
+      where store.shard.table.watched.contains(arguments[position]) { isWatched = true }
+    }
+    return !isWatched
+  }
+
   /// Applies the writes of a committed transaction.
   func redo(_ commands: [UInt8], _ context: ApplyContext, seed: UInt64) {
+    if commands.isEmpty { return }
     var (offset, reply) = (0, Reply())
     store.warm(commands.rawSpan)
     _ = SizedItems.forEach(commands.rawSpan) { bytes in

@@ -4,8 +4,8 @@ internal import CycladesTransport
 /// A shard's side of two-phase commit. Commands see only the locks that it takes.
 ///
 /// At prepare it runs its commands on trial and undoes them, so the coordinator has all replies before
-/// the decision. At commit it runs the writes again. They have the same effect, because their keys
-/// were locked, and time and random numbers are those of the trial.
+/// the decision. At commit it installs the trial's ``WriteSet``, or else runs the writes again. They
+/// have the same effect, because their keys were locked, and time and random numbers are the trial's.
 ///
 /// The home's log has the decision: `decide` commits an attempt, or an earlier `resolve` has aborted
 /// it. The home's own keys are never locked.
@@ -18,6 +18,7 @@ final class TransactionParticipant {
   /// Reads are not logged, so their fences are this replica's own.
   private let readFences = Guarded(Fences())
 
+  private var writeSets: [TransactionID: WriteSet] = [:]
   private var state: TransactionState {
     _read { yield guardedState.value }
     _modify { yield &guardedState.value }
@@ -83,7 +84,8 @@ final class TransactionParticipant {
   func snapshot() -> TransactionState { state }
 
   func restore(_ snapshot: TransactionState) {
-    (state, store.shard.locks) = (snapshot, LockTable())
+    (state, writeSets) = (snapshot, [:])
+    store.shard.locks = LockTable()
     for prepared in snapshot.prepared.values { store.shard.locks.add(prepared.footprint) }
     for id in workspaces.all.keys {
       guard var prepared = unlock(id) else { continue }
@@ -203,13 +205,15 @@ final class TransactionParticipant {
     let trial =
       shares.blindRun(share)
       ?? shares.at(attempt.time, context) { context in
-        _ = store.shard.beginCheckpoint()
-        defer { store.shard.rollBack() }
+        store.shard.beginTrial()
         // The home counts and lists the lent keys.
         for key in share.loans.map(\.key) where footprint.whole != .unused {
           _ = store.shard.table.remove(key.rawSpan)
         }
-        return shares.run(share, context, mayWrite: true, seed: attempt.id.digest)
+        let run = shares.run(share, context, mayWrite: true, seed: attempt.id.digest)
+        writeSets[attempt.id] = store.shard.endTrial(
+          keepsWrites: run.isLikeRedo && footprint.whole == .unused)
+        return run
       }
     if let failure = trial.failure { return .failed(failure) }
     (vote.replies, vote.number, vote.validUntil) = (
@@ -219,7 +223,7 @@ final class TransactionParticipant {
       PreparedTransaction(
         attempt: attempt, home: prepare.home, timeout: prepare.timeout, slot: context.slot,
         preparedAt: context.time, validUntil: vote.validUntil, footprint: footprint,
-        redo: trial.redo.bytes, reassignment: share.reassignment))
+        redo: trial.redo.commands.bytes, reassignment: share.reassignment))
     return vote
   }
 
@@ -309,7 +313,13 @@ final class TransactionParticipant {
         return CallRunner(store: store, id: commit.id, slots: workspace.slots).commit(
           [Call](decoding: calls.rawSpan) ?? [], context)
       }
-      shares.redo(prepared.redo, context, seed: commit.id.digest)
+      if let writes = writeSets.removeValue(forKey: commit.id),
+        shares.mayInstall(writes, inPlaceOf: prepared.redo)
+      {
+        store.shard.install(writes)
+      } else {
+        shares.redo(prepared.redo, context, seed: commit.id.digest)
+      }
       // The home has announced the events of the lent keys.
       let wasAnnouncing = store.shard.observers.isAnnouncing
       store.shard.observers.isAnnouncing = false
@@ -324,6 +334,7 @@ final class TransactionParticipant {
   private func release(_ release: Release, _ context: ApplyContext) -> StepResult {
     let prepared = unlock(release.id)
     workspaces.remove(release.id)
+    writeSets[release.id] = nil
     if !release.keepsClaim {
       state.dropClaim(release.ticket)
     } else if let prepared {

@@ -26,6 +26,32 @@ struct CrossShardTests {
     try Knobs.$current.withValue(knobs, operation: compareWithOneShard)
   }
 
+  @Test(
+    "scripts in a pipeline share a transaction, unless they use undeclared keys",
+    .enabled(if: Script.isSupported))
+  func pipelinedScripts() throws {
+    let cluster = try makeCluster()
+    defer { cluster.stop() }
+    let client = cluster.client(of: 0)
+    func call(_ key: String, _ target: String) -> String {
+      #"EVAL "return redis.call('INCR', ARGV[1])" 1 \#(key) \#(target)"#
+    }
+    var entryCount: UInt64 { cluster.stores[0]!.status.shards.reduce(0) { $0 + $1.commit } }
+    let round = ["a", "b", "c", "d"].map { call($0, $0) }.joined(separator: "; ")
+    for _ in 0..<5 { _ = client.call(round) }
+    cluster.run(for: .seconds(1))
+    let before = entryCount
+    #expect(
+      client.call(repeatElement(round, count: 20).joined(separator: "; "))
+        == (0..<80).map { ":\(6 + $0 / 4)" }.joined(separator: " "))
+    cluster.run(for: .seconds(1))
+    #expect(entryCount - before < 40)
+    #expect(
+      client.call([round, call("a", "b"), call("b", "b"), "MGET a b c"].joined(separator: "; "))
+        == ":26 :26 :26 :26 :27 :28 26 28 26")
+    expectNoLocks(cluster)
+  }
+
   private func compareWithOneShard() throws {
     let (one, four) = (try VirtualCluster(), try makeCluster())
     defer { for cluster in [one, four] { cluster.stop() } }
