@@ -1,4 +1,5 @@
 package import CycladesStateMachine
+internal import CycladesTransport
 internal import DequeModule
 
 /// Consecutive commands of one connection: those that are ``Command/isPipelinable``, and from cluster
@@ -44,8 +45,11 @@ final class PipelineBatcher {
   private final class Lane {
     var waiting: Deque<Batch> = []
     var running: TransactionID?
+    var wave = ClientWave()
     /// The size of the last batch.
     var byteCount = 0
+
+    var memberCount: Int { waiting.first?.members.count ?? 0 }
   }
 
   private let (reads, writes) = (Lane(), Lane())
@@ -92,6 +96,13 @@ final class PipelineBatcher {
   }
 
   private func start(_ lane: Lane, _ coordinator: TransactionCoordinator) {
+    guard let startedAt = coordinator.host?.now else { return }
+    if lane.wave.shouldWait(
+      having: lane.waiting.count > 1 ? Int(Int32.max) : lane.memberCount, at: startedAt)
+    {
+      return
+    }
+    if lane === writes { coordinator.sendHeldCommits() }
     guard lane.running == nil, let batch = lane.waiting.popFirst() else { return }
     let id = coordinator.nextID()
     (lane.running, lane.byteCount) = (id, batch.commands.byteCount)
@@ -103,12 +114,19 @@ final class PipelineBatcher {
     let program = TransactionProgram(form: .pipeline, pipeline: batch.commands.bytes)
     let retries = Retries(coordinator, mayWait: false)
     let done: ValidatedRead.Completion = { [self] result, stale in
+      if let host = coordinator.host,
+        let delay = lane.wave.served(
+          batch.members.count, waiting: lane.memberCount, took: host.now - startedAt, at: host.now)
+      {
+        host.schedule(after: delay) { self.flush(coordinator) }
+      }
       complete(batch, result, stale: stale)
       next()
     }
-    lane === reads
-      ? ValidatedRead(program, retries, done).attempt()
-      : Transaction(program, retries) { done($0, []) }.start()
+    if lane === reads { return ValidatedRead(program, retries, done).attempt() }
+    let transaction = Transaction(program, retries) { done($0, []) }
+    transaction.holdsCommit = true
+    transaction.start()
   }
 
   private func complete(_ batch: Batch, _ result: TransactionResult?, stale: [Bool]) {

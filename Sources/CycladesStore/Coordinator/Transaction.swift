@@ -4,6 +4,8 @@ internal import CycladesTransport
 /// One transaction at its coordinator, through all its attempts; see ``TransactionCoordinator``.
 final class Transaction {
   var late: (([UInt8]) -> Void)?
+  /// Whether its commit may wait for the next step; the completion must see to `sendHeldCommits`.
+  var holdsCommit = false
   /// Runs between the votes and the decision.
   var whileLocked: ((@escaping () -> Void) -> Void)?
 
@@ -252,9 +254,12 @@ final class Transaction {
   private func conclude(_ round: Round, _ result: StepResult) {
     guard result.status == .ok else { return release(round, keepingClaims: false) }
     if !round.participants.isEmpty { coordinator.counters.committed += 1 }
-    coordinator.commit(
-      Decision(id: round.attempt.id, slot: result.slot, writeBacks: result.writeBacks),
-      home: round.plan.home)
+    coordinator.heldCommits.append(
+      (
+        Decision(id: round.attempt.id, slot: result.slot, writeBacks: result.writeBacks),
+        round.plan.home
+      ))
+    if !holdsCommit { coordinator.sendHeldCommits() }
     // Both lists have the same order.
     var writers = result.writeBacks[...]
     for part in round.plan.parts.dropFirst() {
@@ -293,6 +298,7 @@ final class Transaction {
 
   private func finish(_ result: TransactionResult) {
     leaveQueue()
+    holdsCommit = false
     done(result)
   }
 }

@@ -88,6 +88,8 @@ package final class TransactionCoordinator {
   let list = ArgumentList()
   let contention = LocalContention()
   let predictions = Predictions()
+  /// Decisions whose commits go with the next step, and so share its log entries.
+  var heldCommits: [(decision: Decision, home: Int)] = []
   private let entryBytesMax = Knobs.current.entryBytesMax
   private let pipelines = PipelineBatcher()
   private var lastID: TransactionID
@@ -225,6 +227,7 @@ package final class TransactionCoordinator {
     _ step: TransactionStep, _ record: some BinaryRecord, to shard: Int, isWrite: Bool = true,
     late: ((StepResult?) -> Void)? = nil, _ done: @escaping (Outcome, StepResult?) -> Void
   ) {
+    sendHeldCommits()
     if isWrite, !applied.isEmpty { sendForget(to: shard) }
     let late = late.map { late in { (reply: [UInt8]) in late(StepResult(decoding: reply.rawSpan)) }
     }
@@ -239,6 +242,11 @@ package final class TransactionCoordinator {
   /// Submits a write whose loss ``TransactionRecovery`` would repair.
   func send(_ step: TransactionStep, _ record: some BinaryRecord, to shard: Int) {
     submit(step.packed(record), to: shard, isWrite: true, late: nil) { _, _ in }
+  }
+
+  func sendHeldCommits() {
+    if heldCommits.isEmpty { return }
+    for (decision, home) in exchange(&heldCommits, with: []) { commit(decision, home: home) }
   }
 
   /// Sends a decision to its participants, and has the home forget it if all have applied it.
