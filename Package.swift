@@ -310,7 +310,10 @@ let package = Package(
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
     tests(
       "CycladesStore",
-      ["CycladesRing", "CycladesPaxos", "CycladesSimulator", "CycladesStateMachine"]),
+      [
+        "CycladesRing", "CycladesPaxos", "CycladesSimulator", "CycladesStateMachine",
+        "CycladesTransport",
+      ]),
     tests(
       "CycladesServer",
       [

@@ -13,7 +13,7 @@ final class CommandQueue {
     /// The one shard of a command that is too large for a log entry.
     var uploadTarget: UInt32?
     /// The source of a script that is called by digest.
-    var source: ScriptSource?
+    var source: [UInt8]?
 
     var isPipelinable: Bool {
       uploadTarget == nil && packed.count <= Pipeline.commandBytesMax
@@ -25,7 +25,7 @@ final class CommandQueue {
   struct Run {
     var pipeline = Pipeline()
     var contexts: [RequestContext] = []
-    var sources: [ScriptSource] = []
+    var sources: [[UInt8]] = []
     /// Where their keys are.
     var destination: Destination?
 

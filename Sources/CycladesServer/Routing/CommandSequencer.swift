@@ -158,7 +158,7 @@ final class CommandSequencer {
       }
     }
     cluster.coordinator.run(
-      first.source.map { ScriptContext.adding($0.bytes, to: first.packed) } ?? first.packed,
+      first.source.map { ScriptContext.adding($0, to: first.packed) } ?? first.packed,
       deferredBy: first.deferredBy.map(Int.init), mayWait: queue.mayWait(first.context), late: late,
       done)
   }

@@ -284,7 +284,7 @@ final class Router {
 
   /// Adds a call by digest to the connection's pipeline.
   func pipeline(
-    _ wrapper: [UInt8], _ source: ScriptSource, in group: UInt32, for client: ClientConnection
+    _ wrapper: [UInt8], _ source: [UInt8], in group: UInt32, for client: ClientConnection
   ) {
     let pending = client.pendingCommand(
       for: .severalShards, isWrite: true, byteCount: wrapper.count)

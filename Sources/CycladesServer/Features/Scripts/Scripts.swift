@@ -115,7 +115,7 @@ final class Scripts {
       else {
         return router.submit(kind, to: destination, for: client, wrap) != nil
       }
-      router.pipeline(wrap(), call.source, in: group, for: client)
+      router.pipeline(wrap(), call.source.bytes, in: group, for: client)
       return true
     }
     var calls = ScriptBatch()

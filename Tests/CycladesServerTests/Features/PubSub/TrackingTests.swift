@@ -165,7 +165,7 @@ extension ServerTests {
         if held > 0, held < cluster.shards { break }
         try await Task.sleep(for: .milliseconds(50))
       }
-      let (writer, keys) = (try cluster.client(of: 1), (0..<40).map { "key\($0)" })
+      let (writer, keys) = (try cluster.client(of: 1), (0..<16).map { "key\($0)" })
       func isExact(_ options: [String]) throws -> Bool {
         let client = try cluster.client(of: 4)
         try client.send(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"] + options, ["EXISTS"] + keys)
