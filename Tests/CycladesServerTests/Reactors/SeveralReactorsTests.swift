@@ -132,6 +132,8 @@ extension ServerTests {
     func slowLog() async throws {
       try await withNode { node in
         let client = try node.client()
+        // A busy machine can preempt any command for the default of 10 ms.
+        #expect(try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "60000000") == .ok)
         #expect(try client.ask("KEYS", "*") == .array([]))
         #expect(try client.ask("SLOWLOG", "LEN") == .integer(0))
         #expect(try client.ask("CONFIG", "SET", "slowlog-log-slower-than", "0") == .ok)
