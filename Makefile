@@ -397,6 +397,7 @@ sharding: tools build ## Test that backups, recovery, eviction and jobs see tran
 .PHONY: sizes
 sizes: tools build ## Test large values, moves and pipelines, and kill nodes in the middle of them.
 	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/sizes.py $(ARGS)
+	$(OPERATING) "$(CYCLADES_PYTHON)" Tests/Sharding/waiters.py
 
 .PHONY: growth
 growth: tools build ## Grow a cluster with --shards auto from three nodes to six under load, and let it shrink.

@@ -148,30 +148,30 @@ extension Shard {
 
   /// The keys of a waiter that have elements, but not for this attempt.
   fileprivate func keysWithheld(from waiter: Waiter, isQueued: Bool, granted: UInt32?) -> Set<
-    [UInt8]
+    HashedKey
   > {
     if waiters.isEmpty { return [] }
     let granted = isQueued ? granted.flatMap { waiter.keys.dropFirst(Int($0)).first } : nil
-    var (permitted, withheld) = ([[UInt8]](), Set<[UInt8]>())
+    var (permitted, withheld) = ([[UInt8]](), [[UInt8]]())
     for key in waiter.keys {
       guard let count = supply(of: waiter.resource, at: key), count > 0 else { continue }
       if key == granted || waiters.permits(waiter, at: key, count: count) {
         permitted.append(key)
       } else {
-        withheld.insert(key)
+        withheld.append(key)
       }
     }
     // Redis would have served it right after the first write. XREADGROUP reads all its streams.
     if isQueued, !waiter.readsStreams {
       let first = permitted.first { $0 == granted } ?? waiters.firstFilled(of: permitted)
-      withheld.formUnion(permitted.filter { $0 != first })
+      withheld += permitted.filter { $0 != first }
     }
-    return withheld
+    return Set(withheld.map(HashedKey.init))
   }
 
   /// Whether the current command must leave a key's elements to clients that have waited longer.
   func withholds(_ key: RawSpan) -> Bool {
-    !waiters.withheld.isEmpty && waiters.withheld.contains(key.array)
+    !waiters.withheld.isEmpty && waiters.withheld.contains(HashedKey(key.array))
   }
 
   /// Notes that a command has added elements to a list or a sorted set, for clients that are

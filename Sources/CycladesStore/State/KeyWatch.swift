@@ -7,9 +7,9 @@ final class KeyWatch {
   /// Told of this shard when the first key changes.
   var listener: (signal: KeyEvents.Signal, shard: UInt32)?
 
-  private var keys: Set<[UInt8]> = []
+  private var keys: Set<HashedKey> = []
   /// The changed keys, numbered in the order of their first change.
-  private var changed: [[UInt8]: Int] = [:]
+  private var changed: [HashedKey: Int] = [:]
   private(set) var changeCount = 0
   /// A counting Bloom filter of `keys`, so that a write to another key allocates nothing.
   private var filter: [UInt32] = []
@@ -21,15 +21,15 @@ final class KeyWatch {
   var isEmpty: Bool { keys.isEmpty }
 
   func insert(_ key: [UInt8]) {
-    guard keys.insert(key).inserted else { return }
+    guard keys.insert(HashedKey(key)).inserted else { return }
     if filter.isEmpty { filter = Array(repeating: 0, count: Self.filterSize) }
     filter[Self.bucket(of: key.rawSpan)] += 1
   }
 
   func remove(_ key: [UInt8]) {
-    guard keys.remove(key) != nil else { return }
+    guard keys.remove(HashedKey(key)) != nil else { return }
     filter[Self.bucket(of: key.rawSpan)] -= 1
-    changed[key] = nil
+    changed[HashedKey(key)] = nil
   }
 
   /// False if a key is certainly not watched.
@@ -42,7 +42,7 @@ final class KeyWatch {
 
   /// Marks the watched keys of one database as changed, or with `nil` those of all.
   func noteAll(inDatabase database: Int? = nil) {
-    let keys = keys.filter { database == nil || KeyName.database(of: $0) == database }
+    let keys = keys.map(\.bytes).filter { database == nil || KeyName.database(of: $0) == database }
     // Sorted, so that simulations repeat.
     for key in keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) { note(key) }
   }
@@ -51,7 +51,7 @@ final class KeyWatch {
   func take() -> [[UInt8]] {
     if changed.isEmpty { return [] }
     defer { changed = [:] }
-    return changed.sorted { $0.value < $1.value }.map(\.key)
+    return changed.sorted { $0.value < $1.value }.map(\.key.bytes)
   }
 
   /// Forgets the changes after the first `count`, whose commands were undone.
@@ -59,8 +59,9 @@ final class KeyWatch {
     if count < changeCount { changed = changed.filter { $0.value <= count } }
   }
 
-  private func note(_ key: [UInt8]) {
-    guard keys.contains(key), changed[key] == nil else { return }
+  private func note(_ bytes: [UInt8]) {
+    let key = HashedKey(bytes)
+    guard changed[key] == nil, keys.contains(key) else { return }
     if changed.isEmpty, let listener { listener.signal.raise(listener.shard) }
     changeCount += 1
     changed[key] = changeCount

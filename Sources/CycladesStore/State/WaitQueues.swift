@@ -12,6 +12,32 @@ struct WaitQueues {
     var queues: [Waiter.Resource: [Waiter]] = [:]
     /// The command that first added elements since the key was last found empty.
     var filledBy: UInt64?
+
+    /// Returns whether it is the only waiter.
+    mutating func insert(_ waiter: Waiter) -> Bool {
+      let (wasEmpty, index) = (queues.isEmpty, position(of: waiter))
+      queues[waiter.resource, default: []].insert(waiter, at: index)
+      return wasEmpty
+    }
+
+    /// Returns whether it was the only waiter.
+    mutating func remove(_ waiter: Waiter) -> Bool {
+      let (index, place) = (position(of: waiter), queues.index(forKey: waiter.resource)!)
+      queues.values[place].remove(at: index)
+      if queues.values[place].isEmpty { queues.remove(at: place) }
+      return queues.isEmpty
+    }
+
+    /// The number of waiters that precede one in its queue.
+    private func position(of waiter: Waiter) -> Int {
+      let queue = queues[waiter.resource] ?? []
+      var (low, high) = (0, queue.count)
+      while low < high {
+        let middle = (low + high) / 2
+        if queue[middle].precedes(waiter) { low = middle + 1 } else { high = middle }
+      }
+      return low
+    }
   }
 
   /// The waiters of one origin.
@@ -23,12 +49,12 @@ struct WaitQueues {
   /// The keys that have waiters.
   let watch = KeyWatch()
   /// The keys whose elements the current attempt must leave alone.
-  var withheld: Set<[UInt8]> = []
+  var withheld: Set<HashedKey> = []
 
   /// The number of waiters that read streams.
   private(set) var readerCount = 0
 
-  private var lines: [[UInt8]: Line] = [:]
+  private var lines: [HashedKey: Line] = [:]
   private var origins: [WaitOrigin: Registration] = [:]
   private var byteCount = 0
   private var lastTicket: UInt64 = 0
@@ -50,7 +76,9 @@ struct WaitQueues {
   func epoch(of origin: WaitOrigin) -> UInt64 { origins[origin]?.epoch ?? 0 }
 
   /// The queues of a key, each with its longest waiter first.
-  func queues(of key: [UInt8]) -> [Waiter.Resource: [Waiter]] { lines[key]?.queues ?? [:] }
+  func queues(of key: [UInt8]) -> [Waiter.Resource: [Waiter]] {
+    lines[HashedKey(key)]?.queues ?? [:]
+  }
 
   // MARK: - Joining and leaving
 
@@ -71,9 +99,7 @@ struct WaitQueues {
     byteCount += waiter.byteCount
     if waiter.readsStreams { readerCount += 1 }
     for key in waiter.keys {
-      let index = position(of: waiter, at: key)
-      lines[key, default: Line()].queues[waiter.resource, default: []].insert(waiter, at: index)
-      watch.insert(key)
+      if lines[HashedKey(key), default: Line()].insert(waiter) { watch.insert(key) }
     }
   }
 
@@ -84,11 +110,8 @@ struct WaitQueues {
     byteCount -= waiter.byteCount
     if waiter.readsStreams { readerCount -= 1 }
     for key in waiter.keys {
-      let index = position(of: waiter, at: key)
-      lines[key]!.queues[waiter.resource]!.remove(at: index)
-      if lines[key]!.queues[waiter.resource]!.isEmpty { lines[key]!.queues[waiter.resource] = nil }
-      if lines[key]!.queues.isEmpty {
-        lines[key] = nil
+      if lines[HashedKey(key)]!.remove(waiter) {
+        lines[HashedKey(key)] = nil
         watch.remove(key)
       }
       watch.note(key.rawSpan)
@@ -107,24 +130,13 @@ struct WaitQueues {
     if let earlier { removeAll(of: earlier) }
   }
 
-  /// The number of waiters that precede one in the queue of a key.
-  private func position(of waiter: Waiter, at key: [UInt8]) -> Int {
-    let queue = lines[key]?.queues[waiter.resource] ?? []
-    var (low, high) = (0, queue.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if queue[middle].precedes(waiter) { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
-
   // MARK: - Turns
 
   /// Whether a waiter may take from a key that has `count` elements, at least one: it is the first,
   /// or there are enough for it and all before it.
   func permits(_ waiter: Waiter, at key: [UInt8], count: Int) -> Bool {
     var left = count
-    for other in lines[key]?.queues[waiter.resource] ?? [] {
+    for other in lines[HashedKey(key)]?.queues[waiter.resource] ?? [] {
       guard other.precedes(waiter) else { break }
       left -= other.demand
       if left < waiter.demand { return false }
@@ -153,17 +165,17 @@ struct WaitQueues {
     var open = offers.map {
       (
         key: $0.key, left: $0.count, turnsLeft: $0.turnsMax, isFirst: true,
-        queue: (lines[$0.key]?.queues[resource] ?? [])[...]
+        queue: (lines[HashedKey($0.key)]?.queues[resource] ?? [])[...]
       )
     }
     var granted: [Waiter] = []
     while let waiter = open.compactMap(\.queue.first).min(by: { $0.precedes($1) }) {
       let own = open.indices.filter { open[$0].queue.first === waiter }
       for index in own { open[index].queue.removeFirst() }
-      let offered = Set(own.map { open[$0].key })
+      let offered = Set(waiter.grantedKey == nil ? own.map { HashedKey(open[$0].key) } : [])
       let key =
         waiter.grantedKey.map { waiter.keys[$0] }
-        ?? firstFilled(of: waiter.keys.filter(offered.contains))
+        ?? firstFilled(of: waiter.keys.filter { offered.contains(HashedKey($0)) })
       guard let index = own.first(where: { open[$0].key == key }) else { continue }
       // Otherwise its elements are set aside until those before it have taken theirs.
       if open[index].turnsLeft > 0, open[index].isFirst || open[index].left >= waiter.demand {
@@ -191,15 +203,17 @@ struct WaitQueues {
 
   /// Notes that the current command has added elements to a key.
   mutating func noteFilled(_ key: RawSpan) {
-    guard watch.mayContain(key), let index = lines.index(forKey: key.array) else { return }
+    guard watch.mayContain(key), let index = lines.index(forKey: HashedKey(key.array)) else {
+      return
+    }
     if lines.values[index].filledBy == nil { lines.values[index].filledBy = commandCount }
   }
 
-  mutating func noteEmpty(_ key: [UInt8]) { lines[key]?.filledBy = nil }
+  mutating func noteEmpty(_ key: [UInt8]) { lines[HashedKey(key)]?.filledBy = nil }
 
   /// The key that was filled first; of those that one command filled, the first in `keys`.
   func firstFilled(of keys: [[UInt8]]) -> [UInt8]? {
-    keys.min { lines[$0]?.filledBy ?? .max < lines[$1]?.filledBy ?? .max }
+    keys.min { lines[HashedKey($0)]?.filledBy ?? .max < lines[HashedKey($1)]?.filledBy ?? .max }
   }
 
   // MARK: - Snapshots
@@ -225,8 +239,9 @@ struct WaitQueues {
     }
     let filled = lines.compactMapValues(\.filledBy)
     part.append(littleEndian: UInt32(filled.count))
-    for (key, command) in filled.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-      part.append(sized: key)
+    for (key, command) in filled.sorted(by: { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }
+    ) {
+      part.append(sized: key.bytes)
       part.append(littleEndian: command)
     }
   }
@@ -252,7 +267,7 @@ struct WaitQueues {
     for _ in 0..<(try reader.integer() as UInt32) {
       let key = try reader.sizedBytes()
       let command: UInt64 = try reader.integer()
-      lines[key]?.filledBy = command
+      lines[HashedKey(key)]?.filledBy = command
     }
   }
 }

@@ -28,11 +28,11 @@ final class Waiter {
 
   /// The waiter of an attempt; `nil` if its command consumes nothing.
   init?(_ request: WaitRequest, _ command: Command, _ arguments: borrowing Arguments) {
-    var (keys, seen) = ([[UInt8]](), Set<[UInt8]>())
+    var (keys, seen) = ([[UInt8]](), Set<HashedKey>(minimumCapacity: arguments.count))
     var keysEnd = 0
     for position in command.keyPositions(ofPacked: arguments) {
       let key = arguments[position].array
-      if seen.insert(key).inserted { keys.append(key) }
+      if seen.insert(HashedKey(key)).inserted { keys.append(key) }
       keysEnd = position + 1
     }
     guard !keys.isEmpty else { return nil }

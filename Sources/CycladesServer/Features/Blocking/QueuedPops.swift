@@ -24,9 +24,14 @@ final class QueuedPops {
   private var orphans: [BlockedPop] = []
   /// Pops whose turn has come, but that must not overtake the elements of an orphan.
   private var deferred: [BlockedPop] = []
+  /// By number, the pops that have ended and may still be in their shard's queues.
+  private var leaving: [UInt64: BlockedPop] = [:]
+  /// Rises with each turn that comes too late for its pop, and falls with each other one.
+  private var lateTurnCount = 0
   private(set) var count = 0
 
   private static let checkInterval = Duration.seconds(1)
+  private static let lateTurnsMin = 8
   private static let retryDelay = Duration.milliseconds(100)
 
   init(_ cluster: ClusterView) {
@@ -72,7 +77,10 @@ final class QueuedPops {
     pops[group]?[pop.number] = nil
     if pops[group]?.isEmpty == true { pops[group] = nil }
     count -= 1
-    if pop.epoch != nil { leave(pop.number, group) }
+    if pop.epoch != nil {
+      leaving[pop.number] = pop
+      leave(pop.number, group)
+    }
     (pop.epoch, pop.grantedKey) = (nil, nil)
     deferred.removeAll { $0 === pop }
     guard let index = orphans.firstIndex(where: { $0 === pop }) else { return }
@@ -114,11 +122,29 @@ final class QueuedPops {
     for (number, key) in notice.waiters {
       if let pop = pops[notice.group]?[number] {
         pop.grantedKey = key
+        lateTurnCount = max(0, lateTurnCount - 1)
         takeTurn(pop)
+      } else if let pop = leaving[number] {
+        passOn(key, of: pop, in: notice.group)
       } else {
         leave(number, notice.group)
       }
     }
+  }
+
+  /// The longest waiters are also the next to time out. When writes are slow, every turn would go to one
+  /// that has just done so, and no element would be taken. The next such waiter here then takes the turn.
+  private func passOn(_ key: UInt32?, of ended: BlockedPop, in group: UInt32) {
+    lateTurnCount = min(lateTurnCount + 1, 8 * Self.lateTurnsMin)
+    guard key != nil, lateTurnCount >= Self.lateTurnsMin else { return }
+    var next: BlockedPop?
+    for pop in (pops[group] ?? [:]).values
+    where !pop.isInFlight && pop.number < next?.number ?? .max && pop.command === ended.command
+      && pop.consumerGroup == ended.consumerGroup && pop.keys == ended.keys
+    { next = pop }
+    guard let next else { return }
+    next.grantedKey = key
+    takeTurn(next)
   }
 
   private func takeTurn(_ pop: BlockedPop) {
@@ -134,7 +160,10 @@ final class QueuedPops {
     let request = WaitRequest(.leave, origin, waiter: number)
     cluster.write(request.packed(), to: group) { [weak self] outcome, _ in
       guard outcome != .done, outcome != .notDone(.stopping), outcome != .notDone(.noSuchGroup)
-      else { return }
+      else {
+        self?.leaving[number] = nil
+        return
+      }
       self?.cluster.reactor.schedule(after: Self.retryDelay) { self?.leave(number, group) }
     }
   }
