@@ -6,6 +6,7 @@ import itertools
 import json
 import re
 import statistics
+import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -143,6 +144,19 @@ def turn(cluster: OwnCluster | PeerCluster, loads: list[tuple[int, Load]], work:
     return {PROJECTED: 1e6 / max(times), BUSIEST: max(times), TOTAL: sum(times)} | rates
 
 
+def _steady_turn(cluster: OwnCluster | PeerCluster, load: Load, is_plain: bool, work: float) -> dict[str, float]:
+    """Repeats a turn in which a leader has changed, because redis-benchmark follows no redirect."""
+    for _ in range(3):
+        try:
+            return turn(cluster, generators(cluster, load, is_plain), work)
+        except Failure as failure:
+            if "MOVED" not in str(failure):
+                raise
+            note(f"  {cluster.name}: a leader has changed; repeating the turn")
+            time.sleep(1)
+    raise Failure(f"{cluster.name}: the leaders keep changing")
+
+
 def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster], names: list[str]) -> list[Figure]:
     figures, is_filled = [], False
     # The script needs keys without a string, and reads need keys with one.
@@ -157,7 +171,7 @@ def _measure(setup: Setup, system: str, clusters: list[OwnCluster | PeerCluster]
         # The first round warms up.
         for _ in range(setup.rounds + 1):
             for cluster, own in zip(clusters, turns, strict=True):
-                own.append(turn(cluster, generators(cluster, LOADS[name], system == PLAIN), WORK[name] * setup.turn_seconds))
+                own.append(_steady_turn(cluster, LOADS[name], system == PLAIN, WORK[name] * setup.turn_seconds))
         for cluster, own in zip(clusters, turns, strict=True):
             workload = _workload(name, len(cluster.processes))
             figures += [summary("scaling", workload, system, metric, [one[metric] for one in own[1:]]) for metric in own[0]]
