@@ -5,7 +5,7 @@ import CycladesStore
 final class ChangePoller {
   /// Gets the changed keys of followed shards; `nil` if some may have been missed.
   var onChanges: ([KeyChange]?) -> Void = { _ in }
-  /// A shard is followed from now on.
+  /// Called when it begins to follow a shard.
   var onFollow: () -> Void = {}
 
   private let cluster: ClusterView
