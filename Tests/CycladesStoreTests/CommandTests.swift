@@ -237,6 +237,16 @@ struct ReplyTests {
     #expect(bytes { $0.appendError("ERR a\r\nb") } == "-ERR a  b\r\n")
   }
 
+  @Test("replicas choose the same RANDOMKEY for a transaction, and transactions choose any")
+  func randomKeyOfShards() {
+    var layout = ReplyLayout()
+    layout.append(.anyOne, .v2, shares: 0..<4)
+    let shares = ["a", "b", "c", "d"].map { Array("$1\r\n\($0)\r\n".utf8).encoded }
+    func replies() -> [[UInt8]] { (0..<64).map { layout.reply(.multi, shares, seed: $0) } }
+    #expect(replies() == replies())
+    #expect(Set(replies()).count == 4)
+  }
+
   @Test("parts are joined as one shard would have answered")
   func joins() {
     func join(_ kind: Command.Join, _ parts: [(String, [Int])], keyCount: Int = 0) -> String {

@@ -100,7 +100,7 @@ final class Router {
       let keyCount = parts.reduce(0) { $0 + $1.keys.count }
       return scatter(
         command, parts.map { (UInt32($0.shard), $0.keys) },
-        into: ReplyJoin(join, version, keyCount: keyCount), for: client
+        into: ReplyJoin(join, version, keyCount: keyCount, seed: 0), for: client
       ) { PackedCommand.part(command, arguments, positions: parts[$0].positions, version) }
     case .everyShard(let join):
       return broadcast(command, arguments, join, for: client, toAllShards: toAllShards)
@@ -378,7 +378,8 @@ final class Router {
     let version = client.session.version
     let packed = Databases.marking(PackedCommand.pack(command, arguments, version), client.database)
     return scatter(
-      command, groups.map { ($0, []) }, into: ReplyJoin(join, version, keyCount: 0), for: client
+      command, groups.map { ($0, []) },
+      into: ReplyJoin(join, version, seed: cluster.reactor.random()), for: client
     ) { cluster.bounded(packed, for: groups[$0]) }
   }
 

@@ -1,3 +1,4 @@
+internal import CycladesPaxos
 public import CycladesStateMachine
 
 /// Merges the replies to the parts of a multi-shard command, as if one shard had executed it.
@@ -6,6 +7,7 @@ public import CycladesStateMachine
 public struct ReplyJoin {
   private let join: Command.Join
   private let version: RESPVersion
+  private var random: SplitMix
   private var sum: Int64 = 0
   private var error: [UInt8]?
   /// The array elements in order of arrival, and the range of each key's element among them.
@@ -19,6 +21,15 @@ public struct ReplyJoin {
   ///   - version: the protocol version of the reply.
   ///   - keyCount: the number of keys in the whole command; only ``Command/Join/gather`` needs it.
   public init(_ join: Command.Join, _ version: RESPVersion, keyCount: Int = 0) {
+    self.init(join, version, keyCount: keyCount, seed: .random(in: 0 ... .max))
+  }
+
+  /// - Parameter seed: decides among the parts of ``Command/Join/anyOne``, and is evaluated only then.
+  package init(
+    _ join: Command.Join, _ version: RESPVersion, keyCount: Int = 0,
+    seed: @autoclosure () -> UInt64
+  ) {
+    random = SplitMix(seed: join == .anyOne ? seed() : 0)
     self.join = join
     self.version = version
     places = Array(repeating: 0..<0, count: join == .gather ? keyCount : 0)
@@ -46,7 +57,7 @@ public struct ReplyJoin {
       guard reply.byte(0) != UInt8(ascii: "_"), reply.byte(1) != UInt8(ascii: "-") else { return }
       // Reservoir sampling: each reply so far is kept with the same probability.
       sum += 1
-      if Int64.random(in: 0..<sum) == 0 { elements = reply.array }
+      if random.next() % UInt64(sum) == 0 { elements = reply.array }
     case .sum:
       sum += Self.line(reply, at: 0)?.number ?? 0
     case .gather:

@@ -247,7 +247,8 @@ final class Transaction {
   }
 
   private func reply(_ round: Round, _ result: StepResult) -> [UInt8] {
-    round.plan.layout.reply(program.form, round.votes.map { ($0 ?? result).replies })
+    round.plan.layout.reply(
+      program.form, round.votes.map { ($0 ?? result).replies }, seed: round.attempt.id.digest)
   }
 
   /// Tells the participants the home's decision.

@@ -39,7 +39,7 @@ final class ValidatedRead {
           ? done(.rejected(other.replies), []) : retry(after: other.status)
       }
       let reply = TransactionResult.executed(
-        plan.layout.reply(program.form, results.map(\.replies)))
+        plan.layout.reply(program.form, results.map(\.replies), seed: coordinator.nextID().digest))
       if coordinator.plantedBug == .unvalidatedRead {
         return done(reply, [])
       }

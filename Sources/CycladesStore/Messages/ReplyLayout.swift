@@ -1,3 +1,4 @@
+internal import CycladesPaxos
 internal import CycladesStateMachine
 
 /// Says which shares have the replies to each command of a transaction, and joins them.
@@ -64,7 +65,9 @@ struct ReplyLayout {
 
   /// The reply to the client, given the sized replies of each share. For a pipeline it is the sized
   /// replies to its commands.
-  func reply(_ form: Share.Form, _ replies: [[UInt8]]) -> [UInt8] {
+  ///
+  /// - Parameter seed: for RANDOMKEY. All replicas must store the same reply for a session.
+  func reply(_ form: Share.Form, _ replies: [[UInt8]], seed: UInt64) -> [UInt8] {
     if form == .pipeline { return pipelineReplies(replies) }
     var offsets = [Int](repeating: 0, count: replies.count)
     func next(_ share: UInt32, _ body: (RawSpan) -> Void) {
@@ -82,8 +85,8 @@ struct ReplyLayout {
       forEach { _, _, _ in count += 1 }
       reply.appendArray(count)
     }
+    var random = SplitMix(seed: seed)
     forEach { join, version, shares in
-
       switch join {
       case .single: next(shares.first!) { reply.append($0) }
       case .gather:
@@ -94,9 +97,8 @@ struct ReplyLayout {
       default:
         var parts: [[UInt8]] = []
         for share in shares { next(share) { parts.append($0.array) } }
-        Self.append(parts, join, version, to: &reply)
+        Self.append(parts, join, version, seed: random.next(), to: &reply)
       }
-
     }
     return reply.bytes
   }
@@ -145,7 +147,7 @@ struct ReplyLayout {
   }
 
   private static func append(
-    _ parts: [[UInt8]], _ join: Join, _ version: RESPVersion, to reply: inout Reply
+    _ parts: [[UInt8]], _ join: Join, _ version: RESPVersion, seed: UInt64, to reply: inout Reply
   ) {
     if let error = parts.first(where: { $0.first == UInt8(ascii: "-") }) {
       return reply.append(contentsOf: error)
@@ -163,7 +165,7 @@ struct ReplyLayout {
     }
     if join == .scan { reply.append("*2\r\n$1\r\n0\r\n") }
     let kinds: [Join: Command.Join] = [.sum: .sum, .allOK: .allOK, .anyOne: .anyOne]
-    var whole = ReplyJoin(kinds[join] ?? .concatenate, version)
+    var whole = ReplyJoin(kinds[join] ?? .concatenate, version, seed: seed)
     for part in parts {
       let body = join == .scan ? dropping(lines: 3, part) : part
       whole.add(body.rawSpan)

@@ -94,7 +94,7 @@ final class CommandSplitter {
   ) -> [UInt8] {
     var layout = ReplyLayout()
     layout.append(join, request.header.version, shares: parts)
-    return layout.reply(.command, replies.map(\.encoded))
+    return layout.reply(.command, replies.map(\.encoded), seed: 0)
   }
 
   private static func isNull(_ reply: [UInt8]) -> Bool {

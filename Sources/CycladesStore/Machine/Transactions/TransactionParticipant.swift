@@ -375,7 +375,9 @@ final class TransactionParticipant {
     return once(call, context) {
       runHome(decide, context)
     } reply: {
-      call.layout.reply(decide.share.form, [$0.replies] + decide.participants.map(\.replies))
+      call.layout.reply(
+        decide.share.form, [$0.replies] + decide.participants.map(\.replies),
+        seed: decide.attempt.id.digest)
     }
   }
 
