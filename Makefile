@@ -228,11 +228,13 @@ simulate: build ## Run SEEDS simulated groups with faults; or ARGS=nodes, transa
 endif
 
 .PHONY: simulate-nodes
-simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; check that a seed replays exactly.
+simulate-nodes: build ## Run SEEDS simulated clusters of whole nodes with faults; check that seeds replay exactly.
 	.build/release/cyclades simulate --nodes --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
-	for run in 1 2; do .build/release/cyclades simulate --nodes --seed 5 >.build/seed-5-$$run; done
-	cmp .build/seed-5-1 .build/seed-5-2
-	@echo 'The seed replayed exactly.'
+	for seed in 5 8 11; do \
+	  for run in 1 2; do .build/release/cyclades simulate --nodes --seed $$seed >.build/seed-$$seed-$$run; done; \
+	  cmp .build/seed-$$seed-1 .build/seed-$$seed-2; \
+	done
+	@echo 'The seeds replayed exactly.'
 
 .PHONY: simulate-transactions
 simulate-transactions: build ## Compare TRANSACTION_SEEDS runs of scripts and large moves across shards with one shard.

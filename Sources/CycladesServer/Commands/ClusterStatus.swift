@@ -134,7 +134,8 @@ struct ClusterStatus {
         syncs: parts.total(\.log.writes)),
       memory: StatusReport.Memory(
         usedBytes: parts.total(\.usedBytes), limitBytes: store.memory.limit,
-        residentBytes: residentBytes()),
+        // A simulated seed must replay with the same bytes.
+        residentBytes: store.cluster.reactor.isSimulated ? 0 : residentBytes()),
       mapPlanned: map?.voters())
     if parts.contains(where: { $0.groups.contains(where: \.isMembershipUnconfirmed) }) {
       report.hasUnconfirmedMembership = true
