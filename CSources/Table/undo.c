@@ -33,6 +33,7 @@ typedef struct saved_key {
   uint64_t patch_bytes;
   uint32_t first_length; /* of the value, before its first patch */
   uint32_t length;
+  uint32_t written_number; /* from 1, its place in the write set that is being made */
   bool is_complete; /* its records restore it, whatever happens to it */
   uint8_t bytes[];
 } saved_key;
@@ -43,12 +44,16 @@ typedef enum record_kind { ABSENT, COPIED, TAKEN, PATCH } record_kind;
 typedef struct record {
   struct record *previous;
   union {
-    const saved_key *key; /* ABSENT, PATCH */
-    cyc_entry *entry;     /* COPIED, TAKEN */
+    saved_key *key;   /* ABSENT, PATCH */
+    cyc_entry *entry; /* COPIED, TAKEN */
   };
   uint64_t deadline;
   record_kind kind;
+  uint32_t written_count; /* PATCH: the new bytes, which may reach beyond the old ones */
 } record;
+
+_Static_assert(
+    sizeof(saved_key) == 32 && sizeof(record) == 32, "the log's size can stop a script");
 
 typedef struct patch {
   uint32_t value_length, offset, count;
@@ -188,6 +193,7 @@ void cyc_undo_note_new(cyc_table *table, const cyc_entry *entry) {
 void cyc_undo_save(cyc_table *table, const cyc_entry *entry, uint32_t offset, uint32_t count) {
   saved_key *key = unsaved(table->undo, entry);
   if (key == NULL) return;
+  const uint32_t written_count = count;
   /* What lies beyond the first length is cut off anyway. */
   const uint32_t rest = offset < key->first_length ? key->first_length - offset : 0;
   if (count > rest) count = rest;
@@ -198,6 +204,7 @@ void cyc_undo_save(cyc_table *table, const cyc_entry *entry, uint32_t offset, ui
   }
   record *added = append(table, PATCH, entry, sizeof(patch) + count);
   added->key = key;
+  added->written_count = written_count;
   patch *old = (patch *)(added + 1);
   *old = (patch){entry->value_length, offset, count};
   if (count != 0) memcpy(old->bytes, cyc_entry_value_const(entry) + offset, count);
@@ -321,10 +328,20 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back) {
 
 /* ---- Write sets -------------------------------------------------------------------------------*/
 
+/* Bytes that were written into a large string. */
+typedef struct new_bytes {
+  struct new_bytes *next;
+  uint32_t offset, count;
+  uint8_t bytes[];
+} new_bytes;
+
+typedef enum written_kind { REPLACED, REMOVED, PATCHED } written_kind;
+
 typedef struct written {
-  cyc_entry *entry;
+  cyc_entry *entry; /* unless REPLACED, it only names the key */
   uint64_t deadline;
-  bool is_removed; /* the entry only names the key */
+  new_bytes *patches;
+  written_kind kind;
 } written;
 
 struct cyc_write_set {
@@ -332,45 +349,95 @@ struct cyc_write_set {
   written keys[];
 };
 
+static cyc_write_set *create_write_set(uint64_t capacity) {
+  cyc_write_set *writes = cyc_table_allocate(NULL, sizeof *writes + capacity * sizeof(written));
+  writes->count = 0;
+  return writes;
+}
+
 static written detach(cyc_table *table, uint64_t hash, const uint8_t *key, uint32_t length) {
   cyc_place at;
   if (!cyc_space_find(&table->space, hash, key, length, &at)) {
-    return (written){cyc_entry_create(hash, key, length, 0), CYC_DEADLINE_NONE, true};
+    return (written){.entry = cyc_entry_create(hash, key, length, 0), .kind = REMOVED};
   }
   cyc_entry *entry = cyc_entry_at(at);
-  return (written){entry, cyc_table_detach(table, at), false};
+  return (written){.entry = entry, .deadline = cyc_table_detach(table, at), .kind = REPLACED};
+}
+
+/* Copies the range of a patch as it is now. A string never shrinks in place. */
+static void keep_patch(cyc_table *table, const record *saved, cyc_write_set *writes) {
+  saved_key *key = saved->key;
+  cyc_place at;
+  const bool found = cyc_space_find(&table->space, key->hash, key->bytes, key->length, &at);
+  assert(found);
+  (void)found;
+  const cyc_entry *entry = cyc_entry_at(at);
+  if (key->written_number == 0) {
+    writes->keys[writes->count++] = (written){
+        .entry = cyc_entry_create(key->hash, key->bytes, key->length, 0),
+        .deadline = cyc_heap_deadline(&table->space.heap, entry),
+        .kind = PATCHED};
+    key->written_number = (uint32_t)writes->count;
+  }
+  if (saved->written_count == 0) return;
+  written *kept = &writes->keys[key->written_number - 1];
+  new_bytes *added = cyc_table_allocate(NULL, sizeof *added + saved->written_count);
+  *added = (new_bytes){kept->patches, ((const patch *)(saved + 1))->offset, saved->written_count};
+  memcpy(added->bytes, cyc_entry_value_const(entry) + added->offset, added->count);
+  kept->patches = added;
 }
 
 cyc_write_set *cyc_table_undo_detach(cyc_table *table) {
   const cyc_undo *undo = table->undo;
-  bool is_possible = undo->cleared == NULL;
-  for (const record *saved = undo->last; saved != NULL; saved = saved->previous) {
-    is_possible &= saved->kind != PATCH;
-  }
-  cyc_write_set *writes = NULL;
-  if (is_possible) {
-    /* Without patches, each key has one record. */
-    writes = cyc_table_allocate(NULL, sizeof *writes + undo->key_count * sizeof(written));
-    writes->count = 0;
-    for (const record *saved = undo->last; saved != NULL; saved = saved->previous) {
-      writes->keys[writes->count++] = saved->kind == ABSENT
-          ? detach(table, saved->key->hash, saved->key->bytes, saved->key->length)
-          : detach(table, saved->entry->hash, saved->entry->bytes, saved->entry->key_length);
+  cyc_write_set *writes = undo->cleared == NULL ? create_write_set(undo->key_count) : NULL;
+  for (const record *saved = undo->last; writes != NULL && saved != NULL; saved = saved->previous) {
+    if (saved->kind == PATCH) {
+      /* A complete key has one other record, which takes its whole value. */
+      if (!saved->key->is_complete) keep_patch(table, saved, writes);
+      continue;
     }
+    writes->keys[writes->count++] = saved->kind == ABSENT
+        ? detach(table, saved->key->hash, saved->key->bytes, saved->key->length)
+        : detach(table, saved->entry->hash, saved->entry->bytes, saved->entry->key_length);
   }
   cyc_table_undo_end(table, true);
   return writes;
 }
 
+cyc_write_set *cyc_write_set_split(cyc_write_set *writes, cyc_table_key *key) {
+  if (writes->count == 0) return NULL;
+  cyc_write_set *single = create_write_set(1);
+  single->keys[single->count++] = writes->keys[--writes->count];
+  *key = (cyc_table_key){single->keys->entry->bytes, single->keys->entry->key_length};
+  return single;
+}
+
+static void free_written(const written *key, cyc_tree_garbage *garbage) {
+  for (new_bytes *next, *bytes = key->patches; bytes != NULL; bytes = next) {
+    next = bytes->next;
+    free(bytes);
+  }
+  cyc_entry_free(key->entry, garbage);
+}
+
 void cyc_table_install(cyc_table *table, cyc_write_set *writes) {
-  assert(!table->is_undoable);
   while (writes->count != 0) {
     const written key = writes->keys[--writes->count];
-    discard(table, key.entry->hash, key.entry->bytes, key.entry->key_length);
-    if (key.is_removed) {
-      free(key.entry);
+    const uint8_t *name = key.entry->bytes;
+    const uint32_t length = key.entry->key_length;
+    if (key.kind == PATCHED) {
+      for (const new_bytes *bytes = key.patches; bytes != NULL; bytes = bytes->next) {
+        cyc_table_write(table, name, length, bytes->offset, bytes->bytes, bytes->count);
+      }
+      cyc_table_set_deadline(table, name, length, key.deadline);
+    } else {
+      discard(table, key.entry->hash, name, length);
+    }
+    if (key.kind != REPLACED) {
+      free_written(&key, &table->garbage);
       continue;
     }
+    if (table->is_undoable) cyc_undo_note_new(table, key.entry);
     cyc_table_reinstate(table, key.entry, key.deadline);
     if (cyc_entry_tree_count(key.entry) != 0) cyc_table_note_written(table, key.entry->hash);
   }
@@ -378,7 +445,7 @@ void cyc_table_install(cyc_table *table, cyc_write_set *writes) {
 
 void cyc_write_set_free(cyc_write_set *writes) {
   cyc_tree_garbage garbage = {0};
-  for (uint64_t i = 0; i < writes->count; i++) cyc_entry_free(writes->keys[i].entry, &garbage);
+  for (uint64_t i = 0; i < writes->count; i++) free_written(&writes->keys[i], &garbage);
   cyc_tree_sweep(&garbage, UINT64_MAX);
   free(writes);
 }

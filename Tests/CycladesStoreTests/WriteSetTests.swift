@@ -11,6 +11,8 @@ struct WriteSetTests {
       "INCR n;INCR n;SET new 1 EX 9", "DEL h l long", "HSET h g 2;HEXPIRE h 9 FIELDS 1 f",
       "LPOP l 2;RPUSH m 1;LPOP m",
       "RENAME long n;ZADD z 1 a;XADD x 1 f v",
+      "APPEND long y;SETRANGE long 5 z;SETRANGE long 998 abcdef;SETRANGE long 9000 x",
+      "EXPIRE long 9", "SETBIT long 1 1;SET long short", "APPEND long y;DEL long",
     ])
   func installs(lines: String) throws {
     let (direct, tried) = (Harness(), Harness())
@@ -34,7 +36,7 @@ struct WriteSetTests {
     }
     let writes = tried.shard.shard.endTrial(keepsWrites: true)
     #expect(tried.shard.digest == before)
-    tried.shard.shard.install(try #require(writes))
+    tried.shard.shard.install(try #require(writes).values)
     #expect(tried.shard.digest == direct.shard.digest && direct.shard.digest != before)
     #expect(tried.shard.usedBytes == direct.shard.usedBytes)
     var part = Reply()

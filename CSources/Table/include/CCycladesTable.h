@@ -262,11 +262,14 @@ void cyc_table_undo_end(cyc_table *table, bool rolls_back);
  * at `begin` and on the changes since. */
 uint64_t cyc_table_undo_bytes(const cyc_table *table);
 
-/* As a rollback, but returns the new values of the changed keys. NULL if they cannot be kept: a
- * large string was patched, or all keys were removed. */
+/* As a rollback, but returns the new values of the changed keys, or of a large string its new
+ * bytes. NULL if all keys were removed. */
 typedef struct cyc_write_set cyc_write_set;
 cyc_write_set *cyc_table_undo_detach(cyc_table *table);
-/* Moves those values into the table, whose keys must be as the rollback has left them. */
+/* Moves one key into a set of its own, and names it in `key`; NULL if none is left. */
+cyc_write_set *cyc_write_set_split(cyc_write_set *writes, cyc_table_key *key);
+/* Moves those values into the table. Its keys must be as the rollback has left them, or have had
+ * only some of the same changes since. */
 void cyc_table_install(cyc_table *table, cyc_write_set *writes);
 void cyc_write_set_free(cyc_write_set *writes);
 

@@ -14,6 +14,7 @@ struct RandomPrograms {
   private static let commands = [
     "APPEND @s ~", "GET @s", "MGET @s @s @s", "MSET @s ~ @s ~", "MSETNX @s ~ @s ~",
     "BITOP XOR @s @s @s", "RENAME @s @s", "COPY @s @s REPLACE",
+    "SETRANGE @s 400 ~", "SETBIT @s # 1", "EXPIREAT @s 9999999999",
     "RPUSH @l ~ ~ # #", "LPOP @l", "LMOVE @l @l LEFT RIGHT", "RPOPLPUSH @l @l",
     "LMPOP 2 @l @l RIGHT COUNT 2", "RENAME @l @l", "LRANGE @l 0 -1",
     "SADD @e # # ~", "SMOVE @e @e #", "SUNIONSTORE @e @e @e", "SINTERCARD 2 @e @e",

@@ -144,10 +144,10 @@ package final class KeyEvents {
   /// - Parameter isExpiry: whether time caused the event, and not the current command.
   func note(_ kind: Kinds, _ name: StaticString, _ key: RawSpan, isExpiry: Bool = false) {
     let isChange = kind.isDisjoint(with: .lookups)
-    if let journal { return isChange ? journal.note(kind, name, key) : () }
     let isBorrowed = !borrowed.isEmpty && borrowed[key.array] != nil
+    if isChange, isBorrowed { borrowed[key.array] = true }
+    if let journal { return isChange ? journal.note(kind, name, key) : () }
     if isChange {
-      if isBorrowed { borrowed[key.array] = true }
       if let recentWrites { kind == .changes ? recentWrites.noteAll() : recentWrites.note(key) }
       watches.local?.note(key)
       watches.queued?.note(key)

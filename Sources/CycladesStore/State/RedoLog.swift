@@ -18,11 +18,15 @@ struct RedoLog {
   mutating func needs(_ command: Command, reply: borrowing Reply) -> Bool {
     guard seed != nil, !command.isReadOnly else { return false }
     let hasFailed = reply.bytes.first == UInt8(ascii: "-")
-    // Deliveries to consumers depend on the free memory.
-    if hasFailed || command.crossesDatabases || command.group == .stream && command.name != "xadd" {
-      isExact = false
-    }
+    if hasFailed || command.crossesDatabases || command.deliversToConsumers { isExact = false }
     return !hasFailed
+  }
+}
+
+extension Command {
+  /// How many entries such a command delivers depends on the free memory.
+  var deliversToConsumers: Bool {
+    group == .stream && (name == "xreadgroup" || name == "xclaim" || name == "xautoclaim")
   }
 }
 

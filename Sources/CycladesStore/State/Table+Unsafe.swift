@@ -202,7 +202,8 @@ internal import CCycladesTable
   /// Takes a key from another table, if it is there.
   mutating func move(_ key: RawSpan, from other: inout Table) {
     let source = unsafe other.raw
-    _ = unsafe key.withBytes { unsafe cyc_table_move_from(raw, source, $0, $1) }
+    let isMoved = unsafe key.withBytes { unsafe cyc_table_move_from(raw, source, $0, $1) }
+    if isMoved, !watched.isEmpty { watched.note(key) }
   }
 
   mutating func setDeadline(_ key: RawSpan, _ deadline: UInt64?) {

@@ -28,6 +28,8 @@ struct WatchedKeys {
   /// While changes can be undone: the counter before them, and each changed key's earlier number.
   private var undoneTo: UInt64?
   private var replaced: [(key: [UInt8], change: UInt64)] = []
+  /// Is told of the changes during a trial run.
+  var journal: EventJournal?
 
   private static let lifetime: UInt64 = 600_000
   /// The size limit of all watches together.
@@ -75,6 +77,7 @@ struct WatchedKeys {
   /// Notes that a key was changed, if it is watched.
   mutating func note(_ key: RawSpan) {
     guard let place = keys.index(forKey: key.array) else { return }
+    journal?.watchedKeys.append(keys.keys[place])
     if let undoneTo, keys.values[place].change <= undoneTo {
       replaced.append((keys.keys[place], keys.values[place].change))
     }

@@ -51,16 +51,33 @@ struct CallRunner {
     return location
   }
 
-  /// Runs calls and undoes them.
-  func trial(_ calls: [Call], _ context: ApplyContext) -> [CallResult] {
-    _ = store.shard.beginCheckpoint()
-    defer { store.shard.rollBack() }
+  /// Runs calls and undoes them. `tried` keeps their writes.
+  func trial(_ calls: [Call], _ tried: TriedWrites, _ context: ApplyContext) -> [CallResult] {
+    store.shard.beginTrial()
+    var keepsWrites = store.shard.journal != nil
+    defer { tried.endTrial(store.shard.endTrial(keepsWrites: keepsWrites)?.values) }
+    let shortcuts = (keepsWrites ? tried : TriedWrites()).shortcuts(for: calls)
     var (results, budget, replyBytes) = ([CallResult](), WorkBudget(), 0)
-    for call in calls {
+    for (call, shortcut) in zip(calls, shortcuts) {
       store.shard.scope.isCommitting = call.isReplay
       guard call.isReplay || budget.admits(cost(of: call)), replyBytes < Self.replyBytesTarget
       else { break }
+      let journal = store.shard.journal.map { _ in EventJournal() }
+      store.shard.journal = journal
+      if let shortcut {
+        take(shortcut, of: call, tried)
+        continue
+      }
       let result = run(call, context)
+      if keepsWrites, let journal {
+        switch effect(of: call) {
+        case .none: break
+        case .writes(let keys, let isExact):
+          tried.note(call.number, keys: keys, journal, isExact: isExact && !result.isError)
+          keepsWrites = !store.shard.table.hasExpiredKeys
+        case .unknown: keepsWrites = false
+        }
+      }
       if call.isReplay { continue }
       results.append(result)
       replyBytes += result.reply.count + (result.value?.records.count ?? 0)
@@ -69,10 +86,54 @@ struct CallRunner {
   }
 
   /// Applies the writes of a committed transaction.
-  func commit(_ calls: [Call], _ context: ApplyContext) {
+  func commit(_ calls: [Call], _ tried: TriedWrites, _ context: ApplyContext) {
     // A migration may have sent these keys since they were locked.
     if store.shard.changes != nil { _ = survey(calls) }
-    for call in calls { _ = run(call, context) }
+    for (call, shortcut) in zip(calls, tried.shortcuts(for: calls)) {
+      if let shortcut { take(shortcut, of: call, tried) } else { _ = run(call, context) }
+    }
+  }
+
+  /// What a call does to the keys of this shard.
+  private enum Effect {
+    case none
+    case writes([[UInt8]], isExact: Bool)
+    case unknown
+  }
+
+  private func effect(of call: Call) -> Effect {
+    switch call.kind {
+    case .builtIn, .scan, .watch, .lend: return .none
+    case .keepTogether: return .unknown
+    case .install: return .writes(call.loans.map(\.key), isExact: true)
+    case .command, .combine:
+      guard let request = UnpackedCommand(call.bytes, store.inner), let command = request.command,
+        !command.isReadOnly
+      else { return .none }
+      // A borrowed key replaces the leftover of a migration that has its name.
+      guard command.hasKeySpec, !command.crossesDatabases, !request.hasKeyPatterns,
+        call.loans.isEmpty || !store.shard.ownership.hasLeftoverKeys
+      else { return .unknown }
+      let borrowed = Set(call.loans.map(\.key))
+      return .writes(
+        request.keys.filter { !borrowed.contains($0) }, isExact: !command.deliversToConsumers)
+    }
+  }
+
+  /// Has the effects of a write without running it.
+  private func take(_ shortcut: TriedWrites.Shortcut, of call: Call, _ tried: TriedWrites) {
+    for key in shortcut.keys {
+      if let value = tried.takeValue(of: key) { store.shard.install(value) }
+    }
+    let wasAnnouncing = store.shard.observers.isAnnouncing
+    if call.kind == .install { store.shard.observers.isAnnouncing = false }
+    if call.kind == .combine {
+      store.shard.scope.borrowed = Set(call.loans.map(\.key))
+      _ = store.shard.beginBorrowing()
+    }
+    store.shard.replay(shortcut.journal)
+    store.shard.stopBorrowing(removingKeys: false)
+    (store.shard.scope.borrowed, store.shard.observers.isAnnouncing) = ([], wasAnnouncing)
   }
 
   private func cost(of call: Call) -> Int {

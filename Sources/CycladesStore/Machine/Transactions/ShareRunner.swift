@@ -246,22 +246,25 @@ struct ShareRunner {
     return result
   }
 
-  /// Whether a write set has all effects of its commands. It lacks those on watches and on a split.
-  func mayInstall(_ writes: WriteSet, inPlaceOf commands: [UInt8]) -> Bool {
-    guard writes.version == store.clusterVersion, store.shard.changes == nil,
-      !store.shard.needsLookups
-    else { return false }
-    if store.shard.table.watched.isEmpty { return true }
-    var isWatched = false
-    _ = SizedItems.forEach(commands.rawSpan) { bytes in
-      guard let header = PackedCommand.decode(bytes, into: store.inner),
-        let command = Command.coded(header.code)
-      else { return }
-      let arguments = Arguments(bytes, store.inner)
-      for position in command.keyPositions(ofPacked: arguments)
-      where store.shard.table.watched.contains(arguments[position]) { isWatched = true }
+  /// Commits a share by the values of its trial, in place of its redo `commands`.
+  func install(_ values: WriteSet, _ journal: EventJournal, inPlaceOf commands: [UInt8]) {
+    if store.shard.changes != nil {
+      _ = SizedItems.forEach(commands.rawSpan) { bytes in
+        guard let header = PackedCommand.decode(bytes, into: store.inner),
+          let command = Command.coded(header.code)
+        else { return }
+        noteChanges(command, Arguments(bytes, store.inner))
+      }
     }
-    return !isWatched
+    store.shard.install(values)
+    store.shard.replay(journal)
+  }
+
+  /// A migration may have sent these keys since they were locked.
+  private func noteChanges(_ command: Command, _ arguments: borrowing Arguments) {
+    for position in command.keyPositions(ofPacked: arguments) {
+      store.shard.noteChange(of: arguments[position])
+    }
   }
 
   /// Applies the writes of a committed transaction.
@@ -282,10 +285,7 @@ struct ShareRunner {
         let command = Command.coded(header.code)
       else { return }
       let arguments = Arguments(bytes, store.inner)
-      // A migration may have sent these keys since they were locked.
-      for position in command.keyPositions(ofPacked: arguments) {
-        store.shard.noteChange(of: arguments[position])
-      }
+      noteChanges(command, arguments)
       store.shard.scope.seed = seed &+ UInt64(offset)
       store.perform(header, arguments, context, mayWrite: true, &reply)
     }

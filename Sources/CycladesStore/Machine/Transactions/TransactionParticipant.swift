@@ -18,7 +18,10 @@ final class TransactionParticipant {
   /// Reads are not logged, so their fences are this replica's own.
   private let readFences = Guarded(Fences())
 
-  private var writeSets: [TransactionID: WriteSet] = [:]
+  /// What trials have left for their commits, and the cluster version that they ran by.
+  private var writeSets: [TransactionID: (values: WriteSet, journal: EventJournal)] = [:]
+  private var triedWrites: [TransactionID: TriedWrites] = [:]
+  private var trialVersion = ClusterVersion.v1
   private var state: TransactionState {
     _read { yield guardedState.value }
     _modify { yield &guardedState.value }
@@ -84,7 +87,7 @@ final class TransactionParticipant {
   func snapshot() -> TransactionState { state }
 
   func restore(_ snapshot: TransactionState) {
-    (state, writeSets) = (snapshot, [:])
+    (state, writeSets, triedWrites) = (snapshot, [:], [:])
     store.shard.locks = LockTable()
     for prepared in snapshot.prepared.values { store.shard.locks.add(prepared.footprint) }
     for id in workspaces.all.keys {
@@ -104,6 +107,7 @@ final class TransactionParticipant {
 
   /// Commits, outside the log, the prepared transactions that their homes have decided.
   func commitDecided(group: UInt32, slot: UInt64, homes: (UInt32) -> TransactionParticipant?) {
+    dropOutdatedTrials()
     for (id, prepared) in state.prepared {
       let decision = homes(prepared.home)?.state.decisions[id]
       guard let writeBack = decision?.writeBacks.first(where: { $0.shard == group }) else {
@@ -129,6 +133,7 @@ final class TransactionParticipant {
     if mayWrite {
       store.shard.clusterVersion = max(store.shard.clusterVersion, VersionGate.transactions.version)
     }
+    dropOutdatedTrials()
     store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
     defer { store.shard.resetScope() }
     if step == .upload, let upload = Upload(decoding: bytes, at: offset) {
@@ -159,6 +164,12 @@ final class TransactionParticipant {
       }
     result?.slot = context.slot
     (result ?? .malformed).encode(to: &reply)
+  }
+
+  /// A commit follows the rules of its own cluster version.
+  private func dropOutdatedTrials() {
+    if trialVersion == store.clusterVersion { return }
+    (trialVersion, writeSets, triedWrites) = (store.clusterVersion, [:], [:])
   }
 
   private func retry(_ retry: Retry, _ context: ApplyContext, mayWrite: Bool) -> StepResult {
@@ -269,7 +280,9 @@ final class TransactionParticipant {
 
     if let error = store.enterContext(packed: trial.context) { return .failed(error) }
     defer { store.leaveContext() }
-    let results = shares.at(prepared.attempt.time, context) { runner.trial(trial.calls, $0) }
+    let tried = triedWrites[id] ?? TriedWrites()
+    triedWrites[id] = tried
+    let results = shares.at(prepared.attempt.time, context) { runner.trial(trial.calls, tried, $0) }
     return StepResult(
       replies: TrialResults(results: results, room: UInt64(clamping: store.room(context))).encoded,
       number: store.logTime, validUntil: validUntil)
@@ -297,6 +310,10 @@ final class TransactionParticipant {
       }
     }
     defer { workspaces.remove(commit.id) }
+    var writes = writeSets.removeValue(forKey: commit.id)
+    var tried = workspace == nil ? nil : triedWrites.removeValue(forKey: commit.id)
+    // A trial does not record the events of missing and new keys.
+    if store.shard.needsLookups { (writes, tried) = (nil, nil) }
     if store.plantedBug == .fallibleCommit, context.slot % 64 == 0 { return StepResult() }
     store.replay?.note(
       context.slot, follows: LogEntryID(shard: prepared.home, slot: commit.decidedAt))
@@ -311,12 +328,10 @@ final class TransactionParticipant {
       if let workspace {
         let calls = commit.writeBack.commands
         return CallRunner(store: store, id: commit.id, slots: workspace.slots).commit(
-          [Call](decoding: calls.rawSpan) ?? [], context)
+          [Call](decoding: calls.rawSpan) ?? [], tried ?? TriedWrites(), context)
       }
-      if let writes = writeSets.removeValue(forKey: commit.id),
-        shares.mayInstall(writes, inPlaceOf: prepared.redo)
-      {
-        store.shard.install(writes)
+      if let writes {
+        shares.install(writes.values, writes.journal, inPlaceOf: prepared.redo)
       } else {
         shares.redo(prepared.redo, context, seed: commit.id.digest)
       }
@@ -334,7 +349,7 @@ final class TransactionParticipant {
   private func release(_ release: Release, _ context: ApplyContext) -> StepResult {
     let prepared = unlock(release.id)
     workspaces.remove(release.id)
-    writeSets[release.id] = nil
+    (writeSets[release.id], triedWrites[release.id]) = (nil, nil)
     if !release.keepsClaim {
       state.dropClaim(release.ticket)
     } else if let prepared {
