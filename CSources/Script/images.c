@@ -19,6 +19,7 @@ enum {
   // Loading such a source never needs that much memory, so it fails in no run that uses an image.
   SOURCE_BYTES_MAX = 256 << 10,
   MEMORY_MIN = 64 << 20,
+  CACHE_LINE = 64,
 };
 
 typedef struct image {
@@ -30,7 +31,7 @@ typedef struct image {
   bool is_watched_closely;
   arena_mark mark;
   large_block *large;
-  uint8_t bytes[];  // the source, then the memory
+  uint8_t bytes[];  // the source, padding, then the memory
 } image;
 
 typedef struct image_slot {
@@ -58,7 +59,10 @@ static uint8_t *copy_part(uint8_t *saved, void *live, size_t size, bool is_savin
 // Copies the libraries, the run's small blocks, and its large ones.
 static void copy(arena *a, image *saved, bool is_saving) {
   const size_t libraries = (size_t)(a->image - a->bytes);
-  uint8_t *at = copy_part(saved->bytes + saved->source_length, a->bytes, libraries, is_saving);
+  uint8_t *at = saved->bytes + saved->source_length;
+  // A copy is faster if both sides have the same offset in their cache lines.
+  at += ((uintptr_t)a->bytes - (uintptr_t)at) % CACHE_LINE;
+  at = copy_part(at, a->bytes, libraries, is_saving);
   at = copy_part(at, a->image + libraries, saved->mark.used - 2 * libraries, is_saving);
   for (large_block *block = saved->large; block; block = block->next) {
     at = copy_part(at, block + 1, block->size, is_saving);
@@ -104,7 +108,8 @@ void cyc_script_save_image(lua_State *L) {
   slot->last_key = key;
   size_t size = script->source.length + a->mark.used - (size_t)(a->image - a->bytes);
   for (large_block *b = a->large.next; b != &a->large; b = b->next) size += b->size;
-  image *saved = is_repeated && size <= IMAGE_BYTES_MAX ? malloc(sizeof *saved + size) : NULL;
+  if (!is_repeated || size > IMAGE_BYTES_MAX) return;
+  image *saved = malloc(sizeof *saved + CACHE_LINE + size);
   if (!saved) return;
   *saved = (image){
     .key = key, .source_length = script->source.length, .steps = script->steps_max - a->run.steps,
