@@ -36,6 +36,8 @@ struct ShareRunner {
       validUntil: mayWrite && store.shard.table.nextDeadline != nil ? .max : nil)
     var readsWhole = false
     let commands = share.commands
+    // Each key is then looked up for its expiry time.
+    if location.validUntil != nil { store.warm(commands.rawSpan) }
     _ = SizedItems.forEach(commands.rawSpan) { item in
       let bytes = PackedCommand.unwrapped(item)
       guard let header = PackedCommand.decode(bytes, into: store.inner),
