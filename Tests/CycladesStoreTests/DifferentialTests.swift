@@ -310,6 +310,8 @@ final class Pair {
     _ = try server?.call([bytes("HELLO \(version.rawValue)"), bytes("SELECT \(database)")])
     _ = try redis.call("HELLO", "\(version.rawValue)")
     harness.version = version
+    // As on a server: a script is charged for a large offset before its command refuses that.
+    harness.shard.shard.scripts.limits.steps = ScriptLimits().steps
     if database == 0 { return }
     _ = try redis.call("SELECT", "\(database)")
     harness.database = database
