@@ -270,9 +270,12 @@ struct ReplicaTests {
     let replica = try await Replica.start(configuration, logger: quietLogger()) { Counter() }
     let running = Task { try await replica.run() }
     _ = try await replica.propose(bytes(1))
-    // The next segment cannot be made.
-    TemporaryFolder.remove(configuration.directory)
-    for _ in 0..<100 where (try? await replica.propose(bytes(1))) == nil { break }
+    // The next segment cannot be made. Removing the files would race with the replica, whose new
+    // segment would keep the folder in place.
+    try Files.rename(configuration.directory, to: configuration.directory + ".lost")
+    var accepted = 0
+    while accepted < 100, (try? await replica.propose(bytes(1))) != nil { accepted += 1 }
+    try #require(accepted < 100)
     let failure = await #expect(throws: ReplicationError.self) { try await running.value }
     #expect(failure?.code == .ioFailed)
     let late = await #expect(throws: ReplicationError.self) { try await replica.read([]) }
