@@ -75,8 +75,9 @@ extension JobRegistry {
   fileprivate func code(_ setup: JobSetup, _ properties: [String]?) -> TaskCode {
     let rows = setup.writer(
       zip(["key", "value"], types).map { OutputColumn(name: $0, type: .of($1)) })
+    let encoders = types.map { FlatJSON(for: $0) }
     func write<Value: Encodable>(_ column: Int, _ value: Value, _ text: inout ByteWriter) throws {
-      let json = Value.self == Int.self ? String(value as! Int) : try JSON.encode(value)
+      let json = Value.self == Int.self ? String(value as! Int) : try encoders[column].encode(value)
       let cell: String = rows.isJSON || json.utf8.first != .quote ? json : try JSON.decode(json)
       rows.write(
         column, bytes: json == "null" ? [] : Array(cell.utf8), isLiteral: true, into: &text)
