@@ -208,7 +208,7 @@ let package = Package(
     .macro(name: "CycladesMacros", dependencies: syntax, swiftSettings: swiftSettings),
     library(
       "CycladesState",
-      ["CycladesStateMachine", "CycladesPaxos", "CCycladesWire", macros, trees, lifecycle]),
+      ["CycladesStateMachine", "CycladesPaxos", "CCycladesWire", macros, trees, heap, lifecycle]),
     library(
       "CycladesReplication",
       [

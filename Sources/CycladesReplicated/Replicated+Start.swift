@@ -33,13 +33,15 @@ extension Replicated {
     resolved.app = AppSettings(
       version: State.appVersion, groupCount: 1,
       acceptsChangedResults: configuration.acceptsChangedResults)
-    let link = ReplicaLink<State>()
+    let link = ReplicaLink<State> { configuration.logger.warning("\($0)") }
     let replica = try await Replica.start(resolved, logger: configuration.logger) {
-      TypedMachine(
-        initial, appVersion: 1, runner: runner, skipping: configuration.skippedCommands, link: link,
-        cursor: TrapReport.cursor()
-      ) { configuration.logger.warning("\($0)") }
+      QueryHandler(bytesMax: configuration.commandBytesMax) { _ in nil }.serving(
+        TypedMachine(
+          initial, appVersion: 1, runner: runner, skipping: configuration.skippedCommands,
+          link: link, cursor: TrapReport.cursor()
+        ) { configuration.logger.warning("\($0)") })
     }
+    replica.serveClients(ClientGateway.handler([replica.calls]))
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))

@@ -2,6 +2,7 @@ import CycladesPaxos
 import CycladesReplication
 public import CycladesState
 public import CycladesStateMachine
+import Logging
 
 extension Sharded {
   /// Recovers this node's shards from its data folder and takes part in the cluster.
@@ -51,16 +52,20 @@ extension Sharded {
     let host = try agreed.applied(
       to: resolved.host(founders: agreed.founders), appVersion: State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
+    let replicas = (0..<shards).map { shard in
+      ReplicaEvents { logger.warning("\($0)", metadata: ["group": "\(shard)"]) }
+    }
     let threads = try ShardThread<State>.start(
       count: configuration.reactors, resolved, host, logger: logger
     ) { reactor, host, siblings, onFailure in
       try ShardNode(
         initial, agreed, host, addresses: configuration.peers,
-        skipping: configuration.skippedCommands, runner: runner, siblings: siblings,
+        skipping: configuration.skippedCommands, runner: runner, replicas: replicas,
+        siblings: siblings,
         evictionGrace: configuration.evictionGrace, reactor: reactor,
         resolver: NameResolver(reactor), logger: logger, onFailure: onFailure)
     }
-    return Sharded(node: configuration.node, agreed, threads)
+    return Sharded(node: configuration.node, agreed, threads, replicas: replicas)
   }
 
   /// Starts a node like ``start(_:shards:replicationFactor:_:)``, runs `body`, and stops the node

@@ -27,12 +27,26 @@ public final class Sharded<State: ReplicatedState>: Sendable {
   @usableFromInline let sinks: [any CallSink]
   private let settings: ShardSettings
   @usableFromInline let coder = CommandCoder<State>()
+  /// Of this node's replicas, by shard.
+  let replicas: [ReplicaEvents]
 
-  init(node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>]) {
+  init(
+    node: NodeID, _ settings: ShardSettings, _ threads: [ShardThread<State>],
+    replicas: [ReplicaEvents]
+  ) {
+    self.replicas = replicas
     self.node = node
     self.settings = settings
     self.threads = threads
     sinks = threads.map(\.queue)
+    let clients = ClientGateway.handler(sinks)
+    for thread in threads {
+      thread.post { $0.host.serveClients(groupCount: settings.shards, clients) }
+    }
+    Task.detached {
+      let failure = await threads[0].finished()
+      for replica in replicas { replica.finish(failure) }
+    }
   }
 
   // MARK: Shards
@@ -218,17 +232,7 @@ extension Sharded where State: QueryableState {
   public nonisolated(nonsending) func query(_ query: State.Query, shard: Int)
     async throws(ReplicationError) -> State.Answer
   {
-    let group = try group(of: shard)
-    do {
-      let bytes = try [GroupQuery.typed.rawValue] + StateCodec.codable().encode(query)
-      let reply = try await threads[shard % threads.count].queue.perform(
-        .leaderRead, bytes, group: group)
-      return try StateCodec.codable().decodeKnownFields(GroupQuery.answer(in: reply).get())
-    } catch {
-      throw error as? ReplicationError
-        ?? ReplicationError(
-          .notDone, "shard \(shard) was not read (not done): the query or its answer: \(error)")
-    }
+    try await State.ask(query, of: group(of: shard), in: sink(of: shard))
   }
 }
 

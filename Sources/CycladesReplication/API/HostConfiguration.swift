@@ -153,7 +153,9 @@ public struct HostConfiguration: Sendable {
   }
 
   /// The 64-bit hash of the cluster's name (FNV-1a), which seeds every checksum.
-  var clusterHash: UInt64 {
+  var clusterHash: UInt64 { Self.hash(ofCluster: cluster) }
+
+  static func hash(ofCluster cluster: String) -> UInt64 {
     cluster.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
   }
 

@@ -76,6 +76,8 @@ final class PeerDirectory {
   }
 
   /// Closes a peer's inbound connections without reading what is left.
+  func serve(_ clients: ClientGateway) { listener.clients = clients }
+
   func dropInbound(from peer: NodeID) { listener.drop([peer]) }
 
   /// Closes the connections in both directions, so that the peer is validated again.

@@ -13,6 +13,9 @@ final class PeerListener: Endpoint {
   private var refusals = LogRateLimiter()
   private static let dropDelay = Duration.seconds(2)
 
+  /// Set on a host that serves clients.
+  var clients: ClientGateway?
+
   init(host: any PeerHost) { self.host = host }
 
   var address: SocketAddress? { listener?.address }
@@ -45,7 +48,8 @@ final class PeerListener: Endpoint {
   func opened(_ connection: ConnectionID) {
     peers[connection] = .some(nil)
     host.reactor.schedule(after: PeerFrames.helloTimeout) { [weak self] in
-      guard let self, let known = peers[connection], known == nil else { return }
+      guard let self, let known = peers[connection], known == nil, clients?.has(connection) != true
+      else { return }
       host.reactor.close(connection, flush: false)
     }
   }
@@ -58,6 +62,10 @@ final class PeerListener: Endpoint {
         host.reactor.close(connection, flush: false, reason: .protocolViolation)
       }
       return
+    }
+    if let clients {
+      if clients.has(connection) { return clients.received(connection, frame) }
+      if clients.accept(connection, frame) { return }
     }
     if let peer = host.acceptWatchdog(frame) {
       // The watchdog redials until its host's handshake has been accepted.
@@ -97,5 +105,6 @@ final class PeerListener: Endpoint {
   func closed(_ connection: ConnectionID, _ reason: CloseReason) {
     peers[connection] = nil
     outdated.remove(connection)
+    clients?.closed(connection)
   }
 }

@@ -225,6 +225,11 @@ public final class Replica: Sendable {
     if let failure { throw failure }
   }
 
+  /// Accepts clients on the peer port.
+  package func serveClients(_ handler: @escaping ClientGateway.Handler) {
+    post { $0.host.serveClients(groupCount: 1, handler) }
+  }
+
   /// The error that made the replica stop by itself, if any.
   package var failure: ReplicationError? { shared.failure.withLock { $0 } }
 

@@ -45,6 +45,10 @@ public protocol ReplicatedState: Sendable {
   /// value it must change the state as the earlier release did.
   static var appVersion: Int { get }
 
+  /// How many bytes of its newest events each group retains in memory and in snapshots, beside
+  /// those that a handler has not acknowledged; 16 MiB by default. A release may change it freely.
+  static var eventRetentionBytes: Int { get }
+
   /// Encodes the state for snapshots and digests.
   static var stateCodec: StateCodec<Self> { get }
   /// Encodes commands for the log.
@@ -58,6 +62,9 @@ public protocol ReplicatedState: Sendable {
 extension ReplicatedState {
   /// The version of an app that declares none.
   public static var appVersion: Int { 1 }
+
+  /// 16 MiB.
+  public static var eventRetentionBytes: Int { 16 << 20 }
 
   /// By default nothing expires.
   public var nextDeadline: UInt64? { nil }

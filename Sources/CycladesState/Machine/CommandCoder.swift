@@ -10,6 +10,37 @@ public import CycladesStateMachine
   case malformed, skipped
   /// This replica is stopping, and others may apply the command.
   case halted
+  /// Every replica refused the command. The reason follows.
+  case refused
+  /// A later command has taken over this one's idempotency key.
+  case superseded
+
+  /// The error for a reply to a command that `apply` has not seen.
+  static func refusal(in reply: RawSpan, of command: String = "command") -> ReplicationError? {
+    switch reply.byte(at: 0).flatMap(ReplyStatus.init) {
+    case .malformed:
+      ReplicationError(
+        .notDone,
+        "the command was refused (not done): its bytes are not an encoded \(command). Propose "
+          + "only typed commands to this group")
+    case .skipped:
+      ReplicationError(
+        .notDone, "the command was skipped (not done): its position is in skippedCommands")
+    case .halted:
+      ReplicationError(
+        .unknown,
+        "a replica stopped before it applied the command, which others may apply (unknown); "
+          + "see that replica's error")
+    case .refused:
+      ReplicationError(
+        .notDone,
+        "the command was refused (not done): "
+          + String(decoding: [UInt8](copying: reply).dropFirst(), as: UTF8.self))
+    case .superseded:
+      ReplicationError(.unknown, "the caller gave up on the command, whose outcome is unknown")
+    case .output, .failure, .unencodable, nil: nil
+    }
+  }
 
   /// The raw value, which for an output other modules can inline.
   @inlinable @inline(__always) var byte: UInt8 { if case .output = self { 0 } else { rawValue } }
@@ -60,6 +91,12 @@ public import CycladesStateMachine
       "the command was not proposed (not done), because it does not survive encoding and "
         + "decoding: \(error). Check the value and the Codable conformance of "
         + "\(State.Command.self)")
+  }
+
+  /// For a proposer that encodes its commands itself, and knows that they decode.
+  package static func appendPrefix(to output: inout Reply) {
+    output.append(marker)
+    output.append(version)
   }
 
   package func encode(_ command: State.Command) throws(ReplicationError) -> [UInt8] {
@@ -127,20 +164,8 @@ public import CycladesStateMachine
     case .unencodable:
       let field = String(decoding: [UInt8](copying: reply).dropFirst(), as: UTF8.self)
       throw UndecodableReplyError(cause: StateCodingError(field: field, "encoding it failed"))
-    case .malformed:
-      throw ReplicationError(
-        .notDone,
-        "the command was refused (not done): its bytes are not an encoded "
-          + "\(State.Command.self). Propose only typed commands to this group")
-    case .skipped:
-      throw ReplicationError(
-        .notDone, "the command was skipped (not done): its position is in skippedCommands")
-    case .halted:
-      throw ReplicationError(
-        .unknown,
-        "a replica stopped before it applied the command, which others may apply (unknown); "
-          + "see that replica's error")
-    case .output, nil:
+    default:
+      if let refusal = ReplyStatus.refusal(in: reply, of: "\(State.Command.self)") { throw refusal }
       throw UndecodableReplyError(cause: StateCodingError("it is not a typed reply"))
     }
   }

@@ -1,5 +1,6 @@
 package import CycladesPaxos
 package import CycladesStateMachine
+import Synchronization
 
 /// The latest that a host has reported about a replica, and the ways to wait for it.
 package final class ReplicaEvents: Sendable {
@@ -9,6 +10,8 @@ package final class ReplicaEvents: Sendable {
     var token: FencingToken?
     /// Grows when a watched state may have changed.
     var changes: UInt64 = 0
+    /// Grows when there may be new events, if they are watched.
+    var eventChanges: UInt64 = 0
     var isFinished = false
     var failure: ReplicationError?
     /// Set while this node is removed from its group.
@@ -20,7 +23,39 @@ package final class ReplicaEvents: Sendable {
 
   let status = Signal(Status())
 
-  package init() {}
+  /// Logs a mistake of the app.
+  let warn: @Sendable (String) -> Void
+  private let areEventsWatched = Atomic(false)
+
+  package init(warn: @escaping @Sendable (String) -> Void = { _ in }) { self.warn = warn }
+
+  /// Asks to be told of the next event. Read the events after this call, and then wait with its
+  /// result.
+  func watchEvents() -> UInt64 {
+    let changes = status.value.eventChanges
+    areEventsWatched.store(true, ordering: .sequentiallyConsistent)
+    return changes
+  }
+
+  /// Called by machines. Costs one load unless a subscriber waits.
+  package func eventsChanged() {
+    guard areEventsWatched.load(ordering: .relaxed),
+      areEventsWatched.exchange(false, ordering: .sequentiallyConsistent)
+    else { return }
+    status.update { $0.eventChanges += 1 }
+  }
+
+  /// Also returns when the replica stops or loses its leader, because it would hear of no event.
+  func awaitEvents(after changes: UInt64, atMost limit: Duration) async {
+    await withTaskGroup { [status] group in
+      group.addTask {
+        _ = await status.first { $0.eventChanges != changes || $0.hasNoState || $0.leader == nil }
+      }
+      group.addTask { try? await Task.sleep(for: limit) }
+      await group.next()
+      group.cancelAll()
+    }
+  }
 
   /// Reports the leader, and the token if that is this replica.
   package func leadershipChanged(leader: NodeID?, token: FencingToken?) {

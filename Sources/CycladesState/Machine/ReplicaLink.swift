@@ -7,11 +7,13 @@ import Synchronization
 /// The link never holds a state. Every read goes through the host, which knows the current machine,
 /// so a half-restored or retired one is never seen.
 package final class ReplicaLink<State: ReplicatedState>: Sendable {
-
-  package let events = ReplicaEvents()
+  package let events: ReplicaEvents
   private let isWatched = Atomic(false)
 
-  package init() {}
+  /// - Parameter warn: Logs a mistake of the app.
+  package init(warn: @escaping @Sendable (String) -> Void = { _ in }) {
+    events = ReplicaEvents(warn: warn)
+  }
 
   // MARK: Events of the host
 

@@ -18,7 +18,9 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   /// Answers the queries that have bytes.
   package var answer: ((TypedMachine, RawSpan, ApplyContext, inout Reply) -> Void)?
 
-  private let coder = CommandCoder<State>()
+  package let effects: Effects
+
+  private let coder: CommandCoder<State>
   private let stateCodec = State.stateCodec
   private let runner: CommandRunner<State>
   /// Stands in for a state that was given up.
@@ -55,6 +57,14 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     self.skipped = skipped
     self.link = link
     self.cursor = cursor ?? ApplyCursor()
+    coder = CommandCoder()
+    effects = Effects(retentionBytes: State.eventRetentionBytes) { [coder] in
+      guard let command = $0 as? State.Command else {
+        throw StateCodingError("\(type(of: $0)) is not \(State.Command.self)")
+      }
+      return try coder.encode(command)
+    }
+    if let link { effects.onEvent = { link.events.eventsChanged() } }
   }
 
   /// How many commands and expiries made the state; equal on all replicas at the same slot.
@@ -69,6 +79,12 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     let position = CommandPosition(
       group: context.group, slot: context.slot, index: context.slot == next.slot ? next.index : 0)
     next = CommandPosition(group: position.group, slot: position.slot, index: position.index &+ 1)
+    apply(bytes, at: position, context, &reply)
+  }
+
+  @inline(__always) private func apply(
+    _ bytes: RawSpan, at position: CommandPosition, _ context: ApplyContext, _ reply: inout Reply
+  ) {
     guard failure == nil else { return reply.append(ReplyStatus.halted.rawValue) }
     guard skipped.isEmpty || !skipped.contains(position) else {
       return reply.append(ReplyStatus.skipped.rawValue)
@@ -77,12 +93,29 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     defer { cursor.position = nil }
     var context = context
     context.appVersion = appVersion
+    effects.beginRecording()
+    defer { effects.endRecording() }
     do {
-      try runner.run(coder, &state, bytes, context, &reply)
+      if effects.blockage == nil, !ExtendedCommand.begins(bytes) {
+        try runner.run(coder, &state, bytes, context, &reply)
+      } else {
+        try effects.apply(bytes, at: context.time, &reply) {
+          try runner.run(coder, &state, $0, context, &$1)
+        }
+      }
     } catch {
       return reply.append(refuse(position, StateCodingError(error)).rawValue)
     }
+    if effects.failure != nil { return haltForEffect(at: position) }
     changed()
+  }
+
+  @inline(never) private func haltForEffect(at position: CommandPosition) {
+    halt(
+      ReplicationError(
+        .badConfiguration,
+        "in the command at \(position), \(effects.failure!). This replica has stopped, and its "
+          + "data is intact: correct \(State.self).apply, or list the position in skippedCommands"))
   }
 
   /// Handles a command that does not decode.
@@ -101,10 +134,42 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   }
 
   package var nextDeadline: UInt64? {
-    state.nextDeadline.map { max($0, stuckDeadline.pausedUntil) }
+    let own = state.nextDeadline.map { max($0, stuckDeadline.pausedUntil) }
+    return effects.nextDeadline.map { min($0, own ?? .max) } ?? own
   }
 
   package func advance(to time: UInt64) {
+    expire(at: time)
+    effects.expireKeys(at: time)
+    forEachTimer(dueAt: time) { _ = fire($0, at: time) }
+  }
+
+  /// Lets time pass without a log, with a step at each timer.
+  package func advance(from start: UInt64, by milliseconds: UInt64) {
+    while failure == nil, let deadline = effects.nextDeadline, deadline <= start + milliseconds {
+      advance(to: max(start, deadline))
+    }
+    advance(to: start + milliseconds)
+  }
+
+  /// Removes the timers that fire with one log entry.
+  package func forEachTimer(dueAt time: UInt64, _ body: (ScheduledCommand) -> Void) {
+    for _ in 0..<Effects.duePerEntryMax {
+      guard failure == nil, let timer = effects.popTimer(dueAt: time) else { return }
+      body(timer)
+    }
+  }
+
+  /// Applies the command of a timer, and returns the reply.
+  package func fire(_ timer: ScheduledCommand, at time: UInt64) -> [UInt8] {
+    let context = ApplyContext(group: timer.position.group, slot: timer.position.slot, time: time)
+    var reply = Reply()
+    apply(timer.command.rawSpan, at: timer.position, context, &reply)
+    return reply.bytes
+  }
+
+  /// Lets the state remove what has expired.
+  package func expire(at time: UInt64) {
     guard let deadline = state.nextDeadline, deadline <= time, failure == nil else { return }
     state.advance(to: time)
     if stuckDeadline.noteAdvance(to: time, before: deadline, after: state.nextDeadline) {
@@ -116,7 +181,11 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   }
 
   package func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {
-    if !query.isEmpty { answer?(self, query, context, &reply) }
+    if query.byte(at: 0) == EventQuery.kind {
+      if failure == nil { EventQuery.answer(query, from: effects.events, to: &reply) }
+    } else if !query.isEmpty {
+      answer?(self, query, context, &reply)
+    }
   }
 
   // MARK: Digests
@@ -159,7 +228,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
 
   package var stateDigest: UInt64? {
     if pending != nil { settleDigest() }
-    return history.digest
+    return history.digest ^ effects.digest
   }
 
   package var pendingDigest: (any DetachedDigest)? {
@@ -170,7 +239,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package var needsMeasurement: Bool { history.changesToNextPoint <= StateHistory.smallBytesMax }
 
   package var promptDigest: UInt64 {
-    history.interval <= StateHistory.smallBytesMax ? history.digest : 0
+    (history.interval <= StateHistory.smallBytesMax ? history.digest : 0) ^ effects.digest
   }
 
   // MARK: Encoding
@@ -216,6 +285,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     }
     appVersion = version
     // The last digest may be that of another release's encoding.
+    effects.digest = 0
     digestState()
   }
 
@@ -235,7 +305,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package func snapshot() -> any SnapshotSource {
     // It would cover commands that were not applied, and the host would then drop them.
     if let failure { fatalError("\(failure)") }
-    return TypedSnapshot(.state(state), history, pending, appVersion: appVersion)
+    return TypedSnapshot(.state(state), effects.stored, history, pending, appVersion: appVersion)
   }
 
   /// A snapshot that is known to restore. The machine continues with the restored state, so that
@@ -256,7 +326,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
       halt(.unusableState(State.self, StateCodingError(error)))
     }
     if let failure { throw failure }
-    return TypedSnapshot<State>(.encoded(bytes), history, nil, appVersion: appVersion)
+    return TypedSnapshot<State>(
+      .encoded(bytes), effects.stored, history, nil, appVersion: appVersion)
   }
 
   package func restore(_ part: RawSpan) throws {
@@ -266,20 +337,23 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
         throw StateCodingError(Self.tooOld(for: header.appVersion))
       }
       incoming = (header, [])
-      incoming?.bytes.reserveCapacity(Int(min(header.byteCount, 1 << 32)))
+      incoming?.bytes.reserveCapacity(Int(min(header.totalByteCount, 1 << 32)))
     } else {
       incoming?.bytes.append(copying: part)
     }
-    if !defersDecoding, let (header, bytes) = incoming, bytes.count >= header.byteCount {
+    if !defersDecoding, let (header, bytes) = incoming, bytes.count >= header.totalByteCount {
       try finishRestoring()
     }
   }
 
   package func finishRestoring() throws {
-    guard let (header, bytes) = incoming, bytes.count == header.byteCount else {
+    guard let (header, bytes) = incoming, bytes.count == header.totalByteCount else {
       throw StateCodingError("it does not have the size that its header says")
     }
-    try replaceState(with: bytes)
+    let (all, end) = (bytes.rawSpan, Int(header.byteCount))
+    state = try stateCodec.decode(all.extracting(first: end))
+    encodedByteCount = end
+    if end < all.byteCount { try effects.restore(all.extracting(droppingFirst: end)) }
     appVersion = header.appVersion
     history = header.history
     incoming = nil
@@ -288,6 +362,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   /// The host calls this once another machine has taken this one's place.
   package func dismantle() -> Bool {
     link?.stateChanged()
+    effects.onEvent?()
     return false
   }
 

@@ -1,25 +1,30 @@
 package import CycladesStateMachine
 
-/// The first part of a typed snapshot. The encoded state follows, cut into further parts.
+/// The first part of a typed snapshot. The encoded state and effects follow, cut into further parts.
 struct SnapshotHeader {
   var history: StateHistory
   var appVersion: Int
   /// The size of the encoded state.
   var byteCount: UInt64
+  var effectsByteCount: UInt64 = 0
+
+  var totalByteCount: UInt64 { byteCount + effectsByteCount }
 
   /// "CYST".
   private static let marker: UInt32 = 0x5453_5943
-  /// Format 2 adds the app version. It is used only above app version 1, because release 0.2.0
-  /// reads only format 1.
-  private static let formats: ClosedRange<UInt32> = 1...2
+  /// Format 2 adds the app version, and 3 the size of the effects. The lowest that suffices is used,
+  /// because release 0.2.0 reads only format 1.
+  private static let formats: ClosedRange<UInt32> = 1...3
 
   func append(to part: inout Reply) {
     part.append(littleEndian: Self.marker)
-    part.append(littleEndian: UInt32(appVersion > 1 ? 2 : 1))
+    let format: UInt32 = effectsByteCount > 0 ? 3 : appVersion > 1 ? 2 : 1
+    part.append(littleEndian: format)
     for number in [history.version, history.digest, history.interval, byteCount] {
       part.append(littleEndian: number)
     }
-    if appVersion > 1 { part.append(littleEndian: UInt32(appVersion)) }
+    if format >= 2 { part.append(littleEndian: UInt32(appVersion)) }
+    if format >= 3 { part.append(littleEndian: effectsByteCount) }
   }
 }
 
@@ -34,12 +39,14 @@ extension SnapshotHeader {
     }
     guard let version: UInt64 = reader.read(), let digest: UInt64 = reader.read(),
       let interval: UInt64 = reader.read(), let byteCount: UInt64 = reader.read(),
-      let appVersion: UInt32 = format == 1 ? 1 : reader.read(), reader.isAtEnd,
-      interval.nonzeroBitCount == 1
+      let appVersion: UInt32 = format == 1 ? 1 : reader.read(),
+      let effectsByteCount: UInt64 = format < 3 ? 0 : reader.read(), reader.isAtEnd,
+      interval.nonzeroBitCount == 1, max(byteCount, effectsByteCount) < 1 << 62
     else { throw StateCodingError("its header is malformed") }
     history = StateHistory(version: version, digest: digest, interval: interval)
     self.appVersion = Int(appVersion)
     self.byteCount = byteCount
+    self.effectsByteCount = effectsByteCount
   }
 }
 
@@ -51,6 +58,7 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
   }
 
   private let content: Content
+  private let effects: Effects.Stored?
   private let header: SnapshotHeader
   private let digest: PendingDigest<State>?
   /// For `next`: the parts that are left.
@@ -58,15 +66,18 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
 
   /// - Parameter digest: The digest that `history` still lacks.
   init(
-    _ content: Content, _ history: StateHistory, _ digest: PendingDigest<State>?, appVersion: Int
+    _ content: Content, _ effects: Effects.Stored?, _ history: StateHistory,
+    _ digest: PendingDigest<State>?, appVersion: Int
   ) {
     self.content = content
+    self.effects = effects
     self.digest = digest
     header = SnapshotHeader(history: history, appVersion: appVersion, byteCount: 0)
   }
 
   func forEachPart(byteCountTarget: Int, _ body: ([UInt8]) throws -> Void) throws {
     var part = Reply()
+    let effects = effects?.encoded ?? []
     func flush() throws {
       try body(part.bytes)
       part.removeAll()
@@ -74,6 +85,7 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
     func begin(byteCount: Int) throws {
       var header = header
       header.byteCount = UInt64(byteCount)
+      header.effectsByteCount = UInt64(effects.count)
       if let known = try digest?.outcome.get() {
         header.history.record(digest: known.digest, byteCount: known.byteCount)
       }
@@ -96,6 +108,7 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
         try begin(byteCount: bytes.count)
         try append(bytes.rawSpan)
       }
+      try append(effects.rawSpan)
       if part.byteCount > 0 { try flush() }
     } catch {
       throw ReplicationError.unusableState(State.self, StateCodingError(error))

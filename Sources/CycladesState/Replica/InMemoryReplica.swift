@@ -36,7 +36,8 @@ public final class InMemoryReplica<State: ReplicatedState>: Sendable {
     setLeading(true)
   }
 
-  /// Moves log time forward by whole milliseconds, and expires what is due.
+  /// Moves log time forward by whole milliseconds, and expires what is due. Timers fire at their
+  /// own times.
   public func advanceTime(by duration: Duration) {
     precondition(duration >= .zero, "log time never decreases")
     backend.advanceTime(by: UInt64(clamping: duration.attoseconds / 1_000_000_000_000_000))
@@ -80,7 +81,9 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
   func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
     do throws(ReplicationError) {
       switch call.attachment {
-      case .none: return call.caller.resume(.reply(try apply(bytes)))
+      case .none where call.kind != .command:
+        return call.caller.resume(.reply(try answer(bytes)))
+      case .none, .extended: return call.caller.resume(.reply(try apply(bytes)))
       case .batch(let batch):
         batch.commands.forEach { position, _, command in
           batch.outcomes.complete(
@@ -119,10 +122,19 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
     }
   }
 
+  private func answer(_ query: RawSpan) throws(ReplicationError) -> CallReply {
+    try whileRunning { storage in
+      var reply = Reply()
+      storage.machine.read(query, storage.context, reply: &reply)
+      return .shared(reply.bytes, reply.bytes.indices)
+    }
+  }
+
   func advanceTime(by milliseconds: UInt64) {
     storage.withLock {
+      $0.machine.advance(from: $0.context.time, by: milliseconds)
       $0.context.time += milliseconds
-      $0.machine.advance(to: $0.context.time)
+      if let failure = $0.machine.failure { link.finish(failure) }
     }
   }
 

@@ -9,6 +9,8 @@
     case none
     case batch(PendingBatch)
     case read(any StateRead)
+    /// Marks a command that would halt a replica of release 0.2.0.
+    case extended
   }
 
   @usableFromInline package let caller: ReplicaCaller
@@ -36,6 +38,12 @@
 @usableFromInline package protocol CallSink: AnyObject, Sendable {
   /// Copies the bytes, and resumes the caller now or later.
   func submit(_ call: ReplicaCall, _ bytes: RawSpan)
+  /// Whether a client was closed. A replica reports its end in other ways.
+  var isClosed: Bool { get }
+}
+
+extension CallSink {
+  @usableFromInline package var isClosed: Bool { false }
 }
 
 /// The rest of the wait of a call that takes long, which a cancellation can end.

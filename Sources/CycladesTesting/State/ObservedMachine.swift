@@ -43,12 +43,20 @@ final class ObservedMachine<State: ReplicatedState>: StateMachine {
   }
 
   func advance(to time: UInt64) {
-    guard machine.state.isDue(at: time) else { return machine.advance(to: time) }
-    let context = ApplyContext(group: 0, slot: 0, time: time)
-    guard run.admit(.expiry(time), context, on: self) else { return }
-    position += 1
-    machine.advance(to: time)
-    run.verify(self, reply: nil)
+    var context = ApplyContext(group: 0, slot: 0, time: time)
+    if machine.state.isDue(at: time) {
+      guard run.admit(.expiry(time), context, on: self) else { return }
+      position += 1
+      machine.expire(at: time)
+      run.verify(self, reply: nil)
+    }
+    context.appVersion = machine.appVersion
+    machine.forEachTimer(dueAt: time) { timer in
+      context.slot = timer.position.slot
+      guard run.admit(.timer(timer.command, time), context, on: self) else { return }
+      position += 1
+      run.verify(self, reply: machine.fire(timer, at: time))
+    }
   }
 
   func read(_ query: RawSpan, _ context: ApplyContext, reply: inout Reply) {}

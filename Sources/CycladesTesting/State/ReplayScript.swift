@@ -43,7 +43,8 @@ struct ReplayScript {
       for step in run {
         var reply = Reply()
         if step.command.isEmpty {
-          machine.advance(to: step.time)
+          // The commands of timers are steps of their own.
+          machine.expire(at: step.time)
         } else {
           let context = ApplyContext(group: 0, slot: step.slot, time: step.time)
           machine.apply(step.command.rawSpan, context, reply: &reply)

@@ -3,7 +3,7 @@ import Glibc
 import Synchronization
 
 /// The temporary folders that hold the simulated disks of runs.
-enum ScratchFolder {
+package enum ScratchFolder {
   private static let open = Mutex<(paths: Set<String>, isAbandoned: Bool)>(([], false))
   /// Bounds the space and the file descriptors of all checks in a process.
   private static let places = DispatchSemaphore(value: 8)
@@ -23,7 +23,7 @@ enum ScratchFolder {
 
   /// Calls `body` with the path of a new folder, and removes the folder afterwards. If it cannot be
   /// created, the first node reports why.
-  static func with<Value>(_ body: (String) -> Value) -> Value {
+  package static func with<Value>(_ body: (String) throws -> Value) rethrows -> Value {
     places.wait()
     defer { places.signal() }
     let path =
@@ -33,7 +33,7 @@ enum ScratchFolder {
       FolderRemoval.remove(path)
       open.withLock { _ = $0.paths.remove(path) }
     }
-    return body(path)
+    return try body(path)
   }
 
   /// Removes the folders of all threads, because the process is about to end.

@@ -35,6 +35,7 @@ final class StateRun<State: ReplicatedState>: ReplicaHostDelegate {
   enum Cause: Equatable {
     case proposal(Int, slot: UInt64)
     case expiry(UInt64)
+    case timer([UInt8], UInt64)
   }
 
   private struct Proposal {
@@ -238,6 +239,7 @@ final class StateRun<State: ReplicatedState>: ReplicaHostDelegate {
   private func name(_ cause: Cause) -> String {
     switch cause {
     case .proposal(let proposal, let slot): "\(name(proposal)) in slot \(slot)"
+    case .timer(_, let time): "a timer at time \(time)"
     case .expiry(let time): "the expiry at time \(time)"
     }
   }
@@ -268,6 +270,10 @@ final class StateRun<State: ReplicatedState>: ReplicaHostDelegate {
       proposedLength = history.count + 1
       step = proposals[index].command.map { .command($0, context) }
       if step != nil { record.statistics.commands += 1 }
+    }
+    // The machine has decoded the command when the timer was set.
+    if case .timer(let bytes, _) = cause {
+      step = .command(try! coder.command(from: bytes), context)
     }
     let unchanged = { Transition(state: self.model?.state ?? self.check.initial, result: nil) }
     guard let transition = step.map(performOnModel) ?? unchanged() else { return }

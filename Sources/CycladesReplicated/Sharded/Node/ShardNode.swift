@@ -16,7 +16,11 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   let client: GroupClient
   let reader: ShardReader<State>
   let tracker: MapTracker
+  weak var observer: (any ShardObserver)?
   private let peers: PeerKeeper
+  /// By shard, what tasks know of its replica here, and the leadership last told to them.
+  private let replicas: [ReplicaEvents]
+  private var published: [(leader: NodeID?, term: UInt64?)]
   private var changes: [(change: NodeChange, isCancelled: () -> Bool)] = []
   private let logger: Logger
   private var isStopping = false
@@ -38,7 +42,8 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
   init(
     _ initial: State, _ settings: ShardSettings, _ configuration: HostConfiguration,
     addresses: [NodeID: String], skipping skipped: Set<CommandPosition> = [],
-    runner: CommandRunner<State> = CommandRunner(), siblings: SiblingLink? = nil,
+    runner: CommandRunner<State> = CommandRunner(), replicas: [ReplicaEvents] = [],
+    siblings: SiblingLink? = nil,
     evictionGrace: Duration?, reactor: Reactor, resolver: NameResolver, logger: Logger,
     onFailure: @escaping (ReplicationError) -> Void
   ) throws(ReplicationError) {
@@ -49,12 +54,18 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
         return QueryHandler(bytesMax: .max, report: report).serving(
           TypedMachine(settings.foundingMap))
       }
-      return QueryHandler(bytesMax: bytesMax, report: report).serving(
-        TypedMachine(
-          initial, appVersion: 1, runner: runner, skipping: skipped,
-          cursor: reactor.isSimulated ? nil : TrapReport.cursor()
-        ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) })
+      let machine = TypedMachine(
+        initial, appVersion: 1, runner: runner, skipping: skipped,
+        cursor: reactor.isSimulated ? nil : TrapReport.cursor()
+      ) { logger.warning("\($0)", metadata: ["group": "\(group)"]) }
+      machine.effects.onEvent = {
+        if group < replicas.count { replicas[Int(group)].eventsChanged() }
+        owner.node?.observer?.eventsChanged(in: group)
+      }
+      return QueryHandler(bytesMax: bytesMax, report: report).serving(machine)
     }
+    self.replicas = replicas
+    published = Array(repeating: (nil, nil), count: replicas.count)
     calls = PendingCalls(host)
     client = GroupClient(host, settings, siblings: siblings)
     reader = ShardReader(client)
@@ -92,6 +103,9 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
     tracker.tick()
     peers.tick(joining: changes.compactMap(\.change.joiningNode))
     reader.retryStalledReads()
+    for shard in (0..<UInt32(replicas.count)) where host.configuration.share.has(shard) {
+      leadershipChanged(shard)
+    }
     client.later(after: Self.tickInterval, tick)
   }
 
@@ -155,10 +169,53 @@ final class ShardNode<State: ReplicatedState>: BatchDelegate {
 
   func completeLate(_ context: RequestContext, _ reply: RawSpan) {}
 
-  func noticed(_ notice: RawSpan, from peer: NodeID) { tracker.received(broadcast: notice) }
+  func leadershipChanged(_ group: UInt32) {
+    guard group < replicas.count else { return }
+    let now = (leader: host.leader(ofReplica: group), term: term(of: group))
+    guard exchange(&published[Int(group)], with: now) != now else { return }
+    replicas[Int(group)].leadershipChanged(
+      leader: now.leader, token: now.term.map(FencingToken.init))
+  }
+
+  func noticed(_ notice: RawSpan, from peer: NodeID) {
+    guard notice.littleEndianInteger(as: UInt8.self) == Self.observerMarker else {
+      return tracker.received(broadcast: notice)
+    }
+    observer?.received(notice.extracting(droppingFirst: 1), from: peer)
+  }
 
   func failed(_ error: ReplicationError) {
     abandonChanges()
     onFailure(error)
+  }
+}
+
+extension ShardNode: ShardAccess {
+  /// The first byte of a message between observers, with which no encoded map begins.
+  private static var observerMarker: UInt8 { 0xFF }
+
+  var reactor: Reactor { host.reactor }
+  var node: NodeID { host.configuration.node }
+
+  func leader(of shard: UInt32) -> NodeID? { host.leader(of: shard) }
+  func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: shard) }
+  func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
+  var reachableNodes: [NodeID] { host.reachableNodes.sorted() }
+
+  func machine(of shard: UInt32) -> TypedMachine<State>? {
+    host.machine(of: shard) as? TypedMachine<State>
+  }
+
+  func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
+    client.write(command, to: shard, completion)
+  }
+
+  func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {
+    client.confirmLocalRead(of: shard, completion)
+  }
+
+  func send(_ message: [UInt8], to node: NodeID) {
+    let notice = [Self.observerMarker] + message
+    host.notify(notice.rawSpan, to: node)
   }
 }

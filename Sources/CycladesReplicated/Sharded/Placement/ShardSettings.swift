@@ -64,7 +64,7 @@ struct ShardSettings {
     ShardPlan(map.nodes, shards: shards, replicationFactor: replicationFactor)
   }
 
-  func shard(of key: String) -> Int { Int(Ring.position(of: key) % UInt64(shards)) }
+  func shard(of key: String) -> Int { key.shard(among: shards) }
 
   /// A group as errors and logs name it.
   func name(of group: UInt32) -> String {
@@ -131,4 +131,9 @@ struct ShardSettings {
     ]
     return fields.first { $1 != $2 }.map { "`\($0)` is \($1) \(here), but \($2) \(there)" }
   }
+}
+
+extension String {
+  /// The shard of this key. This function never changes.
+  package func shard(among count: Int) -> Int { Int(Ring.position(of: self) % UInt64(count)) }
 }

@@ -82,6 +82,33 @@ extension ReplicaHost {
     return peer.announcement.flatMap(AppAnnouncement.init(endOf:))
   }
 
+  /// Accepts clients on the peer port, for the groups below `groupCount`.
+  package func serveClients(groupCount: Int, _ handler: @escaping ClientGateway.Handler) {
+    peerDirectory.serve(
+      ClientGateway(reactor, cluster: cluster, groupCount: groupCount, handler: handler))
+  }
+
+  /// The ballot under which this node leads a group.
+  package func ballot(leading group: UInt32) -> Ballot? {
+    isStopping ? nil : member(Int(group)).flatMap { $0.leads ? $0.core.ballot : nil }
+  }
+
+  /// The leader of a group as this node's replica knows it; `nil` also without a replica.
+  package func leader(ofReplica group: UInt32) -> NodeID? { knownLeader(of: Int(group)) }
+
+  /// Set while a connected peer predates idempotency keys and event handlers.
+  package var refusalOfExtendedCommands: ReplicationError? {
+    let old = peerDirectory.ids.first {
+      peerDirectory.isConnected($0) && appAnnouncement(of: $0) == nil
+    }
+    return old.map {
+      ReplicationError(
+        .notDone,
+        "node \($0) runs Cyclades 0.2.0, which has no idempotency keys, handlers or clients (not "
+          + "done); upgrade it first")
+    }
+  }
+
   /// Stops like `stop()`, with a snapshot of an app's states, and then calls `done`.
   package func stop(_ done: @escaping () -> Void) {
     if let app { return app.stopHost(done) }

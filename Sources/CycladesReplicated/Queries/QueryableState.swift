@@ -21,6 +21,21 @@ public protocol QueryableState: ReplicatedState {
 }
 
 extension QueryableState {
+  /// Has the leader of a group answer a query.
+  nonisolated(nonsending) static func ask(_ query: Query, of group: UInt32, in sink: any CallSink)
+    async throws(ReplicationError) -> Answer
+  {
+    do {
+      let bytes = try [GroupQuery.typed.rawValue] + StateCodec.codable().encode(query)
+      let reply = try await sink.call(.leaderRead, bytes, group: group)
+      return try StateCodec.codable().decodeKnownFields(GroupQuery.answer(in: reply).get())
+    } catch {
+      throw error as? ReplicationError
+        ?? ReplicationError(
+          .notDone, "shard \(group) was not read (not done): the query or its answer: \(error)")
+    }
+  }
+
   func answer(encoded query: [UInt8]) throws -> [UInt8] {
     try StateCodec<Answer>.codable().encode(answer(StateCodec<Query>.codable().decode(query)))
   }

@@ -1,7 +1,7 @@
 import CycladesReplication
 import CycladesState
 
-/// Answers the `GroupQuery`s to one machine of a sharded cluster.
+/// Answers the `GroupQuery`s to one machine.
 final class QueryHandler<State: ReplicatedState> {
   /// The largest state or answer that is sent.
   private let bytesMax: Int

@@ -1,0 +1,23 @@
+import CycladesReplication
+import CycladesState
+
+extension ClientGateway {
+  /// Passes the requests of clients to a node's reactors, each of which has every *n*th group.
+  static func handler(_ sinks: [any CallSink]) -> Handler {
+    { request in
+      let (sink, group) = (sinks[Int(request.group) % sinks.count], request.group)
+      do throws(ReplicationError) {
+        if !request.isWrite {
+          return .success(try await sink.call(.leaderRead, request.bytes, group: group))
+        }
+        if CallKeys.isTooOld(madeAt: request.madeAt, now: request.receivedAt) {
+          throw ReplicationError(
+            .notDone, "the client's clock is far behind the node's (not done); correct the clocks")
+        }
+        return .success(try await sink.call(.command, request.bytes, group: group, .extended))
+      } catch {
+        return .failure(error)
+      }
+    }
+  }
+}

@@ -1,0 +1,38 @@
+package import CycladesPaxos
+package import CycladesState
+package import CycladesTransport
+
+/// The shards of one reactor, for a runtime that is built on them. Confined to that reactor.
+package protocol ShardAccess<State>: AnyObject {
+  associatedtype State: ReplicatedState
+  typealias Completion = (Result<[UInt8], ReplicationError>) -> Void
+
+  var reactor: Reactor { get }
+  var node: NodeID { get }
+  /// Held weakly.
+  var observer: (any ShardObserver)? { get set }
+  /// This node and the peers that it is connected to.
+  var reachableNodes: [NodeID] { get }
+
+  /// The node to try. Without a replica here it may be any member.
+  func leader(of shard: UInt32) -> NodeID?
+  /// The leader that this node's replica knows.
+  func knownLeader(of shard: UInt32) -> NodeID?
+  /// A number that identifies this node's term as a shard's leader; `nil` if it does not lead.
+  func term(of shard: UInt32) -> UInt64?
+  /// This node's replica. Not to be called from an observer or from the completion of a write.
+  func machine(of shard: UInt32) -> TypedMachine<State>?
+  /// Proposes a command to any shard of the cluster.
+  func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion)
+  /// Completes when this node's replica may be read linearizably.
+  func confirmRead(of shard: UInt32, _ completion: @escaping Completion)
+  /// Sends bytes to an observer on any reactor of another node, at most once.
+  func send(_ message: [UInt8], to node: NodeID)
+}
+
+/// Hears of a reactor's shards and of other nodes' observers.
+package protocol ShardObserver: AnyObject {
+  /// Called inside `apply`.
+  func eventsChanged(in shard: UInt32)
+  func received(_ message: RawSpan, from node: NodeID)
+}

@@ -1,0 +1,74 @@
+package import CycladesPaxos
+import CycladesReplication
+package import CycladesState
+package import CycladesTransport
+package import Logging
+
+/// A node of a sharded state in a simulated `World`, whose owner steps its reactor.
+package final class SimulatedShardNode<State: ReplicatedState> {
+  private let node: ShardNode<State>
+  private let world: World
+
+  private static func address(_ node: NodeID) -> SocketAddress {
+    World.address(of: Int(node.rawValue) - 1, port: 7200)
+  }
+
+  /// - Parameter onFailure: Called if the node has stopped by itself.
+  package init(
+    _ id: NodeID, _ initial: State, shards: Int, founders: [NodeID], in world: World,
+    directory: String, logger: Logger, onFailure: @escaping (ReplicationError) -> Void
+  ) throws {
+    var options = ReactorConfiguration()
+    options.poolBudgetBytes = 64 << 20
+    options.receiveBlocks = 16
+    options.residence = Residence(world, host: Int(id.rawValue) - 1)
+    let reactor = try Reactor(options, logger: logger)
+    try reactor.begin()
+    let peers = Dictionary((founders + [id]).map { ($0, Self.address($0)) }) { first, _ in first }
+    var host = HostConfiguration(
+      cluster: "simulation", node: id, peers: peers, peerListen: Self.address(id),
+      directory: directory, groups: [])
+    host.limits.timeout = .seconds(3)
+    // Small enough that replicas often start from a snapshot.
+    host.limits.segmentBytes = 64 << 10
+    host.limits.logBytesTarget = 128 << 10
+    host.isJoining = !founders.contains(id)
+    let settings = ShardSettings(shards: shards, replicationFactor: 3, founders: founders)
+    let resolver = NameResolver(reactor) { name, done in
+      done(Result { () throws(TransportError) in try SocketAddress(parsing: name) })
+    }
+    self.world = world
+    do {
+      node = try ShardNode(
+        initial, settings, settings.applied(to: host, appVersion: State.appVersion),
+        addresses: peers.mapValues(\.description), evictionGrace: nil, reactor: reactor,
+        resolver: resolver, logger: logger, onFailure: onFailure)
+      try node.start()
+    } catch {
+      reactor.end()
+      throw error
+    }
+  }
+
+  package var access: any ShardAccess<State> { node }
+
+  /// Adds a node to the cluster or removes it; `done` hears whether that is complete.
+  package func change(_ id: NodeID, isAdding: Bool, _ done: @escaping (Bool) -> Void) {
+    let address = Self.address(id)
+    let addition = NodeChange.Kind.add(
+      address: "\(address)", resolved: address, zone: nil, weight: nil)
+    node.client.later { [node] in
+      node.change(isAdding ? addition : .remove, of: id, timeout: .seconds(10)) { done($0 == nil) }
+    }
+  }
+
+  /// Kills the process or, with `isSilent`, its machine.
+  package func crash(isSilent: Bool) {
+    let (reactor, host) = (node.reactor, Int(node.node.rawValue) - 1)
+    world.crash(host, isSilent: isSilent)
+    node.host.abandon()
+    for _ in 0..<100 where reactor.isDue { try? reactor.turn() }
+    reactor.end()
+    world.revive(host)
+  }
+}

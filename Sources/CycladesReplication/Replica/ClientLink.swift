@@ -1,0 +1,224 @@
+import CycladesPaxos
+package import CycladesTransport
+package import Logging
+import Synchronization
+
+/// A client's connection to one node of a cluster at a time, on a thread of its own.
+///
+/// It sends every pending call again to the next node if one fails, so commands must be idempotent.
+package final class ClientLink: CallSink {
+  private let thread: ReactorThread
+  private let dialer: Confined<Dialer>
+  private let hasClosed = Atomic(false)
+  /// The number of groups that the cluster serves.
+  package let groupCount: Int
+
+  /// Returns when a node has accepted the client.
+  package init(
+    cluster: String, addresses: [String], tls: TLS?, timeout: Duration, logger: Logger
+  ) async throws(ReplicationError) {
+    var configuration = ReactorConfiguration()
+    configuration.frameTLS = tls
+    let (greetings, greeting) = AsyncStream<Result<Int, ReplicationError>>.makeStream()
+    do {
+      thread = try ReactorThread.start(name: "client", configuration: configuration, logger: logger)
+      {
+        _ in
+      }
+      dialer = try await thread.executor.withReactor {
+        Confined(Dialer(cluster, addresses, timeout, $0) { greeting.yield($0) })
+      }
+    } catch {
+      throw ReplicationError(.ioFailed, "\(error)")
+    }
+    switch await greetings.first(where: { _ in true }) ?? .failure(.cancelled) {
+    case .success(let count): groupCount = count
+    case .failure(let error):
+      thread.stop()
+      await thread.finished()
+      throw error
+    }
+  }
+
+  deinit { beginClose() }
+
+  package var isClosed: Bool { hasClosed.load(ordering: .relaxed) }
+
+  package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
+    let (isWrite, bytes) = (call.kind == .command, [UInt8](copying: bytes))
+    let slow = SlowCall(isWrite: isWrite)
+    thread.mailbox.post { [dialer] _ in
+      dialer.value.submit(isWrite: isWrite, group: call.group, bytes, slow)
+    } orDropped: {
+      slow.complete(.failure(Dialer.closed))
+    }
+    call.caller.resume(.slow(slow))
+  }
+
+  private func beginClose() {
+    hasClosed.store(true, ordering: .relaxed)
+    thread.mailbox.post { [dialer] reactor in
+      dialer.value.close()
+      reactor.stop()
+    }
+  }
+
+  /// Fails the pending calls, and returns when the thread has ended.
+  package func close() async {
+    beginClose()
+    await thread.finished()
+  }
+}
+
+private final class Dialer: Endpoint {
+  private struct Call {
+    let header: WireHeader
+    let body: [UInt8]
+    let deadline: Instant
+    let caller: SlowCall
+    /// How often it was sent without being refused.
+    var attempts = 0
+  }
+
+  private let cluster: (name: String, hash: UInt64)
+  private let addresses: [String]
+  private let timeout: Duration
+  private let reactor: Reactor
+  private let resolver: NameResolver
+  private var greeting: (deadline: Instant, done: (Result<Int, ReplicationError>) -> Void)?
+  private var connection: ConnectionID?
+  private var isReady = false
+  private var isClosed = false
+  private var current = 0
+  /// Since when the node has owed a frame.
+  private var waitingSince: Instant?
+  private var lastFailure = "no name has resolved"
+  private var calls: [UInt64: Call] = [:]
+  private var nextID: UInt64 = 0
+
+  static let closed = ReplicationError(.notDone, "the client is closed (not done)")
+  /// A node that is silent for this long may be paused or cut off, so the next one is tried.
+  private static let patience = Duration.seconds(3)
+
+  init(
+    _ cluster: String, _ addresses: [String], _ timeout: Duration, _ reactor: Reactor,
+    greeted: @escaping (Result<Int, ReplicationError>) -> Void
+  ) {
+    self.cluster = (cluster, HostConfiguration.hash(ofCluster: cluster))
+    self.addresses = addresses
+    self.timeout = timeout
+    self.reactor = reactor
+    resolver = NameResolver(reactor)
+    greeting = (reactor.now + timeout, greeted)
+    current = Int(reactor.random() % UInt64(addresses.count))
+    for address in addresses { _ = resolver.resolve(address) }
+    tick()
+  }
+
+  private func tick() {
+    if isClosed { return }
+    let now = reactor.now
+    if let waitingSince, now - waitingSince > min(Self.patience, timeout / 3) {
+      disconnect("it does not answer")
+    }
+    if connection == nil { connect() }
+    let reason = "no reply before the timeout" + (isReady ? "" : "; \(lastFailure)")
+    for (id, call) in calls where call.deadline <= now { fail(id, reason) }
+    if let deadline = greeting?.deadline, deadline <= now {
+      let message = "cannot connect to cluster \"\(cluster.name)\" (not done): \(lastFailure)"
+      greeting.take()?.done(.failure(ReplicationError(.notDone, message)))
+    }
+    reactor.schedule(after: .milliseconds(20)) { self.tick() }
+  }
+
+  private func connect() {
+    current = (current + 1) % addresses.count
+    switch resolver.resolve(addresses[current]) {
+    case .success(let address):
+      connection = reactor.connect(to: address, mode: PeerFrames.mode, endpoint: self)
+      waitingSince = reactor.now
+    case .failure(let error): lastFailure = "\(error)"
+    case nil: break
+    }
+  }
+
+  private func disconnect(_ reason: String) {
+    lastFailure = "\(addresses[current]): \(reason)"
+    (isReady, waitingSince) = (false, nil)
+    if let old = connection.take() { reactor.close(old, flush: false) }
+  }
+
+  func close() {
+    isClosed = true
+    disconnect("closed")
+    for id in calls.keys { fail(id, "the client was closed") }
+  }
+
+  // MARK: Calls
+
+  func submit(isWrite: Bool, group: UInt32, _ body: [UInt8], _ caller: SlowCall) {
+    if isClosed { return caller.complete(.failure(Self.closed)) }
+    nextID += 1
+    var header = ClientFrames.header(
+      isWrite ? .request : .query, cluster: cluster.hash, group: group, body)
+    (header.slot, header.time) = (nextID, reactor.wallClockMilliseconds)
+    calls[nextID] = Call(
+      header: header, body: body, deadline: reactor.now + timeout, caller: caller)
+    send(nextID)
+  }
+
+  private func send(_ id: UInt64) {
+    guard isReady, let connection, let call = calls[id] else { return }
+    var header = call.header
+    reactor.send(connection, &header, call.body.rawSpan)
+    calls[id]?.attempts += 1
+    waitingSince = waitingSince ?? reactor.now
+  }
+
+  private func fail(_ id: UInt64, _ reason: String) {
+    guard let call = calls.removeValue(forKey: id) else { return }
+    let mayBeApplied = call.header.kind == .request && call.attempts > 0
+    call.caller.complete(.failure(.abandoned(isWrite: mayBeApplied, because: reason)))
+  }
+
+  // MARK: Endpoint
+
+  func opened(_ connection: ConnectionID) {
+    var hello = ClientFrames.header(.hello, cluster: cluster.hash, [])
+    reactor.send(connection, &hello, RawSpan())
+  }
+
+  func received(_ connection: ConnectionID, frame: Bytes) {
+    guard connection == self.connection else { return }
+    guard let header = try? WireHeader(verifying: frame.span, cluster: cluster.hash) else {
+      return disconnect("it belongs to another cluster")
+    }
+    guard header.sender == 0 else {
+      return disconnect("it is starting, or is not a Replicated or Sharded that accepts clients")
+    }
+    waitingSince = nil
+    if header.kind == .hello {
+      isReady = true
+      greeting.take()?.done(.success(Int(header.count)))
+      for id in calls.keys.sorted() { send(id) }
+      return
+    }
+    let body = frame.span.extracting(droppingFirst: WireHeader.byteCount)
+    let message = String(decoding: header.flags == 0 ? [] : [UInt8](copying: body), as: UTF8.self)
+    switch ClientFrames.Status(rawValue: header.flags) {
+    case .done:
+      calls.removeValue(forKey: header.slot)?.caller.complete(.success(CallReply(copying: body)))
+    case .notDone:
+      calls[header.slot]?.attempts -= 1
+      fail(header.slot, message)
+    case .unknown, nil: return disconnect(message)
+    }
+    if !calls.isEmpty { waitingSince = reactor.now }
+  }
+
+  func closed(_ connection: ConnectionID, _ reason: CloseReason) {
+    guard connection == self.connection else { return }
+    self.connection = nil
+    disconnect("\(reason)")
+  }
+}

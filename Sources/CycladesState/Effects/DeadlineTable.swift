@@ -1,0 +1,58 @@
+import HashTreeCollections
+import HeapModule
+
+/// Named values that fall due in the order of their deadlines, and then of their insertion.
+struct DeadlineTable<Value: Sendable> {
+  struct Entry: Sendable {
+    var value: Value
+    var deadline: UInt64
+    /// Unique, and rising with each insertion.
+    var order: UInt64
+  }
+
+  private struct Item: Comparable {
+    let deadline: UInt64
+    let order: UInt64
+    let name: ExactString
+
+    static func < (a: Item, b: Item) -> Bool { (a.deadline, a.order) < (b.deadline, b.order) }
+    static func == (a: Item, b: Item) -> Bool { a.order == b.order }
+  }
+
+  /// All that a snapshot needs, so the heap is never copied.
+  private(set) var entries: TreeDictionary<ExactString, Entry>
+  /// May have items of replaced entries, but not as its minimum.
+  private var heap = Heap<Item>()
+
+  init(_ entries: TreeDictionary<ExactString, Entry> = [:]) {
+    self.entries = entries
+    rebuildHeap()
+  }
+
+  var nextDeadline: UInt64? { heap.min?.deadline }
+
+  /// Inserts, replaces or, with `nil`, removes an entry.
+  mutating func set(_ entry: Entry?, for name: ExactString) {
+    let old: Entry?
+    if let entry {
+      old = entries.updateValue(entry, forKey: name)
+      heap.insert(Item(deadline: entry.deadline, order: entry.order, name: name))
+    } else {
+      old = entries.removeValue(forKey: name)
+    }
+    if old == nil { return }
+    if heap.count > 2 * entries.count + 64 { return rebuildHeap() }
+    while let first = heap.min, entries[first.name]?.order != first.order { _ = heap.popMin() }
+  }
+
+  /// Removes the first entry that is due.
+  mutating func pop(dueAt time: UInt64) -> Entry? {
+    guard let first = heap.min, first.deadline <= time else { return nil }
+    defer { set(nil, for: first.name) }
+    return entries[first.name]
+  }
+
+  private mutating func rebuildHeap() {
+    heap = Heap(entries.map { Item(deadline: $1.deadline, order: $1.order, name: $0) })
+  }
+}

@@ -1,0 +1,215 @@
+import CycladesPaxos
+import CycladesStateMachine
+import HashTreeCollections
+
+/// A command that a timer delivers.
+package struct ScheduledCommand: Sendable {
+  /// As a proposer would log it.
+  package let command: [UInt8]
+  /// The group and slot of the command that set the timer, and an index that tells timers apart.
+  package let position: CommandPosition
+}
+
+/// The reply to the last command with an idempotency key.
+package struct KeptReply: Sendable {
+  package let sequence: UInt64
+  package let reply: [UInt8]
+}
+
+/// What a machine replicates beside the app's state: events, timers and idempotency keys.
+package final class Effects {
+  package private(set) var events = EventLog()
+  private var handlers = EventHandlers()
+  private var timers = DeadlineTable<ScheduledCommand>()
+  private var keys = DeadlineTable<KeptReply>()
+  /// Counts the timers and keys that were set.
+  private var order: UInt64 = 0
+  /// Of what `apply` has emitted and scheduled under this app version; 0 for nothing.
+  var digest: UInt64 = 0
+
+  // Every command reads these. See `TypedMachine` for why they are unchecked.
+
+  /// Why commands are refused and timers held, if the backlog of a handler is full.
+  @safe @exclusivity(unchecked) private(set) var blockage: String?
+  /// Set when an effect could not be recorded, which halts the machine.
+  @safe @exclusivity(unchecked) var failure: String?
+
+  /// Called inside `apply`, after each event.
+  package var onEvent: (() -> Void)?
+  private let retentionBytes: Int
+  private let encodeCommand: (Any) throws -> [UInt8]
+
+  /// The most timers that fire, and keys that expire, with one log entry.
+  static let duePerEntryMax = 1024
+
+  init(retentionBytes: Int, encodeCommand: @escaping (Any) throws -> [UInt8]) {
+    self.retentionBytes = retentionBytes
+    self.encodeCommand = encodeCommand
+  }
+
+  private func note(_ bytes: [UInt8], _ number: UInt64) {
+    digest = WireHeader.checksum(ofBody: bytes.rawSpan, cluster: digest &+ number).low
+  }
+
+  // MARK: Events
+
+  package func emit(_ bytes: [UInt8], type: String) {
+    handlers.expect(type, in: events)
+    events.append(bytes, type: type)
+    note(bytes, events.last)
+    handlersChanged()
+    onEvent?()
+  }
+
+  /// The index through which a handler has acknowledged; `nil` if there is none of that name.
+  package func acknowledged(by name: String) -> UInt64? { handlers[name]?.acknowledged }
+
+  /// Returns the reason for a refusal.
+  func perform(_ command: HandlerCommand) -> String? {
+    switch command {
+    case .register(let name, let type, let backlogMax):
+      if let other = handlers[name]?.type, other != type {
+        return "the handler \"\(name)\" is registered for \(other), not for \(type). Choose "
+          + "another name, or call removeHandler"
+      }
+      handlers.register(name, type: type, backlogMax: backlogMax, in: events)
+    case .acknowledge(let name, let index):
+      handlers.acknowledge(name, through: min(index, events.last))
+    case .remove(let name): handlers.remove(name)
+    }
+    handlersChanged()
+    return nil
+  }
+
+  private func handlersChanged() {
+    let released = handlers.released(in: events)
+    events.trim(keeping: retentionBytes, through: released)
+    blockage = handlers.blocking(events).map {
+      "the event handler \"\($0.name)\" is \($0.backlogMax) events behind. Let it catch up, or "
+        + "call removeHandler"
+    }
+  }
+
+  // MARK: Timers
+
+  func schedule(_ command: Any, name: String, at deadline: UInt64, _ context: ApplyContext) {
+    do {
+      order += 1
+      let position = CommandPosition(
+        group: context.group, slot: context.slot, index: UInt32(truncatingIfNeeded: order) | 1 << 31
+      )
+      let timer = ScheduledCommand(command: try encodeCommand(command), position: position)
+      timers.set(.init(value: timer, deadline: deadline, order: order), for: ExactString(name))
+      note(timer.command, deadline)
+    } catch {
+      failure = "the timer \"\(name)\" cannot be set: \(error)"
+    }
+  }
+
+  func cancelTimer(_ name: String) { timers.set(nil, for: ExactString(name)) }
+
+  package var nextDeadline: UInt64? { blockage == nil ? timers.nextDeadline : nil }
+
+  package func popTimer(dueAt time: UInt64) -> ScheduledCommand? {
+    blockage == nil ? timers.pop(dueAt: time)?.value : nil
+  }
+
+  // MARK: Idempotency keys
+
+  package func reply(for key: String, at time: UInt64) -> KeptReply? {
+    keys.entries[ExactString(key)].flatMap { $0.deadline > time ? $0.value : nil }
+  }
+
+  func keep(_ reply: KeptReply, for key: String, until deadline: UInt64) {
+    order += 1
+    keys.set(.init(value: reply, deadline: deadline, order: order), for: ExactString(key))
+  }
+
+  /// Frees memory only: lookups ignore expired keys, so no log entry is made for this.
+  func expireKeys(at time: UInt64) {
+    for _ in 0..<Self.duePerEntryMax where keys.pop(dueAt: time) == nil { return }
+  }
+
+  // MARK: Snapshots
+
+  /// A copy that any thread may encode.
+  struct Stored: Sendable {
+    fileprivate var events: EventLog
+    fileprivate var handlers: EventHandlers
+    fileprivate var timers: TreeDictionary<ExactString, DeadlineTable<ScheduledCommand>.Entry>
+    fileprivate var keys: TreeDictionary<ExactString, DeadlineTable<KeptReply>.Entry>
+    fileprivate var order, digest: UInt64
+
+    var encoded: [UInt8] {
+      Reply.bytes { output in
+        output.append(littleEndian: order)
+        output.append(littleEndian: digest)
+        events.append(to: &output)
+        handlers.append(to: &output)
+        DeadlineTable.append(timers, to: &output) { timer, output in
+          output.append(field: timer.command)
+          output.append(littleEndian: timer.position.group)
+          output.append(littleEndian: timer.position.slot)
+          output.append(littleEndian: timer.position.index)
+        }
+        DeadlineTable.append(keys, to: &output) { kept, output in
+          output.append(littleEndian: kept.sequence)
+          output.append(field: kept.reply)
+        }
+      }
+    }
+  }
+
+  /// `nil` if there has never been an effect.
+  var stored: Stored? {
+    if order == 0, events.last == 0, handlers.all.isEmpty { return nil }
+    return Stored(
+      events: events, handlers: handlers, timers: timers.entries, keys: keys.entries, order: order,
+      digest: digest)
+  }
+
+  /// Restores a new instance.
+  func restore(_ bytes: RawSpan) throws(StateCodingError) {
+    var input = ByteReader(bytes)
+    (order, digest) = (try input.number(), try input.number())
+    events = try EventLog(from: &input)
+    handlers = try EventHandlers(from: &input)
+    timers = try DeadlineTable(from: &input) { input throws(StateCodingError) in
+      ScheduledCommand(
+        command: try input.field(),
+        position: CommandPosition(
+          group: try input.number(), slot: try input.number(), index: try input.number()))
+    }
+    keys = try DeadlineTable(from: &input) { input throws(StateCodingError) in
+      KeptReply(sequence: try input.number(), reply: try input.field())
+    }
+    guard input.isAtEnd else { throw StateCodingError("its events and timers are malformed") }
+    handlersChanged()
+  }
+}
+
+extension DeadlineTable {
+  fileprivate static func append(
+    _ entries: TreeDictionary<ExactString, Entry>, to output: inout Reply,
+    _ append: (Value, inout Reply) -> Void
+  ) {
+    output.append(list: entries.sorted { $0.value.order < $1.value.order }) { item, output in
+      output.append(field: item.key.text)
+      output.append(littleEndian: item.value.deadline)
+      output.append(littleEndian: item.value.order)
+      append(item.value.value, &output)
+    }
+  }
+
+  fileprivate init(
+    from input: inout ByteReader, _ read: (inout ByteReader) throws(StateCodingError) -> Value
+  ) throws(StateCodingError) {
+    var entries = TreeDictionary<ExactString, Entry>()
+    for _ in try input.listIndices() {
+      let name = ExactString(try input.text())
+      let (deadline, order): (UInt64, UInt64) = (try input.number(), try input.number())
+      entries[name] = Entry(value: try read(&input), deadline: deadline, order: order)
+    }
+    self.init(entries)
+  }
+}
