@@ -84,6 +84,8 @@ let package = Package(
     .library(name: "CycladesState", targets: ["CycladesState"]),
     .library(name: "CycladesReplication", targets: ["CycladesReplication"]),
     .library(name: "CycladesReplicated", targets: ["CycladesReplicated"]),
+    .library(name: "CycladesActors", targets: ["CycladesActors"]),
+    .library(name: "CycladesActorTesting", targets: ["CycladesActorTesting"]),
     .library(name: "CycladesStore", targets: ["CycladesStore"]),
     .library(name: "CycladesServer", targets: ["CycladesServer"]),
     .library(name: "CycladesClient", targets: ["CycladesClient"]),
@@ -122,7 +124,7 @@ let package = Package(
     .trait(
       name: "Metrics", description: "Exports reactors' and replicas' metrics to swift-metrics."),
     .trait(
-      name: "Tracing", description: "The store's client makes swift-distributed-tracing spans."),
+      name: "Tracing", description: "The store's client and actors make tracing spans."),
     .trait(
       name: "Macros", description: "@FastCodable generates fast codecs; builds swift-syntax."),
   ],
@@ -178,6 +180,7 @@ let package = Package(
     core("Shuffle", ["CXXHash"]),
     core("Rows"),
     core("Replay"),
+    core("Methods"),
     core(
       "Script",
       [
@@ -222,6 +225,18 @@ let package = Package(
       [
         "CycladesStateMachine", "CycladesState", "CycladesTransport", "CycladesPaxos",
         "CycladesReplication", "CycladesSharding", "CycladesRing", logging, lifecycle,
+      ]),
+    library(
+      "CycladesActors",
+      [
+        "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
+        "CCycladesMethods", logging, deque, trees, lifecycle, tracing,
+      ]),
+    library(
+      "CycladesActorTesting",
+      [
+        "CycladesActors", "CycladesPaxos", "CycladesReplicated", "CycladesTesting",
+        "CycladesTransport", logging,
       ]),
     library(
       "CycladesStore",
@@ -307,6 +322,12 @@ let package = Package(
         "CycladesState", "CycladesRing", "CycladesTransport", "CycladesPaxos",
         "CycladesReplication", "CycladesSupport", logging, lifecycle, metrics, metricsTestKit,
       ]),
+    tests(
+      "CycladesActors",
+      [
+        "CycladesActorTesting", "CycladesState", "CycladesSupport", "CycladesTesting", logging,
+        metrics, metricsTestKit, tracing, inMemoryTracing,
+      ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),
     tests(
       "CycladesStore",
@@ -354,14 +375,17 @@ if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " 
 // Otherwise they are a separate package, and Examples/Package.swift has their exact dependencies.
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
-    "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService", "ReplicatedCounter",
-    "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Visits", "WordCount",
+    "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
+    "ReplicatedCounter",
+    "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Transfers", "Visits",
+    "WordCount",
   ]
   package.targets += names.map {
     .executableTarget(
       name: $0,
       dependencies: [
-        "Cyclades", logging, .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+        "Cyclades", "CycladesActors", logging,
+        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ],
       path: "Examples/" + $0,
       swiftSettings: [.swiftLanguageMode(.v6), .strictMemorySafety()])

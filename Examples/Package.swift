@@ -42,6 +42,8 @@ let package = Package(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
     example("Visits", "CycladesReplicated"),
+    example("Carts", "CycladesActors"),
+    example("Transfers", "CycladesActors"),
     example("ScheduledJob", "CycladesReplicated"),
     example("FencingWorker", "CycladesClient", "CycladesReplicated"),
     example("ShardedStock", "CycladesReplicated"),

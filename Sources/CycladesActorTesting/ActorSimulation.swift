@@ -1,0 +1,102 @@
+public import CycladesActors
+import CycladesPaxos
+import CycladesReplicated
+import CycladesTesting
+import CycladesTransport
+
+/// Runs an app's actors on a simulated cluster, whose nodes crash, pause, lose their network, join
+/// and leave. Time is virtual, and a seed determines every fault.
+///
+/// ```swift
+/// try ActorSimulation.run([Account.self], seed: seed) { simulation in
+///   try? await simulation.cluster.actor(Account.self, "alice").deposit(5)
+///   await simulation.endFaults()
+///   #expect(try await simulation.cluster.actor(Account.self, "alice").balance() <= 5)
+/// }
+/// ```
+///
+/// The workload, its child tasks and all methods run on the calling thread. They must not wait for
+/// anything outside the simulation, such as `Task.sleep`, an unstructured task or a socket.
+/// Unchecked for that reason.
+public final class ActorSimulation: @unchecked Sendable {
+  /// A workload threw or never ended, or a node stopped by itself.
+  public struct Failure: Error, CustomStringConvertible {
+    /// The seed that repeats the run.
+    public let seed: UInt64
+    /// What went wrong.
+    public let cause: String
+
+    /// The seed and the cause.
+    public var description: String { "seed \(seed): \(cause)" }
+  }
+
+  private let nodes: SimulatedNodes
+  private var random: SplitMix
+  private var outcome: Result<Void, any Error>?
+
+  private static let durationMax = Duration.seconds(3600)
+
+  private init(_ nodes: SimulatedNodes, seed: UInt64) {
+    self.nodes = nodes
+    random = SplitMix(seed: ~seed)
+  }
+
+  /// Starts three nodes, and runs a workload under faults until it returns.
+  ///
+  /// - Parameters:
+  ///   - actors: The types of actors.
+  ///   - seed: Selects the faults and the numbers of ``random(in:)``.
+  ///   - options: Those of the nodes; by default with four shards.
+  ///   - workload: Calls actors and checks the results, within an hour of virtual time.
+  public static func run(
+    _ actors: [any DurableActor.Type], seed: UInt64, options: ActorOptions? = nil,
+    workload: @escaping @Sendable (ActorSimulation) async throws -> Void
+  ) throws(Failure) {
+    var defaults = ActorOptions()
+    defaults.shards = 4
+    do {
+      try ScratchFolder.with { folder in
+        let nodes = try SimulatedNodes(
+          ActorTypes(actors), options ?? defaults, seed, folder: folder)
+        defer { nodes.end() }
+        try ActorSimulation(nodes, seed: seed).run(workload)
+      }
+    } catch {
+      throw Failure(seed: seed, cause: "\(error)")
+    }
+  }
+
+  private func run(_ workload: @escaping @Sendable (ActorSimulation) async throws -> Void) throws {
+    let task = Task.detached(executorPreference: nodes.executor) { [self] in
+      do { outcome = .success(try await workload(self)) } catch { outcome = .failure(error) }
+    }
+    defer { task.cancel() }
+    while outcome == nil {
+      guard now < Self.durationMax else {
+        throw ReplicationError(.unknown, "the workload has not ended in an hour of virtual time")
+      }
+      try nodes.step()
+    }
+    try outcome?.get()
+  }
+
+  /// A node that runs now, chosen at random. Its calls throw if it crashes.
+  public var cluster: ActorCluster { nodes.clusters.randomElement(using: &random)! }
+
+  /// The virtual time since the start.
+  public var now: Duration { nodes.elapsed }
+
+  /// A number that the seed determines.
+  public func random(in range: Range<Int>) -> Int { .random(in: range, using: &random) }
+
+  /// Waits in virtual time.
+  public func sleep(for duration: Duration) async {
+    await withCheckedContinuation { caller in nodes.schedule(after: duration) { caller.resume() } }
+  }
+
+  /// Ends the faults, and returns when all nodes run and are connected again.
+  public func endFaults() async {
+    nodes.injectsFaults = false
+    while nodes.hasFault { await sleep(for: .milliseconds(100)) }
+  }
+}

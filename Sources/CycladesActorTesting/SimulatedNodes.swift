@@ -1,0 +1,148 @@
+import CycladesActors
+import CycladesPaxos
+import CycladesReplicated
+import CycladesTransport
+import Logging
+
+/// The nodes of a simulation, their faults, and the virtual clock.
+final class SimulatedNodes {
+  private typealias Node = (shards: SimulatedShardNode<ActorShard>, cluster: ActorCluster)
+
+  let executor = SteppedExecutor()
+  var injectsFaults = true
+  /// There is one at a time, so that every shard can keep a quorum.
+  private(set) var hasFault = false
+  private let world: World
+  private let start: Instant
+  private let types: ActorTypes
+  private let options: ActorOptions
+  private let folder: String
+  private var random: SplitMix
+  private var nodes: [NodeID: Node] = [:] { didSet { ids = nodes.keys.sorted() } }
+  private var ids: [NodeID] = []
+  private var paused: NodeID?
+  /// Whether each of the nodes that join and leave should be a member.
+  private var guests: [NodeID: Bool] = [:]
+  /// Sorted by time, the latest first.
+  private var timers: [(at: Instant, body: () throws -> Void)] = []
+  private var failure: ReplicationError?
+
+  private static let founders: [NodeID] = [1, 2, 3]
+  private static let hostCount = 5
+
+  init(_ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String) throws {
+    (self.types, self.options, self.folder) = (types, options, folder)
+    world = World(.init(seed: seed, hosts: Self.hostCount))
+    (start, random) = (world.now, SplitMix(seed: seed))
+    for id in Self.founders { try boot(id) }
+    schedule(after: .seconds(1), injectFault)
+  }
+
+  func end() {
+    for id in ids { crash(id, isSilent: false) }
+    timers = []
+    // Lets the tasks that waited for the nodes end.
+    for _ in 0..<1000 where !executor.step() { break }
+  }
+
+  var clusters: [ActorCluster] { ids.map { nodes[$0]!.cluster } }
+  var elapsed: Duration { world.now - start }
+
+  // MARK: Time
+
+  func schedule(after delay: Duration, _ body: @escaping () throws -> Void) {
+    let time = world.now + max(delay, .zero)
+    timers.insert((time, body), at: timers.firstIndex { $0.at <= time } ?? timers.count)
+  }
+
+  /// Does all that is due, and then advances the clock.
+  func step() throws {
+    while let timer = timers.last, timer.at <= world.now { try timers.removeLast().body() }
+    let reactors = ids.filter { $0 != paused }.map { nodes[$0]!.shards.access.reactor }
+    var hasWorked = executor.step()
+    for reactor in reactors where reactor.isDue {
+      try reactor.turn()
+      hasWorked = true
+    }
+    if let failure { throw failure }
+    if hasWorked { return }
+    let times = reactors.compactMap(\.nextTimer) + [timers.last?.at ?? world.now + .seconds(1)]
+    _ = world.advance(until: times.min()!)
+  }
+
+  // MARK: Nodes
+
+  private func boot(_ id: NodeID) throws {
+    var logger = Logger(label: "node \(id)")
+    logger.logLevel = .critical
+    let shards = try SimulatedShardNode(
+      id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
+      directory: "\(folder)/\(id)", logger: logger
+    ) { [weak self] in self?.failure = $0 }
+    nodes[id] = (
+      shards,
+      ActorCluster(simulating: shards.access, types, options, executor: executor, logger: logger)
+    )
+  }
+
+  private func crash(_ id: NodeID, isSilent: Bool) {
+    guard let node = nodes.removeValue(forKey: id) else { return }
+    node.shards.crash(isSilent: isSilent)
+    node.cluster.abandon()
+  }
+
+  private func isolate(_ id: NodeID, _ isIsolated: Bool) {
+    for other in 0..<Self.hostCount where other != id.host {
+      world.block(from: id.host, to: other, isIsolated)
+      world.block(from: other, to: id.host, isIsolated)
+    }
+  }
+
+  // MARK: Faults
+
+  private func duration(_ milliseconds: Range<Int>) -> Duration {
+    .milliseconds(Int.random(in: milliseconds, using: &random))
+  }
+
+  private func injectFault() throws {
+    guard injectsFaults else { return }
+    let id = ids.randomElement(using: &random)!
+    var heal: () throws -> Void = {}
+    switch Int.random(in: 0..<9, using: &random) {
+    case 0..<3:
+      crash(id, isSilent: .random(using: &random))
+      heal = { [unowned self] in try boot(id) }
+    case 3..<5:
+      paused = id
+      heal = { [unowned self] in paused = nil }
+    case 5..<7:
+      // With a slow clock, a leader that is cut off outlasts the election of its successor.
+      isolate(id, true)
+      world.setClock(of: id.host, offset: .zero, drift: Bool.random(using: &random) ? -700_000 : 0)
+      heal = { [unowned self] in
+        isolate(id, false)
+        world.setClock(of: id.host, offset: .zero, drift: 0)
+      }
+    case 7: for other in 0..<Self.hostCount where other != id.host { world.reset(id.host, other) }
+    default: try changeMembers(at: id)
+    }
+    hasFault = true
+    schedule(after: duration(100..<2500)) { [unowned self] in
+      try heal()
+      hasFault = false
+      schedule(after: duration(50..<1000), injectFault)
+    }
+  }
+
+  /// A node that has left keeps running, and serves calls without a replica.
+  private func changeMembers(at id: NodeID) throws {
+    let guest: NodeID = Bool.random(using: &random) ? 4 : 5
+    if nodes[guest] == nil { try boot(guest) }
+    guests[guest, default: false].toggle()
+    nodes[id]?.shards.change(guest, isAdding: guests[guest]!) { _ in }
+  }
+}
+
+extension NodeID {
+  fileprivate var host: Int { Int(rawValue) - 1 }
+}

@@ -1,0 +1,116 @@
+import CycladesReplicated
+import CycladesState
+public import Distributed
+
+// The requirements of an actor system, which only the compiler's code calls.
+
+extension ActorCluster: DistributedActorSystem {
+  /// Actors are identified by type and key.
+  public typealias ActorID = ActorAddress
+  /// Encodes arguments.
+  public typealias InvocationEncoder = ActorInvocationEncoder
+  /// Decodes arguments.
+  public typealias InvocationDecoder = ActorInvocationDecoder
+  /// Encodes results.
+  public typealias ResultHandler = ActorResultHandler
+  /// Arguments and results are `Codable`.
+  public typealias SerializationRequirement = Codable & Sendable
+
+  /// Every reference is a proxy, so that every call takes its turn and commits.
+  public func resolve<Actor: DistributedActor>(id: ActorAddress, as type: Actor.Type) -> Actor?
+  where Actor.ID == ActorAddress { nil }
+
+  /// The address of the actor that is being activated.
+  public func assignID<Actor: DistributedActor>(_ type: Actor.Type) -> ActorAddress
+  where Actor.ID == ActorAddress {
+    guard let turn = Turn.current, types[type]?.name == turn.actor.type else {
+      preconditionFailure(
+        "an instance of \(type) would not be durable: use ActorCluster.actor(_:_:)")
+    }
+    return turn.actor
+  }
+
+  /// Does nothing.
+  public func actorReady<Actor: DistributedActor>(_ actor: Actor) where Actor.ID == ActorAddress {}
+
+  /// Does nothing.
+  public func resignID(_ id: ActorAddress) {}
+
+  /// Makes an encoder for one call.
+  public func makeInvocationEncoder() -> ActorInvocationEncoder { ActorInvocationEncoder() }
+
+  /// Calls a method with a result.
+  public func remoteCall<Actor: DistributedActor, Failure: Error, Result: Codable & Sendable>(
+    on actor: Actor, target: RemoteCallTarget, invocation: inout ActorInvocationEncoder,
+    throwing: Failure.Type, returning: Result.Type
+  ) async throws -> Result where Actor.ID == ActorAddress {
+    let result = try await call(actor.id, self.invocation(of: target, on: actor, invocation))
+    do { return try StateCodec<Result>.codable().decodeKnownFields(result) } catch {
+      throw ActorError(
+        .coding, actor.id, .done, "the result does not decode as \(Result.self): \(error)")
+    }
+  }
+
+  /// Calls a method without a result.
+  public func remoteCallVoid<Actor: DistributedActor, Failure: Error>(
+    on actor: Actor, target: RemoteCallTarget, invocation: inout ActorInvocationEncoder,
+    throwing: Failure.Type
+  ) async throws where Actor.ID == ActorAddress {
+    _ = try await call(actor.id, self.invocation(of: target, on: actor, invocation))
+  }
+
+  private func invocation<Actor: DistributedActor>(
+    of target: RemoteCallTarget, on actor: Actor, _ encoder: ActorInvocationEncoder
+  ) throws(ActorError) -> Invocation where Actor.ID == ActorAddress {
+    guard let type = types[Actor.self] else {
+      throw ActorError(.unknownActor, actor.id, .notDone, "list its type in `actors` on all nodes")
+    }
+    if let (code, message) = encoder.failure { throw ActorError(code, actor.id, .notDone, message) }
+    guard let method = type.methodNames[target.identifier] else {
+      throw ActorError(.unknownMethod, actor.id, .notDone, "\(target) is not declared by its type")
+    }
+    return Invocation(method: method, arguments: encoder.arguments)
+  }
+
+  /// Returns the encoded result.
+  nonisolated(nonsending) func call(_ actor: ActorAddress, _ invocation: Invocation) async throws
+    -> [UInt8]
+  {
+    guard actor.key.utf8.count <= ActorOptions.keyBytesMax else {
+      throw ActorError(.tooLarge, actor, .notDone, "a key may have at most 1,024 bytes")
+    }
+    guard invocation.byteCount <= options.messageBytesMax else {
+      let reason = "the arguments have \(invocation.byteCount) bytes, above `messageBytesMax`"
+      throw ActorError(.tooLarge, actor, .notDone, reason)
+    }
+    if RecordedCall.isExpected {
+      throw RecordedCall(envelope: Envelope(actor: actor, invocation: invocation))
+    }
+    var request = Request(actor: actor, invocation: invocation)
+    let turn = Turn.current.flatMap { $0.beginAwaiting(actor) ? $0 : nil }
+    defer { turn?.endAwaiting(actor) }
+    if let turn { request.callers = turn.callers + [turn.actor] }
+    if let first = request.callers.firstIndex(of: actor) {
+      return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)
+    }
+    return try await ActorTracing.call(request) { try await submit($0) }
+  }
+
+  private nonisolated(nonsending) func submit(_ request: Request) async throws -> [UInt8] {
+    let shard = request.actor.key.shard(among: options.shards)
+    let reply: CallReply
+    do throws(ReplicationError) {
+      reply = try await ReplicaCaller.wait { caller in
+        runtimes[shard % runtimes.count].post {
+          $0.calls.submit(request, to: UInt32(shard), caller)
+        } orDropped: {
+          caller.resume(.reply(OutgoingCalls.stopped.encoded))
+        }
+      }
+    } catch {
+      let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown
+      throw ActorError(.interrupted, request.actor, outcome, "the task was cancelled")
+    }
+    return try reply.withBytes { CallResult(decoding: $0) }.get(request.actor)
+  }
+}

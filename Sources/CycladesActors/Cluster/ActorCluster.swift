@@ -1,0 +1,204 @@
+public import CycladesReplicated
+import CycladesState
+import CycladesTransport
+package import Logging
+
+#if ServiceLifecycle
+  public import ServiceLifecycle
+#endif
+
+/// One node of a cluster of ``DurableActor``s.
+///
+/// ```swift
+/// let cluster = try await ActorCluster.start(configuration, actors: [Cart.self])
+/// let count = try await cluster.actor(Cart.self, "alice").add("tea")
+/// await cluster.stop()
+/// ```
+///
+/// An actor runs at the leader of its key's shard, and any node calls any actor.
+public final class ActorCluster: Sendable {
+  /// What holds the shards: nodes, or memory.
+  package struct Backend: Sendable {
+    var sharded: Sharded<ActorShard>?
+    var stop: @Sendable () async -> Void = {}
+    /// Returns when the reactors have ended; `nil` if their owner calls `abandon`.
+    var finished: (@Sendable () async -> Void)?
+  }
+
+  /// The ID of this node.
+  public let node: NodeID
+  let options: ActorOptions
+  let types: ActorTypes
+  /// Each has every *n*th shard.
+  let runtimes: [ActorRuntime.Handle]
+  let backend: Backend
+  /// Ends when every caller has been told of the stop.
+  private let lifetime: Task<Void, Never>?
+
+  init(
+    node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [ActorRuntime.Handle],
+    _ backend: Backend, executor: (any TaskExecutor)? = nil
+  ) {
+    (self.node, self.types, self.options) = (node, types, options)
+    (self.runtimes, self.backend) = (runtimes, backend)
+    lifetime = backend.finished.map { finished in
+      Task.detached {
+        await finished()
+        for runtime in runtimes { runtime.abandon() }
+      }
+    }
+    for (index, runtime) in runtimes.enumerated() {
+      runtime.post {
+        $0.start(index, of: runtimes) { run, done in
+          Task.detached(executorPreference: executor) { done(await self.perform(run)) }
+        }
+      }
+    }
+  }
+
+  /// For a simulation, which runs methods on its `executor` and calls `abandon` after a crash.
+  package convenience init(
+    simulating access: any ShardAccess<ActorShard>, _ types: ActorTypes, _ options: ActorOptions,
+    executor: any TaskExecutor, logger: Logger
+  ) {
+    let runtime = ActorRuntime(access, options, commandBytesMax: 16 << 20, logger: logger)
+    self.init(node: access.node, types, options, [.init(runtime)], Backend(), executor: executor)
+  }
+
+  package func abandon() { for runtime in runtimes { runtime.abandon() } }
+
+  /// Recovers this node's actors from its data folder and takes part in the cluster.
+  ///
+  /// Returns when the node listens; calls wait for leaders. A node that `isJoining` adds itself to
+  /// the cluster, and returns when it holds its shards.
+  ///
+  /// - Parameters:
+  ///   - configuration: This node and its peers.
+  ///   - actors: The types of actors; the same on all nodes.
+  ///   - options: The layout, timeouts and limits.
+  /// - Throws: As `Sharded.start` and `Sharded.add` do. Nothing is left running then.
+  public static func start(
+    _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
+    options: ActorOptions = ActorOptions()
+  ) async throws(ReplicationError) -> ActorCluster {
+    try options.validate()
+    let types = try ActorTypes(actors)
+    let sharded = try await Sharded.start(
+      ActorShard(), shards: options.shards, replicationFactor: options.replicationFactor,
+      configuration)
+    let runtimes: [ActorRuntime.Handle]
+    do {
+      runtimes = try await sharded.attach {
+        .init(
+          ActorRuntime(
+            $0, options, commandBytesMax: configuration.commandBytesMax,
+            logger: configuration.logger))
+      }
+    } catch {
+      await sharded.stop()
+      throw error
+    }
+    let backend = Backend(sharded: sharded, stop: sharded.stop, finished: sharded.finished)
+    let cluster = ActorCluster(node: configuration.node, types, options, runtimes, backend)
+    guard configuration.isJoining else { return cluster }
+    do {
+      try await sharded.add(configuration.node, at: configuration.peers[configuration.node]!)
+    } catch {
+      await cluster.stop()
+      throw error
+    }
+    return cluster
+  }
+
+  private func perform(_ run: MethodRun) async -> MethodRun.Outcome {
+    let actor = run.turn.actor
+    if run.invocation.isDeletion {
+      _ = run.turn.record {
+        ($0.deletes, $0.discardsMessages) = (true, run.invocation.discardsMessages)
+      }
+      return .init(result: .value([]))
+    }
+    guard let type = types[actor.type] else {
+      let reason = "node \(node) was started without this type; list it in `actors` on all nodes"
+      return .init(result: .failure(.unknownActor, reason))
+    }
+    return await Turn.$current.withValue(run.turn) {
+      await ActorTracing.serve(run) { await type.run(run, in: self) }
+    }
+  }
+
+  // MARK: Actors
+
+  /// A reference to an actor, which exists from its first change on. Making one costs no message.
+  ///
+  /// A key has at most 1,024 bytes. Calls throw an ``ActorError``, or the `Codable` error that the
+  /// method threw.
+  public func actor<Actor: DurableActor>(_ type: Actor.Type, _ key: String) -> Actor {
+    // `resolve` never throws.
+    try! Actor.resolve(
+      id: ActorAddress(type: types[type]?.name ?? Actor.typeName, key: key), using: self)
+  }
+
+  /// Deletes an actor's state and timers, in turn with its calls. It runs none of the actor's code,
+  /// so it also works for a state that no longer decodes.
+  ///
+  /// - Parameters:
+  ///   - type: The type of the actor.
+  ///   - key: Its key.
+  ///   - discardingMessages: Whether its waiting messages are lost too. Otherwise they run on a new
+  ///     state.
+  public func delete<Actor: DurableActor>(
+    _ type: Actor.Type, _ key: String, discardingMessages: Bool = false
+  ) async throws {
+    _ = try await call(
+      ActorAddress(type: Actor.typeName, key: key),
+      discardingMessages ? .deletionWithMessages : .deletion)
+  }
+
+  // MARK: Nodes
+
+  /// The nodes of the cluster, in ascending order.
+  public func nodes() async throws(ReplicationError) -> [NodeID] {
+    try await backend.sharded?.nodes() ?? [node]
+  }
+
+  /// Moves a node's shards to the others and removes it for good. It may be dead, or be this one.
+  /// Throws as `Sharded.remove` does.
+  public func remove(_ node: NodeID) async throws(ReplicationError) {
+    guard let sharded = backend.sharded else {
+      throw ReplicationError(.notDone, "only a cluster with data folders has nodes (not done)")
+    }
+    try await sharded.remove(node)
+  }
+
+  /// Removes this node from the cluster for good, and stops it.
+  public func leave() async throws(ReplicationError) {
+    try await remove(node)
+    await stop()
+  }
+
+  /// Waits until this node has stopped: by ``stop()``, because this task is cancelled, or by itself.
+  /// With the package trait `ServiceLifecycle`, a graceful shutdown stops it too.
+  ///
+  /// - Throws: The error that made it stop by itself.
+  public func run() async throws(ReplicationError) {
+    try await backend.sharded?.run()
+    await untilOver {
+      await lifetime?.value
+    } onStop: { [backend] in
+      Task { await backend.stop() }
+    }
+  }
+
+  /// Hands this node's actors over and stops it. It stays in the cluster. Its running methods are
+  /// cancelled and run again elsewhere, and the calls that it has made throw.
+  public func stop() async {
+    await backend.stop()
+    await lifetime?.value
+  }
+}
+
+#if ServiceLifecycle
+  /// A node as a service. List it in the service group before its users.
+  extension ActorCluster: Service {}
+#endif

@@ -1,0 +1,102 @@
+import CycladesReplicated
+import CycladesReplication
+import CycladesState
+import CycladesTransport
+import Logging
+
+/// Actors for a unit test, which needs no port or folder and controls the time of timers.
+///
+/// ```swift
+/// let memory = try await InMemoryActors([Cart.self])
+/// try await memory.cluster.actor(Cart.self, "alice").add("tea")
+/// await memory.advanceTime(by: .seconds(900))
+/// await memory.cluster.stop()
+/// ```
+///
+/// States, arguments and results pass through their codecs, as in a real cluster.
+public final class InMemoryActors: Sendable {
+  /// The cluster, to pass to the code under test.
+  public let cluster: ActorCluster
+
+  /// Starts a cluster of one node in memory.
+  public init(
+    _ actors: [any DurableActor.Type], options: ActorOptions = ActorOptions()
+  ) async throws {
+    try options.validate()
+    var single = options
+    single.shards = 1
+    let (types, options, logger) = (try ActorTypes(actors), single, Logger(label: "cyclades"))
+    let thread = try ReactorThread.start(name: "actors", logger: logger) { _ in }
+    let runtime = try await thread.executor.withReactor {
+      ActorRuntime.Handle(
+        ActorRuntime(MemoryShard($0), options, commandBytesMax: 16 << 20, logger: logger))
+    }
+    let backend = ActorCluster.Backend(stop: { thread.stop() }, finished: thread.finished)
+    cluster = ActorCluster(node: 1, types, options, [runtime], backend)
+  }
+
+  private func withShard<Value: Sendable>(_ body: @escaping @Sendable (MemoryShard) -> Value) async
+    -> Value?
+  {
+    await cluster.runtimes[0].call { body($0.access as! MemoryShard) }
+  }
+
+  /// Waits until all messages have run, except those that have failed and wait to be retried.
+  public func settle() async {
+    while await cluster.runtimes[0].call({ $0.isIdle }) == false {
+      guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { return }
+    }
+  }
+
+  /// Moves the time of timers forward. Each that falls due runs at its own time, and settles.
+  public func advanceTime(by duration: Duration) async {
+    guard let end = await withShard({ $0.time + duration.logMilliseconds }) else { return }
+    repeat { await settle() } while await withShard({ $0.step(towards: end) }) == true
+  }
+
+  /// Evicts all actors, as a failover does, so that only their `state` remains.
+  public func evictAll() async { await withShard { $0.term += 1 } }
+}
+
+/// One shard that always leads, and applies each command in the next iteration.
+private final class MemoryShard: ShardAccess {
+  let reactor: Reactor
+  let node: NodeID = 1
+  weak var observer: (any ShardObserver)?
+  var term: UInt64 = 1
+  private(set) var time: UInt64 = 0
+  private var slot: UInt64 = 0
+  private let machine = TypedMachine(ActorShard())
+
+  init(_ reactor: Reactor) {
+    self.reactor = reactor
+    machine.effects.onEvent = { [unowned self] in observer?.eventsChanged(in: 0) }
+  }
+
+  /// Advances to the next timer; false if there is none until `end`.
+  func step(towards end: UInt64) -> Bool {
+    let next = machine.effects.nextDeadline ?? .max
+    time = max(time, min(next, end))
+    machine.advance(to: time)
+    return next <= end
+  }
+
+  var reachableNodes: [NodeID] { [node] }
+  func leader(of shard: UInt32) -> NodeID? { node }
+  func knownLeader(of shard: UInt32) -> NodeID? { node }
+  func term(of shard: UInt32) -> UInt64? { term }
+  func machine(of shard: UInt32) -> TypedMachine<ActorShard>? { machine }
+  func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {
+    completion(.success([]))
+  }
+  func send(_ message: [UInt8], to node: NodeID) {}
+
+  func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
+    reactor.schedule(after: .zero) { [self] in
+      var reply = Reply()
+      slot += 1
+      machine.apply(command.rawSpan, ApplyContext(group: 0, slot: slot, time: time), reply: &reply)
+      completion(.success(reply.bytes))
+    }
+  }
+}

@@ -1,0 +1,146 @@
+import CycladesState
+
+/// Why a call to an actor failed, unless its method threw a `Codable` error of its own.
+public struct ActorError: Error, CustomStringConvertible {
+  /// The kinds of failure; new ones may be added.
+  public struct Code: Sendable, Hashable, CustomStringConvertible {
+    /// The name of the code.
+    public let description: String
+
+    /// The node has no such type of actor.
+    public static let unknownActor = Code(description: "unknownActor")
+    /// The actor has no such method on the node that runs it.
+    public static let unknownMethod = Code(description: "unknownMethod")
+    /// An argument, a result or the state cannot be encoded or decoded.
+    public static let coding = Code(description: "coding")
+    /// A key, a state, a message or a result is above its limit.
+    public static let tooLarge = Code(description: "tooLarge")
+    /// Too many calls or messages are waiting.
+    public static let overloaded = Code(description: "overloaded")
+    /// The method, or the call as a whole, took too long.
+    public static let timeout = Code(description: "timeout")
+    /// Actors wait for each other.
+    public static let cycle = Code(description: "cycle")
+    /// The method threw an error that cannot be sent.
+    public static let threw = Code(description: "threw")
+    /// The task was cancelled, or the node has stopped.
+    public static let interrupted = Code(description: "interrupted")
+    /// The API was used in a way that it does not support.
+    public static let misuse = Code(description: "misuse")
+  }
+
+  /// Whether a call has taken effect.
+  public enum Outcome: String, Sendable {
+    /// It has, so do not repeat it.
+    case done
+    /// It has not, and never will.
+    case notDone = "not done"
+    /// It may have, or still may.
+    case unknown
+  }
+
+  /// The kind of failure.
+  public let code: Code
+  /// The actor that was called.
+  public let actor: ActorAddress
+  /// Whether the call has taken effect.
+  public internal(set) var outcome: Outcome
+  /// What failed, and what to do about it.
+  public let message: String
+
+  init(_ code: Code, _ actor: ActorAddress, _ outcome: Outcome = .notDone, _ message: String) {
+    self.code = code
+    self.actor = actor
+    self.outcome = outcome
+    self.message = message
+  }
+
+  /// One line with the actor, the outcome and the cause.
+  public var description: String { "\(actor) (\(outcome.rawValue)): \(message)" }
+}
+
+/// How a call ended, as it is sent and stored.
+enum CallResult: Sendable {
+  case value([UInt8])
+  /// A `Codable` error of the app, with the mangled name of its type.
+  case thrown(type: String, [UInt8], description: String)
+  case failure(ActorError.Code, ActorError.Outcome, String)
+
+  static func failure(_ code: ActorError.Code, _ message: String) -> CallResult {
+    .failure(code, .notDone, message)
+  }
+
+  init(_ error: any Error) {
+    func encode<Failure: Codable & Error>(_ error: Failure) -> CallResult? {
+      guard let name = _mangledTypeName(Failure.self),
+        let bytes = try? StateCodec<Failure>.codable().encode(error)
+      else { return nil }
+      return .thrown(type: name, bytes, description: "\(error)")
+    }
+    if let inner = error as? ActorError {
+      self = .failure(inner.code, "the method failed because of \(inner)")
+    } else if let codable = error as? any Codable & Error, let result = encode(codable) {
+      self = result
+    } else {
+      self = .failure(.threw, "the method threw \(error)")
+    }
+  }
+
+  var isValue: Bool { if case .value = self { true } else { false } }
+
+  /// The encoded value. Throws what the caller is to see.
+  func get(_ actor: ActorAddress) throws -> [UInt8] {
+    func decode<Failure: Codable & Error>(_: Failure.Type, _ bytes: [UInt8]) -> (any Error)? {
+      try? StateCodec<Failure>.codable().decodeKnownFields(bytes)
+    }
+    switch self {
+    case .value(let bytes): return bytes
+    case .failure(let code, let outcome, let message):
+      throw ActorError(code, actor, outcome, message)
+    case .thrown(let name, let bytes, let description):
+      if let type = _typeByName(name) as? any (Codable & Error).Type,
+        let error = decode(type, bytes)
+      {
+        throw error
+      }
+      throw ActorError(.threw, actor, .notDone, "the method threw \(description)")
+    }
+  }
+
+  var encoded: [UInt8] {
+    Reply.bytes { output in
+      switch self {
+      case .value(let bytes):
+        output.append(UInt8(0))
+        output.append(field: bytes)
+      case .thrown(let type, let bytes, let description):
+        output.append(UInt8(1))
+        output.append(field: type)
+        output.append(field: bytes)
+        output.append(field: String(description.prefix(4096)))
+      case .failure(let code, let outcome, let message):
+        output.append(UInt8(2))
+        for text in [code.description, outcome.rawValue, String(message.prefix(4096))] {
+          output.append(field: text)
+        }
+      }
+    }
+  }
+
+  init(decoding bytes: RawSpan) {
+    var input = ByteReader(bytes)
+    do {
+      switch try input.number(UInt8.self) {
+      case 0: self = .value(try input.field())
+      case 1:
+        self = .thrown(type: try input.text(), try input.field(), description: try input.text())
+      default:
+        self = .failure(
+          .init(description: try input.text()), .init(rawValue: try input.text()) ?? .unknown,
+          try input.text())
+      }
+    } catch {
+      self = .failure(.coding, .unknown, "the reply is malformed; run compatible releases")
+    }
+  }
+}

@@ -1,0 +1,57 @@
+import CycladesState
+
+/// The layout, timeouts and limits of an ``ActorCluster``.
+public struct ActorOptions: Sendable {
+  /// The number of shards, from 1 to 1024. The same on all nodes, and never changed.
+  public var shards = 32
+  /// The nodes that hold each shard. The same on all nodes, and never changed.
+  public var replicationFactor = 3
+  /// How long a caller waits, through failovers, before its call fails; at most 30 minutes.
+  public var callTimeout = Duration.seconds(60)
+  /// How long a method may run. Then its task is cancelled, and its changes are discarded.
+  public var methodTimeout = Duration.seconds(30)
+  /// An actor without calls is evicted from memory after one to two times this long.
+  public var idleTimeout = Duration.seconds(120)
+  /// About how many idle actors a node keeps active. Beyond that they are evicted earlier.
+  public var activationsMax = 100_000
+  /// The largest encoded state of an actor, in bytes.
+  public var stateBytesMax = 4 << 20
+  /// The most bytes in the arguments of a call or message, and in a result.
+  public var messageBytesMax = 1 << 20
+  /// The most calls that wait for one actor.
+  public var queuedCallsMax = 10_000
+  /// The number of waiting messages at which a mailbox is full. It also is at 64 MiB.
+  public var mailboxMax = 10_000
+
+  package var plantedBug: ActorBug?
+
+  /// The longest key or name of a timer, in bytes.
+  static let keyBytesMax = 1024
+
+  /// Makes the default options.
+  public init() {}
+
+  func validate() throws(ReplicationError) {
+    let counts = [activationsMax, stateBytesMax, messageBytesMax, queuedCallsMax, mailboxMax]
+    guard counts.allSatisfy({ $0 > 0 }), min(callTimeout, methodTimeout, idleTimeout) > .zero,
+      callTimeout <= CallKeys.timeoutMax
+    else {
+      throw ReplicationError(
+        .badConfiguration,
+        "the limits and timeouts of ActorOptions must be positive, and `callTimeout` at most 30 "
+          + "minutes (not done)")
+    }
+  }
+}
+
+/// Bugs that a simulation plants, to show that its checks find them.
+package enum ActorBug: CaseIterable, Sendable {
+  /// A commit is accepted from an earlier epoch.
+  case staleCommit
+  /// A call that changes nothing is answered without confirming the epoch.
+  case staleRead
+  /// Messages are delivered when the method returns.
+  case sendsBeforeCommit
+  /// A call that is sent again is not recognized.
+  case retryRunsTwice
+}

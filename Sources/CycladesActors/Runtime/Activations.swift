@@ -1,0 +1,75 @@
+import CycladesState
+import CycladesTransport
+import DequeModule
+
+/// A call that a leader has accepted.
+final class IncomingCall {
+  var request: Request
+  let origin: NodeID
+  let receivedAt: Instant
+  /// Whether its commit was proposed.
+  var isCommitting = false
+
+  init(_ request: Request, from origin: NodeID, at now: Instant) {
+    (self.request, self.origin, receivedAt) = (request, origin, now)
+  }
+}
+
+/// An actor in memory at the leader of its shard.
+final class Activation {
+  /// A call or message, from the start of its method until it is answered.
+  struct Work {
+    let number: UInt64
+    let turn: Turn
+    /// `nil` for a message.
+    let call: IncomingCall?
+    let message: ActorShard.Message?
+    let startedAt: Instant
+    var probedAt: Instant
+    /// `nil` once the method has ended.
+    var task: Task<Void, Never>?
+  }
+
+  let actor: ActorAddress
+  /// `nil` if the next run has to load the state.
+  var instance: (any Sendable)?
+  var queue = Deque<IncomingCall>()
+  var work: Work?
+  /// Calls and messages take turns.
+  var prefersMessage = false
+  /// Set after a message has failed.
+  var backoff: (delay: Duration, until: Instant)?
+
+  init(_ actor: ActorAddress) { self.actor = actor }
+
+  var isIdle: Bool { work == nil && queue.isEmpty && backoff == nil }
+}
+
+/// The activations of a shard, in two generations, so that eviction costs a call nothing.
+struct Activations {
+  private var recent: [ActorAddress: Activation] = [:]
+  private var older: [ActorAddress: Activation] = [:]
+  private var agedAt: Instant
+  /// How many were busy when the generation began.
+  private var keptCount = 0
+
+  init(at now: Instant) { agedAt = now }
+
+  var count: Int { recent.count + older.count }
+
+  subscript(actor: ActorAddress) -> Activation? { recent[actor] ?? older[actor] }
+
+  mutating func use(_ actor: ActorAddress) -> Activation {
+    if let activation = recent[actor] { return activation }
+    let activation = older.removeValue(forKey: actor) ?? Activation(actor)
+    recent[actor] = activation
+    return activation
+  }
+
+  /// Evicts the idle ones that were not used for a whole generation.
+  mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int) {
+    guard now - agedAt >= timeout || recent.count - keptCount > countMax / 2 else { return }
+    (recent, older, agedAt) = (older.filter { !$0.value.isIdle }, recent, now)
+    keptCount = recent.count
+  }
+}

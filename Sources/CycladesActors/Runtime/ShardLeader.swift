@@ -1,0 +1,362 @@
+import CycladesReplicated
+import CycladesState
+import CycladesTransport
+import DequeModule
+import Logging
+
+/// Runs the actors of a shard during one term of this node's leadership.
+///
+/// It first claims an epoch through the log. From then on its replica has every commit that can
+/// ever succeed but its own, so it loads states from there. Whenever it cannot tell whether a commit
+/// has succeeded, it resigns, and a successor claims the next epoch.
+final class ShardLeader {
+  let shard: UInt32
+  let term: UInt64
+  private(set) var hasResigned = false
+  private unowned let runtime: ActorRuntime
+  private let relay: MessageRelay
+  private var epoch: UInt64?
+  private var isClaiming = false
+  private var activations: Activations
+  private var calls: [IdempotencyKey: IncomingCall] = [:]
+  /// Those with work, by its number, and those whose next message waits to be retried.
+  private var working: [UInt64: Activation] = [:]
+  private var backingOff: [Activation] = []
+  /// The last event that was searched for arrivals.
+  private var arrivalsThrough: UInt64 = 0
+  private var hasNewEvents = false
+
+  private static let coder = CommandCoder<ActorShard>()
+  private static let probeInterval = Duration.milliseconds(200)
+  private static let retryDelay = Duration.milliseconds(100)...Duration.seconds(30)
+
+  init(_ shard: UInt32, term: UInt64, _ runtime: ActorRuntime) {
+    self.shard = shard
+    self.term = term
+    self.runtime = runtime
+    relay = MessageRelay(shard, runtime)
+    activations = Activations(at: runtime.reactor.now)
+  }
+
+  private var machine: TypedMachine<ActorShard>? { runtime.access.machine(of: shard) }
+  private var now: Instant { runtime.reactor.now }
+  private var bug: ActorBug? { runtime.options.plantedBug }
+
+  var activeCount: Int { activations.count }
+
+  var isIdle: Bool {
+    epoch == nil ? !needsEpoch : working.isEmpty && !hasNewEvents && relay.isIdle
+  }
+
+  // MARK: The epoch
+
+  private var needsEpoch: Bool {
+    !calls.isEmpty || machine?.state.hasMessages == true || relay.hasBacklog
+  }
+
+  private func claimIfNeeded() {
+    guard !isClaiming, needsEpoch else { return }
+    isClaiming = true
+    relay.register { [self] isRegistered in
+      guard isRegistered, !hasResigned else { return resign() }
+      runtime.write(ActorCommand(.claim).encoded(), to: shard) { [self] reply in
+        let output = (try? Self.coder.output(from: reply.get())) ?? []
+        guard !hasResigned, let machine,
+          machine.state.epoch == output.rawSpan.littleEndianInteger(as: UInt64.self)
+        else { return resign() }
+        epoch = machine.state.epoch
+        for call in sortedCalls { advance(activations.use(call.request.actor)) }
+        wakeAllRecipients(machine)
+        relay.start()
+      }
+    }
+  }
+
+  private var sortedCalls: [IncomingCall] {
+    calls.values.sorted {
+      ($0.origin, $0.request.key.sequence) < ($1.origin, $1.request.key.sequence)
+    }
+  }
+
+  /// Sends all callers elsewhere, and discards what methods still produce.
+  func resign() {
+    if exchange(&hasResigned, with: true) { return }
+    relay.stop()
+    for call in sortedCalls {
+      let redirect = NodeMessage.redirect(call.request.key, leader: nil, isVoid: !call.isCommitting)
+      runtime.send(redirect, about: shard, to: call.origin)
+    }
+    cancelMethods()
+  }
+
+  func cancelMethods() {
+    hasResigned = true
+    for (_, activation) in working.sorted(by: { $0.key < $1.key }) {
+      _ = activation.work?.turn.end()
+      activation.work.take()?.task?.cancel()
+    }
+    (calls, working, backingOff) = ([:], [:], [])
+  }
+
+  func tick() {
+    guard epoch != nil else { return claimIfNeeded() }
+    let (now, options) = (now, runtime.options)
+    let slow = working.filter {
+      $1.work?.task != nil && now - $1.work!.probedAt >= .milliseconds(25)
+    }
+    for (number, activation) in slow.sorted(by: { $0.key < $1.key }) {
+      guard let work = activation.work, work.number == number else { continue }
+      if now - work.startedAt >= options.methodTimeout {
+        abort(activation, .failure(.timeout, "the method did not return within `methodTimeout`"))
+      } else if now - work.probedAt >= Self.probeInterval {
+        activation.work?.probedAt = now
+        probe(from: [activation.actor], work, turn: number)
+      }
+    }
+    let due = backingOff.filter { $0.backoff?.until ?? now <= now }
+    backingOff.removeAll { $0.backoff?.until ?? now <= now }
+    due.forEach(advance)
+    activations.evictIfDue(
+      at: now, after: options.idleTimeout, countMax: options.activationsMax / options.shards)
+    relay.tick()
+  }
+
+  // MARK: Calls and messages
+
+  func accept(_ request: Request, from origin: NodeID) {
+    if let known = calls[request.key] { return known.request.isRetry = true }
+    let activation = activations.use(request.actor)
+    let call = IncomingCall(request, from: origin, at: now)
+    if CallKeys.isTooOld(madeAt: request.madeAt, now: runtime.reactor.wallClockMilliseconds) {
+      let reason =
+        "the caller's clock is far behind that of node \(runtime.node); correct the clocks"
+      return answer(call, CallResult.failure(.timeout, reason).encoded, isFinal: false)
+    }
+    guard activation.queue.count < runtime.options.queuedCallsMax else {
+      let reason = "`queuedCallsMax` calls are waiting for this actor; retry later"
+      return answer(call, CallResult.failure(.overloaded, reason).encoded, isFinal: false)
+    }
+    calls[request.key] = call
+    activation.queue.append(call)
+    if epoch == nil { claimIfNeeded() } else { advance(activation) }
+  }
+
+  private func answer(_ call: IncomingCall, _ result: [UInt8], isFinal: Bool) {
+    calls[call.request.key] = nil
+    runtime.send(.answer(call.request.key, result, isFinal: isFinal), about: shard, to: call.origin)
+  }
+
+  func eventsChanged() {
+    guard epoch != nil, !exchange(&hasNewEvents, with: true) else { return }
+    runtime.later { [self] in
+      hasNewEvents = false
+      guard !hasResigned, let machine else { return }
+      relay.tick()
+      if machine.effects.events.droppedByType[ActorShard.arrivalType] ?? 0 > arrivalsThrough {
+        return wakeAllRecipients(machine)
+      }
+      while arrivalsThrough < machine.effects.events.last {
+        let found = machine.effects.events.read(ActorShard.arrivalType, after: arrivalsThrough)
+        arrivalsThrough = found.through
+        for event in found.events {
+          let path = ExactString(String(decoding: event.bytes, as: UTF8.self))
+          advance(activations.use(ActorAddress(path: path)))
+        }
+      }
+    }
+  }
+
+  private func wakeAllRecipients(_ machine: TypedMachine<ActorShard>) {
+    arrivalsThrough = machine.effects.events.last
+    for actor in machine.state.recipients { advance(activations.use(actor)) }
+  }
+
+  /// Starts an actor's next call or message, unless it is busy.
+  private func advance(_ activation: Activation) {
+    guard !hasResigned, activation.work == nil else { return }
+    // A replica that is being rebuilt may be behind.
+    guard let machine, machine.state.epoch == epoch else { return resign() }
+    var message = machine.state.nextMessage(for: activation.actor)
+    if message == nil { activation.backoff = nil }
+    if let backoff = activation.backoff, backoff.until > now { message = nil }
+    while message == nil || !activation.prefersMessage, let call = activation.queue.popFirst() {
+      if !isSettled(call, machine) { return start(activation, call, nil, machine) }
+    }
+    if let message { start(activation, nil, message, machine) }
+  }
+
+  /// Whether a call need not run, because it has run before or its caller has given up.
+  private func isSettled(_ call: IncomingCall, _ machine: TypedMachine<ActorShard>) -> Bool {
+    let key = call.request.key
+    let kept = bug == .retryRunsTwice ? nil : machine.effects.reply(for: key.name, at: 0)
+    if let kept, kept.sequence == key.sequence,
+      let result = try? Self.coder.output(from: kept.reply)
+    {
+      answer(call, result, isFinal: true)
+      return true
+    }
+    guard kept?.sequence ?? 0 > key.sequence || now - call.receivedAt > runtime.options.callTimeout
+    else { return false }
+    calls[key] = nil
+    return true
+  }
+
+  private func start(
+    _ activation: Activation, _ call: IncomingCall?, _ message: ActorShard.Message?,
+    _ machine: TypedMachine<ActorShard>
+  ) {
+    let (number, actor) = (runtime.nextNumber(), activation.actor)
+    let run = MethodRun(
+      turn: Turn(actor, callers: call?.request.callers ?? []),
+      invocation: call?.request.invocation ?? message!.invocation,
+      trace: call?.request.trace ?? [:],
+      instance: activation.instance,
+      storedState: activation.instance == nil ? machine.state.state(of: actor) : nil)
+    if activation.instance.take() == nil { runtime.counts.activations += 1 }
+    if call == nil { runtime.counts.messages += 1 } else { runtime.counts.calls += 1 }
+    activation.prefersMessage = call != nil
+    working[number] = activation
+    let task = runtime.launch?(run) { [handle = ActorRuntime.Handle(runtime), shard] outcome in
+      handle.post { $0.leader(of: shard)?.returned(number, outcome) }
+    }
+    activation.work = .init(
+      number: number, turn: run.turn, call: call, message: message, startedAt: now, probedAt: now,
+      task: task)
+  }
+
+  // MARK: Commits
+
+  private func abort(_ activation: Activation, _ result: CallResult) {
+    guard let work = activation.work else { return }
+    returned(work.number, MethodRun.Outcome(result: result))
+    work.task?.cancel()
+  }
+
+  private func returned(_ number: UInt64, _ outcome: MethodRun.Outcome) {
+    guard let activation = working[number], var commit = activation.work?.turn.end() else { return }
+    activation.work?.task = nil
+    guard outcome.result.isValue else { return fail(activation, outcome.result) }
+    if let full = commit.messages.first(where: { isRefused($0, from: activation) }) {
+      return fail(
+        activation, .failure(.overloaded, "the mailbox of \(full.actor) is full; retry later"))
+    }
+    commit.state = commit.deletes ? nil : outcome.state
+    commit.consumed = activation.work?.message?.number ?? 0
+    commit.result = activation.work?.call == nil ? [] : outcome.result.encoded
+    activation.instance = commit.deletes ? nil : outcome.instance
+    if bug == .sendsBeforeCommit { relay.deliverAtOnce(exchange(&commit.messages, with: [])) }
+    finish(activation, commit)
+  }
+
+  /// An actor that could not send to itself would never empty its mailbox.
+  private func isRefused(_ envelope: Envelope, from sender: Activation) -> Bool {
+    relay.isFull(envelope.actor) && (envelope.actor != sender.actor || sender.work?.call != nil)
+  }
+
+  /// Discards the changes of a run. A message stays in its mailbox.
+  private func fail(_ activation: Activation, _ result: CallResult) {
+    activation.instance = nil
+    runtime.counts.failures += 1
+    guard let message = activation.work?.message else {
+      return finish(activation, Commit(actor: activation.actor, result: result.encoded))
+    }
+    let delay = min(
+      activation.backoff.map { $0.delay * 2 } ?? Self.retryDelay.lowerBound,
+      Self.retryDelay.upperBound)
+    activation.backoff = (delay, now + delay)
+    backingOff.append(activation)
+    do { _ = try result.get(activation.actor) } catch {
+      runtime.logger.warning(
+        "a message to an actor failed, and stays in its mailbox",
+        metadata: [
+          "actor": "\(activation.actor)", "method": "\(message.invocation.method)",
+          "error": "\(error)", "retry_in": "\(delay)",
+        ])
+    }
+    endWork(activation)
+  }
+
+  private func finish(_ activation: Activation, _ changes: Commit) {
+    let call = activation.work?.call
+    if let call, changes.changesNothing, !call.request.isRetry {
+      return confirm(activation, call, changes.result)
+    }
+    var commit = changes
+    commit.epoch = bug == .staleCommit ? 0 : epoch!
+    let key = bug == .retryRunsTwice ? nil : call?.request.key
+    let command = ActorCommand(.commit(commit)).encoded(key: key)
+    guard
+      command.count <= runtime.commandBytesMax
+        || commit.changesNothing && commit.result.count < 32 << 10
+    else {
+      let reason = "its changes have \(command.count) bytes, more than `commandBytesMax`"
+      return fail(activation, .failure(.tooLarge, reason))
+    }
+    call?.isCommitting = true
+    runtime.counts.commits += 1
+    runtime.write(command, to: shard) { [self] in committed(activation, call, $0) }
+  }
+
+  private func committed(
+    _ activation: Activation, _ call: IncomingCall?, _ reply: Result<[UInt8], ReplicationError>
+  ) {
+    guard !hasResigned, case .success(let reply) = reply else { return resign() }
+    do {
+      let result = try Self.coder.output(from: reply)
+      if let call { answer(call, result, isFinal: true) } else { activation.backoff = nil }
+      endWork(activation)
+    } catch let refusal as ReplicationError where refusal.code == .notDone {
+      call?.isCommitting = false
+      fail(activation, .failure(.overloaded, "its messages cannot be delivered now: \(refusal)"))
+    } catch {
+      resign()
+    }
+  }
+
+  /// Answers without a write, once it is certain that no other leader has committed meanwhile.
+  private func confirm(_ activation: Activation, _ call: IncomingCall, _ result: [UInt8]) {
+    func answerAndAdvance() {
+      answer(call, result, isFinal: false)
+      endWork(activation)
+    }
+    if bug == .staleRead { return answerAndAdvance() }
+    runtime.access.confirmRead(of: shard) { [self, weak runtime] confirmation in
+      runtime?.later { [self] in
+        guard !hasResigned, case .success = confirmation, machine?.state.epoch == epoch else {
+          return resign()
+        }
+        answerAndAdvance()
+      }
+    }
+  }
+
+  private func endWork(_ activation: Activation) {
+    if let work = activation.work.take() { working[work.number] = nil }
+    advance(activation)
+  }
+
+  // MARK: Deadlocks
+
+  // A call carries its callers, which reveals a cycle within one chain of calls at once. Probes find
+  // those between chains, by following what slow methods await.
+
+  private func probe(from path: [ActorAddress], _ work: Activation.Work, turn: UInt64) {
+    var seen = Set(path.dropFirst())
+    for next in work.turn.awaited where seen.insert(next).inserted {
+      runtime.send(
+        .probe(path: path + [next], turn: turn), about: runtime.shard(of: next), to: runtime.node)
+    }
+  }
+
+  func probed(_ path: [ActorAddress], turn: UInt64) {
+    guard path.count > 1, let activation = activations[path[path.count - 1]],
+      let work = activation.work, work.task != nil
+    else { return }
+    if activation.actor != path[0] {
+      // Only the probe of a cycle's first actor goes round, so that only that one fails.
+      if path[0].path < activation.actor.path { probe(from: path, work, turn: turn) }
+    } else if work.number == turn, work.turn.awaited.contains(path[1]) {
+      abort(activation, .cycle(path))
+    }
+  }
+}

@@ -1,0 +1,195 @@
+import CycladesActors
+import CycladesSupport
+import Foundation
+import Logging
+import Testing
+
+#if Metrics
+  import Metrics
+  import MetricsTestKit
+#endif
+#if Tracing
+  import InMemoryTracing
+  import Tracing
+#endif
+
+/// Nodes on loopback, with data folders.
+private final class Nodes {
+  private let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
+  private let ports: [UInt16]
+
+  init() throws { ports = try freePorts(4) }
+  deinit { try? FileManager.default.removeItem(atPath: folder) }
+
+  func start(_ node: UInt32, founders: UInt32 = 3, _ actors: [any DurableActor.Type] = [Cart.self])
+    async throws -> ActorCluster
+  {
+    let peers = Set(Array(1...founders) + [node]).map {
+      (NodeID($0), "127.0.0.1:\(ports[Int($0) - 1])")
+    }
+    var configuration = ReplicatedConfiguration(
+      cluster: "test", node: NodeID(node), peers: .init(uniqueKeysWithValues: peers),
+      directory: "\(folder)/\(node)")
+    configuration.logger.logLevel = .critical
+    configuration.isJoining = node > founders
+    configuration.reactors = node == 2 ? 2 : 1
+    var options = ActorOptions()
+    options.shards = 6
+    return try await ActorCluster.start(configuration, actors: actors, options: options)
+  }
+}
+
+private func eventually(_ condition: () async throws -> Bool) async throws {
+  for _ in 0..<600 {
+    if try await condition() { return }
+    try await Task.sleep(for: .milliseconds(50))
+  }
+  Issue.record("the condition never held")
+}
+
+distributed actor Profile: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable { var name = "", legacy = 0 }
+  var state = State()
+
+  distributed func rename(_ name: String) { state.name = name }
+
+  distributed func renameLater(_ name: String) async throws {
+    state.legacy = 1
+    try await schedule("rename", after: .seconds(2)) { try await $0.rename(name) }
+  }
+
+  distributed func name() -> String { state.name }
+}
+
+/// A later release of `Profile`, with another name, another field and another method.
+distributed actor Member: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable { var name = "", title: String? }
+  static let typeName = "Profile"
+  static let renamedMethods = ["rename(_:)": "setName(_:title:)"]
+  static let stateCodec = StateCodec<State>.codable(dropping: ["legacy"])
+  var state = State()
+
+  distributed func setName(_ name: String, title: String?) {
+    state = State(name: name, title: title)
+  }
+  distributed func name() -> String { state.name }
+}
+
+/// A release that has broken the rules.
+distributed actor Careless: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable { var name = "" }
+  static let typeName = "Profile"
+  var state = State()
+
+  distributed func rename(_ number: Int) {}
+  distributed func name() -> String { state.name }
+  distributed func other() {}
+}
+
+@Suite struct ActorClusterTests {
+  @Test("actors keep their state while nodes stop, restart, join and leave")
+  func nodes() async throws {
+    let nodes = try Nodes()
+    var clusters: [ActorCluster] = []
+    for node: UInt32 in 1...3 { clusters.append(try await nodes.start(node)) }
+    // Two of them are equal as strings.
+    let keys = (0..<20).map { "cart \($0)" } + ["\u{e9}", "e\u{301}", ""]
+    func round(_ count: Int, at cluster: ActorCluster) async throws {
+      for key in keys { #expect(try await cluster.actor(Cart.self, key).add("tea") == count) }
+    }
+    for (count, cluster) in zip(1..., clusters) { try await round(count, at: cluster) }
+    await clusters[0].stop()
+    try await round(4, at: clusters[1])
+    clusters[0] = try await nodes.start(1)
+    let guest = try await nodes.start(4)
+    #expect(try await guest.nodes() == [1, 2, 3, 4])
+    try await round(5, at: guest)
+    try await guest.actor(Cart.self, "a").give("jam", to: "b", fails: false)
+    try await guest.leave()
+    for cluster in clusters { await cluster.stop() }
+    for node: UInt32 in 1...3 { clusters[Int(node) - 1] = try await nodes.start(node) }
+    try await round(6, at: clusters[2])
+    try await eventually { try await clusters[0].actor(Cart.self, "a").items()["timer"] == 1 }
+    try await eventually { try await clusters[0].actor(Cart.self, "b").items() == ["jam": 1] }
+    for cluster in clusters { await cluster.stop() }
+  }
+
+  @Test("a later release reads states and timers by the rules, and loses nothing without them")
+  func releases() async throws {
+    let nodes = try Nodes()
+    var cluster = try await nodes.start(1, founders: 1, [Profile.self])
+    try await cluster.actor(Profile.self, "a").renameLater("Ada")
+    await cluster.stop()
+
+    cluster = try await nodes.start(1, founders: 1, [Careless.self])
+    let text = await expectFailure(.coding) { try await cluster.actor(Careless.self, "a").name() }
+    #expect(text.contains(#"Profile("a")"#) && text.contains("legacy"))
+    #expect(try await cluster.actor(Careless.self, "b").name() == "")
+    await cluster.stop()
+
+    cluster = try await nodes.start(1, founders: 1, [Member.self])
+    try await eventually { try await cluster.actor(Member.self, "a").name() == "Ada" }
+    await cluster.stop()
+  }
+
+  @Test("a node of another release says which type, method or argument it does not know")
+  func mixedReleases() async throws {
+    let nodes = try Nodes()
+    let old = try await nodes.start(1, founders: 2, [Profile.self])
+    let new = try await nodes.start(2, founders: 2, [Careless.self, Cart.self])
+    var codes: Set<ActorError.Code> = []
+    try await eventually {
+      for key in (0..<30).map(String.init) {
+        let (actor, cart) = (new.actor(Careless.self, key), new.actor(Cart.self, key))
+        let calls: [() async throws -> Void] = [
+          { try await actor.other() }, { try await actor.rename(1) },
+          { _ = try await cart.items() },
+        ]
+        for call in calls {
+          do { try await call() } catch let error as ActorError where error.outcome == .notDone {
+            codes.insert(error.code)
+          }
+        }
+      }
+      return codes == [.unknownActor, .unknownMethod, .coding]
+    }
+    for cluster in [old, new] { await cluster.stop() }
+  }
+
+  #if Metrics
+    @Test("a call that changes nothing commits nothing")
+    func metrics() async throws {
+      let metrics = TestMetrics()
+      try await withActors { memory, cart in
+        for _ in 0..<5 { _ = try await cart("a").items() }
+        _ = try await cart("a").add("tea")
+        _ = try? await cart("a").fail()
+        let export = Task {
+          await withMetricsFactory(metrics) { await memory.cluster.exportMetrics() }
+        }
+        try await eventually { (try? metrics.expectGauge("cyclades_actors_stored").lastValue) == 1 }
+        export.cancel()
+      }
+      #expect(try metrics.expectCounter("cyclades_actor_calls_total").totalValue == 7)
+      #expect(try metrics.expectCounter("cyclades_actor_commits_total").totalValue == 1)
+    }
+  #endif
+
+  #if Tracing
+    @Test("the span of a method is a child of its caller's")
+    func tracing() async {
+      // A tracer is bootstrapped once in a process.
+      await #expect(processExitsWith: .success) {
+        let tracer = InMemoryTracer()
+        InstrumentationSystem.bootstrap(tracer)
+        try await withActors { _, cart in _ = try await cart("a").ask(["b"], pause: false) }
+        let spans = tracer.finishedSpans
+        #expect(spans.map(\.operationName) == Array(repeating: "Cart/ask(_:pause:)", count: 4))
+        #expect(spans.dropLast().map(\.parentSpanID) == spans.dropFirst().map(\.spanID))
+      }
+    }
+  #endif
+}
