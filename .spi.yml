@@ -4,6 +4,8 @@ builder:
     - platform: linux
       documentation_targets:
         - Cyclades
+        - CycladesActors
+        - CycladesActorTesting
         - CycladesReplicated
         - CycladesState
         - CycladesStateMachine

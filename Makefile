@@ -60,7 +60,7 @@ API_BASELINE ?= c9e61bad
 # These check replies, not durability, and on a disk they would mostly wait for fsync.
 differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
-CHECKS := allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
+CHECKS := actors allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
   test-tooling upgrade-test vectors
@@ -143,7 +143,8 @@ macros: built-tests ## Test the codecs that @FastCodable generates, and its diag
 
 .PHONY: long-tests
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
-	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 1800 \
+	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) \
+	  CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) $(RUN_TESTS) --timeout 1800 --filter ActorSimulationTests \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
@@ -199,6 +200,10 @@ dependent: setup ## Build and run the examples from a package that depends on th
 .PHONY: fencing
 fencing: build built-examples ## Check fencing tokens while leaders and lock holders are killed or paused FAULTS times.
 	python3 Tests/Fencing/fencing.py .build/release/cyclades $(EXAMPLES)/FencingWorker --kills $(FAULTS)
+
+.PHONY: actors
+actors: built-examples ## Check durable actors while their processes are killed or paused FAULTS times, and a subscriber.
+	PYTHONPATH=Tests/Fencing python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.
@@ -271,7 +276,7 @@ upgrade-test: tools build ## Run a rolling upgrade from the previous release und
 # What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
 NIGHTLY := upgrade-test dependent allocations long-tests engines chart bugs redis-tests histories growth fuzz \
   fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
-  simulate-transactions sizes tables redis-py-tests applications crash-states test-tooling test-bench
+  actors simulate-transactions sizes tables redis-py-tests applications crash-states test-tooling test-bench
 
 # Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20

@@ -375,7 +375,7 @@ if let names = Context.environment["CYCLADES_TEST_TARGETS"]?.split(separator: " 
 // Otherwise they are a separate package, and Examples/Package.swift has their exact dependencies.
 if Context.environment["CYCLADES_EXAMPLES"] != nil {
   let names = [
-    "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
+    "ActorWorker", "Carts", "Chat", "Echo", "EchoHandler", "FencingWorker", "Join", "LockService",
     "ReplicatedCounter",
     "Revenue", "Ring", "ScheduledJob", "ShardedStock", "TicketShop", "Transfers", "Visits",
     "WordCount",

@@ -42,6 +42,7 @@ let package = Package(
       "TicketShop", "CycladesServer", "CycladesClient", "CycladesTransport", "Logging",
       "ServiceLifecycle"),
     example("Visits", "CycladesReplicated"),
+    example("ActorWorker", "CycladesActors"),
     example("Carts", "CycladesActors"),
     example("Transfers", "CycladesActors"),
     example("ScheduledJob", "CycladesReplicated"),

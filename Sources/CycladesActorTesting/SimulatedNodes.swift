@@ -34,6 +34,8 @@ final class SimulatedNodes {
     (self.types, self.options, self.folder) = (types, options, folder)
     world = World(.init(seed: seed, hosts: Self.hostCount))
     (start, random) = (world.now, SplitMix(seed: seed))
+    // With a slow clock, a leader that is cut off outlasts the election of its successor.
+    if Bool.random(using: &random) { world.setClock(of: 0, offset: .zero, drift: -700_000) }
     for id in Self.founders { try boot(id) }
     schedule(after: .seconds(1), injectFault)
   }
@@ -45,7 +47,11 @@ final class SimulatedNodes {
     for _ in 0..<1000 where !executor.step() { break }
   }
 
-  var clusters: [ActorCluster] { ids.map { nodes[$0]!.cluster } }
+  /// Without faults only the founders, because a node that has left may be cut off for good.
+  var clusters: [ActorCluster] {
+    ids.filter { injectsFaults || Self.founders.contains($0) }.map { nodes[$0]!.cluster }
+  }
+
   var elapsed: Duration { world.now - start }
 
   // MARK: Time
@@ -116,13 +122,8 @@ final class SimulatedNodes {
       paused = id
       heal = { [unowned self] in paused = nil }
     case 5..<7:
-      // With a slow clock, a leader that is cut off outlasts the election of its successor.
       isolate(id, true)
-      world.setClock(of: id.host, offset: .zero, drift: Bool.random(using: &random) ? -700_000 : 0)
-      heal = { [unowned self] in
-        isolate(id, false)
-        world.setClock(of: id.host, offset: .zero, drift: 0)
-      }
+      heal = { [unowned self] in isolate(id, false) }
     case 7: for other in 0..<Self.hostCount where other != id.host { world.reset(id.host, other) }
     default: try changeMembers(at: id)
     }
@@ -134,7 +135,7 @@ final class SimulatedNodes {
     }
   }
 
-  /// A node that has left keeps running, and serves calls without a replica.
+  /// A node that has left keeps running.
   private func changeMembers(at id: NodeID) throws {
     let guest: NodeID = Bool.random(using: &random) ? 4 : 5
     if nodes[guest] == nil { try boot(guest) }

@@ -111,14 +111,13 @@ private final class Bank: @unchecked Sendable {
       await simulation.sleep(for: .milliseconds(500))
       let before = exchange(&states, with: []).map(\.version)
       for key in keys {
-        // A node that is not a member may be unable to reach the others.
-        for _ in 0..<10 {
-          guard let state = try? await simulation.cluster.actor(Ledger.self, key).read() else {
-            continue
-          }
-          states.append(state)
-          break
+        // The shortest timeout ends before an election does.
+        var state: Ledger.State?
+        for _ in 0..<10 where state == nil {
+          state = try? await simulation.cluster.actor(Ledger.self, key).read()
         }
+        try require(state != nil, "\(key) does not answer")
+        states.append(state!)
       }
       (sent, received, fired) = (
         states.flatMap(\.sent).sorted(), states.flatMap(\.received).sorted(),
@@ -128,7 +127,6 @@ private final class Bank: @unchecked Sendable {
         break
       }
     }
-    try require(states.count == keys.count, "an actor does not answer")
     try require(Set(sent).count == sent.count, "a transfer was made twice")
     try require(acknowledged.isSubset(of: sent), "lost: \(acknowledged.subtracting(sent))")
     try require(refused.isDisjoint(with: sent), "refused but made: \(refused.intersection(sent))")
@@ -154,7 +152,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
 
   @Test("money, messages and timers are exact under faults, and each actor is linearizable")
   func transfers() throws {
-    for seed in 1...(Self.seeds ?? 6) { try simulate(seed: seed) }
+    for seed in 1...(Self.seeds ?? 2) { try simulate(seed: seed) }
   }
 
   @Test("planted bugs are found", arguments: ActorBug.allCases)

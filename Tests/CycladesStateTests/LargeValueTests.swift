@@ -100,7 +100,8 @@ struct LargeValueTests {
     #expect(
       snapshot
         == parts(
-          of: TypedSnapshot(.state(machine.state), history, nil, appVersion: 1), byteCount: 1 << 16)
+          of: TypedSnapshot(.state(machine.state), nil, history, nil, appVersion: 1),
+          byteCount: 1 << 16)
     )
     #expect(machine.pendingDigest == nil && machine.stateDigest == history.digest)
   }

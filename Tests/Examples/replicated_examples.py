@@ -70,6 +70,17 @@ def visits(program):
         expect(sorted(text.splitlines()[:2] for text in texts()), [[f"visit number {n}", "pages: 1"] for n in (1, 2, 3)])
 
 
+def carts(program):
+    with instances(program) as (processes, folder):
+
+        def counts():
+            lines = [line for node in processes for line in (folder / f"{node}.out").read_text().splitlines()]
+            return sorted(line for line in lines if line.startswith("teas"))
+
+        wait_for(lambda: len(counts()) == 3, "a call from every node")
+        expect(counts(), [f"teas: {count}" for count in (1, 2, 3)])
+
+
 def scheduled_job(program):
     with instances(program) as (processes, folder):
 
@@ -123,6 +134,7 @@ def bank_server(program):
 CHECKS = {
     "BankInMemory": bank_in_memory,
     "Visits": visits,
+    "Carts": carts,
     "ScheduledJob": scheduled_job,
     "ShardedStock": sharded_stock,
     "BankServer": bank_server,

@@ -1,0 +1,144 @@
+// The processes of Tests/Actors/processes.py.
+//
+//   ActorWorker node ID FOLDER PORTS       moves money until its input has `rest`, `audit` or `leave`
+//   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
+//   ActorWorker subscriber AFTER - PORTS   prints the events after a position
+import CycladesActors
+import Foundation
+
+/// Remembers every transfer and timer. Its version counts the runs that have changed it.
+distributed actor Account: DurableActor {
+  typealias ActorSystem = ActorCluster
+  struct State: Codable {
+    var balance = 100
+    var version = 0
+    var sent: [String] = []
+    var received: [String] = []
+    var fired: [String] = []
+  }
+  var state = State()
+
+  distributed func read() -> State { state }
+
+  /// The new version, or `nil` if the account lacks the money.
+  distributed func transfer(_ id: String, amount: Int, to payee: String) async throws -> Int? {
+    guard amount <= state.balance else { return nil }
+    state.balance -= amount
+    state.sent.append(id)
+    state.version += 1
+    try await send(to: Account.self, payee) { try await $0.deposit(id, amount: amount) }
+    try await schedule(id, after: .milliseconds(.random(in: 0..<2000))) { try await $0.fire(id) }
+    return state.version
+  }
+
+  distributed func deposit(_ id: String, amount: Int) {
+    state.balance += amount
+    state.received.append(id)
+    state.version += 1
+  }
+
+  distributed func fire(_ id: String) {
+    state.fired.append(id)
+    state.version += 1
+  }
+}
+
+struct Numbered: Codable { var number: Int }
+
+struct Source: ReplicatedState, Codable {
+  var count = 0
+
+  mutating func apply(_ more: Int, _ context: ApplyContext) {
+    for number in count..<count + more { context.emit(Numbered(number: number)) }
+    count += more
+  }
+}
+
+let accountCount = 10_000
+
+/// One write, so that a kill leaves no half line.
+func report(_ line: String) { FileHandle.standardOutput.write(Data((line + "\n").utf8)) }
+
+func nextLine() async -> String? {
+  await withCheckedContinuation { caller in
+    Thread.detachNewThread { caller.resume(returning: readLine()) }
+  }
+}
+
+/// Reports each call with its times on the monotonic clock, which all processes share.
+func moveMoney(_ cluster: ActorCluster) async {
+  while (try? await Task.sleep(for: .milliseconds(20))) != nil {
+    // Half of the calls go to a few accounts, whose histories are then long.
+    let key = "\(Int.random(in: 0..<(Bool.random() ? 20 : accountCount)))"
+    let (account, id) = (cluster.actor(Account.self, key), UUID().uuidString)
+    let (isRead, start) = (Bool.random(), DispatchTime.now().uptimeNanoseconds)
+    do {
+      let payee = "\(Int.random(in: 0..<(Bool.random() ? 20 : accountCount)))"
+      let version =
+        isRead
+        ? try await account.read().version
+        : try await account.transfer(id, amount: .random(in: 1...5), to: payee)
+      guard let version else {
+        report("refused \(id)")
+        continue
+      }
+      let end = DispatchTime.now().uptimeNanoseconds
+      report("\(isRead ? "read" : "write") \(id) \(key) \(version) \(start) \(end)")
+    } catch {
+      if (error as? ActorError)?.outcome == .notDone { report("refused \(id)") }
+    }
+  }
+}
+
+func audit(_ cluster: ActorCluster) async throws {
+  let states = try await withThrowingTaskGroup { group in
+    for key in 0..<accountCount {
+      group.addTask { try await cluster.actor(Account.self, "\(key)").read() }
+    }
+    return try await group.reduce(into: [Account.State]()) { $0.append($1) }
+  }
+  report("audit " + String(decoding: try JSONEncoder().encode(states), as: UTF8.self))
+}
+
+let words = CommandLine.arguments
+guard words.count == 5 else { fatalError("see the head of main.swift for the arguments") }
+let addresses = words[4].split(separator: ",").map { "127.0.0.1:\($0)" }
+
+if words[1] == "subscriber" {
+  let client = try await ReplicatedClient<Source>.connect(
+    .init(cluster: "source", addresses: addresses))
+  for try await event in client.events(Numbered.self, after: EventPosition(words[2])) {
+    report("event \(event.position) \(event.value.number)")
+  }
+}
+
+let id = UInt32(words[2])!
+let peers = Set([1, 2, 3, id]).map { (NodeID($0), addresses[Int($0) - 1]) }
+var configuration = ReplicatedConfiguration(
+  cluster: words[1], node: NodeID(id), peers: .init(uniqueKeysWithValues: peers),
+  directory: words[3])
+configuration.isJoining = id > 3
+
+if words[1] == "source" {
+  let source = try await Replicated.start(Source(), configuration)
+  while let count = await nextLine().flatMap({ Int($0) }) {
+    try await source.propose(count)
+    try await source.takeSnapshot()
+    report("emitted")
+  }
+  exit(0)
+}
+
+var options = ActorOptions()
+options.shards = 8
+let cluster = try await ActorCluster.start(configuration, actors: [Account.self], options: options)
+report("started")
+let clients = (0..<4).map { _ in Task { await moveMoney(cluster) } }
+while let line = await nextLine() {
+  for client in clients { client.cancel() }
+  if line == "audit" { try await audit(cluster) }
+  if line == "leave" {
+    try await cluster.leave()
+    break
+  }
+}
