@@ -325,7 +325,7 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesState", "CycladesSupport", "CycladesTesting", logging,
+        "CycladesActorTesting", "CycladesSupport", logging,
         metrics, metricsTestKit, tracing, inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),

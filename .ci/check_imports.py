@@ -12,7 +12,7 @@ from pathlib import Path
 from manifest import Manifest, Target
 
 # Modules that come with the toolchain and need no declaration.
-TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Synchronization", "Testing"}
+TOOLCHAIN = {"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Distributed", "Synchronization", "Testing"}
 
 IMPORT = re.compile(
     r"^\s*(?:@\w+(?:\(\w+\))?\s+)*(?:(?:public|package|internal|fileprivate|private)\s+)?"

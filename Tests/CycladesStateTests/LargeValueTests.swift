@@ -86,7 +86,7 @@ struct LargeValueTests {
   func aPendingDigestKeepsThePointsOfAnImmediateOne(size: Int, isPoint: Bool) throws {
     let machine = TypedMachine(Blobs())
     var history = StateHistory(version: (1 << 19) - 100)
-    try machine.restore(parts(of: TypedSnapshot(.state(Blobs()), history, nil, appVersion: 1)))
+    try machine.restore(parts(of: TypedSnapshot(.state(Blobs()), nil, history, nil, appVersion: 1)))
     var points = 0
     for step in 0..<120 {
       try machine.run(step == 0 ? size : 0)
