@@ -485,7 +485,7 @@ bench-tools:
 .PHONY: built-benchmarks
 built-benchmarks: setup
 	for product in bench-ring bench-transport paxos-raw paxos-replica paxos-tasks store-client store-latency \
-	  mapreduce-jobs; do \
+	  mapreduce-jobs actor-calls; do \
 	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	    --product $$product $(BUILD_FLAGS); \
 	done

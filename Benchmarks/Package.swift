@@ -79,6 +79,9 @@ let package = Package(
         .product(name: "CycladesTransport", package: "cyclades"),
       ],
       path: "count-allocations", swiftSettings: settings),
+    .executableTarget(
+      name: "actor-calls", dependencies: [.product(name: "CycladesActors", package: "cyclades")],
+      path: "actor-calls", swiftSettings: settings),
     .executableTarget(name: "paxos-raw", path: "paxos-raw"),
     .target(name: "CountAllocations", path: "CountAllocations"),
     .executableTarget(

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import actor_part
 import library_parts
 import parquet_part
 import report
@@ -41,6 +42,7 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
     "propose": (swift_parts.ladder, "Three durable replicas, with 4,096 transfers or reads in flight at the leader."),
     "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
+    "actors": (actor_part.measure, "512 deposits in flight at one of three nodes, or at one Valkey with appendfsync always."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
@@ -113,7 +115,7 @@ def measure(options: argparse.Namespace) -> Run:
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, parquet_part)
+            judged = (store_parts, scaling_part, swift_parts, actor_part, parquet_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
