@@ -22,8 +22,8 @@ def _start(cleanup: contextlib.ExitStack, setup: Setup, *arguments: object) -> N
     return Node(process)
 
 
-def _cluster(cleanup: contextlib.ExitStack, setup: Setup, kind: str) -> list[Node]:
-    base, folder = free_ports(3), cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch))
+def _cluster(cleanup: contextlib.ExitStack, setup: Setup, kind: str, base: int) -> list[Node]:
+    folder = cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch))
     ports = ",".join(str(base + index) for index in range(3))
     return [_start(cleanup, setup, kind, node, f"{folder}/{node}", ports) for node in "123"]
 
@@ -35,7 +35,8 @@ def measure(setup: Setup) -> list[Figure]:
         peer.spawn(setup.peer, "--port", port, "--save", "", "--appendonly", "yes", "--appendfsync", "always")
         peer.wait(lambda: peer.answers_on(port))
         kinds = {ACTORS: "actors", SHARDED: "sharded", MANY: "actors"}
-        systems = {name: _cluster(cleanup, setup, kind) for name, kind in kinds.items()}
+        base = free_ports(9)
+        systems = {name: _cluster(cleanup, setup, kinds[name], base + 3 * index) for index, name in enumerate(kinds)}
         systems[WATCH] = [_start(cleanup, setup, "watch", port)]
         contenders, memory = [], {}
         for name, nodes in systems.items():
