@@ -16,6 +16,7 @@ PEER_COLOURS = ("#666666", "#999999", "#c4c4c4")
 OWN_NAMES = (
     *("Cyclades", "one node", "three replicas", "16 shards", "StoreClient", "on its reactor", "batches"),
     *("bytes", "macro", "Codable", "TreeDictionary", "typed job", "CSV", "Parquet"),
+    *("actors", "a million actors", "Sharded"),
 )
 
 STYLE = """
