@@ -22,7 +22,7 @@ distributed actor Account: DurableActor {
 
 let words = CommandLine.arguments
 if words.count == 6, let node = UInt32(words[1]), let cents = Int(words[5]), cents > 0 {
-  let peers: [NodeID: String] = [1: "127.0.0.1:7301", 2: "127.0.0.1:7302", 3: "127.0.0.1:7303"]
+  let peers: [NodeID: String] = [1: "localhost:17421", 2: "localhost:17422", 3: "localhost:17423"]
   let cluster = try await ActorCluster.start(
     .init(cluster: "bank", node: NodeID(node), peers: peers, directory: words[2]),
     actors: [Account.self])

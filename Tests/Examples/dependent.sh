@@ -6,6 +6,8 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # A user's build has none of this project's settings.
 unset CYCLADES_STRICT CYCLADES_EXAMPLES
+# Otherwise SwiftPM passes traits in a random order, and builds everything anew each time.
+swift() { SWIFT_DETERMINISTIC_HASHING=1 command swift "$@"; }
 
 git init --quiet --bare "$scratch/cyclades"
 git -C "$root" push --quiet "$scratch/cyclades" HEAD:refs/heads/main
@@ -13,7 +15,7 @@ mkdir "$scratch/app"
 git -C "$root" archive HEAD:Examples | tar -x -C "$scratch/app"
 cd "$scratch/app"
 sed -i -E "s|name: \"cyclades\", path: \"[./]+\"|url: \"file://$scratch/cyclades\", branch: \"main\"|" \
-  Package.swift BankServer/Package.swift
+  Package.swift {Bank,Cart}Server/Package.swift
 
 echo '==> Without liburing'
 mkdir "$scratch/hidden"
@@ -36,6 +38,9 @@ swift build --quiet --build-tests
 swift test --skip-build
 python3 "$root/Tests/Examples/replicated_examples.py" .build/debug
 
-echo '==> The bank behind Hummingbird'
-swift build --quiet --package-path BankServer --product BankServer
-python3 "$root/Tests/Examples/replicated_examples.py" BankServer/.build/debug BankServer
+echo '==> The bank and the carts behind Hummingbird'
+for server in BankServer CartServer; do
+  # One build folder, so that the libraries are compiled once.
+  swift build --quiet --package-path "$server" --scratch-path "$PWD/.build" --product "$server"
+  python3 "$root/Tests/Examples/replicated_examples.py" .build/debug "$server"
+done

@@ -1,6 +1,6 @@
 """Runs the examples of replicated state as their users would.
 
-Usage: replicated_examples.py FOLDER [EXAMPLE...], where FOLDER has the built examples. BankServer runs only if named.
+Usage: replicated_examples.py FOLDER [EXAMPLE...], where FOLDER has the built examples. The servers run only if named.
 """
 
 import contextlib
@@ -29,7 +29,7 @@ def output(program):
 
 
 @contextlib.contextmanager
-def instances(program):
+def instances(program, arguments=lambda _: []):
     """Three processes by node ID, and the folder with their data and output."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -37,7 +37,7 @@ def instances(program):
         try:
             for node in (1, 2, 3):
                 with (folder / f"{node}.out").open("w") as out, (folder / f"{node}.err").open("w") as err:
-                    command = ["stdbuf", "-oL", program, str(node)]
+                    command = ["stdbuf", "-oL", program, str(node), *arguments(node)]
                     processes[node] = subprocess.Popen(command, cwd=folder, stdout=out, stderr=err)
             yield processes, folder
         except BaseException:
@@ -81,6 +81,16 @@ def carts(program):
         expect(counts(), [f"teas: {count}" for count in (1, 2, 3)])
 
 
+def transfers(program):
+    with instances(program, lambda node: [f"data-{node}", "alice", "bob", "400"]) as (processes, folder):
+
+        def lines():
+            return [line for node in processes for line in (folder / f"{node}.out").read_text().splitlines()]
+
+        wait_for(lambda: len(lines()) == 3, "a transfer from every node")
+        expect(sorted(lines())[::2], ["alice has 200 cents left", "the transfer failed: InsufficientFunds(balance: 200)"])
+
+
 def scheduled_job(program):
     with instances(program) as (processes, folder):
 
@@ -99,20 +109,24 @@ def scheduled_job(program):
         expect(seconds, sorted(set(seconds)))
 
 
-def bank_server(program):
+def fetch(port, method, path, body=None):
     # Loopback must not go through a proxy of the environment.
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", data, method=method)
+    try:
+        with opener.open(request, timeout=TIMEOUT) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        return f"HTTP {error.code}"
+    except OSError:
+        return None
 
-    def call(node, method, path, body=None):
-        data = body if isinstance(body, bytes | None) else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://127.0.0.1:{17340 + node}/{path}", data, method=method)
-        try:
-            with opener.open(request, timeout=TIMEOUT) as response:
-                return json.load(response)["balance"]
-        except urllib.error.HTTPError as error:
-            return f"HTTP {error.code}"
-        except OSError:
-            return None
+
+def bank_server(program):
+    def call(node, *request):
+        answer = fetch(17340 + node, *request)
+        return answer["balance"] if isinstance(answer, dict) else answer
 
     with instances(program) as (processes, _):
         for node in processes:
@@ -131,16 +145,35 @@ def bank_server(program):
         expect(call(3, "GET", "accounts/alice"), "HTTP 503")
 
 
+def cart_server(program):
+    def call(node, method, path):
+        return fetch(17410 + node, method, f"carts/{path}")
+
+    with instances(program) as (processes, _):
+        for node in processes:
+            wait_for(lambda node=node: call(node, "GET", "nobody") == {}, f"node {node}")
+        expect(call(1, "POST", "alice/tea"), {"tea": 1})
+        expect(call(2, "POST", "alice/caf%C3%A9"), {"tea": 1, "café": 1})
+        expect(call(3, "DELETE", "alice/milk"), "HTTP 404")
+        expect(call(3, "GET", "x" * 1025), "HTTP 400")
+        processes[1].kill()
+        expect(call(3, "DELETE", "alice/tea"), {"café": 1})
+        processes[2].send_signal(signal.SIGTERM)
+        expect(processes[2].wait(TIMEOUT), 0)
+
+
 CHECKS = {
     "BankInMemory": bank_in_memory,
     "Visits": visits,
     "Carts": carts,
+    "Transfers": transfers,
     "ScheduledJob": scheduled_job,
     "ShardedStock": sharded_stock,
     "BankServer": bank_server,
+    "CartServer": cart_server,
 }
 
 if __name__ == "__main__":
-    for example in sys.argv[2:] or [name for name in CHECKS if name != "BankServer"]:
+    for example in sys.argv[2:] or [name for name in CHECKS if not name.endswith("Server")]:
         CHECKS[example](Path(sys.argv[1], example).resolve())
         print(f"{example} works.", flush=True)

@@ -1,0 +1,20 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+// A package of its own, so that the other examples do not fetch and build Hummingbird.
+let package = Package(
+  name: "cart-server",
+  dependencies: [
+    .package(name: "cyclades", path: "../..", traits: ["ServiceLifecycle"]),
+    .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.0.0"),
+  ],
+  targets: [
+    .executableTarget(
+      name: "CartServer",
+      dependencies: [
+        .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "Hummingbird", package: "hummingbird"),
+      ],
+      path: "Sources")
+  ]
+)
