@@ -22,11 +22,23 @@ typedef struct path {
   cyc_tree_item item; /* if it is there */
 } path;
 
+/* The IDs of a stream's neighbours share their leads, so the next words are compared inline. */
+static inline int compare_after_lead(const cyc_tree_item *item, const cyc_tree_key *key) {
+  const uint32_t length = item->key_length;
+  if (key->head_length != 0 || length != key->tail_length || length < 16 || length > 24) {
+    return compare(item, key);
+  }
+  const uint32_t at = memcmp(item->key + 8, key->tail + 8, 8) != 0 ? 8 : length - 8;
+  const uint64_t own = big_endian(item->key + at, 8), other = big_endian(key->tail + at, 8);
+  return own < other ? -1 : own > other;
+}
+
+/* For a node whose lead is that of the key. */
 static bool starts_after(const cyc_node *node, const cyc_tree_key *key) {
   while (node->level != 0) node = AS_INNER(node)->children[0];
   cyc_tree_item item;
   read_item(AS_LEAF(node)->items, &item);
-  return compare(&item, key) > 0;
+  return compare_after_lead(&item, key) > 0;
 }
 
 /* The last child whose first key is not after `key`, or the first child. */
@@ -47,17 +59,6 @@ static unsigned child_of_key(const inner *node, const cyc_tree_key *key, uint64_
     else low = middle;
   }
   return low;
-}
-
-/* The IDs of a stream's neighbours share their leads, so the next words are compared inline. */
-static inline int compare_after_lead(const cyc_tree_item *item, const cyc_tree_key *key) {
-  const uint32_t length = item->key_length;
-  if (key->head_length != 0 || length != key->tail_length || length < 16 || length > 24) {
-    return compare(item, key);
-  }
-  const uint32_t at = memcmp(item->key + 8, key->tail + 8, 8) != 0 ? 8 : length - 8;
-  const uint64_t own = big_endian(item->key + at, 8), other = big_endian(key->tail + at, 8);
-  return own < other ? -1 : own > other;
 }
 
 static void find(const cyc_tree *tree, const cyc_tree_key *key, path *found) {
@@ -191,6 +192,27 @@ bool cyc_tree_put(
   find(tree, key, &found);
   put(tree, &found, &(new_item){key, value, value_length}, garbage);
   return !found.is_there;
+}
+
+void cyc_tree_overwrite_last(
+    cyc_tree *tree, const uint8_t *value, uint32_t value_length, uint32_t key_length,
+    cyc_tree_garbage *garbage) {
+  cyc_node *node = tree->root, *parent = NULL;
+  while (node->references == 1 && node->level != 0) {
+    parent = node;
+    node = AS_INNER(node)->children[node->fill - 1];
+  }
+  if (node->references > 1) {
+    cyc_tree_replace(tree, tree->count - 1, value, value_length, garbage);
+    return;
+  }
+  assert(key_length + value_length < node->used);
+  uint8_t *old = AS_LEAF(node)->items + node->used - value_length;
+  const cyc_tree_item item = {old - key_length, old, key_length, value_length};
+  if (parent != NULL) AS_INNER(parent)->cached.bytes = 0;
+  tree->digest -= item_hash(&item);
+  memcpy(old, value, value_length);
+  tree->digest += item_hash(&item);
 }
 
 bool cyc_tree_put_last(

@@ -86,6 +86,12 @@ bool cyc_tree_put(
     cyc_tree *tree, const cyc_tree_key *key, const uint8_t *value, uint32_t value_length,
     cyc_tree_garbage *garbage);
 
+/* Gives the last item of a keyed tree a new value, without a search. That item must have these two
+ * lengths. */
+void cyc_tree_overwrite_last(
+    cyc_tree *tree, const uint8_t *value, uint32_t value_length, uint32_t key_length,
+    cyc_tree_garbage *garbage);
+
 /* As `cyc_tree_put`, for a sorted or listed tree. A new member goes last, so the tree may become
  * listed, and lookups linear. */
 bool cyc_tree_put_last(

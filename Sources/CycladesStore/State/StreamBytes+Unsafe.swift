@@ -1,4 +1,5 @@
 internal import CCycladesRESP
+internal import CCycladesTable
 internal import CycladesStateMachine
 
 extension [UInt8] {
@@ -68,9 +69,16 @@ extension CollectionEdit {
     unsafe withUnsafeBytes(of: words) { _ = unsafe put(key.rawSpan, $0.bytes) }
   }
 
-  func put(_ node: StreamNode) {
+  /// Stores what `lastNode(adding:_:)` has returned.
+  func put(last node: StreamNode) {
+    let size = StreamNode.storedBytes
     unsafe withUnsafeBytes(of: node.words) {
-      unsafe put(StreamKey.nodes, node.first, $0.bytes.extracting(first: StreamNode.storedBytes))
+      guard node.first != node.last else {
+        return unsafe put(StreamKey.nodes, node.first, $0.bytes.extracting(first: size))
+      }
+      unsafe cyc_tree_overwrite_last(
+        trees, $0.baseAddress!.assumingMemoryBound(to: UInt8.self), UInt32(size), 17,
+        cyc_table_garbage(table))
     }
   }
 }

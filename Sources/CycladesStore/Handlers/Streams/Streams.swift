@@ -58,7 +58,7 @@ extension Shard {
       _ = table.edit(call[0], .stream, creates: true) { edit in
         edit.put(state)
         edit.put(StreamKey.entries, id, fields)
-        if let node { edit.put(node) }
+        if let node { edit.put(last: node) }
       }
       reply.append(id)
       notify(.stream, "xadd", call[0])
