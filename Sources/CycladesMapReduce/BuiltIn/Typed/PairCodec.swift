@@ -11,7 +11,7 @@ public import CycladesState
     if Value.self == String.self { return (value as! String).encodeKey(into: &output) }
     if Value.self == Int.self { return (value as! Int).encodeKey(into: &output) }
     if Value.self == Double.self { return (value as! Double).encodeKey(into: &output) }
-    try codec.withBytes(of: value) { output.append($0) }
+    try output.append(value, codec)
   }
 
   @inlinable @inline(__always) func read(_ bytes: RawSpan) throws -> Value {

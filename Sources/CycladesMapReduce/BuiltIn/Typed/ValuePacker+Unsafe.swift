@@ -7,6 +7,8 @@ import Glibc
 /// Other keys pass through.
 @safe @usableFromInline final class ValuePacker {
   private struct Slot {
+    /// Tells most other keys apart without a look at the bytes, which would miss the cache.
+    var hash = 0
     var keyCount = 0
     /// The end of the key and the values; 0 while the slot is free.
     var end = 0
@@ -34,20 +36,22 @@ import Glibc
     )
     if pairs.value.overflowed { return pairs.commit() }
     unsafe value.storeBytes(of: UInt32(count - 4).littleEndian, as: UInt32.self)
-    let index = Partitioner.hashed(
-      unsafe RawSpan(_unsafeStart: key, byteCount: keyCount), Self.slotCount)
+    let hash = Partitioner.hashed(unsafe RawSpan(_unsafeStart: key, byteCount: keyCount), 1 << 31)
+    let index = hash / (1 << 31 / Self.slotCount)
     let start = unsafe bytes + index * Self.slotBytes
     var slot = unsafe slots[index]
     if slot.end == 0, keyCount + count <= Self.slotBytes / 4 {
       unsafe start.copyMemory(from: key, byteCount: keyCount)
-      slot = Slot(keyCount: keyCount, end: keyCount)
-    } else if unsafe slot.end == 0 || slot.keyCount != keyCount || memcmp(start, key, keyCount) != 0
+      slot = Slot(hash: hash, keyCount: keyCount, end: keyCount)
+      unsafe slots[index] = slot
+    } else if unsafe slot.end == 0 || slot.hash != hash || slot.keyCount != keyCount
+      || memcmp(start, key, keyCount) != 0
     {
       return pairs.commit()
     }
     if slot.end + count <= Self.slotBytes {
       unsafe (start + slot.end).copyMemory(from: value, byteCount: count)
-      unsafe slots[index] = Slot(keyCount: keyCount, end: slot.end + count)
+      unsafe slots[index].end = slot.end + count
       return pairs.rollBack()
     }
     // The slot is full, so its values leave in front of this one.

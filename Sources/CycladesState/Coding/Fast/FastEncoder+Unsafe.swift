@@ -145,6 +145,21 @@
   }
 }
 
+extension StateCodec {
+  /// Writes a value to a buffer, and returns its size. Bytes that may not fit go to `overflow`
+  /// instead, and the result is then 0.
+  @inlinable @inline(__always) package func encode(
+    _ value: Value, into buffer: UnsafeMutableRawBufferPointer, overflow: (RawSpan) -> Void
+  ) throws -> Int {
+    var encoder = unsafe FastEncoder(buffer)
+    defer { if encoder.ownsBuffer { unsafe encoder.start.deallocate() } }
+    try write(value, &encoder)
+    guard encoder.ownsBuffer else { return encoder.count }
+    encoder.withBytes(overflow)
+    return 0
+  }
+}
+
 extension Format.Tag {
   /// The raw value, which other modules can inline.
   @inlinable @inline(__always) var byte: UInt8 { unsafe unsafeBitCast(self, to: UInt8.self) }
