@@ -147,4 +147,9 @@ struct cyc_wire_hasher *cyc_wire_hasher_begin(void);
 void cyc_wire_hasher_add(struct cyc_wire_hasher *hasher, const void *part, size_t length);
 uint64_t cyc_wire_hasher_end(struct cyc_wire_hasher *hasher);
 
+/* For encoders: asks for a line of memory to be cached. The address need not be valid. */
+static inline void cyc_wire_prefetch(uintptr_t address) {
+  __builtin_prefetch((const void *)address);
+}
+
 #endif

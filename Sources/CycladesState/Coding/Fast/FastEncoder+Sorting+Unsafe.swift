@@ -1,4 +1,6 @@
-// Writes sets and dictionaries in canonical order. Only the keys are held in memory for that, so a
+internal import CCycladesWire
+
+// Writes sets and dictionaries in canonical order. Only the keys are held encoded for that, so a
 // large state can leave in parts.
 
 extension FastEncoder {
@@ -29,27 +31,48 @@ extension FastEncoder {
       }
       return
     }
-    var (indices, index) = (ContiguousArray<Elements.Index>(), elements.startIndex)
-    indices.reserveCapacity(elements.count)
-    for _ in 0..<elements.count {
-      indices.append(index)
-      elements.formIndex(after: &index)
+    // The index of a tree is as large as most elements, and each use of it misses the cache.
+    if MemoryLayout<Elements.Element>.stride <= 2 * MemoryLayout<Elements.Index>.stride {
+      return try appendSorted(elements, count: elements.count, as: tag, key: key, value: value)
     }
     try appendSorted(
-      count: indices.count, isRecord: tag == .record, keepsValues: tag == .list && sink == nil,
-      key: { try key(elements[indices[$0]], $0, &$1) },
-      value: { try value(elements[indices[$0]], $0, &$1) })
+      elements.indices, count: elements.count, as: tag, key: { try key(elements[$0], $1, &$2) },
+      value: { try value(elements[$0], $1, &$2) })
+  }
+
+  @inlinable mutating func appendSorted<Item>(
+    _ source: some Sequence<Item>, count: Int, as tag: Format.Tag,
+    key: (Item, Int, inout FastEncoder) throws -> Void,
+    value: (Item, Int, inout FastEncoder) throws -> Void
+  ) throws {
+    let items = UnsafeMutablePointer<Item?>.allocate(capacity: count)
+    var (iterator, copied) = (source.makeIterator(), 0)
+    defer { unsafe items.deinitialize(count: copied).deallocate() }
+    // An item is copied at its first use, and freed at its last, while what it refers to is cached.
+    try appendSorted(
+      unsafe SortedItems(start: items, stride: MemoryLayout<Item?>.stride, count: count),
+      isRecord: tag == .record, keepsValues: tag == .list && sink == nil
+    ) { position, encoder in
+      if position == copied {
+        unsafe (items + position).initialize(to: iterator.next())
+        copied += 1
+      }
+      try key(unsafe items[position]!, position, &encoder)
+    } value: { position, encoder in
+      try value(
+        unsafe tag == .record ? items[position].take()! : items[position]!, position, &encoder)
+    }
   }
 
   /// - Parameter keepsValues: Whether to sort whole elements, and not only their keys.
   @usableFromInline mutating func appendSorted(
-    count elementCount: Int, isRecord: Bool, keepsValues: Bool,
+    _ items: SortedItems, isRecord: Bool, keepsValues: Bool,
     key: (Int, inout FastEncoder) throws -> Void, value: (Int, inout FastEncoder) throws -> Void
   ) throws {
     try FastEncoder.lend { keys in
       (keys.depth, keys.threshold) = (depth, sink == nil ? threshold : .max)
-      var order = KeyOrder(capacity: elementCount)
-      for position in 0..<elementCount {
+      var order = KeyOrder(capacity: items.count)
+      for position in 0..<items.count {
         let start = keys.count
         try key(position, &keys)
         let end = keys.count
@@ -66,14 +89,47 @@ extension FastEncoder {
       if unsafe !order.sort(bytes), !keepsValues {
         if isRecord { throw StateCodingError("two keys of a dictionary have the same name") }
         return try appendSorted(
-          count: elementCount, isRecord: false, keepsValues: true, key: key, value: value)
+          items, isRecord: false, keepsValues: true, key: key, value: value)
       }
-      for item in order.items {
+      for (rank, item) in order.items.enumerated() {
+        if rank + 6 < items.count {
+          let (near, far) = (order.items[rank + 3], order.items[rank + 6])
+          items.prefetch(Int(far.position))
+          order.prefetchRange(of: far)
+          items.prefetchReferences(of: Int(near.position))
+          unsafe cyc_wire_prefetch(UInt(bitPattern: keys.start + order.range(of: near).lowerBound))
+        }
         if isRecord { append(varint: UInt64(item.length)) }
         unsafe append(UnsafeRawBufferPointer(rebasing: bytes[order.range(of: item)]))
         if !keepsValues { try value(Int(item.position), &self) }
         try endElement()
       }
+    }
+  }
+}
+
+/// The memory of the items that are sorted, which are then visited in an order that no cache foresees.
+@safe @usableFromInline struct SortedItems {
+  private let start: UnsafeRawPointer
+  private let stride: Int
+  let count: Int
+
+  @usableFromInline init(start: UnsafeRawPointer, stride: Int, count: Int) {
+    unsafe self.start = start
+    (self.stride, self.count) = (stride, count)
+  }
+
+  func prefetch(_ position: Int) {
+    unsafe cyc_wire_prefetch(UInt(bitPattern: start + position * stride))
+    unsafe cyc_wire_prefetch(UInt(bitPattern: start + (position + 1) * stride - 1))
+  }
+
+  /// Takes each word of an item for a reference, if it could be one. A wrong guess is harmless.
+  func prefetchReferences(of position: Int) {
+    for offset in 0..<stride / 8 {
+      let word = unsafe (start + position * stride + 8 * offset).loadUnaligned(as: UInt.self)
+      guard word & 0xFFFF_0000_0000_0007 == 0, word > 1 << 16 else { continue }
+      for line: UInt in 0..<4 { cyc_wire_prefetch(word + 64 * line) }
     }
   }
 }
@@ -102,6 +158,12 @@ private struct KeyOrder {
 
   func range(of item: Item) -> Range<Int> {
     (item.position == 0 ? 0 : ends[Int(item.position) - 1])..<ends[Int(item.position)]
+  }
+
+  func prefetchRange(of item: Item) {
+    unsafe ends.withUnsafeBufferPointer {
+      unsafe cyc_wire_prefetch(UInt(bitPattern: $0.baseAddress! + Int(item.position)))
+    }
   }
 
   /// Returns false if two keys are equal.
