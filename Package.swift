@@ -325,7 +325,7 @@ let package = Package(
     tests(
       "CycladesActors",
       [
-        "CycladesActorTesting", "CycladesSupport", logging,
+        "CycladesActorTesting", "CycladesSupport", "CycladesTransport", logging,
         metrics, metricsTestKit, tracing, inMemoryTracing,
       ]),
     tests("CycladesSimulator", ["CycladesTransport", "CycladesState", "CycladesTesting", logging]),

@@ -1,7 +1,7 @@
 /// A cursor that reads little-endian integers and runs of bytes from a span.
 ///
 /// A read that would pass the end returns `nil` and does not move the cursor.
-package struct ByteReader: ~Escapable {
+@usableFromInline package struct ByteReader: ~Escapable {
   @usableFromInline let bytes: RawSpan
   @usableFromInline var position: Int
 

@@ -1,3 +1,9 @@
+#if canImport(Glibc)
+  import Glibc
+#else
+  import Darwin
+#endif
+
 /// Safe conversions to and from raw spans, which the standard library does not have yet.
 extension [UInt8] {
   /// Copies the bytes of a span.
@@ -22,6 +28,15 @@ extension [UInt8] {
 }
 
 extension RawSpan {
+  func hasSameBytes(as other: RawSpan) -> Bool {
+    guard byteCount == other.byteCount, !isEmpty else { return byteCount == other.byteCount }
+    return unsafe withUnsafeBytes { own in
+      unsafe other.withUnsafeBytes {
+        unsafe memcmp(own.baseAddress!, $0.baseAddress!, $0.count) == 0
+      }
+    }
+  }
+
   /// The little-endian integer at `offset`; `nil` when it is not wholly inside.
   @inlinable
   public func littleEndianInteger<T: FixedWidthInteger & BitwiseCopyable>(

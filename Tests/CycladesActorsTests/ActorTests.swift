@@ -57,6 +57,19 @@ distributed actor Cart: DurableActor {
     try? await Task.sleep(for: .seconds(600))
   }
 
+  /// Returns whether its task was cancelled before.
+  distributed func cancelTask() -> Bool {
+    defer { unsafe withUnsafeCurrentTask { unsafe $0?.cancel() } }
+    return Task.isCancelled
+  }
+
+  /// Its message blocks the mailbox until the cart has an item.
+  distributed func block() async throws {
+    try await send(to: Cart.self, key) { try await $0.failIfEmpty() }
+  }
+
+  distributed func failIfEmpty() throws { if state.isEmpty { throw Opaque() } }
+
   distributed func ask(_ path: [String], pause: Bool) async throws -> Int {
     if pause { try await Task.sleep(for: .milliseconds(100)) }
     guard let next = path.first else { return 0 }
@@ -161,6 +174,29 @@ func expectFailure(
       #expect(try await cart("a").items() == ["kept": 1, "ticks": 11])
       await memory.advanceTime(by: .seconds(100))
       #expect(try await cart("a").items() == ["kept": 1, "moved": 1, "ticks": 20])
+    }
+  }
+
+  @Test("a timer can be cancelled while its message waits")
+  func firedTimer() async throws {
+    try await withActors { memory, cart async throws in
+      try await cart("a").block()
+      try await cart("a").remind("gone", seconds: 1)
+      try await cart("a").remind("kept", seconds: 2)
+      await memory.advanceTime(by: .seconds(3))
+      try await cart("a").remind("gone", seconds: nil)
+      _ = try await cart("a").add("tea")
+      // A new activation does not wait to retry.
+      await memory.evictAll()
+      await memory.settle()
+      #expect(try await cart("a").items() == ["tea": 1, "kept": 1])
+    }
+  }
+
+  @Test("the cancellation of a method's task reaches no later method")
+  func cancelledTask() async throws {
+    try await withActors { _, cart async throws in
+      for _ in 0..<3 { #expect(try await cart("a").cancelTask() == false) }
     }
   }
 

@@ -1,5 +1,6 @@
 import CycladesActors
 import CycladesSupport
+import CycladesTransport
 import Foundation
 import Logging
 import Testing
@@ -17,9 +18,23 @@ import Testing
 private final class Nodes {
   private let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
   private let ports: [UInt16]
+  private var certificates: [UInt32: TLS] = [:]
 
   init() throws { ports = try freePorts(4) }
   deinit { try? FileManager.default.removeItem(atPath: folder) }
+
+  /// Gives node 3 a certificate that the others do not accept.
+  func issueCertificates() throws {
+    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+    let script = URL(filePath: #filePath).deletingLastPathComponent().appending(
+      path: "../certificates.sh")
+    try Process.run(script, arguments: [folder]).waitUntilExit()
+    for (node, name) in zip(UInt32(1)..., ["node", "node", "other"]) {
+      certificates[node] = try TLS(
+        certificate: "\(folder)/\(name).pem", key: "\(folder)/\(name).key",
+        roots: folder + (name == "node" ? "/roots.pem" : "/other-roots.pem"))
+    }
+  }
 
   func start(_ node: UInt32, founders: UInt32 = 3, _ actors: [any DurableActor.Type] = [Cart.self])
     async throws -> ActorCluster
@@ -35,6 +50,8 @@ private final class Nodes {
     configuration.reactors = node == 2 ? 2 : 1
     var options = ActorOptions()
     options.shards = 6
+    configuration.tls = certificates[node]
+    if configuration.tls != nil, node == 3 { options.callTimeout = .seconds(2) }
     return try await ActorCluster.start(configuration, actors: actors, options: options)
   }
 }
@@ -114,6 +131,21 @@ distributed actor Careless: DurableActor {
     try await round(6, at: clusters[2])
     try await eventually { try await clusters[0].actor(Cart.self, "a").items()["timer"] == 1 }
     try await eventually { try await clusters[0].actor(Cart.self, "b").items() == ["jam": 1] }
+    for cluster in clusters { await cluster.stop() }
+  }
+
+  @Test(
+    "calls cross TLS, and a node with a foreign certificate reaches no actor",
+    .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
+  func tls() async throws {
+    let nodes = try Nodes()
+    try nodes.issueCertificates()
+    var clusters: [ActorCluster] = []
+    for node: UInt32 in 1...3 { clusters.append(try await nodes.start(node)) }
+    let carts = clusters.map { $0.actor(Cart.self, "a") }
+    #expect(try await carts[0].add("tea") == 1)
+    await #expect(throws: ActorError.self) { try await carts[2].add("tea") }
+    #expect(try await carts[1].add("tea") == 2)
     for cluster in clusters { await cluster.stop() }
   }
 

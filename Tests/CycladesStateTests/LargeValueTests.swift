@@ -44,6 +44,24 @@ struct LargeValueTests {
     #expect(hash == 11_181_413_148_601_869_583)
   }
 
+  @Test func smallBytesAreCodedAsArraysAtEveryLength() throws {
+    for count: UInt8 in 0...30 {
+      let bytes = Array(0..<count)
+      let (small, expected) = (SmallBytes(bytes), try encoded(bytes))
+      #expect(try encoded(small) == expected)
+      #expect(try decoded(expected, as: SmallBytes.self).elementsEqual(small))
+      #expect(try SmallBytes(encoding: bytes).decoded() == bytes)
+      #expect(count == 0 || !small.elementsEqual(SmallBytes(bytes.dropLast() + [99])))
+    }
+  }
+
+  @Test func wideElementsAreSortedAsNarrowOnesAre() throws {
+    let narrow = Dictionary(uniqueKeysWithValues: (0..<100).map { ($0, Array($0..<$0 + 16)) })
+    let wide = narrow.mapValues { SIMD16<Int>($0) }
+    #expect(try encoded(wide) == encoded(narrow))
+    #expect(try encoded(TreeDictionary(wide)) == encoded(narrow))
+  }
+
   @Test func shortStringsSurviveAtEveryLength() throws {
     for count in 0...20 {
       let text = String("abcdefghijklmnopqrstuvwxyz".prefix(count))

@@ -45,7 +45,7 @@ extension ActorCluster: DistributedActorSystem {
     throwing: Failure.Type, returning: Result.Type
   ) async throws -> Result where Actor.ID == ActorAddress {
     let result = try await call(actor.id, self.invocation(of: target, on: actor, invocation))
-    do { return try StateCodec<Result>.codable().decodeKnownFields(result) } catch {
+    do { return try result.decoded(droppingUnknownFields: true) } catch {
       throw ActorError(
         .coding, actor.id, .done, "the result does not decode as \(Result.self): \(error)")
     }
@@ -74,7 +74,7 @@ extension ActorCluster: DistributedActorSystem {
 
   /// Returns the encoded result.
   nonisolated(nonsending) func call(_ actor: ActorAddress, _ invocation: Invocation) async throws
-    -> [UInt8]
+    -> SmallBytes
   {
     guard actor.key.utf8.count <= ActorOptions.keyBytesMax else {
       throw ActorError(.tooLarge, actor, .notDone, "a key may have at most 1,024 bytes")
@@ -96,21 +96,17 @@ extension ActorCluster: DistributedActorSystem {
     return try await ActorTracing.call(request) { try await submit($0) }
   }
 
-  private nonisolated(nonsending) func submit(_ request: Request) async throws -> [UInt8] {
+  private nonisolated(nonsending) func submit(_ request: Request) async throws -> SmallBytes {
     let shard = request.actor.key.shard(among: options.shards)
-    let reply: CallReply
+    let reply: SmallBytes
     do throws(ReplicationError) {
       reply = try await ReplicaCaller.wait { caller in
-        runtimes[shard % runtimes.count].post {
-          $0.calls.submit(request, to: UInt32(shard), caller)
-        } orDropped: {
-          caller.resume(.reply(OutgoingCalls.stopped.encoded))
-        }
+        runtimes[shard % runtimes.count].submit(.call(request, shard: UInt32(shard), caller))
       }
     } catch {
       let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown
       throw ActorError(.interrupted, request.actor, outcome, "the task was cancelled")
     }
-    return try reply.withBytes { CallResult(decoding: $0) }.get(request.actor)
+    return try CallResult(decoding: reply).get(request.actor)
   }
 }

@@ -30,13 +30,13 @@ public final class ActorCluster: Sendable {
   let options: ActorOptions
   let types: ActorTypes
   /// Each has every *n*th shard.
-  let runtimes: [ActorRuntime.Handle]
+  let runtimes: [RuntimeHandle]
   let backend: Backend
   /// Ends when every caller has been told of the stop.
   private let lifetime: Task<Void, Never>?
 
   init(
-    node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [ActorRuntime.Handle],
+    node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle],
     _ backend: Backend, executor: (any TaskExecutor)? = nil
   ) {
     (self.node, self.types, self.options) = (node, types, options)
@@ -48,11 +48,7 @@ public final class ActorCluster: Sendable {
       }
     }
     for (index, runtime) in runtimes.enumerated() {
-      runtime.post {
-        $0.start(index, of: runtimes) { run, done in
-          Task.detached(executorPreference: executor) { done(await self.perform(run)) }
-        }
-      }
+      runtime.post { $0.start(index, of: runtimes, on: executor) { await self.perform($0) } }
     }
   }
 
@@ -86,7 +82,7 @@ public final class ActorCluster: Sendable {
     let sharded = try await Sharded.start(
       ActorShard(), shards: options.shards, replicationFactor: options.replicationFactor,
       configuration)
-    let runtimes: [ActorRuntime.Handle]
+    let runtimes: [RuntimeHandle]
     do {
       runtimes = try await sharded.attach {
         .init(
@@ -116,7 +112,7 @@ public final class ActorCluster: Sendable {
       _ = run.turn.record {
         ($0.deletes, $0.discardsMessages) = (true, run.invocation.discardsMessages)
       }
-      return .init(result: .value([]))
+      return .init(result: .value(.empty))
     }
     guard let type = types[actor.type] else {
       let reason = "node \(node) was started without this type; list it in `actors` on all nodes"

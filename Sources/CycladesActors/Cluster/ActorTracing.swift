@@ -5,8 +5,8 @@
 /// Makes a span for each call, and a child for its method, if a tracer is bootstrapped.
 enum ActorTracing {
   @inline(__always) nonisolated(nonsending) static func call(
-    _ request: Request, _ body: nonisolated(nonsending) (Request) async throws -> [UInt8]
-  ) async throws -> [UInt8] {
+    _ request: Request, _ body: nonisolated(nonsending) (Request) async throws -> SmallBytes
+  ) async throws -> SmallBytes {
     #if Tracing
       if let span = startSpan(request.actor, request.invocation, .client, .current ?? .topLevel) {
         defer { span.end() }

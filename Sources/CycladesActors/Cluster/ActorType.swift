@@ -3,19 +3,21 @@ import Distributed
 import Synchronization
 
 /// A registered type of actor, and how to run its methods.
-struct ActorType: Sendable {
+final class ActorType: Sendable {
   let name: String
   /// By the compiler's symbol, the name of a method.
-  private(set) var methodNames: [String: String] = [:]
+  let methodNames: [String: String]
   /// By current or earlier name, the symbol of a method and the number of its parameters.
-  private var methods: [String: (symbol: String, arity: Int)] = [:]
+  private let methods: [String: (symbol: String, arity: Int)]
   private let perform:
     @Sendable (MethodRun, _ symbol: String, ActorCluster) async -> MethodRun.Outcome
 
-  /// An actor, and its encoded state as of its last commit.
-  private struct Instance<Actor: DurableActor>: Sendable {
+  /// An actor, and its encoded state as of its last commit. Unchecked: one run at a time owns it.
+  private final class Instance<Actor: DurableActor>: @unchecked Sendable {
     let actor: Actor
-    var state: [UInt8]
+    var state: SmallBytes
+
+    init(actor: Actor, state: SmallBytes) { (self.actor, self.state) = (actor, state) }
   }
 
   init<Actor: DurableActor>(_: Actor.Type) throws(ReplicationError) {
@@ -23,11 +25,13 @@ struct ActorType: Sendable {
       ReplicationError(.badConfiguration, "the actor type \(Actor.self) \(reason) (not done)")
     }
     name = Actor.typeName
-    perform = { [codec = Actor.stateCodec] in await Self.perform($0, $1, on: Actor.self, codec, $2)
+    perform = { [codec = Actor.stateCodec] in
+      await ActorType.perform($0, $1, on: Actor.self, codec, $2)
     }
     guard (1...255).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "/")) else {
       throw refusal("needs a `typeName` of 1 to 255 bytes without a slash")
     }
+    var (methodNames, methods) = ([String: String](), [String: (symbol: String, arity: Int)]())
     let owner = LinkedMethod.plain(String(reflecting: Actor.self))
     for method in LinkedMethod.all where method.owner == owner {
       let entry = (method.symbol, method.name.utf8.count { $0 == UInt8(ascii: ":") })
@@ -49,6 +53,7 @@ struct ActorType: Sendable {
           "renames \(old) to \(new), but its methods are \(methodNames.values.sorted())")
       }
     }
+    (self.methodNames, self.methods) = (methodNames, methods)
   }
 
   func run(_ run: MethodRun, in cluster: ActorCluster) async -> MethodRun.Outcome {
@@ -69,7 +74,7 @@ struct ActorType: Sendable {
     func failure(_ code: ActorError.Code, _ reason: String) -> MethodRun.Outcome {
       .init(result: .failure(code, reason))
     }
-    var instance: Instance<Actor>
+    let instance: Instance<Actor>
     do { instance = try await activate(run, codec, cluster) } catch {
       return failure(
         .coding,
@@ -87,11 +92,11 @@ struct ActorType: Sendable {
     }
     let result = handler.result.withLock { $0 }
     guard case .value(let value) = result else { return .init(result: result) }
-    let state: [UInt8]
-    do { state = try await instance.actor.whenLocal { try codec.encode($0.state) }! } catch {
+    let state: SmallBytes
+    do { state = try await instance.actor.whenLocal { try codec.bytes(of: $0.state) }! } catch {
       return failure(.coding, "its state cannot be encoded: \(error)")
     }
-    let hasChanged = state != instance.state
+    let hasChanged = !state.elementsEqual(instance.state)
     // A state above a lowered limit may still shrink.
     if state.count > max(cluster.options.stateBytesMax, instance.state.count) {
       return failure(.tooLarge, "its state would have \(state.count) bytes, above `stateBytesMax`")
@@ -110,8 +115,10 @@ struct ActorType: Sendable {
     let actor = Actor(actorSystem: cluster)
     // Encoded again, so that a state of an earlier release does not count as changed.
     let state = try await actor.whenLocal { actor in
-      if let stored = run.storedState { actor.state = try codec.decode(stored) }
-      return try codec.encode(actor.state)
+      if let stored = run.storedState {
+        actor.state = try stored.withBytes { try codec.decode($0) }
+      }
+      return try codec.bytes(of: actor.state)
     }
     return Instance(actor: actor, state: state!)
   }

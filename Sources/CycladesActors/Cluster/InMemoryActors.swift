@@ -28,7 +28,7 @@ public final class InMemoryActors: Sendable {
     let (types, options, logger) = (try ActorTypes(actors), single, Logger(label: "cyclades"))
     let thread = try ReactorThread.start(name: "actors", logger: logger) { _ in }
     let runtime = try await thread.executor.withReactor {
-      ActorRuntime.Handle(
+      RuntimeHandle(
         ActorRuntime(MemoryShard($0), options, commandBytesMax: 16 << 20, logger: logger))
     }
     let backend = ActorCluster.Backend(stop: { thread.stop() }, finished: thread.finished)

@@ -7,7 +7,7 @@ public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
   /// Arguments and results are `Codable`.
   public typealias SerializationRequirement = Codable & Sendable
 
-  var arguments: [[UInt8]] = []
+  var arguments: [SmallBytes] = []
   /// Thrown once the actor is known, so that the error can name it.
   var failure: (code: ActorError.Code, message: String)?
 
@@ -20,7 +20,7 @@ public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
   public mutating func recordArgument<Value: Codable & Sendable>(
     _ argument: RemoteCallArgument<Value>
   ) throws {
-    do { arguments.append(try StateCodec<Value>.codable().encode(argument.value)) } catch {
+    do { arguments.append(try SmallBytes(encoding: argument.value)) } catch {
       failure = (.coding, "the argument `\(argument.name)` cannot be encoded: \(error)")
     }
   }
@@ -40,7 +40,7 @@ public struct ActorInvocationDecoder: DistributedTargetInvocationDecoder {
 
   struct Failure: Error { let message: String }
 
-  let arguments: [[UInt8]]
+  let arguments: [SmallBytes]
   var position = 0
 
   /// Decodes an argument. An optional one that the caller does not know is `nil`.
@@ -52,7 +52,7 @@ public struct ActorInvocationDecoder: DistributedTargetInvocationDecoder {
       }
       throw Failure(message: "argument \(position) is missing")
     }
-    do { return try StateCodec<Argument>.codable().decode(arguments[position - 1]) } catch {
+    do { return try arguments[position - 1].decoded() } catch {
       throw Failure(message: "argument \(position) does not decode as \(Argument.self): \(error)")
     }
   }
@@ -70,12 +70,12 @@ public final class ActorResultHandler: DistributedTargetInvocationResultHandler,
   /// Arguments and results are `Codable`.
   public typealias SerializationRequirement = Codable & Sendable
 
-  let result = Mutex(CallResult.value([]))
+  let result = Mutex(CallResult.value(.empty))
 
   /// Encodes a result.
   public func onReturn<Success: Codable & Sendable>(value: Success) async throws {
     do {
-      let bytes = try StateCodec<Success>.codable().encode(value)
+      let bytes = try SmallBytes(encoding: value)
       result.withLock { $0 = .value(bytes) }
     } catch {
       result.withLock { $0 = .failure(.coding, "the result cannot be encoded: \(error)") }

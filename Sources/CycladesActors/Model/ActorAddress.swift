@@ -42,7 +42,7 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
 struct Invocation: Codable, Sendable {
   /// With its labels, as in `add(_:count:)`.
   var method: String
-  var arguments: [[UInt8]] = []
+  var arguments: [SmallBytes] = []
 
   /// What `ActorCluster.delete` calls.
   static let deletion = Invocation(method: "delete")
@@ -61,6 +61,6 @@ struct Invocation: Codable, Sendable {
 extension Invocation {
   init(from input: inout ByteReader) throws {
     method = try input.text()
-    for _ in try input.listIndices() { arguments.append(try input.field()) }
+    for _ in try input.listIndices() { arguments.append(try input.smallField()) }
   }
 }

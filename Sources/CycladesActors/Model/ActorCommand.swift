@@ -33,13 +33,13 @@ struct Commit: Sendable {
   var epoch: UInt64 = 0
   /// Whether the state and the timers are removed first, and also the waiting messages.
   var deletes = false, discardsMessages = false
-  var state: [UInt8]?
+  var state: SmallBytes?
   /// The number of the message that ran; 0 for a call.
   var consumed: UInt64 = 0
   var messages: [Envelope] = []
   var timers: [Timer] = []
   /// An encoded `CallResult`, which the shard returns and so keeps for a retry.
-  var result: [UInt8] = []
+  var result = SmallBytes.empty
 
   var changesNothing: Bool {
     !deletes && state == nil && consumed == 0 && messages.isEmpty && timers.isEmpty
@@ -72,8 +72,8 @@ package struct ActorCommand: Sendable {
       commit.actor.append(to: &output)
       output.append(littleEndian: commit.epoch)
       output.append(littleEndian: commit.consumed)
-      let flags = [commit.state != nil, commit.deletes, commit.discardsMessages]
-      output.append(flags.reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
+      let deletion: UInt8 = (commit.deletes ? 2 : 0) | (commit.discardsMessages ? 1 : 0)
+      output.append(commit.state == nil ? deletion : deletion | 4)
       if let state = commit.state { output.append(field: state) }
       output.append(field: commit.result)
       output.append(list: commit.messages) { $0.append(to: &$1) }
@@ -121,8 +121,8 @@ package struct ActorCommand: Sendable {
     (commit.epoch, commit.consumed) = (try input.number(), try input.number())
     let flags = try input.number(UInt8.self)
     (commit.deletes, commit.discardsMessages) = (flags & 2 != 0, flags & 1 != 0)
-    if flags & 4 != 0 { commit.state = try input.field() }
-    commit.result = try input.field()
+    if flags & 4 != 0 { commit.state = try input.smallField() }
+    commit.result = try input.smallField()
     for _ in try input.listIndices() { commit.messages.append(try Envelope(from: &input)) }
     for _ in try input.listIndices() {
       let (name, delay) = (try input.text(), try input.number(UInt64.self))

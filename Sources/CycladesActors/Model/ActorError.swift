@@ -61,7 +61,7 @@ public struct ActorError: Error, CustomStringConvertible {
 
 /// How a call ended, as it is sent and stored.
 enum CallResult: Sendable {
-  case value([UInt8])
+  case value(SmallBytes)
   /// A `Codable` error of the app, with the mangled name of its type.
   case thrown(type: String, [UInt8], description: String)
   case failure(ActorError.Code, ActorError.Outcome, String)
@@ -89,7 +89,7 @@ enum CallResult: Sendable {
   var isValue: Bool { if case .value = self { true } else { false } }
 
   /// The encoded value. Throws what the caller is to see.
-  func get(_ actor: ActorAddress) throws -> [UInt8] {
+  func get(_ actor: ActorAddress) throws -> SmallBytes {
     func decode<Failure: Codable & Error>(_: Failure.Type, _ bytes: [UInt8]) -> (any Error)? {
       try? StateCodec<Failure>.codable().decodeKnownFields(bytes)
     }
@@ -107,40 +107,40 @@ enum CallResult: Sendable {
     }
   }
 
-  var encoded: [UInt8] {
-    Reply.bytes { output in
-      switch self {
-      case .value(let bytes):
-        output.append(UInt8(0))
-        output.append(field: bytes)
-      case .thrown(let type, let bytes, let description):
-        output.append(UInt8(1))
-        output.append(field: type)
-        output.append(field: bytes)
-        output.append(field: String(description.prefix(4096)))
-      case .failure(let code, let outcome, let message):
-        output.append(UInt8(2))
-        for text in [code.description, outcome.rawValue, String(message.prefix(4096))] {
-          output.append(field: text)
-        }
+  /// A value is stored as it is, and none begins with one of these.
+  private static let (thrownTag, failureTag): (UInt8, UInt8) = (0xFE, 0xFF)
+
+  var encoded: SmallBytes {
+    var output = Reply()
+    switch self {
+    case .value(let bytes): return bytes
+    case .thrown(let type, let bytes, let description):
+      output.append(Self.thrownTag)
+      output.append(field: type)
+      output.append(field: bytes)
+      output.append(field: String(description.prefix(4096)))
+    case .failure(let code, let outcome, let message):
+      output.append(Self.failureTag)
+      for text in [code.description, outcome.rawValue, String(message.prefix(4096))] {
+        output.append(field: text)
       }
     }
+    return SmallBytes(output.bytes)
   }
 
-  init(decoding bytes: RawSpan) {
-    var input = ByteReader(bytes)
-    do {
-      switch try input.number(UInt8.self) {
-      case 0: self = .value(try input.field())
-      case 1:
-        self = .thrown(type: try input.text(), try input.field(), description: try input.text())
-      default:
-        self = .failure(
+  init(decoding encoded: SmallBytes) {
+    let result = try? encoded.withBytes { bytes -> CallResult in
+      var input = ByteReader(bytes)
+      switch input.read(UInt8.self) {
+      case Self.thrownTag:
+        return .thrown(type: try input.text(), try input.field(), description: try input.text())
+      case Self.failureTag:
+        return .failure(
           .init(description: try input.text()), .init(rawValue: try input.text()) ?? .unknown,
           try input.text())
+      default: return .value(encoded)
       }
-    } catch {
-      self = .failure(.coding, .unknown, "the reply is malformed; run compatible releases")
     }
+    self = result ?? .failure(.coding, .unknown, "the reply is malformed; run compatible releases")
   }
 }

@@ -3,7 +3,7 @@ import DequeModule
 import HashTreeCollections
 
 /// The replicated state of one shard's actors. It holds only bytes, and runs no code of the app.
-package struct ActorShard: ReplicatedState, Codable {
+package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   struct Message: Codable {
     /// Rises with each message of the shard, from 1.
     var number: UInt64
@@ -15,6 +15,8 @@ package struct ActorShard: ReplicatedState, Codable {
   private struct Mailbox: Codable {
     var messages = Deque<Message>()
     var byteCount = 0
+    /// Those that have a message here, so that setting another timer searches nothing.
+    var firedTimers = Set<ExactString>()
   }
 
   /// The commit is of an earlier epoch.
@@ -22,7 +24,7 @@ package struct ActorShard: ReplicatedState, Codable {
 
   private(set) var epoch: UInt64 = 0
   /// By type and key.
-  private var states: [String: TreeDictionary<ExactString, [UInt8]>] = [:]
+  private var states: [String: TreeDictionary<ExactString, SmallBytes>] = [:]
   /// By path, for the actors that have any.
   private var mailboxes = TreeDictionary<ExactString, Mailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
@@ -40,15 +42,15 @@ package struct ActorShard: ReplicatedState, Codable {
   } decode: {
     try ActorCommand(decoding: $0)
   }
-  package static let outputCodec = StateCodec<[UInt8]> {
-    $1.append(contentsOf: $0)
+  package static let outputCodec = StateCodec<SmallBytes> { bytes, output in
+    bytes.withBytes { output.append($0) }
   } decode: {
-    [UInt8](copying: $0)
+    SmallBytes(copying: $0)
   }
 
   package init() {}
 
-  func state(of actor: ActorAddress) -> [UInt8]? { states[actor.type]?[ExactString(actor.key)] }
+  func state(of actor: ActorAddress) -> SmallBytes? { states[actor.type]?[ExactString(actor.key)] }
 
   func nextMessage(for actor: ActorAddress) -> Message? {
     hasMessages ? mailboxes[actor.path]?.messages.first : nil
@@ -59,12 +61,12 @@ package struct ActorShard: ReplicatedState, Codable {
   var actorCount: Int { states.values.reduce(0) { $0 + $1.count } }
 
   package mutating func apply(_ command: ActorCommand, _ context: ApplyContext) throws(Stale)
-    -> [UInt8]
+    -> SmallBytes
   {
     switch command.kind {
     case .claim:
       epoch += 1
-      return Reply.bytes { $0.append(littleEndian: epoch) }
+      return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) })
     case .commit(let commit):
       // Only a planted bug commits without an epoch.
       guard commit.epoch == epoch || commit.epoch == 0 else { throw Stale() }
@@ -79,11 +81,12 @@ package struct ActorShard: ReplicatedState, Codable {
         guard let mailbox = mailboxes[path] else { return false }
         return mailbox.messages.count >= mailboxMax || mailbox.byteCount >= Self.mailboxBytesMax
       }
-      return Reply.bytes { $0.append(list: full.sorted()) { $1.append(field: $0.text) } }
+      return SmallBytes(
+        Reply.bytes { $0.append(list: full.sorted()) { $1.append(field: $0.text) } })
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
       enqueue(envelope, timer: ExactString(name))
-      return []
+      return .empty
     }
   }
 
@@ -115,7 +118,9 @@ package struct ActorShard: ReplicatedState, Codable {
   {
     let (name, path) = (ExactString(timer.name), actor.path)
     // It may have fired while the method ran.
-    if !forget(name, of: path) { removeMessages(of: path) { $0.timer == name } }
+    if !forget(name, of: path), mailboxes[path]?.firedTimers.contains(name) == true {
+      removeMessages(of: path) { $0.timer == name }
+    }
     guard let (delay, invocation) = timer.setting else {
       return context.cancelTimer(Self.name(of: name, path))
     }
@@ -144,13 +149,16 @@ package struct ActorShard: ReplicatedState, Codable {
     mailbox.messages.append(
       Message(number: messageCount, invocation: envelope.invocation, timer: timer))
     mailbox.byteCount += envelope.invocation.byteCount
+    if let timer { mailbox.firedTimers.insert(timer) }
     mailboxes[path] = mailbox
   }
 
   private mutating func consume(_ number: UInt64, of path: ExactString) {
     guard var mailbox = mailboxes.removeValue(forKey: path) else { return }
     if mailbox.messages.first?.number == number {
-      mailbox.byteCount -= mailbox.messages.removeFirst().invocation.byteCount
+      let message = mailbox.messages.removeFirst()
+      mailbox.byteCount -= message.invocation.byteCount
+      if let timer = message.timer { mailbox.firedTimers.remove(timer) }
     }
     if !mailbox.messages.isEmpty { mailboxes[path] = mailbox }
   }
@@ -158,7 +166,31 @@ package struct ActorShard: ReplicatedState, Codable {
   private mutating func removeMessages(of path: ExactString, where isRemoved: (Message) -> Bool) {
     guard var mailbox = mailboxes.removeValue(forKey: path) else { return }
     mailbox.messages.removeAll(where: isRemoved)
+    mailbox.firedTimers = Set(mailbox.messages.compactMap(\.timer))
     mailbox.byteCount = mailbox.messages.reduce(0) { $0 + $1.invocation.byteCount }
     if !mailbox.messages.isEmpty { mailboxes[path] = mailbox }
   }
+}
+
+// Written out, because the macro would make every user build swift-syntax.
+extension ActorShard {
+  package func fastEncode(to encoder: inout FastEncoder) throws {
+    try encoder.beginRecord(fieldCount: 6)
+    encoder.beginField("epoch")
+    try encoder.encode(epoch)
+    encoder.beginField("states")
+    try encoder.encode(states)
+    encoder.beginField("timers")
+    try encoder.encode(timers)
+    encoder.beginField("delivered")
+    try encoder.encode(delivered)
+    encoder.beginField("mailboxes")
+    try encoder.encode(mailboxes)
+    encoder.beginField("messageCount")
+    try encoder.encode(messageCount)
+    encoder.end()
+  }
+
+  /// Restores are rare and run on another thread, so `Codable` does them.
+  package init(fastDecoding decoder: inout FastDecoder) throws { throw FastDecoder.mismatch }
 }

@@ -18,7 +18,7 @@ final class IncomingCall {
 /// An actor in memory at the leader of its shard.
 final class Activation {
   /// A call or message, from the start of its method until it is answered.
-  struct Work {
+  final class Work {
     let number: UInt64
     let turn: Turn
     /// `nil` for a message.
@@ -27,12 +27,17 @@ final class Activation {
     let startedAt: Instant
     var probedAt: Instant
     /// `nil` once the method has ended.
-    var task: Task<Void, Never>?
+    var task: MethodWorkers.Worker?
+
+    init(_ run: MethodRun, _ call: IncomingCall?, _ message: ActorShard.Message?, at now: Instant) {
+      (number, turn, self.call, self.message) = (run.number, run.turn, call, message)
+      (startedAt, probedAt) = (now, now)
+    }
   }
 
   let actor: ActorAddress
   /// `nil` if the next run has to load the state.
-  var instance: (any Sendable)?
+  var instance: (any AnyObject & Sendable)?
   var queue = Deque<IncomingCall>()
   var work: Work?
   /// Calls and messages take turns.

@@ -2,25 +2,8 @@ import CycladesReplicated
 import CycladesReplication
 import CycladesState
 import CycladesTransport
+import DequeModule
 import Logging
-
-/// One run of a method, which a task performs.
-struct MethodRun: Sendable {
-  let turn: Turn
-  let invocation: Invocation
-  let trace: [String: String]
-  /// The active instance or, without one, the state to activate it with.
-  let instance: (any Sendable)?
-  let storedState: [UInt8]?
-
-  struct Outcome: Sendable {
-    var result: CallResult
-    /// `nil` unless the method has returned.
-    var instance: (any Sendable)?
-    /// `nil` if it is unchanged.
-    var state: [UInt8]?
-  }
-}
 
 /// What happened on a reactor, for metrics.
 struct ActorCounts: Sendable {
@@ -33,38 +16,12 @@ struct ActorCounts: Sendable {
 /// It is confined to its reactor, and takes time and randomness only from it, so simulations run it
 /// unchanged. Only methods run elsewhere.
 final class ActorRuntime: ShardObserver {
-  /// A runtime as other threads see it.
-  struct Handle: Sendable {
-    private let mailbox: Mailbox
-    private let runtime: Confined<ActorRuntime>
-
-    init(_ runtime: ActorRuntime) {
-      mailbox = runtime.reactor.mailbox
-      self.runtime = Confined(runtime)
-    }
-
-    func post(
-      _ body: @escaping @Sendable (ActorRuntime) -> Void,
-      orDropped dropped: @escaping @Sendable () -> Void = {}
-    ) {
-      mailbox.post({ [runtime] _ in body(runtime.value) }, orDropped: dropped)
-    }
-
-    /// `nil` if the reactor has ended.
-    func call<Value: Sendable>(_ body: @escaping @Sendable (ActorRuntime) -> Value) async -> Value?
-    {
-      await Resumption<Value?>.wait { caller in
-        post({ caller.resume(body($0)) }, orDropped: { caller.resume(nil) })
-      }
-    }
-
-    /// Call it once the reactor has ended.
-    func abandon() { runtime.value.abandon() }
+  /// Work that waits for the host's callbacks to end. The frequent kinds need no closure of their own.
+  private enum Deferred {
+    case receive(NodeMessage, shard: UInt32, from: NodeID)
+    case complete(ShardAccess.Completion, Result<[UInt8], ReplicationError>)
+    case run(() -> Void)
   }
-
-  /// Starts a task for a run, which passes its outcome to a closure.
-  typealias Launcher =
-    @Sendable (MethodRun, @escaping @Sendable (MethodRun.Outcome) -> Void) -> Task<Void, Never>
 
   let access: any ShardAccess<ActorShard>
   let reactor: Reactor
@@ -75,12 +32,14 @@ final class ActorRuntime: ShardObserver {
   var counts = ActorCounts()
   private(set) lazy var calls = OutgoingCalls(self)
   /// `nil` before the start and after the end.
-  private(set) var launch: Launcher?
-  private var siblings: [Handle] = []
+  private(set) var workers: MethodWorkers?
+  private var siblings: [RuntimeHandle] = []
   private var index = 0
   /// By shard; `nil` where this node does not lead.
   private var leaders: [ShardLeader?]
-  private var deferred: [() -> Void] = []
+  private var deferred = Deque<Deferred>()
+  /// Empty, and kept for its capacity.
+  private var inputs: [RuntimeHandle.Input] = []
   /// By node, `u32 shard` and a message, for all that one iteration sends.
   private var unsent: [NodeID: Reply] = [:]
   private var isFlushScheduled = false
@@ -101,26 +60,33 @@ final class ActorRuntime: ShardObserver {
   }
 
   /// - Parameter siblings: All runtimes of the node, of which this has that `index`.
-  func start(_ index: Int, of siblings: [Handle], launch: @escaping Launcher) {
-    (self.index, self.siblings, self.launch) = (index, siblings, launch)
+  func start(
+    _ index: Int, of siblings: [RuntimeHandle], on executor: (any TaskExecutor)?,
+    perform: @escaping MethodWorkers.Perform
+  ) {
+    (self.index, self.siblings) = (index, siblings)
+    workers = MethodWorkers(on: executor, perform: perform) { [own = siblings[index]] in
+      own.submit(.report($0))
+    }
     access.observer = self
     tick()
   }
 
-  private func abandon() {
+  func abandon() {
     calls.abandon()
     for leader in leaders { leader?.cancelMethods() }
-    (launch, siblings, deferred) = (nil, [], [])
+    (workers, siblings, deferred) = (nil, [], [])
     leaders = Array(repeating: nil, count: options.shards)
   }
 
   private func tick() {
+    let ledCount = max(1, leaders.count { $0 != nil }) * siblings.count
     for shard in stride(from: index, to: leaders.count, by: siblings.count) {
-      leader(of: UInt32(shard))?.tick()
+      leader(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
     }
     calls.tick()
     reactor.schedule(after: Self.tickInterval) { [weak self] in
-      if self?.launch != nil { self?.tick() }
+      if self?.workers != nil { self?.tick() }
     }
   }
 
@@ -134,7 +100,7 @@ final class ActorRuntime: ShardObserver {
 
   /// This node's leader of a shard, which begins and ends with its term.
   func leader(of shard: UInt32) -> ShardLeader? {
-    let term = launch == nil ? nil : access.term(of: shard)
+    let term = workers == nil ? nil : access.term(of: shard)
     if let old = leaders[Int(shard)], old.term != term || old.hasResigned {
       leaders[Int(shard)] = nil
       old.resign()
@@ -162,9 +128,30 @@ final class ActorRuntime: ShardObserver {
 
   // MARK: Work
 
+  /// Handles the inputs for which `take` exchanges an empty list.
+  func process(_ take: (inout [RuntimeHandle.Input]) -> Void) {
+    take(&inputs)
+    defer { inputs.removeAll(keepingCapacity: true) }
+    guard let workers else {
+      for input in inputs { input.drop() }
+      return
+    }
+    for input in inputs {
+      switch input {
+      case .call(let request, let shard, let caller): calls.submit(request, to: shard, caller)
+      case .report(let report):
+        let leader = leader(of: report.shard)
+        workers.release(leader?.worker(of: report.number), report.next)
+        leader?.returned(report.number, report.outcome)
+      }
+    }
+  }
+
   /// Runs `body` in this iteration or the next, outside the host's callbacks.
-  func later(_ body: @escaping () -> Void) {
-    deferred.append(body)
+  func later(_ body: @escaping () -> Void) { postpone(.run(body)) }
+
+  private func postpone(_ work: consuming Deferred) {
+    deferred.append(work)
     scheduleFlush()
   }
 
@@ -173,7 +160,7 @@ final class ActorRuntime: ShardObserver {
     _ command: [UInt8], to shard: UInt32,
     _ completion: @escaping (Result<[UInt8], ReplicationError>) -> Void
   ) {
-    access.write(command, to: shard) { [weak self] result in self?.later { completion(result) } }
+    access.write(command, to: shard) { [weak self] in self?.postpone(.complete(completion, $0)) }
   }
 
   private func scheduleFlush() {
@@ -182,23 +169,36 @@ final class ActorRuntime: ShardObserver {
   }
 
   private func flush() {
-    while !deferred.isEmpty { for body in exchange(&deferred, with: []) { body() } }
-    isFlushScheduled = false
-    for (node, messages) in exchange(&unsent, with: [:]).sorted(by: { $0.key < $1.key }) {
-      access.send(messages.bytes, to: node)
+    while let work = deferred.popFirst() {
+      switch work {
+      case .receive(let message, let shard, let sender):
+        receive(message, about: shard, from: sender)
+      case .complete(let completion, let result): completion(result)
+      case .run(let body): body()
+      }
     }
+    isFlushScheduled = false
+    for node in unsent.keys.sorted() { sendNow(to: node) }
+  }
+
+  /// Keeps the buffer of a node until a flush has nothing for it.
+  private func sendNow(to node: NodeID) {
+    guard unsent[node]!.byteCount > 0 else { return unsent[node] = nil }
+    access.send(unsent[node]!.bytes, to: node)
+    unsent[node]!.removeAll()
   }
 
   // MARK: Messages
 
   func send(_ message: NodeMessage, about shard: UInt32, to target: NodeID) {
-    if target == node { return later { self.receive(message, about: shard, from: target) } }
-    unsent[target, default: Reply()].append(littleEndian: shard)
-    message.append(to: &unsent[target]!)
-    scheduleFlush()
-    if unsent[target]!.byteCount >= 1 << 20 {
-      access.send(unsent.removeValue(forKey: target)!.bytes, to: target)
+    if target == node { return postpone(.receive(message, shard: shard, from: target)) }
+    func append(to output: inout Reply) -> Int {
+      output.append(littleEndian: shard)
+      message.append(to: &output)
+      return output.byteCount
     }
+    if append(to: &unsent[target, default: Reply()]) >= 1 << 20 { sendNow(to: target) }
+    scheduleFlush()
   }
 
   func received(_ bytes: RawSpan, from node: NodeID) {
@@ -206,12 +206,12 @@ final class ActorRuntime: ShardObserver {
     while let shard = input.read(UInt32.self), shard < options.shards,
       let message = try? NodeMessage(from: &input)
     {
-      later { self.receive(message, about: shard, from: node) }
+      postpone(.receive(message, shard: shard, from: node))
     }
   }
 
   func receive(_ message: NodeMessage, about shard: UInt32, from sender: NodeID) {
-    guard launch != nil else { return }
+    guard workers != nil else { return }
     let owner = Int(shard) % siblings.count
     guard owner == index else {
       return siblings[owner].post { $0.receive(message, about: shard, from: sender) }

@@ -105,8 +105,10 @@ final class MessageRelay {
     runtime.write(command.encoded(), to: target) { [self] reply in
       guard let output = try? Self.coder.output(from: reply.get()) else { return done(false) }
       full.subtract(watched)
-      var input = ByteReader(output.rawSpan, at: 4)
-      while let path = try? input.text() { full.insert(ActorAddress(path: ExactString(path))) }
+      output.withBytes {
+        var input = ByteReader($0, at: 4)
+        while let path = try? input.text() { full.insert(ActorAddress(path: ExactString(path))) }
+      }
       done(true)
     }
   }

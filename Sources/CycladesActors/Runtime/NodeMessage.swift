@@ -20,7 +20,7 @@ struct Request: Sendable {
 enum NodeMessage: Sendable {
   case call(Request)
   /// An encoded `CallResult`. It `isFinal` if it was committed.
-  case answer(IdempotencyKey, [UInt8], isFinal: Bool)
+  case answer(IdempotencyKey, SmallBytes, isFinal: Bool)
   /// The node does not lead. The attempt `isVoid` if it can no longer take effect.
   case redirect(IdempotencyKey, leader: NodeID?, isVoid: Bool)
   /// Each actor of the path awaits the next. `turn` is the first one's.
@@ -78,7 +78,7 @@ enum NodeMessage: Sendable {
         request.trace[name] = try input.text()
       }
       self = .call(request)
-    case 1: self = .answer(key, try input.field(), isFinal: flag)
+    case 1: self = .answer(key, try input.smallField(), isFinal: flag)
     case 2:
       let leader = try input.number(UInt32.self)
       self = .redirect(key, leader: leader == 0 ? nil : NodeID(leader), isVoid: flag)

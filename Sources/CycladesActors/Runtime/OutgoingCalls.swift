@@ -27,7 +27,6 @@ final class OutgoingCalls {
   private var calls: [UInt64: Call] = [:]
   /// For shards without a replica on this node: where the leader was last said to be.
   private var hints: [UInt32: NodeID] = [:]
-  private var isAbandoned = false
 
   /// After this long a call or its answer may be lost.
   private static let resendInterval = Duration.seconds(1)
@@ -43,9 +42,8 @@ final class OutgoingCalls {
 
   /// Resumes `caller` with an encoded `CallResult`.
   func submit(_ request: Request, to shard: UInt32, _ caller: ReplicaCaller) {
-    if isAbandoned { return caller.resume(.reply(Self.stopped.encoded)) }
     let call = Call(request, shard: shard, caller, at: runtime.reactor.now)
-    call.request.key = keys.take()
+    call.request.key = keys.take(for: shard)
     call.request.madeAt = runtime.reactor.wallClockMilliseconds
     calls[call.request.key.sequence] = call
     send(call)
@@ -68,11 +66,11 @@ final class OutgoingCalls {
     calls[key.sequence].flatMap { $0.request.key.name == key.name ? $0 : nil }
   }
 
-  func answered(_ key: IdempotencyKey, _ result: [UInt8], isFinal: Bool) {
+  func answered(_ key: IdempotencyKey, _ result: SmallBytes, isFinal: Bool) {
     guard let call = call(key) else { return }
     if isFinal || call.attempts == 1 { return complete(call, result) }
     // Another attempt may still take effect. It commits its result, unless it is refused too.
-    if case .failure(.overloaded, _, let message) = CallResult(decoding: result.rawSpan) {
+    if case .failure(.overloaded, _, let message) = CallResult(decoding: result) {
       fail(call, .overloaded, message)
     } else {
       call.sent = nil
@@ -123,7 +121,6 @@ final class OutgoingCalls {
   }
 
   func abandon() {
-    isAbandoned = true
     for (_, call) in calls.sorted(by: { $0.key < $1.key }) {
       fail(call, .interrupted, "the node has stopped")
     }
@@ -134,14 +131,10 @@ final class OutgoingCalls {
       call, CallResult.failure(code, call.attempts > 0 ? .unknown : .notDone, message).encoded)
   }
 
-  private func complete(_ call: Call, _ result: [UInt8]) {
+  private func complete(_ call: Call, _ result: SmallBytes) {
     calls[call.request.key.sequence] = nil
-    keys.release(call.request.key)
+    keys.release(call.request.key, of: call.shard)
     guard let slow = call.slow else { return call.caller.resume(.reply(result)) }
-    slow.complete(.success(.shared(result, result.indices)))
+    slow.complete(.success(result))
   }
-}
-
-extension ReplicaCaller.Wakeup {
-  static func reply(_ bytes: [UInt8]) -> Self { .reply(.shared(bytes, bytes.indices)) }
 }

@@ -60,9 +60,9 @@ final class ShardLeader {
     relay.register { [self] isRegistered in
       guard isRegistered, !hasResigned else { return resign() }
       runtime.write(ActorCommand(.claim).encoded(), to: shard) { [self] reply in
-        let output = (try? Self.coder.output(from: reply.get())) ?? []
+        let output = (try? Self.coder.output(from: reply.get())) ?? .empty
         guard !hasResigned, let machine,
-          machine.state.epoch == output.rawSpan.littleEndianInteger(as: UInt64.self)
+          machine.state.epoch == output.withBytes({ $0.littleEndianInteger(as: UInt64.self) })
         else { return resign() }
         epoch = machine.state.epoch
         for call in sortedCalls { advance(activations.use(call.request.actor)) }
@@ -98,7 +98,7 @@ final class ShardLeader {
     (calls, working, backingOff) = ([:], [:], [])
   }
 
-  func tick() {
+  func tick(activationsMax: Int) {
     guard epoch != nil else { return claimIfNeeded() }
     let (now, options) = (now, runtime.options)
     let slow = working.filter {
@@ -109,7 +109,7 @@ final class ShardLeader {
       if now - work.startedAt >= options.methodTimeout {
         abort(activation, .failure(.timeout, "the method did not return within `methodTimeout`"))
       } else if now - work.probedAt >= Self.probeInterval {
-        activation.work?.probedAt = now
+        work.probedAt = now
         probe(from: [activation.actor], work, turn: number)
       }
     }
@@ -117,7 +117,7 @@ final class ShardLeader {
     backingOff.removeAll { $0.backoff?.until ?? now <= now }
     due.forEach(advance)
     activations.evictIfDue(
-      at: now, after: options.idleTimeout, countMax: options.activationsMax / options.shards)
+      at: now, after: options.idleTimeout, countMax: activationsMax)
     relay.tick()
   }
 
@@ -137,11 +137,18 @@ final class ShardLeader {
       return answer(call, CallResult.failure(.overloaded, reason).encoded, isFinal: false)
     }
     calls[request.key] = call
+    // Most actors never need the memory of a queue.
+    if activation.isIdle, let machine, machine.state.epoch == epoch,
+      machine.state.nextMessage(for: request.actor) == nil
+    {
+      if !isSettled(call, machine) { start(activation, call, nil, machine) }
+      return
+    }
     activation.queue.append(call)
     if epoch == nil { claimIfNeeded() } else { advance(activation) }
   }
 
-  private func answer(_ call: IncomingCall, _ result: [UInt8], isFinal: Bool) {
+  private func answer(_ call: IncomingCall, _ result: SmallBytes, isFinal: Bool) {
     calls[call.request.key] = nil
     runtime.send(.answer(call.request.key, result, isFinal: isFinal), about: shard, to: call.origin)
   }
@@ -190,7 +197,7 @@ final class ShardLeader {
     let key = call.request.key
     let kept = bug == .retryRunsTwice ? nil : machine.effects.reply(for: key.name, at: 0)
     if let kept, kept.sequence == key.sequence,
-      let result = try? Self.coder.output(from: kept.reply)
+      let result = try? kept.reply.withBytes({ try Self.coder.output(from: $0) })
     {
       answer(call, result, isFinal: true)
       return true
@@ -207,7 +214,7 @@ final class ShardLeader {
   ) {
     let (number, actor) = (runtime.nextNumber(), activation.actor)
     let run = MethodRun(
-      turn: Turn(actor, callers: call?.request.callers ?? []),
+      shard: shard, number: number, turn: Turn(actor, callers: call?.request.callers ?? []),
       invocation: call?.request.invocation ?? message!.invocation,
       trace: call?.request.trace ?? [:],
       instance: activation.instance,
@@ -216,23 +223,24 @@ final class ShardLeader {
     if call == nil { runtime.counts.messages += 1 } else { runtime.counts.calls += 1 }
     activation.prefersMessage = call != nil
     working[number] = activation
-    let task = runtime.launch?(run) { [handle = ActorRuntime.Handle(runtime), shard] outcome in
-      handle.post { $0.leader(of: shard)?.returned(number, outcome) }
-    }
-    activation.work = .init(
-      number: number, turn: run.turn, call: call, message: message, startedAt: now, probedAt: now,
-      task: task)
+    let work = Activation.Work(run, call, message, at: now)
+    activation.work = work
+    work.task = runtime.workers?.start(run)
   }
+
+  /// The task of a run, unless that was given up.
+  func worker(of number: UInt64) -> MethodWorkers.Worker? { working[number]?.work?.task }
 
   // MARK: Commits
 
   private func abort(_ activation: Activation, _ result: CallResult) {
     guard let work = activation.work else { return }
+    let task = work.task
     returned(work.number, MethodRun.Outcome(result: result))
-    work.task?.cancel()
+    task?.cancel()
   }
 
-  private func returned(_ number: UInt64, _ outcome: MethodRun.Outcome) {
+  func returned(_ number: UInt64, _ outcome: MethodRun.Outcome) {
     guard let activation = working[number], var commit = activation.work?.turn.end() else { return }
     activation.work?.task = nil
     guard outcome.result.isValue else { return fail(activation, outcome.result) }
@@ -242,7 +250,7 @@ final class ShardLeader {
     }
     commit.state = commit.deletes ? nil : outcome.state
     commit.consumed = activation.work?.message?.number ?? 0
-    commit.result = activation.work?.call == nil ? [] : outcome.result.encoded
+    commit.result = activation.work?.call == nil ? .empty : outcome.result.encoded
     activation.instance = commit.deletes ? nil : outcome.instance
     if bug == .sendsBeforeCommit { relay.deliverAtOnce(exchange(&commit.messages, with: [])) }
     finish(activation, commit)
@@ -314,7 +322,7 @@ final class ShardLeader {
   }
 
   /// Answers without a write, once it is certain that no other leader has committed meanwhile.
-  private func confirm(_ activation: Activation, _ call: IncomingCall, _ result: [UInt8]) {
+  private func confirm(_ activation: Activation, _ call: IncomingCall, _ result: SmallBytes) {
     func answerAndAdvance() {
       answer(call, result, isFinal: false)
       endWork(activation)

@@ -64,9 +64,10 @@ public final class ShardedClient<State: ReplicatedState>: Sendable {
   /// Like ``Sharded/propose(_:key:)``.
   @discardableResult
   public func propose(_ command: State.Command, key: String) async throws -> State.Output {
-    let call = keys.withLock { $0.take() }
-    defer { keys.withLock { $0.release(call) } }
-    return try await coder.propose(command, call, group: UInt32(shard(of: key)), in: link)
+    let group = UInt32(shard(of: key))
+    let call = keys.withLock { $0.take(for: group) }
+    defer { keys.withLock { $0.release(call, of: group) } }
+    return try await coder.propose(command, call, group: group, in: link)
   }
 
   /// Like ``Sharded/propose(_:key:idempotencyKey:lifetime:)``.

@@ -17,6 +17,8 @@ package protocol AppMachine: HaltingMachine {
   var promptDigest: UInt64 { get }
   /// What a `StateRead` runs on; `nil` if the machine has halted.
   var view: AnyObject? { get }
+  /// Whether `apply` is an app's own code, which a release of the app may change.
+  var runsAppCode: Bool { get }
   /// Whether `restore` only collects a snapshot, which `finishRestoring` then decodes.
   var defersDecoding: Bool { get set }
 

@@ -143,7 +143,7 @@ final class AppHistory {
     if isRepeated == true, result.state != 0 { return schedule.cancel(group) }
     if isRepeated == false { results.forget(group, after: result.slot - 1) }
     // A simulation has one release, and encoding would take much of its time.
-    if hasChanged, !reactor.isSimulated,
+    if hasChanged, !reactor.isSimulated, app.runsAppCode,
       schedule.noteChange(
         in: group, slot: result.slot, byteCount: app.encodedByteCount, now: reactor.now.nanoseconds)
     {

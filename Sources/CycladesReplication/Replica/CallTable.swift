@@ -9,8 +9,9 @@ struct CallTable {
     /// Whether a sweep has seen it.
     var isOld = false
 
-    @inline(__always) consuming func resume(_ result: consuming Result<CallReply, ReplicationError>)
-    {
+    @inline(__always) consuming func resume(
+      _ result: consuming Result<SmallBytes, ReplicationError>
+    ) {
       if let slow { return slow.complete(result) }
       switch result {
       case .success(let reply): call.caller.resume(.reply(reply))
@@ -42,7 +43,7 @@ struct CallTable {
   subscript(context: RequestContext) -> ReplicaCall { waiters[context.index]!.call }
 
   @inline(__always) mutating func complete(
-    _ context: RequestContext, _ result: consuming Result<CallReply, ReplicationError>
+    _ context: RequestContext, _ result: consuming Result<SmallBytes, ReplicationError>
   ) {
     guard context.isOfBatch else { return remove(context.index).resume(result) }
     batch(of: context).outcomes.complete(context.position, result)

@@ -207,7 +207,7 @@ private final class Dialer: Endpoint {
     let message = String(decoding: header.flags == 0 ? [] : [UInt8](copying: body), as: UTF8.self)
     switch ClientFrames.Status(rawValue: header.flags) {
     case .done:
-      calls.removeValue(forKey: header.slot)?.caller.complete(.success(CallReply(copying: body)))
+      calls.removeValue(forKey: header.slot)?.caller.complete(.success(SmallBytes(copying: body)))
     case .notDone:
       calls[header.slot]?.attempts -= 1
       fail(header.slot, message)

@@ -134,9 +134,9 @@ package final class PendingCalls: TurnObserver {
 
   package func completed(_ context: RequestContext, _ outcome: Outcome, _ reply: RawSpan) {
     guard context.b == 0 else { return }
-    let result: Result<CallReply, ReplicationError>
+    let result: Result<SmallBytes, ReplicationError>
     switch outcome {
-    case .done: result = .success(CallReply(copying: reply))
+    case .done: result = .success(SmallBytes(copying: reply))
     case .notDone(let refusal):
       let reason = refusal == .noLeader ? host.noLeaderExplanation : refusal.explanation
       result = .failure(ReplicationError(.notDone, "not executed: \(reason)"))
@@ -189,7 +189,9 @@ package final class PendingCalls: TurnObserver {
       if next + 2 < contexts.count, contexts[next + 2].b == 0 {
         prefetch(taskAt: table[contexts[next + 2]].caller.taskAddress)
       }
-      if let short = CallReply(short: reply) { return table.complete(context, .success(short)) }
+      if let short = SmallBytes(short: start..<end, of: replies) {
+        return table.complete(context, .success(short))
+      }
       if copy.isEmpty { copy = [UInt8](copying: replies) }
       table.complete(context, .success(.shared(copy, start..<end)))
     }

@@ -97,3 +97,7 @@ extension ReplicatedState where Failure: Codable {
   /// The deterministic `Codable` encoding.
   public static var failureCodec: StateCodec<Failure> { .codable() }
 }
+
+/// A state whose `apply` is part of Cyclades. No release of an app changes it, so a replica need not
+/// record digests of it to check a replay.
+package protocol BuiltInState {}

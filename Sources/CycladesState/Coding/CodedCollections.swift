@@ -75,12 +75,14 @@ extension CodedDictionary {
 
   @inlinable static func name(of key: Key) -> String {
     if Key.self == String.self { return identityCast(key) }
+    if Key.self == ExactString.self { return identityCast(key, to: ExactString.self).text }
     if Key.self == Int.self { return String(identityCast(key, to: Int.self)) }
     return (key as! any CodingKeyRepresentable).codingKey.stringValue
   }
 
   @inlinable static func key(named name: String) throws -> Key {
     if Key.self == String.self { return identityCast(name) }
+    if Key.self == ExactString.self { return identityCast(ExactString(name)) }
     if Key.self == Int.self, let number = Int(name) { return identityCast(number) }
     let type = Key.self as? any CodingKeyRepresentable.Type
     guard let key = type?.init(codingKey: name.codingKey) as? Key else {

@@ -21,7 +21,8 @@ struct DeadlineTable<Value: Sendable> {
 
   /// All that a snapshot needs, so the heap is never copied.
   private(set) var entries: TreeDictionary<ExactString, Entry>
-  /// May have items of replaced entries, but not as its minimum.
+  /// Has an item for each entry, at or before its deadline, so that postponing one changes nothing
+  /// here. It may have items of removed entries. The minimum is always exact.
   private var heap = Heap<Item>()
 
   init(_ entries: TreeDictionary<ExactString, Entry> = [:]) {
@@ -36,13 +37,23 @@ struct DeadlineTable<Value: Sendable> {
     let old: Entry?
     if let entry {
       old = entries.updateValue(entry, forKey: name)
-      heap.insert(Item(deadline: entry.deadline, order: entry.order, name: name))
+      if old.map({ entry.deadline < $0.deadline }) ?? true { enqueue(entry, name) }
     } else {
       old = entries.removeValue(forKey: name)
     }
     if old == nil { return }
     if heap.count > 2 * entries.count + 64 { return rebuildHeap() }
-    while let first = heap.min, entries[first.name]?.order != first.order { _ = heap.popMin() }
+    guard heap.min?.name == name else { return }
+    while let first = heap.min, case let current = entries[first.name],
+      current?.order != first.order
+    {
+      _ = heap.popMin()
+      if let current { enqueue(current, first.name) }
+    }
+  }
+
+  private mutating func enqueue(_ entry: Entry, _ name: ExactString) {
+    heap.insert(Item(deadline: entry.deadline, order: entry.order, name: name))
   }
 
   /// Removes the first entry that is due.

@@ -1,5 +1,5 @@
 import CycladesPaxos
-import CycladesStateMachine
+package import CycladesStateMachine
 import HashTreeCollections
 
 /// A command that a timer delivers.
@@ -13,7 +13,7 @@ package struct ScheduledCommand: Sendable {
 /// The reply to the last command with an idempotency key.
 package struct KeptReply: Sendable {
   package let sequence: UInt64
-  package let reply: [UInt8]
+  package let reply: SmallBytes
 }
 
 /// What a machine replicates beside the app's state: events, timers and idempotency keys.
@@ -181,7 +181,7 @@ package final class Effects {
           group: try input.number(), slot: try input.number(), index: try input.number()))
     }
     keys = try DeadlineTable(from: &input) { input throws(StateCodingError) in
-      KeptReply(sequence: try input.number(), reply: try input.field())
+      KeptReply(sequence: try input.number(), reply: try input.smallField())
     }
     guard input.isAtEnd else { throw StateCodingError("its events and timers are malformed") }
     handlersChanged()

@@ -103,10 +103,12 @@ package struct IdempotencyKey: Hashable, Sendable {
 
 /// Gives a caller's calls idempotency keys, so that it may send each again.
 ///
-/// A name is reused once its call has ended, so replicas keep one reply for each concurrent call.
+/// A name is reused for its group once its call has ended, so a group keeps one reply for each of its
+/// concurrent calls.
 package struct CallKeys: Sendable {
   private let prefix: String
-  private var free: [String] = []
+  /// By group.
+  private var free: [[String]] = []
   private var nameCount = 0
   private var sequence: UInt64 = 0
 
@@ -128,14 +130,15 @@ package struct CallKeys: Sendable {
     String(decoding: (0..<count).map { UInt8(number >> (7 * $0) & 0x7F) }, as: UTF8.self)
   }
 
-  package mutating func take() -> IdempotencyKey {
-    if free.isEmpty {
-      free.append(prefix + Self.digits(UInt64(nameCount), count: 4))
-      nameCount += 1
-    }
+  package mutating func take(for group: UInt32) -> IdempotencyKey {
+    while free.count <= group { free.append([]) }
     sequence += 1
-    return .ofCall(name: free.removeLast(), sequence: sequence)
+    if let name = free[Int(group)].popLast() { return .ofCall(name: name, sequence: sequence) }
+    nameCount += 1
+    return .ofCall(name: prefix + Self.digits(UInt64(nameCount), count: 4), sequence: sequence)
   }
 
-  package mutating func release(_ key: IdempotencyKey) { free.append(key.name) }
+  package mutating func release(_ key: IdempotencyKey, of group: UInt32) {
+    free[Int(group)].append(key.name)
+  }
 }

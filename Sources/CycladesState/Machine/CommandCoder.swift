@@ -94,7 +94,7 @@ public import CycladesStateMachine
   }
 
   /// For a proposer that encodes its commands itself, and knows that they decode.
-  package static func appendPrefix(to output: inout Reply) {
+  @inlinable package static func appendPrefix(to output: inout Reply) {
     output.append(marker)
     output.append(version)
   }
@@ -142,12 +142,12 @@ public import CycladesStateMachine
   }
 
   /// What `apply` returned. Throws what it threw, or as `result(from:)` does.
-  @inlinable @inline(__always) func output(from reply: RawSpan) throws -> State.Output {
+  @inlinable @inline(__always) package func output(from reply: RawSpan) throws -> State.Output {
     guard reply.byte(at: 0) == ReplyStatus.output.byte else { throw try failure(from: reply) }
     return try payload(of: reply, outputs)
   }
 
-  package func output(from reply: [UInt8]) throws -> State.Output {
+  @inlinable package func output(from reply: [UInt8]) throws -> State.Output {
     try output(from: reply.rawSpan)
   }
 

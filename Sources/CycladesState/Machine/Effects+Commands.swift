@@ -19,14 +19,17 @@ extension Effects {
       offset = input.offset
     }
     if let key, let kept = self.reply(for: key.name, at: time), kept.sequence >= key.sequence {
-      let isSame = kept.sequence == key.sequence
-      return reply.append(contentsOf: isSame ? kept.reply : [ReplyStatus.superseded.rawValue])
+      if kept.sequence > key.sequence { return reply.append(ReplyStatus.superseded.rawValue) }
+      return kept.reply.withBytes { reply.append($0) }
     }
     if let blockage, !isUrgent { return refuse(blockage, &reply) }
     let start = reply.byteCount
     try run(bytes.extracting(droppingFirst: offset), &reply)
     if let key, key.keepsFailure || reply.bytes[start] != ReplyStatus.failure.rawValue {
-      let kept = KeptReply(sequence: key.sequence, reply: Array(reply.bytes[start...]))
+      let all = reply.bytes
+      let kept = KeptReply(
+        sequence: key.sequence,
+        reply: SmallBytes(copying: all.rawSpan.extracting(droppingFirst: start)))
       keep(kept, for: key.name, until: time + key.lifetime)
     }
   }

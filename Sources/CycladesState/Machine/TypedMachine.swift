@@ -19,6 +19,7 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
   package var answer: ((TypedMachine, RawSpan, ApplyContext, inout Reply) -> Void)?
 
   package let effects: Effects
+  package let runsAppCode = !(State.self is any BuiltInState.Type)
 
   private let coder: CommandCoder<State>
   private let stateCodec = State.stateCodec

@@ -101,7 +101,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
     }
   }
 
-  private func apply(_ command: RawSpan) throws(ReplicationError) -> CallReply {
+  private func apply(_ command: RawSpan) throws(ReplicationError) -> SmallBytes {
     try whileRunning { storage throws(ReplicationError) in
       var reply = Reply()
       storage.context.slot += 1
@@ -122,7 +122,7 @@ private final class InMemoryBackend<State: ReplicatedState>: ReplicatedBackend, 
     }
   }
 
-  private func answer(_ query: RawSpan) throws(ReplicationError) -> CallReply {
+  private func answer(_ query: RawSpan) throws(ReplicationError) -> SmallBytes {
     try whileRunning { storage in
       var reply = Reply()
       storage.machine.read(query, storage.context, reply: &reply)

@@ -18,7 +18,7 @@
     }
   }
 
-  package mutating func complete(_ position: Int, _ result: Result<CallReply, ReplicationError>) {
+  package mutating func complete(_ position: Int, _ result: Result<SmallBytes, ReplicationError>) {
     switch result {
     case .success(let reply):
       var sized = Reply()

@@ -49,17 +49,17 @@ extension CallSink {
 /// The rest of the wait of a call that takes long, which a cancellation can end.
 @usableFromInline package final class SlowCall: Sendable {
   private let isWrite: Bool
-  private let channel = AsyncStream<Result<CallReply, ReplicationError>>.makeStream()
+  private let channel = AsyncStream<Result<SmallBytes, ReplicationError>>.makeStream()
 
   package init(isWrite: Bool) { self.isWrite = isWrite }
 
   /// Only the first result counts.
-  package func complete(_ result: Result<CallReply, ReplicationError>) {
+  package func complete(_ result: Result<SmallBytes, ReplicationError>) {
     channel.continuation.yield(result)
     channel.continuation.finish()
   }
 
-  @usableFromInline func wait() async throws(ReplicationError) -> CallReply {
+  @usableFromInline func wait() async throws(ReplicationError) -> SmallBytes {
     for await result in channel.stream { return try result.get() }
     throw .abandoned(isWrite: isWrite, because: "the task was cancelled")
   }

@@ -1,4 +1,4 @@
-package import CycladesStateMachine
+public import CycladesStateMachine
 
 // Integers are little-endian, and bytes and text follow their 32-bit size.
 
@@ -6,11 +6,13 @@ extension Reply {
   package mutating func append(field bytes: [UInt8]) { append(sized: bytes.rawSpan) }
 
   package mutating func append(field text: String) {
-    append(littleEndian: UInt32(text.utf8.count))
-    append(contentsOf: text.utf8)
+    var text = text
+    text.withUTF8 { append(sized: unsafe RawSpan(_unsafeElements: $0)) }
   }
 
-  package mutating func append<Items: Collection>(
+  package mutating func append(field bytes: SmallBytes) { bytes.withBytes { append(sized: $0) } }
+
+  @inlinable package mutating func append<Items: Collection>(
     list items: Items, _ append: (Items.Element, inout Reply) -> Void
   ) {
     self.append(littleEndian: UInt32(items.count))
@@ -27,27 +29,43 @@ extension Reply {
 }
 
 extension ByteReader {
-  private static var truncated: StateCodingError {
+  @usableFromInline static var truncated: StateCodingError {
     StateCodingError("it is truncated", isMalformed: true)
   }
 
   @_lifetime(self: copy self)
-  package mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(
+  @inlinable package mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(
     _: Number.Type = Number.self
   ) throws(StateCodingError) -> Number {
     guard let number = read(Number.self) else { throw Self.truncated }
     return number
   }
 
+  @_lifetime(self: copy self) @inline(__always)
+  private mutating func field<Value>(_ copy: (RawSpan) -> Value) throws(StateCodingError) -> Value {
+    guard let bytes = readSpan(byteCount: Int(try number(UInt32.self))) else {
+      throw Self.truncated
+    }
+    return copy(bytes)
+  }
+
   @_lifetime(self: copy self)
   package mutating func field() throws(StateCodingError) -> [UInt8] {
-    guard let bytes = read(byteCount: Int(try number(UInt32.self))) else { throw Self.truncated }
-    return bytes
+    try field { [UInt8](copying: $0) }
+  }
+
+  @_lifetime(self: copy self)
+  package mutating func smallField() throws(StateCodingError) -> SmallBytes {
+    try field { SmallBytes(copying: $0) }
   }
 
   @_lifetime(self: copy self)
   package mutating func text() throws(StateCodingError) -> String {
-    String(decoding: try field(), as: UTF8.self)
+    try field { bytes in
+      bytes.isEmpty
+        ? ""
+        : unsafe bytes.withUnsafeBytes { unsafe String(utf8: $0.baseAddress!, count: $0.count) }
+    }
   }
 
   /// The count that precedes a list, in which each item has at least one byte.
