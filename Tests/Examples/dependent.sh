@@ -41,6 +41,6 @@ python3 "$root/Tests/Examples/replicated_examples.py" .build/debug
 echo '==> The bank and the carts behind Hummingbird'
 for server in BankServer CartServer; do
   # One build folder, so that the libraries are compiled once.
-  swift build --quiet --package-path "$server" --scratch-path "$PWD/.build" --product "$server"
+  swift build --quiet --package-path "$server" --scratch-path "$PWD/.build" --disable-build-manifest-caching --product "$server"
   python3 "$root/Tests/Examples/replicated_examples.py" .build/debug "$server"
 done
