@@ -1,7 +1,9 @@
-// Fuzzes what a client reads from a server. Compiled into the module it tests, by client.sh.
+// Fuzzes what a client reads from a server. client.sh builds it.
 //
 // The first byte of an input says in what pieces the others arrive. Cut or not, the same bytes must be
 // the same replies, up to the same violation if there is one.
+
+@testable import CycladesClient
 
 /// Tries one input of libFuzzer's.
 @_cdecl("LLVMFuzzerTestOneInput")
