@@ -98,6 +98,22 @@ struct ClusterClockTests {
     try trio.stop()
   }
 
+  @Test("a simulated clock that is slow never goes back, which would make log time jump")
+  func slowClock() throws {
+    let world = World(World.Options(seed: 1, hosts: 1))
+    world.setClock(of: 0, offset: .zero, drift: -700_000)
+    var configuration = ReactorConfiguration()
+    configuration.residence = Residence(world, host: 0)
+    let reactor = try Reactor(configuration, logger: quietLogger())
+    try reactor.begin()
+    defer { reactor.end() }
+    for _ in 0..<30 {
+      let before = reactor.clock
+      _ = world.advance(until: world.now + .nanoseconds(100))
+      #expect(reactor.clock - before == .nanoseconds(30))
+    }
+  }
+
   @Test("where all clocks were ahead the log is so for twice as long, and says by how much")
   func allAhead() throws {
     let trio = try Trio(World.Options(seed: 1, hosts: 3)) { _ in Dated() }

@@ -151,8 +151,8 @@ void cyc_world_revive(cyc_world *w, uint32_t host) {
 
 // A drifting clock stays monotonic, provided its rate is not changed while the host has a reactor.
 uint64_t cyc_world_clock(const cyc_world *w, uint32_t host) {
-  int64_t drift = (int64_t)(w->now / 1000) * w->hosts[host].drift_ppm / 1000;
-  return w->now + (uint64_t)drift;
+  uint64_t rate = (uint64_t)(1000000 + w->hosts[host].drift_ppm);
+  return w->now / 1000000 * rate + w->now % 1000000 * rate / 1000000;
 }
 
 uint64_t cyc_world_wall_clock(const cyc_world *w, uint32_t host) {
