@@ -57,8 +57,8 @@ OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
 API_BASELINE ?= c9e61bad
 
-# These check replies, not durability, and on a disk they would mostly wait for fsync.
-differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
+# These do not check durability, and on a disk they would mostly wait for fsync.
+allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
   examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \

@@ -28,20 +28,26 @@ struct Echo: StateMachine {
   func restore(_ part: RawSpan) {}
 }
 
-/// Counts while 4,096 commands are in flight. `call` runs `size` of them.
+/// Counts while 1,024 commands are in flight. `call` runs `size` of them.
+///
+/// A call that a busy machine delays allocates to become cancellable, so the lowest of several counts
+/// is that of the fast path.
 func count(
   _ name: String, on executor: (any TaskExecutor)?, size: Int = 1,
   _ call: @escaping @Sendable () async throws -> Void
 ) async throws {
-  let (inFlight, rounds) = (4096, 200)
-  try await call()
-  let before = allocations_counted()
-  try await withThrowingDiscardingTaskGroup { group in
-    for _ in 0..<inFlight / size {
-      group.addTask(executorPreference: executor) { for _ in 0..<rounds { try await call() } }
+  let (inFlight, rounds) = (1024, 50)
+  var lowest = Double.infinity
+  for _ in 0..<16 {
+    let before = allocations_counted()
+    try await withThrowingDiscardingTaskGroup { group in
+      for _ in 0..<inFlight / size {
+        group.addTask(executorPreference: executor) { for _ in 0..<rounds { try await call() } }
+      }
     }
+    lowest = min(lowest, Double(allocations_counted() - before) / Double(inFlight * rounds))
   }
-  print(Double(allocations_counted() - before) / Double(inFlight * rounds), name)
+  print(lowest, name)
 }
 
 func run(folder: String, port: UInt16, store: String) async throws {
