@@ -432,6 +432,8 @@ final class Pair {
     guard let a = Node(parsing: ours), let b = Node(parsing: theirs) else { return false }
     // A string that was changed in place is raw in Redis, however short.
     if name == "object", b.text == "raw" { return ["int", "embstr"].contains(a.text) }
+    // The result of INCRBYFLOAT is a string in Redis, even if it is an integer.
+    if name == "object", b.text == "embstr" { return a.text == "int" }
     // A scan of something large stops somewhere else; another test compares whole scans.
     if name.hasSuffix("scan"), a.leaves.count > 0, b.leaves.count > 0,
       [a, b].contains(where: { $0.leaves[0] != [UInt8(ascii: "0")] }), b.isList, a.isList
