@@ -25,8 +25,9 @@ debug=$root/lib/debug/.build-id/${id:0:2}/${id:2}.debug
 mkdir -p "$(dirname "$debug")"
 objcopy --only-keep-debug --compress-debug-sections "$binary" "$debug"
 chmod 644 "$debug"
-# The "symbolic" ones only label the type names of Swift's metadata.
+# The stripped symbols only label Swift's metadata.
 objcopy --strip-debug --remove-section=.swift_ast --wildcard --strip-symbol='symbolic *' \
+  --strip-symbol='associated conformance *' --strip-symbol='l__swift5_reflection_*' --strip-symbol='got.*' \
   "$binary" "$root/bin/.cyclades.new"
 chmod 755 "$root/bin/.cyclades.new"
 # Renamed, because a running node's file cannot be overwritten.
