@@ -420,6 +420,17 @@ static void free_written(const written *key, cyc_tree_garbage *garbage) {
   cyc_entry_free(key->entry, garbage);
 }
 
+/* Puts a key into the next write set even if installing it has changed nothing. A commit may run an
+ * earlier write to the key, which that set must then override. */
+static void note_installed(cyc_table *table, const cyc_entry *name) {
+  cyc_place at;
+  if (cyc_space_find(&table->space, name->hash, name->bytes, name->key_length, &at)) {
+    cyc_undo_save(table, cyc_entry_at(at), 0, 0);
+  } else {
+    cyc_undo_note_new(table, name);
+  }
+}
+
 void cyc_table_install(cyc_table *table, cyc_write_set *writes) {
   while (writes->count != 0) {
     const written key = writes->keys[--writes->count];
@@ -433,11 +444,11 @@ void cyc_table_install(cyc_table *table, cyc_write_set *writes) {
     } else {
       discard(table, key.entry->hash, name, length);
     }
+    if (table->is_undoable) note_installed(table, key.entry);
     if (key.kind != REPLACED) {
       free_written(&key, &table->garbage);
       continue;
     }
-    if (table->is_undoable) cyc_undo_note_new(table, key.entry);
     cyc_table_reinstate(table, key.entry, key.deadline);
     if (cyc_entry_tree_count(key.entry) != 0) cyc_table_note_written(table, key.entry->hash);
   }

@@ -121,6 +121,17 @@ struct SingleExecutionTests {
     #expect(runs(kept).dropFirst(5) == ["incr n"])
   }
 
+  @Test(
+    "a kept write that restores a key overrides an earlier one that runs again",
+    arguments: [["set new 1", "del new"], ["expire long 9", "persist long"]])
+  mutating func restoring(pair: [String]) throws {
+    let calls = calls([pair[0], "incr n", pair[1], "exists new long"])
+    let writes = [calls[0], calls[2]]
+    try trial(writes, isOpen: false)
+    try trial(writes.map(\.replayed) + [calls[3]])
+    try commit(Array(calls[..<3]))
+  }
+
   @Test("a command with a borrowed key")
   mutating func borrowed() throws {
     let (owner, key) = (Harness(), Array("other".utf8))
