@@ -43,8 +43,14 @@ extension StatusReport {
     shards = shards.map(corrected)
     spares = spares?.map(corrected)
     let mapLeading = reports.first { $0.mapLeader == $0.node }
+    // A node that has just joined lacks the groups that automatic shards have added.
+    let known = Set((shards + (spares ?? [])).map(\.id))
+    let knowsAllGroups = reports.allSatisfy { report in
+      (report.shards + (report.spares ?? [])).allSatisfy { known.contains($0.id) }
+    }
     isConfirmed =
-      mapLeading != nil && !reports.contains { $0.hasUnconfirmedMembership == true }
+      knowsAllGroups && mapLeading != nil
+      && !reports.contains { $0.hasUnconfirmedMembership == true }
       && (shards + (spares ?? [])).allSatisfy { reports.views(of: $0.id).last?.role == "leader" }
     // A node that has no copy of the map yet may know who leads it, and knows no voter.
     if let best = mapLeading

@@ -63,6 +63,10 @@ struct StatusReportTests {
     leader.shards[0].role = "leader"
     survey.correct(by: [asked, wiped, leader])
     #expect(survey.isConfirmed == true)
+    var newcomer = survey
+    newcomer.shards = []
+    newcomer.correct(by: [newcomer, leader])
+    #expect(newcomer.isConfirmed == false, "the drained node may be in a group that it lacks")
     leader.hasUnconfirmedMembership = true
     survey.correct(by: [asked, wiped, leader])
     #expect(survey.isConfirmed == false, "the followers may still need the drained node's vote")
