@@ -33,6 +33,11 @@ final class Activation {
       (number, turn, self.call, self.message) = (run.number, run.turn, call, message)
       (startedAt, probedAt) = (now, now)
     }
+
+    var retryKey: OverdueRuns.Key {
+      let invocation = call?.request.invocation ?? message!.invocation
+      return .init(actor: turn.actor, method: invocation.method, message: message?.number)
+    }
   }
 
   let actor: ActorAddress

@@ -30,6 +30,7 @@ final class ActorRuntime: ShardObserver {
   let commandBytesMax: Int
   let logger: Logger
   var counts = ActorCounts()
+  var overdue = OverdueRuns()
   private(set) lazy var calls = OutgoingCalls(self)
   /// `nil` before the start and after the end.
   private(set) var workers: MethodWorkers?
@@ -140,6 +141,7 @@ final class ActorRuntime: ShardObserver {
       switch input {
       case .call(let request, let shard, let caller): calls.submit(request, to: shard, caller)
       case .report(let report):
+        overdue.remove(report.number)
         let leader = leader(of: report.shard)
         workers.release(leader?.worker(of: report.number), report.next)
         leader?.returned(report.number, report.outcome)

@@ -107,6 +107,7 @@ final class ShardLeader {
     for (number, activation) in slow.sorted(by: { $0.key < $1.key }) {
       guard let work = activation.work, work.number == number else { continue }
       if now - work.startedAt >= options.methodTimeout {
+        runtime.overdue.add(number, work.retryKey)
         abort(activation, .failure(.timeout, "the method did not return within `methodTimeout`"))
       } else if now - work.probedAt >= Self.probeInterval {
         work.probedAt = now
@@ -225,6 +226,12 @@ final class ShardLeader {
     working[number] = activation
     let work = Activation.Work(run, call, message, at: now)
     activation.work = work
+    if runtime.overdue.isAtLimit(work.retryKey) {
+      let reason =
+        "\(run.invocation.method) has timed out and is still running; make it check for "
+        + "cancellation, or restart node \(runtime.node)"
+      return fail(activation, .failure(.overloaded, reason))
+    }
     work.task = runtime.workers?.start(run)
   }
 
