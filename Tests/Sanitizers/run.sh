@@ -15,8 +15,8 @@ tests() {
   local filter="^(${targets// /|})"
   if [[ $1 == thread ]]; then
     # The paths on which tasks, reactors and encoding threads meet.
-    targets+=" CycladesReplicatedTests CycladesServerTests"
-    filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests"
+    targets+=" CycladesReplicatedTests CycladesServerTests CycladesActorsTests"
+    filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests|ActorsTests.Actor(Cluster|Overdue)?Tests"
   fi
   # Whole modules compile a third faster, and these builds are rarely incremental.
   CYCLADES_TEST_TARGETS=$targets SWIFT_DETERMINISTIC_HASHING=1 \
