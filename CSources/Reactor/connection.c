@@ -141,7 +141,8 @@ static bool serve_open(cyc_reactor *r, cyc_connection *c) {
     c->input_over_told = true;
     cyc_emit_for(r, CYC_EVENT_INPUT_ENDED, c);
   }
-  if (!cyc_send_serve(r, c) || !(has_backlog || serve_input(r, c))) return false;
+  if (!cyc_send_serve(r, c)) return false;
+  if (!(has_backlog ? cyc_stream_hold_back(r, c) : serve_input(r, c))) return false;
   if (!c->finishing || c->queue_count > 0 || c->sending || c->state != CYC_OPEN) return true;
   if (!finish_output(r, c)) return false;
   bool is_over = c->input_over_settled && c->output_over;

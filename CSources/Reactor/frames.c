@@ -5,8 +5,8 @@
 //                          ^input_start            input_end^
 //
 // Invariants
-//   - without TLS, no receive starts while a frame waits to be taken: after a pause, the backlog
-//     may exceed the space allocated for the next frame.
+//   - no receive starts while a frame waits to be taken: after a pause, the backlog may exceed the
+//     space allocated for the next frame, and would grow with each resume.
 //   - frames between input_start and input_end are not taken yet. One receive at a time writes
 //     after input_end, which no slice covers.
 //   - before a receive is armed, the current frame (up to cyc_input_credit) must fit after
@@ -67,13 +67,8 @@ bool cyc_frames_make_room(cyc_reactor *r, cyc_connection *c, uint32_t length) {
 bool cyc_frames_serve(cyc_reactor *r, cyc_connection *c) {
   if (c->receiving || c->input_over || c->paused) return true;
   if (c->state == CYC_FLUSHING) c->input_start = c->input_end;
-  bool has_room;
-  if (CYC_IS_SECURED(c)) {
-    has_room = cyc_session_lend(c);
-  } else {
-    if (has_waiting(c)) return true;
-    has_room = make_room(r, c);
-  }
+  if (has_waiting(c)) return true;
+  bool has_room = CYC_IS_SECURED(c) ? cyc_session_lend(c) : make_room(r, c);
   if (!has_room) {
     cyc_connection_abort(r, c, CYC_CLOSE_OUT_OF_BUFFERS, 0);
     return true;

@@ -299,6 +299,7 @@ void cyc_input_end(cyc_reactor *r, cyc_connection *c);
 
 // stream.c
 bool cyc_stream_serve(cyc_reactor *r, cyc_connection *c);
+bool cyc_stream_hold_back(cyc_reactor *r, cyc_connection *c);
 void cyc_stream_on_receive(cyc_reactor *r, cyc_connection *c, int result, cyc_block *block,
                            bool more);
 bool cyc_stream_make_room(cyc_reactor *r, cyc_connection *c, uint32_t length);

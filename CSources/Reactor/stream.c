@@ -30,6 +30,7 @@
 
 enum {
   SHARES = 4,
+  BACKLOG_MAX = 256 << 10,
   KEPT_SHARE = 4,  // a kept slice must cover at least 1/KEPT_SHARE of its block
   SMALL = CYC_BLOCK_SMALL - CYC_INPUT_HEAD,  // input that a small block holds
 };
@@ -59,7 +60,11 @@ bool cyc_starved_serve(cyc_reactor *r) {
   uint32_t lent = r->driver->calls->lend(r);
   while (r->starved_first && lent-- > 0) {
     cyc_connection *c = r->starved_first;
-    if (wants_input(c) && !c->receiving && !r->driver->calls->receive_stream(r, c)) return false;
+    if (c->offer_again) {
+      cyc_mark_dirty(r, c);  // it may have a backlog
+    } else if (wants_input(c) && !c->receiving && !r->driver->calls->receive_stream(r, c)) {
+      return false;
+    }
     cyc_starved_remove(r, c);
   }
   return true;
@@ -70,6 +75,12 @@ static bool stop_receiving(cyc_reactor *r, cyc_connection *c) {
   if (!r->driver->calls->cancel_receive(r, c)) return false;
   c->receive_cancelled = true;
   return true;
+}
+
+// A pause that ends within its turn leaves the receive armed, which would buffer all that the peer
+// sends. A short backlog is not worth a cancellation.
+bool cyc_stream_hold_back(cyc_reactor *r, cyc_connection *c) {
+  return c->input_end - c->input_start <= BACKLOG_MAX || stop_receiving(r, c);
 }
 
 // Flags a connection that exceeds its share of the buffers in one turn.

@@ -251,6 +251,33 @@ extension TransportTests {
       #expect(largest.value < 1 << 20)
     }
 
+    @Test(
+      "a reader that pauses and resumes within an iteration holds the sender back too",
+      arguments: backends, [2, 64])
+    func briefPauses(io: ReactorConfiguration.IO, receiveBlocks: Int) async throws {
+      var configuration = ReactorConfiguration.on(io)
+      (configuration.receiveBlocks, configuration.receiveBlockSize) = (receiveBlocks, 16 << 10)
+      let largest = Shared(0)
+      _ = try await withReactor(
+        configuration,
+        setUp: record { reactor, recorder in
+          recorder.onReceived = { connection, bytes in
+            largest.set(max(largest.value, bytes.byteCount))
+            reactor.pauseReading(connection)
+            reactor.resumeReading(connection)
+            return Progress(consumed: min(bytes.byteCount, 500))
+          }
+        }
+      ) { made, _ in
+        let client = try BlockingClient(made.0)
+        try client.send(pattern(8 << 20))
+        client.finishSending()
+        #expect(await made.1.log.wait { $0.closed == [.endOfInput] })
+        #expect(made.1.log.value.bytes.count == 8 << 20)
+      }
+      #expect(largest.value < 4 << 20)
+    }
+
     @Test("nothing is shown while paused, and the rest is shown on resume without new input")
     func resuming() async throws {
       let consumes = Shared(0)

@@ -107,6 +107,36 @@ extension TransportTests {
       }
     }
 
+    @Test("a reader that takes one frame at each resume holds the sender back", arguments: backends)
+    func frameBacklog(_ io: ReactorConfiguration.IO) async throws {
+      let certificates = try Certificates()
+      var configuration = ReactorConfiguration.on(io)
+      configuration.frameTLS = try certificates.tls("node", server: .any)
+      let mode = Mode.frames(maximumSize: 1 << 20)
+      let (taken, largest) = (Shared(0), Shared(0))
+      let setUp: @Sendable (Reactor) throws -> (SocketAddress, Recorder) = { reactor in
+        let recorder = Recorder()
+        recorder.onFrame = { connection, frame in
+          taken.set(taken.value + frame.byteCount)
+          largest.set(max(largest.value, Int(reactor.statistics.receivedBytes) - taken.value))
+          reactor.pauseReading(connection)
+          reactor.schedule(after: .microseconds(100)) { reactor.resumeReading(connection) }
+        }
+        let listener = try reactor.listen(on: .loopback(), mode: mode, endpoint: recorder)
+        return (listener.address, recorder)
+      }
+      _ = try await withReactor(configuration, setUp: setUp) { [configuration] made, _ in
+        try await withTidyReactors(configuration) { group in
+          let connection = try await Connection.connect(to: [made.0], on: group.next(), mode: mode)
+          let bytes = frame(8192)
+          for _ in 0..<500 { try await connection.writer.write(bytes) }
+          #expect(await made.1.log.wait { $0.frames.count == 500 })
+          await connection.close()
+        }
+      }
+      #expect(largest.value < 512 << 10)
+    }
+
     @Test("who trusts other roots, or wants another host, does not connect, and is told why")
     func untrusted() async throws {
       try await withSecuredEcho { certificates, group, address in
