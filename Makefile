@@ -274,10 +274,11 @@ fixtures: tools build ## Open the first release's data files; check that results
 upgrade-test: tools build ## Run a rolling upgrade from the previous release under load, and check the results.
 	Tests/Upgrade/run.sh .build/release/cyclades
 
-# What takes too long for CI, or runs there only briefly. Two steps run at a time, the longest first.
-NIGHTLY := upgrade-test dependent allocations long-tests engines chart bugs redis-tests histories growth fuzz \
-  fuzz-commands simulate-steady simulate-nodes simulate-all simulate-scale differential import-sizes fencing \
-  actors simulate-transactions sizes tables redis-py-tests applications crash-states test-tooling test-bench
+# What takes too long for CI, or runs there only briefly. Two steps run at a time: first the simulators, whose
+# schedules differ after almost any change, and then the longest.
+NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
+  simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors chart engines \
+  crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench
 
 # Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
@@ -298,8 +299,8 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
 	$(MAKE) parquet
 	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
-	@status=0; $(MAKE) --no-print-directory nightly/sanitize || status=1; \
-	  $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) && exit $$status
+	@status=0; $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) || status=1; \
+	  $(MAKE) --no-print-directory nightly/sanitize && exit $$status
 	@echo 'All nightly steps passed.'
 
 nightly/%:
