@@ -230,7 +230,7 @@ let package = Package(
       "CycladesActors",
       [
         "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
-        "CCycladesMethods", logging, deque, trees, lifecycle, tracing,
+        "CycladesSupport", "CCycladesMethods", logging, deque, trees, lifecycle, tracing,
       ]),
     library(
       "CycladesActorTesting",

@@ -1,4 +1,6 @@
 import CycladesActors
+import CycladesSupport
+import Glibc
 import Synchronization
 import Testing
 
@@ -31,7 +33,53 @@ private distributed actor Uncancellable: DurableActor {
   }
 }
 
+/// The runs that hold a thread, and whether they may return.
+private let holding = Atomic(0)
+private let mayReturn = Atomic(false)
+
+private distributed actor Blocker: DurableActor {
+  typealias ActorSystem = ActorCluster
+  var state = 0
+
+  distributed func increment() -> Int {
+    state += 1
+    return state
+  }
+
+  distributed func hold(spinning: Bool) {
+    state += 1
+    holding.add(1, ordering: .relaxed)
+    while !mayReturn.load(ordering: .relaxed) { if !spinning { usleep(10_000) } }
+    holding.subtract(1, ordering: .relaxed)
+  }
+}
+
 @Suite struct ActorOverdueTests {
+  @Test("more methods than cores block or spin: each times out, and other actors go on")
+  func stuckThreads() async throws {
+    let count = SystemLimits().processorCount + 2
+    defer { mayReturn.store(true, ordering: .relaxed) }
+    try await withActors([Blocker.self]) {
+      $0.methodTimeout = .seconds(2)
+    } body: { memory, _ in
+      let actors = (0..<count).map { memory.cluster.actor(Blocker.self, "\($0)") }
+      await withDiscardingTaskGroup { group in
+        for (index, actor) in actors.enumerated() {
+          group.addTask {
+            await expectFailure(.timeout) { try await actor.hold(spinning: index == 0) }
+          }
+        }
+      }
+      #expect(try await memory.cluster.actor(Blocker.self, "other").increment() == 1)
+      for actor in actors { #expect(try await actor.increment() == 1) }
+      #expect(holding.load(ordering: .relaxed) == count)
+
+      mayReturn.store(true, ordering: .relaxed)
+      while holding.load(ordering: .relaxed) > 0 { try await Task.sleep(for: .milliseconds(20)) }
+      for actor in actors { #expect(try await actor.increment() == 2) }
+    }
+  }
+
   @Test("calls of a method that ignores its cancellation do not pile up")
   func calls() async throws {
     try await withActors([Uncancellable.self]) {

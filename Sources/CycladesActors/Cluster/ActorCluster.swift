@@ -37,7 +37,7 @@ public final class ActorCluster: Sendable {
 
   init(
     node: NodeID, _ types: ActorTypes, _ options: ActorOptions, _ runtimes: [RuntimeHandle],
-    _ backend: Backend, executor: (any TaskExecutor)? = nil
+    _ backend: Backend, executor: any TaskExecutor = MethodExecutor.shared
   ) {
     (self.node, self.types, self.options) = (node, types, options)
     (self.runtimes, self.backend) = (runtimes, backend)

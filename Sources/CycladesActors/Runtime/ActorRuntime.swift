@@ -62,7 +62,7 @@ final class ActorRuntime: ShardObserver {
 
   /// - Parameter siblings: All runtimes of the node, of which this has that `index`.
   func start(
-    _ index: Int, of siblings: [RuntimeHandle], on executor: (any TaskExecutor)?,
+    _ index: Int, of siblings: [RuntimeHandle], on executor: any TaskExecutor,
     perform: @escaping MethodWorkers.Perform
   ) {
     (self.index, self.siblings) = (index, siblings)
@@ -86,6 +86,7 @@ final class ActorRuntime: ShardObserver {
       leader(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
     }
     calls.tick()
+    workers?.tick()
     reactor.schedule(after: Self.tickInterval) { [weak self] in
       if self?.workers != nil { self?.tick() }
     }

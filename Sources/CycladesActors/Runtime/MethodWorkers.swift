@@ -38,7 +38,7 @@ final class MethodWorkers {
     let next: Resumption<MethodRun?>
   }
 
-  private let executor: (any TaskExecutor)?
+  private let executor: any TaskExecutor
   private let perform: Perform
   private let report: @Sendable (Report) -> Void
   private var idle: [(worker: Worker, next: Resumption<MethodRun?>)] = []
@@ -46,13 +46,15 @@ final class MethodWorkers {
   private static let idleMax = 1024
 
   init(
-    on executor: (any TaskExecutor)?, perform: @escaping Perform,
+    on executor: any TaskExecutor, perform: @escaping Perform,
     report: @escaping @Sendable (Report) -> Void
   ) {
     (self.executor, self.perform, self.report) = (executor, perform, report)
   }
 
   deinit { for (_, next) in idle { next.resume(nil) } }
+
+  func tick() { (executor as? MethodExecutor)?.supervise() }
 
   func start(_ first: consuming MethodRun) -> Worker {
     if let (worker, next) = idle.popLast() {
