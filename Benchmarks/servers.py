@@ -5,6 +5,7 @@ Cyclades are driven by redis-benchmark, etcd by h2load, which speaks gRPC as far
 Both are lean, and send one request after the other on each connection.
 """
 
+import contextlib
 import http.client
 import json
 import os
@@ -17,10 +18,31 @@ import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from collections.abc import Iterator
 
 # Whoever ends a benchmark early, as timeout(1) does, ends its servers, too.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+
+
+@contextlib.contextmanager
+def deferred_interrupts() -> Iterator[None]:
+    """Postpones Ctrl-C and SIGTERM, so that no process is lost between its spawn and its recording.
+
+    A signal mask would not do, because children inherit it.
+    """
+    received: list[int] = []
+    # Other threads are never interrupted, and may not set handlers.
+    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
+    try:
+        with contextlib.ExitStack() as restore:
+            for number in numbers:
+                restore.callback(signal.signal, number, signal.signal(number, lambda got, _: received.append(got)))
+            yield
+    finally:
+        if received:
+            signal.raise_signal(received[0])
 
 
 def note(line):
@@ -61,6 +83,7 @@ class Server:
         self.folder = folder
         self.log = open(os.path.join(folder, "log"), "w")
 
+    @deferred_interrupts()
     def spawn(self, *arguments):
         self.process = subprocess.Popen(
             [str(argument) for argument in arguments], stdout=self.log, stderr=self.log,
@@ -117,8 +140,8 @@ class Several(Server):
             folder = os.path.join(self.folder, str(index))
             os.mkdir(folder)
             member = Server(folder)
-            member.spawn(*arguments(index, folder))
             self.members.append(member)
+            member.spawn(*arguments(index, folder))
         self.process = self.members[0].process
 
     def stop(self):

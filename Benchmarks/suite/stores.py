@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from servers import Failure, free_ports
+from servers import Failure, deferred_interrupts, free_ports
 
 
 def encode(words: Sequence[str]) -> bytes:
@@ -40,7 +40,7 @@ class Store:
 
     def start(self) -> None:
         log = self.folder / "log"
-        with log.open("w") as output:
+        with log.open("w") as output, deferred_interrupts():
             for command in self.commands():
                 words = [str(word) for word in command]
                 self.processes.append(subprocess.Popen(words, stdout=output, stderr=output, start_new_session=True))
@@ -52,6 +52,7 @@ class Store:
             time.sleep(0.02)
         raise Failure(f"{self.name} did not start: {log.read_text()[-500:]}")
 
+    @deferred_interrupts()
     def kill(self) -> None:
         for process in self.processes:
             process.kill()

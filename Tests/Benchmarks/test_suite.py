@@ -7,6 +7,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 import flame
 import scaling_part
@@ -14,8 +15,8 @@ import store_parts
 from figures import CPU, RATIO, Change, Figure, Run, read_run
 from harness import wait_for
 from loads import LOADS
-from servers import Failure
-from stores import running
+from servers import Failure, Redis
+from stores import Peer, running
 
 BENCH = [sys.executable, "Benchmarks/suite/bench.py"]
 
@@ -66,6 +67,35 @@ class SuiteTests(unittest.TestCase):
         # The second server may have started too.
         self.assertEqual({Path(f"/proc/{pid}").exists() for pid in servers}, {False})
         self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_an_interrupt_during_a_spawn_leaves_no_server(self):
+        peer, spawned, popen = Peer("redis-server"), [], subprocess.Popen
+
+        def start_store():
+            with running(self.folder, peer):
+                pass
+
+        def start_server():
+            server = Redis(self.folder)
+            try:
+                server.start()
+            finally:
+                server.stop()
+
+        # A shell starts background jobs with SIGINT ignored.
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+        for number, raised in ((signal.SIGTERM, SystemExit), (signal.SIGINT, KeyboardInterrupt)):
+
+            def interrupted(*arguments, number=number, **options):
+                spawned.append(self.enterContext(popen(*arguments, **options)))
+                self.addCleanup(spawned[-1].kill)
+                signal.raise_signal(number)
+                return spawned[-1]
+
+            for start in (start_store, start_server):
+                with self.subTest(start.__name__, signal=number), mock.patch("subprocess.Popen", interrupted):
+                    self.assertRaises(raised, start)
+                    self.assertIsNotNone(spawned[-1].poll())
 
     def test_other_files_are_refused_by_name(self):
         good = Run({}, [Figure("a", "b", "c", RATIO, 1.5)], []).json()
