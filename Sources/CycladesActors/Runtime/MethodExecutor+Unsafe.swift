@@ -6,7 +6,7 @@ import Glibc
 
 /// The thread pool that runs the methods of all actors in this process.
 ///
-/// Swift's global executor has one thread per core, so that many methods that block or spin would
+/// Swift's global executor has one thread per core. There, a few methods that block or spin would
 /// stop every task, including the callers that wait for their timeouts. This pool replaces a thread
 /// that is stuck in one job.
 @safe final class MethodExecutor: TaskExecutor {
