@@ -256,6 +256,9 @@ def saq():
     async def run():
         queue = Queue.from_url(URL, name="islands")
         await queue.connect()
+        # A worker sweeps as it starts, and aborts a job that is dequeued but not yet marked active.
+        # This sweep takes the lock first, for a minute.
+        expect(await queue.sweep(), [], "sweep")
         worker = Worker(queue, functions=[("double", double), ("flaky", flaky)], concurrency=4)
         task = asyncio.create_task(worker.start())
         expect(await queue.map("double", [{"number": n} for n in range(20)], timeout=20),
