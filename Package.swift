@@ -64,12 +64,15 @@ let syntax = [
   Target.Dependency.product(name: $0, package: "swift-syntax", condition: .when(traits: ["Macros"]))
 }
 let macros = Target.Dependency.target(name: "CycladesMacros", condition: .when(traits: ["Macros"]))
-let zlib = Target.Dependency.target(name: "CZlib", condition: .when(traits: ["Compression"]))
-let zstd = Target.Dependency.target(name: "CZstd", condition: .when(traits: ["Compression"]))
-let archive = Target.Dependency.target(name: "CArchive", condition: .when(traits: ["Archives"]))
-let curl = Target.Dependency.target(name: "CCurl", condition: .when(traits: ["S3"]))
-let crypto = Target.Dependency.target(name: "COpenSSL", condition: .when(traits: ["S3"]))
-let pcre = Target.Dependency.target(name: "CPCRE2", condition: .when(traits: ["PCRE"]))
+let zlib = Target.Dependency.target(
+  name: "CCycladesZlib", condition: .when(traits: ["Compression"]))
+let zstd = Target.Dependency.target(
+  name: "CCycladesZstd", condition: .when(traits: ["Compression"]))
+let archive = Target.Dependency.target(
+  name: "CCycladesArchive", condition: .when(traits: ["Archives"]))
+let curl = Target.Dependency.target(name: "CCycladesCurl", condition: .when(traits: ["S3"]))
+let crypto = Target.Dependency.target(name: "CCycladesOpenSSL", condition: .when(traits: ["S3"]))
+let pcre = Target.Dependency.target(name: "CCycladesPCRE2", condition: .when(traits: ["PCRE"]))
 
 let package = Package(
   name: "cyclades",
@@ -140,53 +143,55 @@ let package = Package(
   targets: [
     // System libraries.
     .systemLibrary(
-      name: "CXXHash", path: "CSources/CXXHash", pkgConfig: "libxxhash",
+      name: "CCycladesXXHash", path: "CSources/CXXHash", pkgConfig: "libxxhash",
       providers: [.apt(["libxxhash-dev"]), .brew(["xxhash"])]),
     .systemLibrary(
-      name: "CLiburing", path: "CSources/CLiburing", pkgConfig: "liburing",
+      name: "CCycladesLiburing", path: "CSources/CLiburing", pkgConfig: "liburing",
       providers: [.apt(["liburing-dev"])]),
     .systemLibrary(
-      name: "COpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
+      name: "CCycladesOpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
       providers: [.apt(["libssl-dev"])]),
     .systemLibrary(
-      name: "CLua", path: "CSources/CLua",
+      name: "CCycladesLua", path: "CSources/CLua",
       providers: [.apt(["liblua5.1-0-dev", "lua-cjson-dev", "lua-bitop-dev"])]),
     .systemLibrary(
-      name: "CZlib", path: "CSources/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+      name: "CCycladesZlib", path: "CSources/CZlib", pkgConfig: "zlib",
+      providers: [.apt(["zlib1g-dev"])]),
     .systemLibrary(
-      name: "CZstd", path: "CSources/CZstd", pkgConfig: "libzstd",
+      name: "CCycladesZstd", path: "CSources/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(
-      name: "CArchive", path: "CSources/CArchive",
+      name: "CCycladesArchive", path: "CSources/CArchive",
       providers: [.apt(["libarchive-dev", "libbz2-dev", "liblz4-dev"])]),
     .systemLibrary(
-      name: "CCurl", path: "CSources/CCurl",
+      name: "CCycladesCurl", path: "CSources/CCurl",
       providers: [.apt(["libcurl4-openssl-dev"])]),
-    .systemLibrary(name: "CPCRE2", path: "CSources/CPCRE2", providers: [.apt(["libpcre2-dev"])]),
+    .systemLibrary(
+      name: "CCycladesPCRE2", path: "CSources/CPCRE2", providers: [.apt(["libpcre2-dev"])]),
 
     // The C core, which handles bytes and leaves decisions to Swift.
     core("Buffer"),
     core(
       "Reactor",
       [
-        "CCycladesBuffer", "CLiburing", "CXXHash",
-        .target(name: "COpenSSL", condition: .when(traits: ["TLS"])),
+        "CCycladesBuffer", "CCycladesLiburing", "CCycladesXXHash",
+        .target(name: "CCycladesOpenSSL", condition: .when(traits: ["TLS"])),
       ],
       [.define("CYCLADES_TLS", .when(traits: ["TLS"]))]),
-    core("Ring", ["CXXHash"]),
-    core("Wire", ["CXXHash"]),
+    core("Ring", ["CCycladesXXHash"]),
+    core("Wire", ["CCycladesXXHash"]),
     core("RESP"),
-    core("Table", ["CXXHash"]),
-    core("Shuffle", ["CXXHash"]),
+    core("Table", ["CCycladesXXHash"]),
+    core("Shuffle", ["CCycladesXXHash"]),
     core("Rows"),
     core("Replay"),
     core("Methods"),
     core(
       "Script",
       [
-        "CXXHash",
-        .target(name: "CLua", condition: .when(traits: ["Scripts"])),
-        .target(name: "COpenSSL", condition: .when(traits: ["Scripts"])),
+        "CCycladesXXHash",
+        .target(name: "CCycladesLua", condition: .when(traits: ["Scripts"])),
+        .target(name: "CCycladesOpenSSL", condition: .when(traits: ["Scripts"])),
       ],
       [.define("CYCLADES_SCRIPTS", .when(traits: ["Scripts"]))],
       // Linked statically, because files in CSources/Script replace some members of these archives.

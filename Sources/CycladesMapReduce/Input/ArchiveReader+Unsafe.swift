@@ -1,5 +1,5 @@
 #if Archives
-  internal import CArchive
+  internal import CCycladesArchive
   import Glibc
 
   /// Reads one layer of zip, tar or xz with libarchive. As a stream it is the current

@@ -1,6 +1,6 @@
 #if Compression
-  internal import CZlib
-  internal import CZstd
+  internal import CCycladesZlib
+  internal import CCycladesZstd
 #endif
 
 /// The compression of an input file.

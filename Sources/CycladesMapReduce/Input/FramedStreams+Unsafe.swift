@@ -1,5 +1,5 @@
 #if Archives
-  internal import CArchive
+  internal import CCycladesArchive
 
   // libarchive takes an empty frame or a damaged later header of these formats for the end.
 

@@ -1,8 +1,8 @@
 import Glibc
 
 #if Compression
-  internal import CZlib
-  internal import CZstd
+  internal import CCycladesZlib
+  internal import CCycladesZstd
 #endif
 
 /// A streaming compressor for a part file.

@@ -1,7 +1,7 @@
 internal import CycladesTransport
 
 #if Compression
-  internal import CZstd
+  internal import CCycladesZstd
 #endif
 
 /// The wire form of a block in a compressed shuffle: its whole frame, compressed with Zstandard's

@@ -1,5 +1,5 @@
 #if PCRE
-  internal import CPCRE2
+  internal import CCycladesPCRE2
 #endif
 
 /// The parameters of `grep -E` and `grep -i`.

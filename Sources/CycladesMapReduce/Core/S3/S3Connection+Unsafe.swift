@@ -1,5 +1,5 @@
 #if S3
-  internal import CCurl
+  internal import CCycladesCurl
 #endif
 
 /// One HTTP request. Its path and query are in canonical form, and its headers in lower case.

@@ -1,5 +1,5 @@
 #if S3
-  internal import COpenSSL
+  internal import CCycladesOpenSSL
   internal import FoundationEssentials
 
   /// AWS Signature Version 4. That of libcurl has other faults in each of its versions.
