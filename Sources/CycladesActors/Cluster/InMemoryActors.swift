@@ -85,6 +85,7 @@ private final class MemoryShard: ShardAccess {
   func leader(of shard: UInt32) -> NodeID? { node }
   func knownLeader(of shard: UInt32) -> NodeID? { node }
   func term(of shard: UInt32) -> UInt64? { term }
+  func allRunCurrentRelease(shard: UInt32) -> Bool { true }
   func machine(of shard: UInt32) -> TypedMachine<ActorShard>? { machine }
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {
     completion(.success([]))

@@ -51,6 +51,13 @@ package struct AppSettings: Sendable {
   /// The node's hosts share these, because a peer keeps only the last announcement of any of them.
   let needsVersionEntry = NodeFlag()
   let isEncoding = NodeFlag()
+  let requiresClusterVersion = NodeFlag()
+
+  /// The cluster version of this release's app formats. The apps of earlier ones announce 1.
+  static let clusterVersion: UInt32 = 7
+
+  /// `ReplicaHost.allRunCurrentRelease`, for any thread.
+  package var allRunCurrentRelease: Bool { requiresClusterVersion.isSet }
 
   package init(version: Int, groupCount: Int, acceptsChangedResults: Bool = false) {
     self.version = version

@@ -18,6 +18,9 @@ package enum HostBug: String, CaseIterable, Sendable {
   /// A read of `Sharded` gets the state that an earlier one has asked for.
   case readJoinsBatch
 
+  /// A peer that is connected but silent counts as one without idempotency keys.
+  case silentPeerIsOld
+
   /// By the simulator that finds them.
   package static let ofStore = [staleIncarnation]
   package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]

@@ -119,7 +119,7 @@ public struct HostConfiguration: Sendable {
   }
 
   /// The highest cluster version that the machines support; see `ReplicaHost+Versions.swift`.
-  package var supportedVersion: UInt32 = 1
+  package var supportedVersion = AppSettings.clusterVersion
   /// Set if the machines' results depend on the architecture. Peers and folders of another one are
   /// then refused.
   package var architecture: Architecture?

@@ -39,7 +39,7 @@ extension ReplicaHost {
     var left: [Int] = []
     for group in groups {
       guard let replica = member(group), replica.leads,
-        let successor = replica.core.heirs.first(where: { peerDirectory.isConnected($0) })
+        let successor = replica.core.heirs.first(where: peerDirectory.canServeRequests)
       else { continue }
       left.append(group)
       // Fails while a transfer is in progress, or while something else must finish first.

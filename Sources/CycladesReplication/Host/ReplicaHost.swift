@@ -487,6 +487,7 @@ extension ReplicaHost: GroupHost {
   func woke(_ group: Int) { awake.insert(group) }
 
   func leaderChanged(_ group: Int) {
+    if let replica = replicas[group] { app?.gate.open(ifFounding: replica) }
     if let leader = replicas[group]?.core.leader {
       counters.note(leader: leader, of: group)
       leaderHints[group] = nil

@@ -43,6 +43,7 @@ package final class ClientLink: CallSink {
   deinit { beginClose() }
 
   package var isClosed: Bool { hasClosed.load(ordering: .relaxed) }
+  package var allRunCurrentRelease: Bool { false }
 
   package func submit(_ call: ReplicaCall, _ bytes: RawSpan) {
     let (isWrite, bytes) = (call.kind == .command, [UInt8](copying: bytes))

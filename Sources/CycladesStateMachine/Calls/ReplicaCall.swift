@@ -40,10 +40,14 @@
   func submit(_ call: ReplicaCall, _ bytes: RawSpan)
   /// Whether a client was closed. A replica reports its end in other ways.
   var isClosed: Bool { get }
+  /// Whether all nodes know the formats of this release. In a new cluster that is true on the first
+  /// leader from its election on. A client cannot tell.
+  var allRunCurrentRelease: Bool { get }
 }
 
 extension CallSink {
   @usableFromInline package var isClosed: Bool { false }
+  @usableFromInline package var allRunCurrentRelease: Bool { true }
 }
 
 /// The rest of the wait of a call that takes long, which a cancellation can end.

@@ -31,6 +31,9 @@ final class ShardWorld {
   var random: SplitMix
   /// Whether clients write and read, 20 times a second each.
   var isLoaded = true
+  /// The nodes that start with the cluster version of release 0.3.0.
+  var outdated: Set<NodeID> = []
+  var paused: Set<NodeID> = []
   /// The running nodes.
   private(set) var nodes: [NodeID: ShardNode<Journal>] = [:]
   /// The errors with which nodes stopped by themselves.
@@ -63,7 +66,8 @@ final class ShardWorld {
 
   init(
     seed: UInt64 = 1, shards: Int, replicationFactor: Int = 3, founders: [NodeID] = [1, 2, 3],
-    commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil, evictionGrace: Duration? = nil
+    commandBytesMax: Int = 1 << 20, plantedBug: HostBug? = nil, evictionGrace: Duration? = nil,
+    starting: [NodeID]? = nil
   ) throws {
     self.evictionGrace = evictionGrace
     self.plantedBug = plantedBug
@@ -80,7 +84,7 @@ final class ShardWorld {
     // Small enough that new replicas often start from a snapshot.
     limits.segmentBytes = 64 << 10
     limits.logBytesTarget = 128 << 10
-    for node in founders { try start(node) }
+    for node in starting ?? founders { try start(node) }
   }
 
   deinit {
@@ -112,6 +116,7 @@ final class ShardWorld {
     host.limits = limits
     host.plantedBug = plantedBug
     host.isJoining = isJoining
+    if outdated.contains(node) { host.supportedVersion = 1 }
     let resolver = NameResolver(reactor) { name, done in
       done(.success(try! SocketAddress(parsing: name)))
     }
@@ -160,7 +165,7 @@ final class ShardWorld {
 
   func run(for duration: Duration) throws {
     let end = world.now + duration
-    let reactors = running.map { self.reactors[$0]! }
+    let reactors = running.filter { !paused.contains($0) }.map { self.reactors[$0]! }
     while world.now < end {
       if world.now >= loadDue {
         loadDue = world.now + .milliseconds(50)

@@ -20,6 +20,8 @@ package protocol ShardAccess<State>: AnyObject {
   func knownLeader(of shard: UInt32) -> NodeID?
   /// A number that identifies this node's term as a shard's leader; `nil` if it does not lead.
   func term(of shard: UInt32) -> UInt64?
+  /// Whether all members of a shard, present and future, know the formats of this release.
+  func allRunCurrentRelease(shard: UInt32) -> Bool
   /// This node's replica. Not to be called from an observer or from the completion of a write.
   func machine(of shard: UInt32) -> TypedMachine<State>?
   /// Proposes a command to any shard of the cluster.

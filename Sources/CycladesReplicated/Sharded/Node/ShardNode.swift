@@ -200,6 +200,7 @@ extension ShardNode: ShardAccess {
   func leader(of shard: UInt32) -> NodeID? { host.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { host.leader(ofReplica: shard) }
   func term(of shard: UInt32) -> UInt64? { host.ballot(leading: shard).map { UInt64($0.round) } }
+  func allRunCurrentRelease(shard: UInt32) -> Bool { host.allRunCurrentRelease }
   var reachableNodes: [NodeID] { host.reachableNodes.sorted() }
 
   func machine(of shard: UInt32) -> TypedMachine<State>? {

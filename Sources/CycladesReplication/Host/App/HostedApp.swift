@@ -4,6 +4,7 @@ import CycladesTransport
 /// What a host does for the releases of an app whose typed state it replicates.
 final class HostedApp {
   let upgrader: AppUpgrader
+  let gate: ReleaseGate
   let encodings: EncodingScheduler
   private(set) var announcement: AppAnnouncement
   private let history: AppHistory
@@ -21,7 +22,9 @@ final class HostedApp {
       preconditionFailure("a host with AppSettings needs an AppMachine")
     }
     self.host = host
-    upgrader = AppUpgrader(settings, host: host)
+    let isFolderNew = groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 }
+    gate = ReleaseGate(settings, isFolderNew: isFolderNew, host: host)
+    upgrader = AppUpgrader(settings, gate: gate, host: host)
     encodings = EncodingScheduler(host)
     announcement = AppAnnouncement(version: settings.version)
     let covered = (0..<settings.groupCount).map { group in
@@ -30,8 +33,7 @@ final class HostedApp {
       return isVoid ? Slot.max : snapshots[group]
     }
     history = try AppHistory(
-      settings, machine: machine, folder: host.folder,
-      isFolderNew: groups.allSatisfy(\.index.isEmpty) && snapshots.allSatisfy { $0 == 0 },
+      settings, machine: machine, folder: host.folder, isFolderNew: isFolderNew,
       covered: covered, reactor: host.reactor, logger: host.logger)
   }
 
@@ -47,6 +49,7 @@ final class HostedApp {
       now: now, machine: { host.member($0).flatMap { $0.rebuild == nil ? $0.app : nil } },
       covered: host.snapshots.covered)
     upgrader.tick(now)
+    gate.share()
     firstSnapshots.tick(now, host.snapshots)
     encodings.tick(digesting: &history.digesting)
     announce()
@@ -96,10 +99,18 @@ extension ReplicaHost {
   /// The leader of a group as this node's replica knows it; `nil` also without a replica.
   package func leader(ofReplica group: UInt32) -> NodeID? { knownLeader(of: Int(group)) }
 
-  /// Set while a connected peer predates idempotency keys and event handlers.
+  /// Whether every node that can take part in the cluster knows this release's app formats. It
+  /// becomes true at a different time on each node, so `apply` must not depend on it: log a command
+  /// that switches formats, and that older releases cannot decode.
+  package var allRunCurrentRelease: Bool { app?.gate.isOpen ?? false }
+
+  /// Set while a reachable peer predates idempotency keys and event handlers.
   package var refusalOfExtendedCommands: ReplicationError? {
+    let countsSilent = configuration.plantedBug == .silentPeerIsOld
+    if allRunCurrentRelease, !countsSilent { return nil }
     let old = peerDirectory.ids.first {
-      peerDirectory.isConnected($0) && appAnnouncement(of: $0) == nil
+      (countsSilent ? peerDirectory.isConnected($0) : peerDirectory.canServeRequests($0))
+        && appAnnouncement(of: $0) == nil
     }
     return old.map {
       ReplicationError(
