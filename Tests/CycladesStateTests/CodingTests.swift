@@ -146,17 +146,13 @@ struct CodingTests {
   @Test func misusedEncodersThrow() {
     struct Misuse: Codable {
       enum Key: CodingKey { case a }
-      var isTwice = false
       func encode(to encoder: any Encoder) throws {
         var record = encoder.container(keyedBy: Key.self)
         try record.encode(1, forKey: .a)
-        if isTwice { return try record.encode(2, forKey: .a) }
         var list = encoder.unkeyedContainer()
         try list.encode(1)
       }
     }
-    #expect(
-      thrown(StateCodingError.self) { try encoded([Misuse(isTwice: true)]) }?.field == "[0].a")
     #expect(thrown(StateCodingError.self) { try encoded(["m": Misuse()]) }?.field == "m")
   }
 

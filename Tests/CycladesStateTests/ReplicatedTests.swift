@@ -136,7 +136,7 @@ struct ReplicatedTests {
       var count = 0
       init() {}
       init(from decoder: any Decoder) {}
-      func apply(_ command: Int, _ context: ApplyContext) {}
+      mutating func apply(_ command: Int, _ context: ApplyContext) { count += command }
     }
     let broken = Replicated.inMemory(Broken())
     let error = await thrown(ReplicationError.self) { try await broken.propose(1) }

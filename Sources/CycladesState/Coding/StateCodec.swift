@@ -16,7 +16,9 @@ public struct StateCodec<Value>: Sendable {
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
   let read: @Sendable (RawSpan, TreeDecoder.Options?) throws -> Value
-  fileprivate var dropped: Set<String>?
+  private(set) var dropped: Set<String>?
+  /// Whether every value is known to survive encoding and decoding.
+  private(set) var isLossless = false
   /// False for an app's codec, which gives all its bytes at once.
   private(set) var isIncremental = true
 
@@ -113,13 +115,16 @@ extension StateCodec where Value: Codable & SendableMetatype {
   /// The deterministic binary encoding of a `Codable` type.
   ///
   /// Fields are stored by name, and sets and dictionaries are sorted. Decoding fails if the bytes
-  /// hold a field that the type does not read, because its contents would be lost.
+  /// hold a field that the type neither reads nor writes, because its contents would be lost.
   ///
   /// - Parameter fields: The names of removed fields, which are discarded at any depth.
   public static func codable(dropping fields: Set<String> = []) -> StateCodec {
     func fast<Fast: FastCodable>(_: Fast.Type) -> StateCodec { identityCast(Fast.fastCodec) }
     var codec = StateCodec(write: { try $1.encode($0) }, fastRead: nil)
-    if let type = Value.self as? any FastCodable.Type { codec = fast(type) }
+    if let type = Value.self as? any FastCodable.Type {
+      codec = fast(type)
+      codec.isLossless = Value.self is any LosslessCodable.Type
+    }
     codec.dropped = fields.isEmpty ? nil : fields
     return codec
   }

@@ -76,7 +76,7 @@ public import CycladesStateMachine
         encoder.append(bitsOf: (Self.marker, Self.version))
         try commands.write(command, &encoder)
         return try encoder.withBytes { bytes in
-          _ = try commands.decode(bytes.extracting(droppingFirst: 2))
+          _ = try commands.decodeFresh(bytes.extracting(droppingFirst: 2))
           return body(bytes)
         }
       }

@@ -158,6 +158,7 @@ extension ReplicatedState {
       let codec = Self.stateCodec
       let bytes = try codec.encode(self)
       guard try codec.encode(codec.decode(bytes)) == bytes else {
+        try codec.checkReadable(bytes.rawSpan)
         throw StateCodingError(
           "it encodes differently once decoded, for example because a set is encoded item by item")
       }

@@ -69,8 +69,15 @@ struct RecordDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     try field(key).unkeyedContainer()
   }
 
-  func superDecoder() throws -> any Decoder { try field(PathKey.super).forSuperclass }
-  func superDecoder(forKey key: Key) throws -> any Decoder { try field(key).forSuperclass }
+  func superDecoder() throws -> any Decoder { try superclass(PathKey.super) }
+  func superDecoder(forKey key: Key) throws -> any Decoder { try superclass(key) }
+
+  private func superclass(_ key: some CodingKey) throws -> NodeDecoder {
+    do { return try field(key).forSuperclass } catch {
+      guard let missing = coder.value.missingSuperclass(of: node) else { throw error }
+      return NodeDecoder(coder: coder, node: missing)
+    }
+  }
 }
 
 struct ListDecoder: UnkeyedDecodingContainer {

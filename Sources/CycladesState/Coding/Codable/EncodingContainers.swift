@@ -36,6 +36,10 @@ struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
     NodeEncoder(coder: coder, node: coder.value.addField(key.stringValue, to: node))
   }
 
+  private func nested(_ key: Key) -> NodeEncoder {
+    NodeEncoder(coder: coder, node: coder.value.findOrAddField(key.stringValue, to: node))
+  }
+
   func encodeNil(forKey key: Key) throws { try field(key).encodeNil() }
   func encode(_ value: Int128, forKey key: Key) throws { try field(key).encode(value) }
   func encode(_ value: UInt128, forKey key: Key) throws { try field(key).encode(value) }
@@ -47,11 +51,11 @@ struct RecordEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
   func nestedContainer<Nested: CodingKey>(
     keyedBy type: Nested.Type, forKey key: Key
   ) -> KeyedEncodingContainer<Nested> {
-    field(key).container(keyedBy: type)
+    nested(key).container(keyedBy: type)
   }
 
   func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
-    field(key).unkeyedContainer()
+    nested(key).unkeyedContainer()
   }
 
   func superEncoder() -> any Encoder { field(PathKey.super) }

@@ -4,23 +4,37 @@
 /// checked, but then *collapsed*: it has no children until it is expanded. That bounds the nodes,
 /// whatever counts the bytes claim.
 struct ParsedTree {
+  enum Use: BitwiseCopyable {
+    case unread
+    /// The decoded type has asked for the node, or writes it without decoding it.
+    case read
+    /// The type does not decode the node, and writes another value in its place.
+    case changed
+  }
+
   struct Node: BitwiseCopyable {
     /// A number's bits, a string's offset in `input`, or a container's first child. Children are
     /// consecutive. A collapsed container has the offset of its first child.
     var value: UInt64 = 0
     /// The bytes of a string, or the children of a container.
     var count = 0
-    /// The bounds of a field's name. An item of a list has its index in `nameStart`.
+    /// The bounds of a field's name. An item of a list has its index and its offset.
     var nameStart = 0
     var nameEnd = 0
     var parent: Int32
     var tag = Format.Tag.null
-    /// Whether the decoded type has asked for this node.
-    var isRead = false
+    var use = Use.unread
     var isCollapsed = false
-    /// Whether its children were decoded while it was collapsed.
+    /// Whether all of its children are accounted for.
     var isConsumed = false
 
+    var isRead: Bool {
+      get { use == .read }
+      set { use = newValue ? .read : .unread }
+    }
+    var mayHaveUnread: Bool { (tag == .record || tag == .list) && !isConsumed }
+    /// The offset of its tag.
+    var start: Int { nameEnd }
     var name: Range<Int> { nameStart..<nameEnd }
     var contents: Range<Int> { Int(value)..<Int(value) + count }
   }
@@ -130,6 +144,7 @@ struct ParsedTree {
       (cursor.name, cursor.offset) = (name, name.upperBound)
     } else {
       nodes[node].nameStart = cursor.position
+      nodes[node].nameEnd = cursor.offset
     }
     cursor.position += 1
     try parse(node, &cursor.offset, depth: depth)
@@ -179,17 +194,43 @@ struct ParsedTree {
       nodes.append(
         Node(
           value: UInt64(input[index]), nameStart: index - bytes.lowerBound, parent: Int32(list),
-          tag: .unsigned, isRead: true))
+          tag: .unsigned, use: .read))
     }
+  }
+
+  /// Whether all below a node was read, which is then remembered.
+  func consumeIfRead(_ node: Int) -> Bool {
+    guard nodes[node].mayHaveUnread else { return true }
+    if nodes[node].isCollapsed { return false }
+    for child in nodes[node].contents {
+      guard nodes[child].isRead, !nodes[child].mayHaveUnread || consumeIfRead(child) else {
+        return false
+      }
+    }
+    nodes[node].isConsumed = true
+    return true
+  }
+
+  /// The encoding of a node, which is parsed again to find its end.
+  func bytes(of node: Int) throws(StateCodingError) -> [UInt8] {
+    let spare = nodes.count
+    defer { nodes.truncate(to: spare) }
+    nodes.append(Node(parent: -1))
+    var end = nodes[node].start
+    try parse(spare, &end, depth: 0)
+    return input.array(nodes[node].start..<end)
+  }
+
+  func key(of node: Int) -> PathKey {
+    nodes[Int(nodes[node].parent)].tag == .record
+      ? PathKey(stringValue: input.string(nodes[node].name))
+      : PathKey(intValue: nodes[node].nameStart)
   }
 
   func path(to node: Int) -> [any CodingKey] {
     var (path, node) = ([any CodingKey](), node)
     while case let parent = Int(nodes[node].parent), parent >= 0 {
-      path.append(
-        nodes[parent].tag == .record
-          ? PathKey(stringValue: input.string(nodes[node].name))
-          : PathKey(intValue: nodes[node].nameStart))
+      path.append(key(of: node))
       node = parent
     }
     return path.reversed()

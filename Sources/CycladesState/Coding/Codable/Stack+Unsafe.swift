@@ -1,3 +1,9 @@
+#if canImport(Glibc)
+  import Glibc
+#else
+  import Darwin
+#endif
+
 /// A growable, bounds-checked buffer with reference semantics, which is never freed.
 ///
 /// `Codable` calls a coder back many times for each value. An `Array` would cost an exclusivity check
@@ -155,6 +161,11 @@ extension Stack<UInt8> {
     return try body()
   }
 
+  func has(_ bytes: [UInt8], at start: Int) -> Bool {
+    guard bytes.count <= count - start else { return false }
+    return unsafe memcmp(header.pointee.base + start, bytes, bytes.count) == 0
+  }
+
   /// Orders two runs by length, then by bytes: negative if `a` comes first, 0 if they are equal.
   @inline(__always) func compare(_ a: Range<Int>, _ b: Range<Int>) -> Int {
     unsafe compare(a, UnsafeBufferPointer(buffer(b)))
@@ -187,6 +198,15 @@ extension Stack<UInt8> {
 }
 
 extension RawSpan {
+  func hasSameBytes(as other: RawSpan) -> Bool {
+    guard byteCount == other.byteCount, !isEmpty else { return byteCount == other.byteCount }
+    return unsafe withUnsafeBytes { own in
+      unsafe other.withUnsafeBytes {
+        unsafe memcmp(own.baseAddress!, $0.baseAddress!, $0.count) == 0
+      }
+    }
+  }
+
   /// The byte at `offset`, if there is one. Unlike the generic readers, it is always specialized.
   @inlinable @inline(__always) func byte(at offset: Int) -> UInt8? {
     unsafe withUnsafeBytes { unsafe offset >= 0 && offset < $0.count ? $0[offset] : nil }

@@ -20,12 +20,21 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   /// Set once a collapsed collection has failed to decode. Its own `init(from:)` then has the last word.
   private let expandsAll = Immortal<Bool> { _ in false }
   private let collectionTypes = ConformanceCache<any DecodableCollection.Type>()
+  private let conversions = Immortal<Conversions> { _ in .off }
+
+  /// JSON has one kind of number, and reads a missing superclass as `nil`. This decoder does the
+  /// same only where decoding fails otherwise, because a type may tell its cases apart by trying.
+  private enum Conversions { case off, wanted, on }
 
   struct Options {
     /// The names of fields that the type may ignore; `nil` for all.
     var dropped: Set<String>?
     /// Extra capacity for each set and dictionary, which changes its order of iteration.
     var spareCapacity: (() -> Int)?
+    /// See `UnreadFields`.
+    var isFresh = false
+    /// Whether the value is only compared, so that it accounts for nothing.
+    var isTrial = false
   }
 
   init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
@@ -39,14 +48,27 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       guard try tree.parseRoot(depth: 0) == tree.input.count else {
         throw tree.malformed(0, "there are bytes after its end")
       }
-      return try decodeRoot(type)
+      do throws(StateCodingError) { return try decodeRoot(type) } catch {
+        guard conversions.value == .wanted else { throw error }
+        return try decodeRootWithConversions(type)
+      }
     }
   }
 
-  /// Decodes a value inside `depth` containers, and sets `end` to its size.
+  @inline(never)
+  private func decodeRootWithConversions<Value: Decodable>(_ type: Value.Type)
+    throws(StateCodingError) -> Value
+  {
+    conversions.value = .on
+    return try decodeRoot(type)
+  }
+
+  /// Decodes a value inside `depth` containers, and sets `end` to its size. It takes the strictest
+  /// options, because the whole value is decoded with the right ones if this throws.
   func decode<Value: Decodable>(
     _ type: Value.Type, atStartOf bytes: RawSpan, depth: Int, end: inout Int
   ) throws(StateCodingError) -> Value {
+    options.value = Options(dropped: [], isFresh: true)
     defer { reset() }
     return try tree.input.viewing(bytes) { () throws(StateCodingError) in
       end = try tree.parseRoot(depth: depth)
@@ -67,6 +89,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     calls.removeAll()
     unknownKeys.removeAll()
     expandsAll.value = false
+    conversions.value = .off
     if options.value != nil { options.value = nil }
   }
 
@@ -98,6 +121,11 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     if type == [UInt8].self, tree.nodes[node].tag == .bytes {
       return identityCast(tree.input.array(tree.nodes[node].contents))
     }
+    if conversions.value == .on {
+      conversions.value = .off
+      defer { conversions.value = .on }
+      if let value = try? composite(type, node) as Value { return value }
+    }
     let depth = callDepth.value
     guard depth < Format.callDepthMax else { throw corrupt(node, Format.tooDeep) }
     calls.truncate(to: depth)
@@ -105,10 +133,44 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     callDepth.value = depth + 1
     defer { callDepth.value = depth }
     if tree.nodes[node].isCollapsed { return enlarged(try large(type, node)) }
-    let decoder = NodeDecoder(coder: reference, node: node)
-    let value = try Value(from: decoder)
+    let value = try initialize(type, node)
     calls.truncate(to: depth)
     return options.value?.spareCapacity == nil ? value : enlarged(value)
+  }
+
+  @inline(__always)
+  private func initialize<Value: Decodable>(_ type: Value.Type, _ node: Int) throws -> Value {
+    let decoder = NodeDecoder(coder: reference, node: node)
+    let value = try Value(from: decoder)
+    if !tree.consumeIfRead(node), options.value?.isTrial != true, try unread.exist(below: node),
+      let value = value as? any Encodable
+    {
+      try unread.account(for: value, at: node) {
+        // Ignores unread fields, which would decode each nested value twice again.
+        let own = exchange(&options.value, with: Options(dropped: nil, isTrial: true))
+        defer { options.value = own }
+        return try? Value(from: decoder) as? any Encodable
+      }
+    }
+    return value
+  }
+
+  private var unread: UnreadFields {
+    let options = options.value ?? Options(dropped: [])
+    return UnreadFields(tree: tree, dropped: options.dropped, isFresh: options.isFresh)
+  }
+
+  /// Whether to convert what does not decode as it is. If not, a second attempt may.
+  private func converts() -> Bool {
+    if conversions.value == .off { conversions.value = .wanted }
+    return conversions.value == .on
+  }
+
+  /// A `nil` that stands for a superclass that was not encoded.
+  func missingSuperclass(of record: Int) -> Int? {
+    guard converts() else { return nil }
+    tree.nodes.append(.init(parent: Int32(record), use: .read))
+    return tree.nodes.count - 1
   }
 
   /// Decodes a collapsed node, one element at a time if the type allows it.
@@ -123,12 +185,12 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       unknownKeys.truncate(to: unknownCount)
       calls.truncate(to: decoded == nil ? depth : depth - 1)
       if let decoded {
-        tree.nodes[node].isConsumed = true
+        if options.value?.isTrial != true { tree.nodes[node].isConsumed = true }
         return decoded as! Value
       }
       expandsAll.value = true
     }
-    let value = try Value(from: NodeDecoder(coder: reference, node: node))
+    let value = try initialize(type, node)
     calls.truncate(to: depth - 1)
     return value
   }
@@ -161,6 +223,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       var offset = Int(stored.value)
       magnitude = UInt128(try tree.varint(&offset, of: node))
       magnitude |= UInt128(try tree.varint(&offset, of: node)) << 64
+    case .double:
+      if let value = Integer(exactly: Double(bitPattern: stored.value)), converts() { return value }
+      throw mismatch(type, node)
     default: throw mismatch(type, node)
     }
     let isNegative = stored.tag == .negative || stored.tag == .wideNegative
@@ -182,7 +247,11 @@ struct TreeDecoder: PooledCoder, ~Copyable {
   }
 
   private func double(_ node: Int) throws -> Double {
-    guard tree.nodes[node].tag == .double else { throw mismatch(Double.self, node) }
+    guard tree.nodes[node].tag == .double else {
+      let integer = try? otherInteger(Int128.self, node)
+      if let value = integer.flatMap({ Double(exactly: $0) }), converts() { return value }
+      throw mismatch(Double.self, node)
+    }
     return Double(bitPattern: tree.nodes[node].value)
   }
 
@@ -262,14 +331,12 @@ struct TreeDecoder: PooledCoder, ~Copyable {
       }
       let parent = tree.nodes[Int(node.parent)]
       guard parent.isRead, !parent.isConsumed else { continue }
-      let dropped = options.value.map(\.dropped) ?? []
       let isField = parent.tag == .record
-      if isField, node.tag == .null || dropped?.contains(tree.input.string(node.name)) != false {
-        continue
-      }
+      if unread.mayDrop(index) { continue }
       throw StateCodingError(
         field: tree.path(to: index).fieldName,
         "the type does not decode it, so it would be lost"
+          + (node.use == .changed ? "; to keep it, declare it with var, or decode it" : "")
           + (isField ? "; to discard it, list its name in StateCodec.codable(dropping:)" : ""))
     }
   }

@@ -35,6 +35,11 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     var range: Range<Int> { start..<end }
   }
 
+  private struct FieldName: Hashable {
+    let record: Int
+    let name: ExactString
+  }
+
   private let nodes = Stack<Node>()
   /// Names and encoded scalars, in the order of their arrival.
   private let scratch = Stack<UInt8>()
@@ -44,6 +49,8 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   private let calls = Stack<Int>()
   /// The nodes that were given two different things.
   private let conflicts = Stack<Int>()
+  /// The nested containers of large records. An entry may be left from a node that is gone.
+  private let nestedFields = Immortal<[FieldName: Int]> { _ in [:] }
   private let collectionTypes = ConformanceCache<any EncodableCollection.Type>()
   private let containers = ContainerCache()
   private let reference: Immortal<TreeEncoder>
@@ -85,6 +92,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     scratch.removeAll()
     items.removeAll()
     conflicts.removeAll()
+    if !nestedFields.value.isEmpty { nestedFields.value = [:] }
   }
 
   // MARK: Building the tree
@@ -237,6 +245,27 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     return addChild(to: record, nameStart: start, position: -1)
   }
 
+  /// The field for a nested container, which `encode(to:)` may ask for several times.
+  func findOrAddField(_ name: String, to record: Int) -> Int {
+    let start = scratch.count
+    scratch.append(name, isCounted: false)
+    func matches(_ node: Int) -> Bool {
+      nodes[node].parent == record && nodes[node].kind != .scalar
+        && scratch.compare(nodes[node].name, start..<scratch.count) == 0
+    }
+    var child = Int(nodes[record].first)
+    for _ in 0..<min(Int(nodes[record].count), Format.treeElementsMax) {
+      if matches(child) { return child }
+      child = Int(nodes[child].next)
+    }
+    if nodes[record].count >= Format.treeElementsMax {
+      let key = FieldName(record: record, name: ExactString(name))
+      if let known = nestedFields.value[key], known < nodes.count, matches(known) { return known }
+      nestedFields.value[key] = nodes.count
+    }
+    return addChild(to: record, nameStart: start, position: -1)
+  }
+
   func addItem(to list: Int) -> Int {
     unpack(list)
     return addChild(to: list, nameStart: scratch.count, position: nodes[list].count)
@@ -296,9 +325,9 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     }
     guard output.depth < Format.depthMax else { throw error(at: index, Format.tooDeep) }
     if node.kind == .collection { return try writeCollection(index, to: &output) }
-    try output.begin(node.kind == .list ? .list : .record, count: Int(node.count))
-    defer { output.end() }
     guard node.kind == .list else { return try writeFields(of: node, to: &output) }
+    try output.begin(.list, count: Int(node.count))
+    defer { output.end() }
     var child = Int(node.first)
     while child >= 0 {
       try write(child, to: &output)
@@ -326,11 +355,16 @@ struct TreeEncoder: PooledCoder, ~Copyable {
       child = Int(node.next)
     }
     items.sort(from: base) { scratch.compare($0.range, $1.range) < 0 }
+    // The last value of a repeated field counts, as in JSON. The sort is stable.
+    var end = base
     for index in base..<items.count {
+      if end == base || scratch.compare(items[end - 1].range, items[index].range) != 0 { end += 1 }
+      items[end - 1] = items[index]
+    }
+    try output.begin(.record, count: end - base)
+    defer { output.end() }
+    for index in base..<end {
       let item = items[index]
-      if index > base, scratch.compare(items[index - 1].range, item.range) == 0 {
-        throw error(at: item.node, "encode(to:) wrote it twice")
-      }
       output.append(varint: UInt64(item.range.count))
       scratch.write(item.range, to: &output)
       if nodes[item.node].kind == .scalar {
