@@ -235,7 +235,7 @@ let package = Package(
       "CycladesActors",
       [
         "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
-        "CycladesSupport", "CCycladesMethods", logging, deque, trees, lifecycle, tracing,
+        "CycladesSupport", "CCycladesMethods", logging, deque, heap, trees, lifecycle, tracing,
       ]),
     library(
       "CycladesActorTesting",

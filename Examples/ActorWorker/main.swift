@@ -1,6 +1,7 @@
-// The processes of Tests/Actors/processes.py.
+// The processes of the scripts in Tests/Actors.
 //
 //   ActorWorker node ID FOLDER PORTS       moves money until its input has `rest`, `audit` or `leave`
+//   ActorWorker faulty ID FOLDER PORTS     crashes as its input says; see Faulty.swift
 //   ActorWorker source ID FOLDER PORTS     emits as many events as each line of its input says
 //   ActorWorker subscriber AFTER - PORTS   prints the events after a position
 import CycladesActors
@@ -131,6 +132,15 @@ if words[1] == "source" {
 
 var options = ActorOptions()
 options.shards = 8
+
+if words[1] == "faulty" {
+  let cluster = try await ActorCluster.start(configuration, actors: [Faulty.self], options: options)
+  while let line = await nextLine() {
+    report("answer " + (await answer(line.split(separator: " ").map(String.init), in: cluster)))
+  }
+  exit(0)
+}
+
 let cluster = try await ActorCluster.start(configuration, actors: [Account.self], options: options)
 report("started")
 let clients = (0..<4).map { _ in Task { await moveMoney(cluster) } }

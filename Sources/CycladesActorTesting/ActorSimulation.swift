@@ -68,7 +68,10 @@ public final class ActorSimulation: @unchecked Sendable {
 
   private func run(_ workload: @escaping @Sendable (ActorSimulation) async throws -> Void) throws {
     let task = Task.detached(executorPreference: nodes.executor) { [self] in
-      do { outcome = .success(try await workload(self)) } catch { outcome = .failure(error) }
+      do {
+        try await nodes.types.checkMethods()
+        outcome = .success(try await workload(self))
+      } catch { outcome = .failure(error) }
     }
     defer { task.cancel() }
     while outcome == nil {
@@ -82,6 +85,15 @@ public final class ActorSimulation: @unchecked Sendable {
 
   /// A node that runs now, chosen at random. Its calls throw if it crashes.
   public var cluster: ActorCluster { nodes.clusters.randomElement(using: &random)! }
+
+  /// Whether a node has been a member, and free of faults, since a time.
+  package func isHealthy(_ cluster: ActorCluster, since time: Duration) -> Bool {
+    SimulatedNodes.founders.contains(cluster.node)
+      && nodes.healthyFrom[cluster.node, default: .zero] <= time
+  }
+
+  /// Changes with every failover.
+  package var terms: [UInt64?] { nodes.terms }
 
   /// The virtual time since the start.
   public var now: Duration { nodes.elapsed }

@@ -14,20 +14,22 @@ final class SimulatedNodes {
   private(set) var hasFault = false
   private let world: World
   private let start: Instant
-  private let types: ActorTypes
+  let types: ActorTypes
   private let options: ActorOptions
   private let folder: String
   private var random: SplitMix
   private var nodes: [NodeID: Node] = [:] { didSet { ids = nodes.keys.sorted() } }
   private var ids: [NodeID] = []
   private var paused: NodeID?
+  /// When the last fault of each node ends.
+  private(set) var healthyFrom: [NodeID: Duration] = [:]
   /// Whether each of the nodes that join and leave should be a member.
   private var guests: [NodeID: Bool] = [:]
   /// Sorted by time, the latest first.
   private var timers: [(at: Instant, body: () throws -> Void)] = []
   private var failure: ReplicationError?
 
-  private static let founders: [NodeID] = [1, 2, 3]
+  static let founders: [NodeID] = [1, 2, 3]
   private static let hostCount = 5
 
   init(_ types: ActorTypes, _ options: ActorOptions, _ seed: UInt64, folder: String) throws {
@@ -53,6 +55,11 @@ final class SimulatedNodes {
   }
 
   var elapsed: Duration { world.now - start }
+
+  /// Of each node and shard, while it leads.
+  var terms: [UInt64?] {
+    ids.flatMap { id in (0..<UInt32(options.shards)).map { nodes[id]!.shards.access.term(of: $0) } }
+  }
 
   // MARK: Time
 
@@ -128,7 +135,10 @@ final class SimulatedNodes {
     default: try changeMembers(at: id)
     }
     hasFault = true
-    schedule(after: duration(100..<2500)) { [unowned self] in
+    // A long one outlasts every timeout between nodes.
+    let length = duration(Int.random(in: 0..<12, using: &random) == 0 ? 5000..<15_000 : 100..<2500)
+    healthyFrom[id] = elapsed + length
+    schedule(after: length) { [unowned self] in
       try heal()
       hasFault = false
       schedule(after: duration(50..<1000), injectFault)
@@ -137,10 +147,12 @@ final class SimulatedNodes {
 
   /// A node that has left keeps running.
   private func changeMembers(at id: NodeID) throws {
-    let guest: NodeID = Bool.random(using: &random) ? 4 : 5
-    if nodes[guest] == nil { try boot(guest) }
-    guests[guest, default: false].toggle()
-    nodes[id]?.shards.change(guest, isAdding: guests[guest]!) { _ in }
+    let choices: [[NodeID]] = [[4], [5], [4, 5]]
+    for guest in choices.randomElement(using: &random)! {
+      if nodes[guest] == nil { try boot(guest) }
+      guests[guest, default: false].toggle()
+      nodes[id]?.shards.change(guest, isAdding: guests[guest]!) { _ in }
+    }
   }
 }
 

@@ -63,12 +63,15 @@ distributed actor Cart: DurableActor {
     return Task.isCancelled
   }
 
-  /// Its message blocks the mailbox until the cart has an item.
-  distributed func block() async throws {
-    try await send(to: Cart.self, key) { try await $0.failIfEmpty() }
+  /// Its message fails until the cart has an item.
+  distributed func remindIfFilled(_ name: String) async throws {
+    try await schedule(name, after: .seconds(1)) { try await $0.addIfFilled(name) }
   }
 
-  distributed func failIfEmpty() throws { if state.isEmpty { throw Opaque() } }
+  distributed func addIfFilled(_ item: String) throws {
+    if state.isEmpty { throw Opaque() }
+    state[item] = 1
+  }
 
   distributed func ask(_ path: [String], pause: Bool) async throws -> Int {
     if pause { try await Task.sleep(for: .milliseconds(100)) }
@@ -180,9 +183,7 @@ func expectFailure(
   @Test("a timer can be cancelled while its message waits")
   func firedTimer() async throws {
     try await withActors { memory, cart async throws in
-      try await cart("a").block()
-      try await cart("a").remind("gone", seconds: 1)
-      try await cart("a").remind("kept", seconds: 2)
+      for name in ["gone", "kept"] { try await cart("a").remindIfFilled(name) }
       await memory.advanceTime(by: .seconds(3))
       try await cart("a").remind("gone", seconds: nil)
       _ = try await cart("a").add("tea")

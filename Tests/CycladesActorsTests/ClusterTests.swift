@@ -15,12 +15,17 @@ import Testing
 #endif
 
 /// Nodes on loopback, with data folders.
-private final class Nodes {
+final class LoopbackNodes {
+  var options = ActorOptions()
   private let folder = NSTemporaryDirectory() + "cyclades-actors-\(UUID())"
   private let ports: [UInt16]
   private var certificates: [UInt32: TLS] = [:]
 
-  init() throws { ports = try freePorts(4) }
+  init() throws {
+    ports = try freePorts(4)
+    options.shards = 6
+  }
+
   deinit { try? FileManager.default.removeItem(atPath: folder) }
 
   /// Gives node 3 a certificate that the others do not accept.
@@ -48,20 +53,21 @@ private final class Nodes {
     configuration.logger.logLevel = .critical
     configuration.isJoining = node > founders
     configuration.reactors = node == 2 ? 2 : 1
-    var options = ActorOptions()
-    options.shards = 6
+    var options = options
     configuration.tls = certificates[node]
     if configuration.tls != nil, node == 3 { options.callTimeout = .seconds(2) }
     return try await ActorCluster.start(configuration, actors: actors, options: options)
   }
 }
 
-private func eventually(_ condition: () async throws -> Bool) async throws {
+func waitUntil(
+  sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool
+) async throws {
   for _ in 0..<600 {
     if try await condition() { return }
     try await Task.sleep(for: .milliseconds(50))
   }
-  Issue.record("the condition never held")
+  Issue.record("the condition never held", sourceLocation: sourceLocation)
 }
 
 distributed actor Profile: DurableActor {
@@ -69,7 +75,11 @@ distributed actor Profile: DurableActor {
   struct State: Codable { var name = "", legacy = 0 }
   var state = State()
 
-  distributed func rename(_ name: String) { state.name = name }
+  /// Fails as a timer, which so stays pending however slow the machine is.
+  distributed func rename(_ name: String) throws {
+    if state.legacy == 1 { throw CancellationError() }
+    state.name = name
+  }
 
   distributed func renameLater(_ name: String) async throws {
     state.legacy = 1
@@ -109,7 +119,7 @@ distributed actor Careless: DurableActor {
 @Suite struct ActorClusterTests {
   @Test("actors keep their state while nodes stop, restart, join and leave")
   func nodes() async throws {
-    let nodes = try Nodes()
+    let nodes = try LoopbackNodes()
     var clusters: [ActorCluster] = []
     for node: UInt32 in 1...3 { clusters.append(try await nodes.start(node)) }
     // Two of them are equal as strings.
@@ -129,8 +139,8 @@ distributed actor Careless: DurableActor {
     for cluster in clusters { await cluster.stop() }
     for node: UInt32 in 1...3 { clusters[Int(node) - 1] = try await nodes.start(node) }
     try await round(6, at: clusters[2])
-    try await eventually { try await clusters[0].actor(Cart.self, "a").items()["timer"] == 1 }
-    try await eventually { try await clusters[0].actor(Cart.self, "b").items() == ["jam": 1] }
+    try await waitUntil { try await clusters[0].actor(Cart.self, "a").items()["timer"] == 1 }
+    try await waitUntil { try await clusters[0].actor(Cart.self, "b").items() == ["jam": 1] }
     for cluster in clusters { await cluster.stop() }
   }
 
@@ -138,7 +148,7 @@ distributed actor Careless: DurableActor {
     "calls cross TLS, and a node with a foreign certificate reaches no actor",
     .enabled(if: (try? TLS()) != nil, "needs the package trait TLS"))
   func tls() async throws {
-    let nodes = try Nodes()
+    let nodes = try LoopbackNodes()
     try nodes.issueCertificates()
     var clusters: [ActorCluster] = []
     for node: UInt32 in 1...3 { clusters.append(try await nodes.start(node)) }
@@ -151,29 +161,37 @@ distributed actor Careless: DurableActor {
 
   @Test("a later release reads states and timers by the rules, and loses nothing without them")
   func releases() async throws {
-    let nodes = try Nodes()
+    let nodes = try LoopbackNodes()
     var cluster = try await nodes.start(1, founders: 1, [Profile.self])
     try await cluster.actor(Profile.self, "a").renameLater("Ada")
     await cluster.stop()
 
+    for type in [Careless.self, Cart.self] as [any DurableActor.Type] {
+      let error = await #expect(throws: ReplicationError.self) {
+        try await nodes.start(1, founders: 1, [type])
+      }
+      #expect(error?.description.contains(#"timer "rename" of Profile("a")"#) == true)
+    }
+    nodes.options.checksTimers = false
     cluster = try await nodes.start(1, founders: 1, [Careless.self])
+    nodes.options.checksTimers = true
     let text = await expectFailure(.coding) { try await cluster.actor(Careless.self, "a").name() }
     #expect(text.contains(#"Profile("a")"#) && text.contains("legacy"))
     #expect(try await cluster.actor(Careless.self, "b").name() == "")
     await cluster.stop()
 
     cluster = try await nodes.start(1, founders: 1, [Member.self])
-    try await eventually { try await cluster.actor(Member.self, "a").name() == "Ada" }
+    try await waitUntil { try await cluster.actor(Member.self, "a").name() == "Ada" }
     await cluster.stop()
   }
 
   @Test("a node of another release says which type, method or argument it does not know")
   func mixedReleases() async throws {
-    let nodes = try Nodes()
+    let nodes = try LoopbackNodes()
     let old = try await nodes.start(1, founders: 2, [Profile.self])
     let new = try await nodes.start(2, founders: 2, [Careless.self, Cart.self])
     var codes: Set<ActorError.Code> = []
-    try await eventually {
+    try await waitUntil {
       for key in (0..<30).map(String.init) {
         let (actor, cart) = (new.actor(Careless.self, key), new.actor(Cart.self, key))
         let calls: [() async throws -> Void] = [
@@ -202,7 +220,7 @@ distributed actor Careless: DurableActor {
         let export = Task {
           await withMetricsFactory(metrics) { await memory.cluster.exportMetrics() }
         }
-        try await eventually { (try? metrics.expectGauge("cyclades_actors_stored").lastValue) == 1 }
+        try await waitUntil { (try? metrics.expectGauge("cyclades_actors_stored").lastValue) == 1 }
         export.cancel()
       }
       #expect(try metrics.expectCounter("cyclades_actor_calls_total").totalValue == 7)

@@ -44,7 +44,10 @@ extension ActorCluster: DistributedActorSystem {
     on actor: Actor, target: RemoteCallTarget, invocation: inout ActorInvocationEncoder,
     throwing: Failure.Type, returning: Result.Type
   ) async throws -> Result where Actor.ID == ActorAddress {
-    let result = try await call(actor.id, self.invocation(of: target, on: actor, invocation))
+    let recorder = invocation.recorder
+    let result = try await call(
+      actor.id, self.invocation(of: target, on: actor, invocation), recorder)
+    if let recorder { return try recorder.result() }
     do { return try result.decoded(droppingUnknownFields: true) } catch {
       throw ActorError(
         .coding, actor.id, .done, "the result does not decode as \(Result.self): \(error)")
@@ -56,12 +59,14 @@ extension ActorCluster: DistributedActorSystem {
     on actor: Actor, target: RemoteCallTarget, invocation: inout ActorInvocationEncoder,
     throwing: Failure.Type
   ) async throws where Actor.ID == ActorAddress {
-    _ = try await call(actor.id, self.invocation(of: target, on: actor, invocation))
+    _ = try await call(
+      actor.id, self.invocation(of: target, on: actor, invocation), invocation.recorder)
   }
 
   private func invocation<Actor: DistributedActor>(
     of target: RemoteCallTarget, on actor: Actor, _ encoder: ActorInvocationEncoder
   ) throws(ActorError) -> Invocation where Actor.ID == ActorAddress {
+    if runtimes.isEmpty { throw ActorError(.interrupted, actor.id, .notDone, "it is a dry run") }
     guard let type = types[Actor.self] else {
       throw ActorError(.unknownActor, actor.id, .notDone, "list its type in `actors` on all nodes")
     }
@@ -73,7 +78,9 @@ extension ActorCluster: DistributedActorSystem {
   }
 
   /// Returns the encoded result.
-  nonisolated(nonsending) func call(_ actor: ActorAddress, _ invocation: Invocation) async throws
+  nonisolated(nonsending) func call(
+    _ actor: ActorAddress, _ invocation: Invocation, _ recorder: CallRecorder?
+  ) async throws
     -> SmallBytes
   {
     guard actor.key.utf8.count <= ActorOptions.keyBytesMax else {
@@ -83,8 +90,9 @@ extension ActorCluster: DistributedActorSystem {
       let reason = "the arguments have \(invocation.byteCount) bytes, above `messageBytesMax`"
       throw ActorError(.tooLarge, actor, .notDone, reason)
     }
-    if RecordedCall.isExpected {
-      throw RecordedCall(envelope: Envelope(actor: actor, invocation: invocation))
+    if let recorder {
+      try recorder.add(invocation, to: actor)
+      return .empty
     }
     var request = Request(actor: actor, invocation: invocation)
     let turn = Turn.current.flatMap { $0.beginAwaiting(actor) ? $0 : nil }
@@ -93,11 +101,12 @@ extension ActorCluster: DistributedActorSystem {
     if let first = request.callers.firstIndex(of: actor) {
       return try CallResult.cycle(request.callers[first...] + [actor]).get(actor)
     }
-    return try await ActorTracing.call(request) { try await submit($0) }
+    let shard = actor.key.shard(among: options.shards)
+    return try await ActorTracing.call(request) { try await submit($0, to: shard) }
   }
 
-  private nonisolated(nonsending) func submit(_ request: Request) async throws -> SmallBytes {
-    let shard = request.actor.key.shard(among: options.shards)
+  nonisolated(nonsending) func submit(_ request: Request, to shard: Int) async throws -> SmallBytes
+  {
     let reply: SmallBytes
     do throws(ReplicationError) {
       reply = try await ReplicaCaller.wait { caller in
@@ -107,6 +116,8 @@ extension ActorCluster: DistributedActorSystem {
       let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown
       throw ActorError(.interrupted, request.actor, outcome, "the task was cancelled")
     }
-    return try CallResult(decoding: reply).get(request.actor)
+    let result = CallResult(decoding: reply)
+    if let blame = result.blame { Turn.current?.blame = blame }
+    return try result.get(request.actor)
   }
 }

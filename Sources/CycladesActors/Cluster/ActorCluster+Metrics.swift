@@ -34,6 +34,7 @@
       set.counter("actor_retries_total", "Calls that this node sent again.", sum(\.retries))
       set.gauge("actors_active", "Actors in memory on this node.", sum(\.active))
       set.gauge("actors_stored", "Actors with a state in the shards that it leads.", sum(\.stored))
+      set.gauge("actor_messages_set_aside", "Set-aside messages in those shards.", sum(\.setAside))
       return set
     }
   }

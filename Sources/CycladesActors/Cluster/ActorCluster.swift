@@ -72,18 +72,22 @@ public final class ActorCluster: Sendable {
   ///   - configuration: This node and its peers.
   ///   - actors: The types of actors; the same on all nodes.
   ///   - options: The layout, timeouts and limits.
-  /// - Throws: As `Sharded.start` and `Sharded.add` do. Nothing is left running then.
+  /// - Throws: As `Sharded.start` and `Sharded.add` do; `badConfiguration` for a method that cannot
+  ///   be called, and `incompatibleVersion` for a pending timer that could not run. Nothing is left
+  ///   running then.
   public static func start(
     _ configuration: ReplicatedConfiguration, actors: [any DurableActor.Type],
     options: ActorOptions = ActorOptions()
   ) async throws(ReplicationError) -> ActorCluster {
     try options.validate()
     let types = try ActorTypes(actors)
+    try await types.checkMethods()
     let sharded = try await Sharded.start(
       ActorShard(), shards: options.shards, replicationFactor: options.replicationFactor,
       configuration)
     let runtimes: [RuntimeHandle]
     do {
+      if options.checksTimers { try await types.checkTimers(of: sharded, shards: options.shards) }
       runtimes = try await sharded.attach {
         .init(
           ActorRuntime(
@@ -125,7 +129,7 @@ public final class ActorCluster: Sendable {
 
   // MARK: Actors
 
-  /// A reference to an actor, which exists from its first change on. Making one costs no message.
+  /// A reference to an actor, which need not be stored yet. Making one costs no message.
   ///
   /// A key has at most 1,024 bytes. Calls throw an ``ActorError``, or the `Codable` error that the
   /// method threw.
@@ -141,14 +145,14 @@ public final class ActorCluster: Sendable {
   /// - Parameters:
   ///   - type: The type of the actor.
   ///   - key: Its key.
-  ///   - discardingMessages: Whether its waiting messages are lost too. Otherwise they run on a new
-  ///     state.
+  ///   - discardingMessages: Whether its waiting and set-aside messages are lost too. Otherwise
+  ///     they run on a new state.
   public func delete<Actor: DurableActor>(
     _ type: Actor.Type, _ key: String, discardingMessages: Bool = false
   ) async throws {
     _ = try await call(
       ActorAddress(type: Actor.typeName, key: key),
-      discardingMessages ? .deletionWithMessages : .deletion)
+      discardingMessages ? .deletionWithMessages : .deletion, CallRecorder.current)
   }
 
   // MARK: Nodes

@@ -7,17 +7,17 @@ final class ActorType: Sendable {
   let name: String
   /// By the compiler's symbol, the name of a method.
   let methodNames: [String: String]
-  /// By current or earlier name, the symbol of a method and the number of its parameters.
-  private let methods: [String: (symbol: String, arity: Int)]
-  private let perform:
-    @Sendable (MethodRun, _ symbol: String, ActorCluster) async -> MethodRun.Outcome
+  /// By current or earlier name.
+  private let methods: [String: Method]
+  private let perform: @Sendable (MethodRun, Method, ActorCluster) async -> MethodRun.Outcome
+  private let dryRun: @Sendable (Method, [SmallBytes], ActorCluster) async throws -> CallResult
 
-  /// An actor, and its encoded state as of its last commit. Unchecked: one run at a time owns it.
-  private final class Instance<Actor: DurableActor>: @unchecked Sendable {
-    let actor: Actor
-    var state: SmallBytes
-
-    init(actor: Actor, state: SmallBytes) { (self.actor, self.state) = (actor, state) }
+  private struct Method {
+    let symbol: String
+    let arity: Int
+    let isGeneric: Bool
+    /// `nil` if the type does not say.
+    let isReadOnly: Bool?
   }
 
   init<Actor: DurableActor>(_: Actor.Type) throws(ReplicationError) {
@@ -25,16 +25,19 @@ final class ActorType: Sendable {
       ReplicationError(.badConfiguration, "the actor type \(Actor.self) \(reason) (not done)")
     }
     name = Actor.typeName
-    perform = { [codec = Actor.stateCodec] in
-      await ActorType.perform($0, $1, on: Actor.self, codec, $2)
+    dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
+    perform = { [shared = ActorInstance<Actor>.Shared()] in
+      await ActorType.perform($0, $1, on: Actor.self, shared, $2)
     }
     guard (1...255).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "/")) else {
       throw refusal("needs a `typeName` of 1 to 255 bytes without a slash")
     }
-    var (methodNames, methods) = ([String: String](), [String: (symbol: String, arity: Int)]())
+    var (methodNames, methods) = ([String: String](), [String: Method]())
     let owner = LinkedMethod.plain(String(reflecting: Actor.self))
     for method in LinkedMethod.all where method.owner == owner {
-      let entry = (method.symbol, method.name.utf8.count { $0 == UInt8(ascii: ":") })
+      let entry = Method(
+        symbol: method.symbol, arity: method.name.utf8.count { $0 == UInt8(ascii: ":") },
+        isGeneric: method.isGeneric, isReadOnly: Actor.readOnlyMethods?.contains(method.name))
       guard methods.updateValue(entry, forKey: method.name) == nil else {
         throw refusal("has two distributed methods named \(method.name): rename one")
       }
@@ -44,6 +47,10 @@ final class ActorType: Sendable {
       throw refusal(
         "has no distributed method in this binary. It must not be generic, local to a function, or "
           + "in another dynamic library than CycladesActors")
+    }
+    if let unknown = Actor.readOnlyMethods?.subtracting(methods.keys).min() {
+      throw refusal(
+        "lists \(unknown) in `readOnlyMethods`, but its methods are \(methods.keys.sorted())")
     }
     for (old, new) in Actor.renamedMethods {
       guard let method = methods[new], methodNames[method.symbol] == new,
@@ -64,18 +71,24 @@ final class ActorType: Sendable {
         + "calling it, or list it in `renamedMethods`"
       return .init(result: .failure(.unknownMethod, reason))
     }
-    return await perform(run, method.symbol, cluster)
+    return await perform(run, method, cluster)
   }
 
   private static func perform<Actor: DurableActor>(
-    _ run: MethodRun, _ symbol: String, on _: Actor.Type, _ codec: StateCodec<Actor.State>,
+    _ run: MethodRun, _ method: Method, on _: Actor.Type, _ shared: ActorInstance<Actor>.Shared,
     _ cluster: ActorCluster
   ) async -> MethodRun.Outcome {
     func failure(_ code: ActorError.Code, _ reason: String) -> MethodRun.Outcome {
       .init(result: .failure(code, reason))
     }
-    let instance: Instance<Actor>
-    do { instance = try await activate(run, codec, cluster) } catch {
+    let instance: ActorInstance<Actor>
+    do {
+      if let active = run.instance {
+        instance = active as! ActorInstance<Actor>
+      } else {
+        instance = try await ActorInstance(run.storedState, shared, in: cluster)
+      }
+    } catch {
       return failure(
         .coding,
         "its stored state does not decode as \(Actor.State.self): \(error). It is intact; make the "
@@ -85,61 +98,62 @@ final class ActorType: Sendable {
     var decoder = ActorInvocationDecoder(arguments: run.invocation.arguments)
     do {
       try await cluster.executeDistributedTarget(
-        on: instance.actor, target: RemoteCallTarget(symbol), invocationDecoder: &decoder,
+        on: instance.actor, target: RemoteCallTarget(method.symbol), invocationDecoder: &decoder,
         handler: handler)
     } catch {
       return failure(.unknownMethod, "\(run.invocation.method) cannot be called: \(error)")
     }
     let result = handler.result.withLock { $0 }
     guard case .value(let value) = result else { return .init(result: result) }
-    let state: SmallBytes
-    do { state = try await instance.actor.whenLocal { try codec.bytes(of: $0.state) }! } catch {
-      return failure(.coding, "its state cannot be encoded: \(error)")
-    }
-    let hasChanged = !state.elementsEqual(instance.state)
-    // A state above a lowered limit may still shrink.
-    if state.count > max(cluster.options.stateBytesMax, instance.state.count) {
-      return failure(.tooLarge, "its state would have \(state.count) bytes, above `stateBytesMax`")
-    }
     if value.count > cluster.options.messageBytesMax {
       return failure(.tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
     }
-    instance.state = state
-    return .init(result: result, instance: instance, state: hasChanged ? state : nil)
-  }
-
-  private static func activate<Actor: DurableActor>(
-    _ run: MethodRun, _ codec: StateCodec<Actor.State>, _ cluster: ActorCluster
-  ) async throws -> Instance<Actor> {
-    if let active = run.instance { return active as! Instance<Actor> }
-    let actor = Actor(actorSystem: cluster)
-    // Encoded again, so that a state of an earlier release does not count as changed.
-    let state = try await actor.whenLocal { actor in
-      if let stored = run.storedState {
-        actor.state = try stored.withBytes { try codec.decode($0) }
-      }
-      return try codec.bytes(of: actor.state)
+    do {
+      let state = try await instance.stateToCommit(
+        after: run.turn, isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
+        bytesMax: cluster.options.stateBytesMax)
+      return .init(result: result, instance: instance, state: state)
+    } catch {
+      return failure(error.code, error.message)
     }
-    return Instance(actor: actor, state: state!)
   }
-}
 
-/// The types that a node was started with.
-package struct ActorTypes: Sendable {
-  private var byName: [String: ActorType] = [:]
-  private var byIdentity: [ObjectIdentifier: ActorType] = [:]
+  // MARK: Dry runs
 
-  package init(_ types: [any DurableActor.Type]) throws(ReplicationError) {
-    for type in types where byIdentity[ObjectIdentifier(type)] == nil {
-      let entry = try ActorType(type)
-      guard byName.updateValue(entry, forKey: entry.name) == nil else {
+  /// Throws for a method that the Swift runtime cannot call. A generic one is refused at its call.
+  func checkMethods(in cluster: ActorCluster) async throws(ReplicationError) {
+    for name in methodNames.values.sorted() {
+      guard let method = methods[name], !method.isGeneric else { continue }
+      do { _ = try await dryRun(method, [], cluster) } catch {
         throw ReplicationError(
-          .badConfiguration, "two actor types have the `typeName` \"\(entry.name)\" (not done)")
+          .badConfiguration,
+          "the Swift runtime cannot call \(name) of the actor type \(self.name). The types of its "
+            + "parameters and its result must not be private, fileprivate or local (not done)")
       }
-      byIdentity[ObjectIdentifier(type)] = entry
     }
   }
 
-  subscript(name: String) -> ActorType? { byName[name] }
-  subscript(type: Any.Type) -> ActorType? { byIdentity[ObjectIdentifier(type)] }
+  /// Why a stored invocation could not run, if so.
+  func problem(with invocation: Invocation, in cluster: ActorCluster) async -> String? {
+    guard let method = methods[invocation.method], invocation.arguments.count <= method.arity,
+      !method.isGeneric
+    else { return "there is no such method, and it is not in `renamedMethods`" }
+    if method.arity == 0 { return nil }
+    let result = try? await dryRun(method, invocation.arguments, cluster)
+    guard case .failure(.coding, _, let message) = result else { return nil }
+    return message
+  }
+
+  /// Has the runtime resolve a method's types and decode its arguments. The target is a proxy of a
+  /// cluster without shards, so the method does not run.
+  private static func dryRun<Actor: DurableActor>(
+    _ method: Method, _ arguments: [SmallBytes], on _: Actor.Type, _ cluster: ActorCluster
+  ) async throws -> CallResult {
+    let handler = ActorResultHandler()
+    var decoder = ActorInvocationDecoder(arguments: arguments)
+    try await cluster.executeDistributedTarget(
+      on: cluster.actor(Actor.self, ""), target: RemoteCallTarget(method.symbol),
+      invocationDecoder: &decoder, handler: handler)
+    return handler.result.withLock { $0 }
+  }
 }

@@ -18,7 +18,7 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// What is stored.
   associatedtype State: Codable & Sendable
 
-  /// The actor's durable state. Its initial value is that of an actor that has never been changed.
+  /// The actor's durable state. Its initial value is that of an actor that is not stored.
   var state: State { get set }
 
   /// The name under which actors of this type are stored; by default that of the type, without its
@@ -28,6 +28,12 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// Maps earlier names of methods, as in `add(_:)`, to current ones. Stored messages and timers, and
   /// nodes of an earlier release, use the earlier names.
   static var renamedMethods: [String: String] { get }
+
+  /// The methods, as in `count(of:)`, that do not store a new actor if they leave it as it is. Any
+  /// other stores its state, so that a later change of the initial value does not affect it.
+  ///
+  /// With `nil`, these are the methods that have a result and no parameters.
+  static var readOnlyMethods: Set<String>? { get }
 
   /// Encodes the state. Give your own to migrate it, or `.codable(dropping:)` after removing a field.
   static var stateCodec: StateCodec<State> { get }
@@ -41,6 +47,8 @@ extension DurableActor {
   public static var typeName: String { String(describing: Self.self) }
   /// None.
   public static var renamedMethods: [String: String] { [:] }
+  /// Those that have a result and no parameters.
+  public static var readOnlyMethods: Set<String>? { nil }
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
 
@@ -54,17 +62,23 @@ extension DurableActor {
   /// try await send(to: Account.self, payee) { try await $0.deposit(amount) }
   /// ```
   ///
-  /// `call` must call one method, which is recorded and not run. If that method throws later, it is
+  /// Each call that `call` makes on its argument is recorded as a message, and not run. A method
+  /// with a result must be the last, and returns a placeholder here. A message that throws later is
   /// retried, and the messages after it wait.
   public func send<Recipient: DurableActor>(
     to type: Recipient.Type, _ key: String, _ call: (Recipient) async throws -> some Any
   ) async throws {
-    let envelope = try await record(on: actorSystem.actor(type, key), call)
-    try change { $0.messages.append(envelope) }
+    let recipient = actorSystem.actor(type, key)
+    let invocations = try await CallRecorder.record(on: recipient.id) { try await call(recipient) }
+    try change { commit in
+      for invocation in invocations {
+        commit.messages.append(Envelope(actor: recipient.id, invocation: invocation))
+      }
+    }
   }
 
   /// Sets a timer that sends this actor a message once, if the current method commits. It replaces
-  /// the actor's timer of the same name.
+  /// the actor's timer of the same name. `call` must make one call.
   ///
   /// ```swift
   /// try await schedule("expiry", after: .seconds(900)) { try await $0.expire() }
@@ -72,16 +86,38 @@ extension DurableActor {
   public func schedule(
     _ name: String, after delay: Duration, _ call: (Self) async throws -> some Any
   ) async throws {
-    let invocation = try await record(on: actorSystem.actor(Self.self, key), call).invocation
-    try setTimer(.init(name: name, setting: (delay.logMilliseconds, invocation)))
+    let proxy = actorSystem.actor(Self.self, key)
+    let invocations = try await CallRecorder.record(on: id) { try await call(proxy) }
+    guard invocations.count == 1 else {
+      throw ActorError(.misuse, id, .notDone, "a timer makes one call; set a timer for each")
+    }
+    try setTimer(.init(name: name, setting: (delay.logMilliseconds, invocations[0])))
   }
 
   /// Removes a timer, also if it is due and its message has not run yet.
   public func cancelTimer(_ name: String) throws { try setTimer(.init(name: name)) }
 
+  /// Removes all timers that were set so far, and keeps the state.
+  public func cancelAllTimers() throws { try removeStored() }
+
   /// Deletes this actor's state and timers when the current method commits. A later call or a
   /// waiting message finds it as new.
-  public func delete() throws { try change { ($0.deletes, $0.timers) = (true, []) } }
+  ///
+  /// The method can still read `state`. If it then gives it another value, that value is stored.
+  /// To start over with a value that may be the same, use ``cancelAllTimers()``.
+  public func delete() throws {
+    let state = try comparableState()
+    try removeStored()
+    Turn.current?.noteDeletion(of: state)
+  }
+
+  /// The commit then stores the state anew, unless `delete()` has noted it.
+  private func removeStored() throws {
+    try change {
+      $0.deletes = true
+      $0.timers = []
+    }
+  }
 
   private func setTimer(_ timer: Commit.Timer) throws {
     guard timer.name.utf8.count <= ActorOptions.keyBytesMax else {
@@ -96,23 +132,4 @@ extension DurableActor {
         .misuse, id, .notDone, "messages, timers and deletion need a running method of this actor")
     }
   }
-
-  private func record<Recipient: DurableActor>(
-    on recipient: Recipient, _ call: (Recipient) async throws -> some Any
-  ) async throws -> Envelope {
-    do {
-      _ = try await RecordedCall.$isExpected.withValue(true) { _ = try await call(recipient) }
-    } catch let recorded as RecordedCall where recorded.envelope.actor == recipient.id {
-      return recorded.envelope
-    } catch is RecordedCall {}
-    throw ActorError(
-      .misuse, recipient.id, .notDone,
-      "the closure must call a distributed method of its argument, and pass on what that throws")
-  }
-}
-
-/// Thrown in place of making a call, while `send` or `schedule` runs its closure.
-struct RecordedCall: Error {
-  @TaskLocal static var isExpected = false
-  let envelope: Envelope
 }

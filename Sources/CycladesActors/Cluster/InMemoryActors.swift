@@ -26,6 +26,7 @@ public final class InMemoryActors: Sendable {
     var single = options
     single.shards = 1
     let (types, options, logger) = (try ActorTypes(actors), single, Logger(label: "cyclades"))
+    try await types.checkMethods()
     let thread = try ReactorThread.start(name: "actors", logger: logger) { _ in }
     let runtime = try await thread.executor.withReactor {
       RuntimeHandle(

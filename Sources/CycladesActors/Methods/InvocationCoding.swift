@@ -7,6 +7,8 @@ public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
   /// Arguments and results are `Codable`.
   public typealias SerializationRequirement = Codable & Sendable
 
+  /// Set if the call becomes a message or a timer.
+  let recorder = CallRecorder.current
   var arguments: [SmallBytes] = []
   /// Thrown once the actor is known, so that the error can name it.
   var failure: (code: ActorError.Code, message: String)?
@@ -20,7 +22,13 @@ public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
   public mutating func recordArgument<Value: Codable & Sendable>(
     _ argument: RemoteCallArgument<Value>
   ) throws {
-    do { arguments.append(try SmallBytes(encoding: argument.value)) } catch {
+    do {
+      let bytes = try SmallBytes(encoding: argument.value)
+      if recorder != nil {
+        try bytes.withBytes { try StateCodec<Value>.codable().checkReadable($0) }
+      }
+      arguments.append(bytes)
+    } catch {
       failure = (.coding, "the argument `\(argument.name)` cannot be encoded: \(error)")
     }
   }

@@ -11,6 +11,7 @@ struct LinkedMethod {
   let owner: String
   /// With its labels, as in `add(_:count:)`.
   let name: String
+  let isGeneric: Bool
 
   static let all: [LinkedMethod] = (0..<cyc_method_count()).compactMap { index in
     guard let signature = unsafe cyc_method_signature(index) else { return nil }
@@ -25,6 +26,7 @@ struct LinkedMethod {
     let path = text.prefix { $0 != "(" && $0 != "<" && $0 != " " }
     guard let dot = path.lastIndex(of: ".") else { return nil }
     self.symbol = symbol
+    isGeneric = text[path.endIndex...].first == "<"
     owner = String(path[..<dot])
     let labels = Self.parameters(in: text.drop { $0 != "(" }).map { parameter in
       let label = parameter.drop { $0 == " " }.prefix { $0 != ":" && $0 != "." && $0 != "(" }

@@ -18,7 +18,13 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// As in `Cart("alice")`.
-  public var description: String { "\(type)(\(String(key.prefix(128)).debugDescription))" }
+  public var description: String {
+    isShard ? "shard \(key)" : "\(type)(\(String(key.prefix(128)).debugDescription))"
+  }
+
+  /// The recipient of a `SetAsideRequest`.
+  static func shard(_ shard: Int) -> ActorAddress { ActorAddress(type: "", key: "\(shard)") }
+  var isShard: Bool { type.isEmpty }
 
   /// As one stored name. The name of a type has no slash.
   var path: ExactString { ExactString("\(type)/\(key)") }

@@ -8,6 +8,12 @@ struct Envelope: Sendable {
   var actor: ActorAddress
   var invocation: Invocation
 
+  /// The size of its encoding.
+  var byteCount: Int {
+    actor.type.utf8.count + actor.key.utf8.count + invocation.byteCount
+      + 4 * (4 + invocation.arguments.count)
+  }
+
   func append(to output: inout Reply) {
     actor.append(to: &output)
     invocation.append(to: &output)
@@ -17,6 +23,58 @@ struct Envelope: Sendable {
 extension Envelope {
   init(from input: inout ByteReader) throws {
     self.init(actor: try ActorAddress(from: &input), invocation: try Invocation(from: &input))
+  }
+}
+
+// An address is not `Codable`, because that would make references to actors `Codable` too.
+extension Envelope: Codable {
+  init(from decoder: any Decoder) throws {
+    var list = try decoder.unkeyedContainer()
+    actor = ActorAddress(path: try list.decode(ExactString.self))
+    invocation = try list.decode(Invocation.self)
+  }
+
+  func encode(to encoder: any Encoder) throws {
+    var list = encoder.unkeyedContainer()
+    try list.encode(actor.path)
+    try list.encode(invocation)
+  }
+}
+
+/// A run of a message that has failed.
+struct MessageFailure: Sendable {
+  var actor: ActorAddress
+  var epoch: UInt64
+  var number: UInt64
+  /// The message is set aside after this many failures of the same kind.
+  var countMax: UInt64
+  var isCrash: Bool
+  var reason: String
+}
+
+/// The reply to a delivery: the paths of full mailboxes.
+struct FullMailboxes {
+  var all = Set<ExactString>()
+  /// Those whose first message has failed. Format 2 repeats them after the list.
+  var failing = Set<ExactString>()
+
+  var encoded: SmallBytes {
+    SmallBytes(
+      Reply.bytes { output in
+        output.append(list: all.sorted()) { $1.append(field: $0.text) }
+        for path in failing.sorted() { output.append(field: path.text) }
+      })
+  }
+}
+
+extension FullMailboxes {
+  init(decoding bytes: SmallBytes) throws {
+    self.init()
+    try bytes.withBytes {
+      var input = ByteReader($0)
+      for _ in try input.listIndices() { all.insert(ExactString(try input.text())) }
+      while !input.isAtEnd { failing.insert(ExactString(try input.text())) }
+    }
   }
 }
 
@@ -52,12 +110,17 @@ package struct ActorCommand: Sendable {
     /// Begins an epoch, and returns it. Activations of earlier ones can no longer commit.
     case claim
     case commit(Commit)
-    /// Messages from a shard, with their positions among its events. Returns those of the
-    /// recipients and `watched` actors whose mailboxes are full.
-    case deliver(
-      source: UInt32, [(index: UInt64, envelope: Envelope)], watched: [ActorAddress],
-      mailboxMax: UInt64)
+    /// Messages from a shard. Returns the `FullMailboxes` of the recipients and `watched` actors.
+    case deliver(source: UInt32, [OutgoingMessage], watched: [ActorAddress], mailboxMax: UInt64)
     case fire(timer: String, Envelope)
+    /// Begins format 2, which the kinds below need. Release 0.3.0 stops at it.
+    case upgrade
+    /// Returns whether the message was set aside.
+    case fail(MessageFailure)
+    /// Retries or discards a set-aside message, and returns whether it was there.
+    case resolve(UInt64, retries: Bool)
+    /// See `HeldMessages.park`.
+    case park([OutgoingMessage], target: UInt32, delivered: UInt64, epoch: UInt64)
   }
 
   let kind: Kind
@@ -86,15 +149,38 @@ package struct ActorCommand: Sendable {
       output.append(UInt8(2))
       output.append(littleEndian: source)
       output.append(littleEndian: mailboxMax)
-      output.append(list: messages) {
-        $1.append(littleEndian: $0.index)
-        $0.envelope.append(to: &$1)
-      }
+      Self.append(messages, to: &output)
       output.append(list: watched) { $0.append(to: &$1) }
     case .fire(let timer, let envelope):
       output.append(UInt8(3))
       output.append(field: timer)
       envelope.append(to: &output)
+    case .upgrade: output.append(UInt8(4))
+    case .fail(let failure):
+      output.append(UInt8(5))
+      failure.actor.append(to: &output)
+      output.append(littleEndian: failure.epoch)
+      output.append(littleEndian: failure.number)
+      output.append(littleEndian: failure.countMax)
+      output.append(UInt8(failure.isCrash ? 1 : 0))
+      output.append(field: failure.reason)
+    case .resolve(let number, let retries):
+      output.append(UInt8(6))
+      output.append(littleEndian: number)
+      output.append(UInt8(retries ? 1 : 0))
+    case .park(let messages, let target, let delivered, let epoch):
+      output.append(UInt8(7))
+      Self.append(messages, to: &output)
+      output.append(littleEndian: target)
+      output.append(littleEndian: delivered)
+      output.append(littleEndian: epoch)
+    }
+  }
+
+  private static func append(_ messages: [OutgoingMessage], to output: inout Reply) {
+    output.append(list: messages) {
+      $1.append(littleEndian: $0.index)
+      $0.envelope.append(to: &$1)
     }
   }
 
@@ -105,15 +191,32 @@ package struct ActorCommand: Sendable {
     case 1: kind = .commit(try Self.commit(from: &input))
     case 2:
       let (source, mailboxMax): (UInt32, UInt64) = (try input.number(), try input.number())
-      var (messages, watched) = ([(index: UInt64, envelope: Envelope)](), [ActorAddress]())
-      for _ in try input.listIndices() {
-        messages.append((try input.number(), try Envelope(from: &input)))
-      }
+      let messages = try Self.messages(from: &input)
+      var watched: [ActorAddress] = []
       for _ in try input.listIndices() { watched.append(try ActorAddress(from: &input)) }
       kind = .deliver(source: source, messages, watched: watched, mailboxMax: mailboxMax)
     case 3: kind = .fire(timer: try input.text(), try Envelope(from: &input))
+    case 4: kind = .upgrade
+    case 5:
+      kind = .fail(
+        try MessageFailure(
+          actor: ActorAddress(from: &input), epoch: input.number(), number: input.number(),
+          countMax: input.number(), isCrash: input.number(UInt8.self) != 0, reason: input.text()))
+    case 6: kind = try .resolve(input.number(), retries: input.number(UInt8.self) != 0)
+    case 7:
+      kind = try .park(
+        Self.messages(from: &input), target: input.number(), delivered: input.number(),
+        epoch: input.number())
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
+  }
+
+  private static func messages(from input: inout ByteReader) throws -> [OutgoingMessage] {
+    var messages: [OutgoingMessage] = []
+    for _ in try input.listIndices() {
+      messages.append(.init(index: try input.number(), envelope: try Envelope(from: &input)))
+    }
+    return messages
   }
 
   private static func commit(from input: inout ByteReader) throws -> Commit {
@@ -132,21 +235,17 @@ package struct ActorCommand: Sendable {
     return commit
   }
 
-  /// The bytes to propose. Only a commit with messages is refused while its shard's messages back
-  /// up; otherwise two shards could wait for each other.
+  /// The bytes to propose. They are urgent, because a leader of release 0.3.0 limits the backlog of
+  /// its relay, and two shards could then wait for each other.
   func encoded(key: IdempotencyKey? = nil) -> [UInt8] {
     Reply.bytes { output in
       if var key {
         key.keepsFailure = false
         ExtendedCommand.keyed(key).append(to: &output)
       }
-      if !hasMessages { ExtendedCommand.urgent.append(to: &output) }
+      ExtendedCommand.urgent.append(to: &output)
       CommandCoder<ActorShard>.appendPrefix(to: &output)
       append(to: &output)
     }
-  }
-
-  private var hasMessages: Bool {
-    if case .commit(let commit) = kind { !commit.messages.isEmpty } else { false }
   }
 }

@@ -23,6 +23,10 @@ public struct ActorError: Error, CustomStringConvertible {
     public static let cycle = Code(description: "cycle")
     /// The method threw an error that cannot be sent.
     public static let threw = Code(description: "threw")
+    /// The method, or one that it awaited, crashed its node. Repeating the call may crash another.
+    public static let trapped = Code(description: "trapped")
+    /// The node crashed on another thread, for which the method may have been waiting.
+    public static let crashed = Code(description: "crashed")
     /// The task was cancelled, or the node has stopped.
     public static let interrupted = Code(description: "interrupted")
     /// The API was used in a way that it does not support.
@@ -87,6 +91,23 @@ enum CallResult: Sendable {
   }
 
   var isValue: Bool { if case .value = self { true } else { false } }
+
+  /// Why the method failed, in few enough bytes to be stored.
+  var reason: String {
+    let text =
+      switch self {
+      case .value: ""
+      case .thrown(_, _, let description): "the method threw \(description)"
+      case .failure(_, _, let message): message
+      }
+    return String(text.unicodeScalars.prefix(1024))
+  }
+
+  /// Set if the call has crashed a node.
+  var blame: Turn.Blame? {
+    guard case .failure(let code, _, _) = self else { return nil }
+    return code == .trapped ? .trapped : code == .crashed ? .suspected : nil
+  }
 
   /// The encoded value. Throws what the caller is to see.
   func get(_ actor: ActorAddress) throws -> SmallBytes {

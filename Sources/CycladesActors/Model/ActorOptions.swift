@@ -22,6 +22,11 @@ public struct ActorOptions: Sendable {
   public var queuedCallsMax = 10_000
   /// The number of waiting messages at which a mailbox is full. It also is at 64 MiB.
   public var mailboxMax = 10_000
+  /// A message or timer is set aside when it has failed this often; `nil` retries it without end.
+  public var messageAttemptsMax: Int?
+  /// Whether a node refuses to start with a pending timer whose method or arguments it does not
+  /// know. Otherwise that timer fails when it fires.
+  public var checksTimers = true
 
   package var plantedBug: ActorBug?
 
@@ -32,7 +37,10 @@ public struct ActorOptions: Sendable {
   public init() {}
 
   func validate() throws(ReplicationError) {
-    let counts = [activationsMax, stateBytesMax, messageBytesMax, queuedCallsMax, mailboxMax]
+    let counts = [
+      activationsMax, stateBytesMax, messageBytesMax, queuedCallsMax, mailboxMax,
+      messageAttemptsMax ?? 1,
+    ]
     guard counts.allSatisfy({ $0 > 0 }), min(callTimeout, methodTimeout, idleTimeout) > .zero,
       callTimeout <= CallKeys.timeoutMax
     else {
@@ -46,7 +54,7 @@ public struct ActorOptions: Sendable {
 
 /// Bugs that a simulation plants, to show that its checks find them.
 package enum ActorBug: CaseIterable, Sendable {
-  /// A commit is accepted from an earlier epoch.
+  /// A leader also commits under its successor's epoch.
   case staleCommit
   /// A call that changes nothing is answered without confirming the epoch.
   case staleRead
@@ -54,4 +62,10 @@ package enum ActorBug: CaseIterable, Sendable {
   case sendsBeforeCommit
   /// A call that is sent again is not recognized.
   case retryRunsTwice
+  /// A message fails if it sends to another actor's full mailbox.
+  case mailboxDeadlock
+  /// A leader resigns when it commits a call whose caller has timed out.
+  case timeoutRestartsShard
+  /// A new leader does not relay the parked messages.
+  case forgetsParkedMessages
 }

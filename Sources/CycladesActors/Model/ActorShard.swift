@@ -1,40 +1,25 @@
 package import CycladesState
-import DequeModule
 import HashTreeCollections
 
 /// The replicated state of one shard's actors. It holds only bytes, and runs no code of the app.
 package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
-  struct Message: Codable {
-    /// Rises with each message of the shard, from 1.
-    var number: UInt64
-    var invocation: Invocation
-    /// The timer that made it.
-    var timer: ExactString?
-  }
-
-  private struct Mailbox: Codable {
-    var messages = Deque<Message>()
-    var byteCount = 0
-    /// Those that have a message here, so that setting another timer searches nothing.
-    var firedTimers = Set<ExactString>()
-  }
-
-  /// The commit is of an earlier epoch.
+  /// The command is of an earlier epoch, or its message is gone.
   package struct Stale: Error, Codable {}
 
   private(set) var epoch: UInt64 = 0
   /// By type and key.
   private var states: [String: TreeDictionary<ExactString, SmallBytes>] = [:]
   /// By path, for the actors that have any.
-  private var mailboxes = TreeDictionary<ExactString, Mailbox>()
+  private var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
   /// By shard, the position of its last message that has arrived here.
   private var delivered: [Int: UInt64] = [:]
   private var messageCount: UInt64 = 0
+  /// `nil` in format 1, which release 0.3.0 reads.
+  private(set) var held: HeldMessages?
 
-  /// The name of the events that tell the leader of a mailbox that was empty. They hold its path.
+  /// The name of the events that tell the leader of a message that can run. They hold its path.
   static let arrivalType = "arrival"
-  private static let mailboxBytesMax = 64 << 20
 
   package static let eventRetentionBytes = 64 << 10
   package static let commandCodec = StateCodec<ActorCommand> {
@@ -52,10 +37,12 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   func state(of actor: ActorAddress) -> SmallBytes? { states[actor.type]?[ExactString(actor.key)] }
 
-  func nextMessage(for actor: ActorAddress) -> Message? {
-    hasMessages ? mailboxes[actor.path]?.messages.first : nil
+  func mailbox(of actor: ActorAddress) -> ActorMailbox? {
+    hasMessages ? mailboxes[actor.path] : nil
   }
 
+  /// Whether the shard is in format 2.
+  var isUpgraded: Bool { held != nil }
   var hasMessages: Bool { !mailboxes.isEmpty }
   var recipients: [ActorAddress] { mailboxes.keys.sorted().map(ActorAddress.init(path:)) }
   var actorCount: Int { states.values.reduce(0) { $0 + $1.count } }
@@ -68,31 +55,51 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       epoch += 1
       return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) })
     case .commit(let commit):
-      // Only a planted bug commits without an epoch.
-      guard commit.epoch == epoch || commit.epoch == 0 else { throw Stale() }
+      guard commit.epoch == epoch else { throw Stale() }
+      if commit.consumed != 0 {
+        let wasThere = withMailbox(commit.actor.path) { $0.remove(commit.consumed) }
+        if isUpgraded, !wasThere { throw Stale() }
+      }
       apply(commit, context)
       return commit.result
     case .deliver(let source, let messages, let watched, let mailboxMax):
-      for (index, envelope) in messages where index > delivered[Int(source), default: 0] {
-        delivered[Int(source)] = index
-        enqueue(envelope)
+      for message in messages where message.index > delivered[Int(source), default: 0] {
+        delivered[Int(source)] = message.index
+        enqueue(message.envelope)
       }
-      let full = Set((messages.map(\.envelope.actor) + watched).map(\.path)).filter { path in
-        guard let mailbox = mailboxes[path] else { return false }
-        return mailbox.messages.count >= mailboxMax || mailbox.byteCount >= Self.mailboxBytesMax
+      var full = FullMailboxes()
+      for path in Set((messages.map(\.envelope.actor) + watched).map(\.path)) {
+        guard let mailbox = mailboxes[path], mailbox.isFull(countMax: mailboxMax) else { continue }
+        full.all.insert(path)
+        if mailbox.head?.failures != nil { full.failing.insert(path) }
       }
-      return SmallBytes(
-        Reply.bytes { $0.append(list: full.sorted()) { $1.append(field: $0.text) } })
+      return full.encoded
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
       enqueue(envelope, timer: ExactString(name))
-      return .empty
+    case .upgrade:
+      if isUpgraded { break }
+      held = HeldMessages()
+      mailboxes = mailboxes.mapValues { $0.filter(separatingTimers: true) { _ in true } }
+    case .fail(let failure):
+      guard failure.epoch == epoch, isUpgraded else { throw Stale() }
+      return Self.output(record(failure))
+    case .resolve(let number, let retries):
+      let message = held?.removeSetAside(number)
+      if let message, retries { enqueue(message.envelope) }
+      return Self.output(message != nil)
+    case .park(let messages, let target, let delivered, let epoch):
+      guard epoch == self.epoch, isUpgraded else { throw Stale() }
+      held?.park(messages, for: target, delivered: delivered)
     }
+    return .empty
   }
+
+  // A `Bool` always encodes.
+  private static func output(_ flag: Bool) -> SmallBytes { try! SmallBytes(encoding: flag) }
 
   private mutating func apply(_ commit: Commit, _ context: ApplyContext) {
     let actor = commit.actor
-    if commit.consumed != 0 { consume(commit.consumed, of: actor.path) }
     if commit.deletes {
       let path = actor.path
       states[actor.type]?[ExactString(actor.key)] = nil
@@ -100,6 +107,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         context.cancelTimer(Self.name(of: name, path))
       }
       removeMessages(of: path) { commit.discardsMessages || $0.timer != nil }
+      if commit.discardsMessages { held?.removeSetAside(of: actor) }
     }
     if let state = commit.state { states[actor.type, default: [:]][ExactString(actor.key)] = state }
     for timer in commit.timers { set(timer, of: actor, context) }
@@ -137,45 +145,81 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return wasSet
   }
 
-  // MARK: Mailboxes
-
-  private mutating func enqueue(_ envelope: Envelope, timer: ExactString? = nil) {
-    let path = envelope.actor.path
-    var mailbox = mailboxes.removeValue(forKey: path) ?? Mailbox()
-    if mailbox.messages.isEmpty {
-      Effects.current?.emit(Array(path.text.utf8), type: Self.arrivalType)
+  /// The timers whose methods have yet to run, given the machine's scheduled commands.
+  func pendingTimers(_ commands: [[UInt8]]) -> [(name: String, message: Envelope)] {
+    let coder = CommandCoder<ActorShard>()
+    var found: [(name: String, message: Envelope)] = []
+    for bytes in commands {
+      guard case .fire(let name, let message) = try? coder.command(from: bytes).kind else {
+        continue
+      }
+      found.append((name, message))
     }
-    messageCount += 1
-    mailbox.messages.append(
-      Message(number: messageCount, invocation: envelope.invocation, timer: timer))
-    mailbox.byteCount += envelope.invocation.byteCount
-    if let timer { mailbox.firedTimers.insert(timer) }
-    mailboxes[path] = mailbox
+    for (path, mailbox) in mailboxes {
+      found += mailbox.timerMessages.map {
+        ($0.timer!.text, Envelope(actor: ActorAddress(path: path), invocation: $0.invocation))
+      }
+    }
+    return found
   }
 
-  private mutating func consume(_ number: UInt64, of path: ExactString) {
-    guard var mailbox = mailboxes.removeValue(forKey: path) else { return }
-    if mailbox.messages.first?.number == number {
-      let message = mailbox.messages.removeFirst()
-      mailbox.byteCount -= message.invocation.byteCount
-      if let timer = message.timer { mailbox.firedTimers.remove(timer) }
+  // MARK: Mailboxes
+
+  private mutating func withMailbox<Value>(
+    _ path: ExactString, _ change: (inout ActorMailbox) -> Value
+  ) -> Value {
+    var mailbox = mailboxes.removeValue(forKey: path) ?? ActorMailbox()
+    defer { if mailbox.count > 0 { mailboxes[path] = mailbox } }
+    return change(&mailbox)
+  }
+
+  private mutating func enqueue(_ envelope: Envelope, timer: ExactString? = nil) {
+    messageCount += 1
+    let path = envelope.actor.path
+    let message = Message(number: messageCount, invocation: envelope.invocation, timer: timer)
+    withMailbox(path) { [isUpgraded] mailbox in
+      if mailbox.head == nil || isUpgraded && timer != nil {
+        Effects.current?.emit(Array(path.text.utf8), type: Self.arrivalType)
+      }
+      mailbox.append(message, separatingTimers: isUpgraded)
     }
-    if !mailbox.messages.isEmpty { mailboxes[path] = mailbox }
   }
 
   private mutating func removeMessages(of path: ExactString, where isRemoved: (Message) -> Bool) {
-    guard var mailbox = mailboxes.removeValue(forKey: path) else { return }
-    mailbox.messages.removeAll(where: isRemoved)
-    mailbox.firedTimers = Set(mailbox.messages.compactMap(\.timer))
-    mailbox.byteCount = mailbox.messages.reduce(0) { $0 + $1.invocation.byteCount }
-    if !mailbox.messages.isEmpty { mailboxes[path] = mailbox }
+    withMailbox(path) { [isUpgraded] mailbox in
+      mailbox = mailbox.filter(separatingTimers: isUpgraded) { !isRemoved($0) }
+    }
+  }
+
+  /// Returns whether the message was set aside.
+  private mutating func record(_ failure: MessageFailure) -> Bool {
+    let path = failure.actor.path
+    guard var message = mailboxes[path]?.runnable(failure.number) else { return false }
+    let count = ((failure.isCrash ? message.crashes : message.failures) ?? 0) + 1
+    guard count >= failure.countMax else {
+      if failure.isCrash { message.crashes = count } else { message.failures = count }
+      withMailbox(path) { $0.update(message) }
+      return false
+    }
+    _ = withMailbox(path) { $0.remove(message.number) }
+    messageCount += 1
+    let envelope = Envelope(actor: failure.actor, invocation: message.invocation)
+    held?.add(
+      .init(
+        number: messageCount, envelope: envelope, timer: message.timer?.text, reason: failure.reason
+      ))
+    return true
   }
 }
 
 // Written out, because the macro would make every user build swift-syntax.
 extension ActorShard {
   package func fastEncode(to encoder: inout FastEncoder) throws {
-    try encoder.beginRecord(fieldCount: 6)
+    try encoder.beginRecord(fieldCount: isUpgraded ? 7 : 6)
+    if let held {
+      encoder.beginField("held")
+      try encoder.encode(held)
+    }
     encoder.beginField("epoch")
     try encoder.encode(epoch)
     encoder.beginField("states")

@@ -1,3 +1,4 @@
+import CycladesState
 import Synchronization
 
 /// One run of a method, from its start to its commit. The method's task reaches it as a task local.
@@ -6,16 +7,29 @@ final class Turn: Sendable {
     /// `nil` once the turn has ended.
     var commit: Commit?
     var awaited: [ActorAddress] = []
+    var deletedState: SmallBytes?
+  }
+
+  /// The part that a run had in the crash of a node.
+  enum Blame: UInt8 {
+    /// It trapped, or awaited a method that did.
+    case trapped = 1
+    /// It was waiting when a thread trapped outside any method's task.
+    case suspected
   }
 
   @TaskLocal static var current: Turn?
 
   let actor: ActorAddress
+  let method: String
   /// The actors whose methods wait for this one, outermost first.
   let callers: [ActorAddress]
   private let storage: Mutex<Storage>
+  /// Atomic, because a signal handler sets it.
+  private let rawBlame = Atomic<UInt8>(0)
 
-  init(_ actor: ActorAddress, callers: [ActorAddress]) {
+  init(_ actor: ActorAddress, method: String, callers: [ActorAddress]) {
+    self.method = method
     self.actor = actor
     self.callers = callers
     storage = Mutex(Storage(commit: Commit(actor: actor)))
@@ -31,11 +45,32 @@ final class Turn: Sendable {
     }
   }
 
+  var blame: Blame? {
+    get { Blame(rawValue: rawBlame.load(ordering: .relaxed)) }
+    set { rawBlame.store(newValue?.rawValue ?? 0, ordering: .relaxed) }
+  }
+
+  /// Remembers the state that `delete()` has removed, to tell whether the method sets another.
+  func noteDeletion(of state: SmallBytes) { storage.withLock { $0.deletedState = state } }
+
+  /// A summary of what was recorded so far.
+  var effects: (isEmpty: Bool, deletes: Bool, deletedState: SmallBytes?) {
+    storage.withLock {
+      ($0.commit?.changesNothing ?? true, $0.commit?.deletes ?? false, $0.deletedState)
+    }
+  }
+
   /// Returns what was recorded; `nil` the second time.
   func end() -> Commit? { storage.withLock { $0.commit.take() } }
 
   /// The actors that the method is calling.
   var awaited: [ActorAddress] { storage.withLock { $0.awaited } }
+
+  /// Whether the method is in the chain of calls that led to `other`.
+  func awaits(_ other: Turn) -> Bool {
+    guard let index = other.callers.firstIndex(of: actor) else { return false }
+    return awaited.contains(other.callers.dropFirst(index + 1).first ?? other.actor)
+  }
 
   /// False if the turn has ended, so that the caller is a task that has outlived the method.
   func beginAwaiting(_ other: ActorAddress) -> Bool {

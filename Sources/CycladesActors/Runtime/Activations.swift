@@ -23,20 +23,29 @@ final class Activation {
     let turn: Turn
     /// `nil` for a message.
     let call: IncomingCall?
-    let message: ActorShard.Message?
+    let message: Message?
     let startedAt: Instant
     var probedAt: Instant
     /// `nil` once the method has ended.
     var task: MethodWorkers.Worker?
+    /// The actor whose full mailbox the method has fed.
+    var bottleneck: ActorAddress?
 
-    init(_ run: MethodRun, _ call: IncomingCall?, _ message: ActorShard.Message?, at now: Instant) {
+    init(_ run: MethodRun, _ call: IncomingCall?, _ message: Message?, at now: Instant) {
       (number, turn, self.call, self.message) = (run.number, run.turn, call, message)
       (startedAt, probedAt) = (now, now)
     }
 
     var retryKey: OverdueRuns.Key {
-      let invocation = call?.request.invocation ?? message!.invocation
-      return .init(actor: turn.actor, method: invocation.method, message: message?.number)
+      .init(actor: turn.actor, method: turn.method, message: message?.number)
+    }
+
+    /// Keeps the caller from trying another node, if the run has caused a crash and cannot commit.
+    var replyAfterCrash: NodeMessage? {
+      guard let call, let blame = turn.blame else { return nil }
+      let result = CallResult.failure(
+        blame == .trapped ? .trapped : .crashed, .unknown, "a node crashed during \(turn.method)")
+      return .answer(call.request.key, result.encoded, isFinal: true)
     }
   }
 
@@ -47,12 +56,13 @@ final class Activation {
   var work: Work?
   /// Calls and messages take turns.
   var prefersMessage = false
-  /// Set after a message has failed.
-  var backoff: (delay: Duration, until: Instant)?
+  var retries = MessageRetries()
+  /// Whether its leader watches `retries`.
+  var isBackingOff = false
 
   init(_ actor: ActorAddress) { self.actor = actor }
 
-  var isIdle: Bool { work == nil && queue.isEmpty && backoff == nil }
+  var isIdle: Bool { work == nil && queue.isEmpty && !isBackingOff }
 }
 
 /// The activations of a shard, in two generations, so that eviction costs a call nothing.

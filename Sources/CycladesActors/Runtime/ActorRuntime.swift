@@ -8,7 +8,7 @@ import Logging
 /// What happened on a reactor, for metrics.
 struct ActorCounts: Sendable {
   var calls = 0, messages = 0, commits = 0, failures = 0, activations = 0, retries = 0
-  var active = 0, stored = 0
+  var active = 0, stored = 0, setAside = 0
 }
 
 /// The actors of one reactor's shards: their callers, their leaders, and the messages between nodes.
@@ -32,6 +32,9 @@ final class ActorRuntime: ShardObserver {
   var counts = ActorCounts()
   var overdue = OverdueRuns()
   private(set) lazy var calls = OutgoingCalls(self)
+  private(set) lazy var backpressure = Backpressure(self)
+  /// `nil` in a simulation, and after the end.
+  private(set) var crashes: CrashResponder?
   /// `nil` before the start and after the end.
   private(set) var workers: MethodWorkers?
   private var siblings: [RuntimeHandle] = []
@@ -46,6 +49,7 @@ final class ActorRuntime: ShardObserver {
   private var isFlushScheduled = false
   private var lastNumber: UInt64 = 0
 
+  private static let coder = CommandCoder<ActorShard>()
   private static let tickInterval = Duration.milliseconds(25)
 
   init(
@@ -69,6 +73,7 @@ final class ActorRuntime: ShardObserver {
     workers = MethodWorkers(on: executor, perform: perform) { [own = siblings[index]] in
       own.submit(.report($0))
     }
+    if !reactor.isSimulated { crashes = CrashResponder(self) }
     access.observer = self
     tick()
   }
@@ -77,14 +82,20 @@ final class ActorRuntime: ShardObserver {
     calls.abandon()
     for leader in leaders { leader?.cancelMethods() }
     (workers, siblings, deferred) = (nil, [], [])
+    crashes = nil
     leaders = Array(repeating: nil, count: options.shards)
   }
 
+  /// Whether a thread of this process has trapped.
+  var isDying: Bool { crashes?.isDying == true }
+
   private func tick() {
+    crashes?.tick(leaders)
     let ledCount = max(1, leaders.count { $0 != nil }) * siblings.count
     for shard in stride(from: index, to: leaders.count, by: siblings.count) {
       leader(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
     }
+    backpressure.tick()
     calls.tick()
     workers?.tick()
     reactor.schedule(after: Self.tickInterval) { [weak self] in
@@ -123,7 +134,9 @@ final class ActorRuntime: ShardObserver {
     var counts = counts
     for case let leader? in leaders {
       counts.active += leader.activeCount
-      counts.stored += access.machine(of: leader.shard)?.state.actorCount ?? 0
+      let state = access.machine(of: leader.shard)?.state
+      counts.stored += state?.actorCount ?? 0
+      counts.setAside += state?.held?.setAside.count ?? 0
     }
     return counts
   }
@@ -142,8 +155,9 @@ final class ActorRuntime: ShardObserver {
       switch input {
       case .call(let request, let shard, let caller): calls.submit(request, to: shard, caller)
       case .report(let report):
-        overdue.remove(report.number)
         let leader = leader(of: report.shard)
+        overdue.remove(report.number)
+        crashes?.ended(report.number)
         workers.release(leader?.worker(of: report.number), report.next)
         leader?.returned(report.number, report.outcome)
       }
@@ -164,6 +178,26 @@ final class ActorRuntime: ShardObserver {
     _ completion: @escaping (Result<[UInt8], ReplicationError>) -> Void
   ) {
     access.write(command, to: shard) { [weak self] in self?.postpone(.complete(completion, $0)) }
+  }
+
+  /// Like `write`, with the command's output; `nil` if it has failed or its outcome is unknown.
+  func propose(
+    _ command: ActorCommand.Kind, key: IdempotencyKey? = nil, to shard: UInt32,
+    _ completion: @escaping (SmallBytes?) -> Void
+  ) {
+    write(ActorCommand(command).encoded(key: key), to: shard) {
+      completion(try? Self.coder.output(from: $0.get()))
+    }
+  }
+
+  /// Passes this node's replica, as `later` would, if it may be read linearizably.
+  @inline(__always)
+  func confirmRead(of shard: UInt32, _ completion: @escaping (TypedMachine<ActorShard>?) -> Void) {
+    access.confirmRead(of: shard) { [weak self] confirmation in
+      guard let self else { return }
+      guard case .success = confirmation else { return later { completion(nil) } }
+      later { [access] in completion(access.machine(of: shard)) }
+    }
   }
 
   private func scheduleFlush() {
@@ -200,7 +234,9 @@ final class ActorRuntime: ShardObserver {
       message.append(to: &output)
       return output.byteCount
     }
-    if append(to: &unsent[target, default: Reply()]) >= 1 << 20 { sendNow(to: target) }
+    if append(to: &unsent[target, default: Reply()]) >= 1 << 20 || message.endsBatch {
+      sendNow(to: target)
+    }
     scheduleFlush()
   }
 
@@ -232,6 +268,12 @@ final class ActorRuntime: ShardObserver {
       if sender == node, let target = calls.route(to: shard), target != node {
         send(message, about: shard, to: target)
       }
+    case .feeds(let actor, let bottleneck):
+      for sibling in siblings {
+        sibling.post { $0.backpressure.noteThat(actor, feeds: bottleneck) }
+      }
+    case .callFed(let actor, let bottleneck):
+      leader(of: shard)?.work(of: actor)?.bottleneck = bottleneck
     }
   }
 

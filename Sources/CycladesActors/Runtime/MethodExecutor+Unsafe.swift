@@ -85,7 +85,7 @@ import Glibc
     switch wakeup {
     case .signal: idle.signal()
     case .start(let thread):
-      if startThread(name: "methods", { self.run(thread) }) { return }
+      if startThread(name: "methods", { withSignalStack { self.run(thread) } }) { return }
       // `supervise` tries again.
       pool.withLock { pool in
         pool.threads.removeAll { $0 === thread }

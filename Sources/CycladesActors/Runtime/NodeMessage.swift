@@ -25,6 +25,18 @@ enum NodeMessage: Sendable {
   case redirect(IdempotencyKey, leader: NodeID?, isVoid: Bool)
   /// Each actor of the path awaits the next. `turn` is the first one's.
   case probe(path: [ActorAddress], turn: UInt64)
+  /// The messages of an actor keep feeding a full mailbox; see `Backpressure`.
+  case feeds(ActorAddress, bottleneck: ActorAddress)
+  /// A call that an actor's method awaits has fed a full mailbox.
+  case callFed(ActorAddress, bottleneck: ActorAddress)
+
+  /// Release 0.3.0 ignores such a message, and the rest of its batch.
+  var endsBatch: Bool {
+    switch self {
+    case .feeds, .callFed: true
+    default: false
+    }
+  }
 
   func append(to output: inout Reply) {
     func begin(_ kind: UInt8, _ key: IdempotencyKey, _ flag: Bool) {
@@ -54,6 +66,10 @@ enum NodeMessage: Sendable {
       output.append(UInt8(3))
       output.append(littleEndian: turn)
       output.append(list: path) { $0.append(to: &$1) }
+    case .feeds(let actor, let bottleneck), .callFed(let actor, let bottleneck):
+      if case .feeds = self { output.append(UInt8(4)) } else { output.append(UInt8(5)) }
+      actor.append(to: &output)
+      bottleneck.append(to: &output)
     }
   }
 
@@ -63,6 +79,11 @@ enum NodeMessage: Sendable {
       var (turn, path) = (try input.number(UInt64.self), [ActorAddress]())
       for _ in try input.listIndices() { path.append(try ActorAddress(from: &input)) }
       self = .probe(path: path, turn: turn)
+      return
+    }
+    if kind == 4 || kind == 5 {
+      let (actor, full) = (try ActorAddress(from: &input), try ActorAddress(from: &input))
+      self = kind == 4 ? .feeds(actor, bottleneck: full) : .callFed(actor, bottleneck: full)
       return
     }
     let key = IdempotencyKey.ofCall(name: try input.text(), sequence: try input.number())

@@ -68,6 +68,8 @@ final class OutgoingCalls {
 
   func answered(_ key: IdempotencyKey, _ result: SmallBytes, isFinal: Bool) {
     guard let call = call(key) else { return }
+    // A caller that heard of this process's crash might exit before the backtrace is printed.
+    if runtime.isDying, CallResult(decoding: result).blame != nil { return }
     if isFinal || call.attempts == 1 { return complete(call, result) }
     // Another attempt may still take effect. It commits its result, unless it is refused too.
     if case .failure(.overloaded, _, let message) = CallResult(decoding: result) {

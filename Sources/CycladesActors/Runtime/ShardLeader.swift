@@ -16,10 +16,10 @@ final class ShardLeader {
   private unowned let runtime: ActorRuntime
   private let relay: MessageRelay
   private var epoch: UInt64?
-  private var isClaiming = false
+  private var isClaiming = false, isUpgrading = false
   private var activations: Activations
   private var calls: [IdempotencyKey: IncomingCall] = [:]
-  /// Those with work, by its number, and those whose next message waits to be retried.
+  /// Those with work, by its number, and those with a message that waits to be retried.
   private var working: [UInt64: Activation] = [:]
   private var backingOff: [Activation] = []
   /// The last event that was searched for arrivals.
@@ -28,7 +28,8 @@ final class ShardLeader {
 
   private static let coder = CommandCoder<ActorShard>()
   private static let probeInterval = Duration.milliseconds(200)
-  private static let retryDelay = Duration.milliseconds(100)...Duration.seconds(30)
+  /// A message that was only near a crash is set aside after this many.
+  private static let suspicionsMax = 3
 
   init(_ shard: UInt32, term: UInt64, _ runtime: ActorRuntime) {
     self.shard = shard
@@ -43,6 +44,9 @@ final class ShardLeader {
   private var bug: ActorBug? { runtime.options.plantedBug }
 
   var activeCount: Int { activations.count }
+  var allWork: [Activation.Work] { working.values.compactMap(\.work) }
+
+  func work(of actor: ActorAddress) -> Activation.Work? { activations[actor]?.work }
 
   var isIdle: Bool {
     epoch == nil ? !needsEpoch : working.isEmpty && !hasNewEvents && relay.isIdle
@@ -51,7 +55,11 @@ final class ShardLeader {
   // MARK: The epoch
 
   private var needsEpoch: Bool {
-    !calls.isEmpty || machine?.state.hasMessages == true || relay.hasBacklog
+    !calls.isEmpty || machine?.state.hasMessages == true || relay.hasBacklog || canUpgrade
+  }
+
+  private var canUpgrade: Bool {
+    machine?.state.isUpgraded == false && runtime.access.allRunCurrentRelease(shard: shard)
   }
 
   private func claimIfNeeded() {
@@ -59,16 +67,26 @@ final class ShardLeader {
     isClaiming = true
     relay.register { [self] isRegistered in
       guard isRegistered, !hasResigned else { return resign() }
-      runtime.write(ActorCommand(.claim).encoded(), to: shard) { [self] reply in
-        let output = (try? Self.coder.output(from: reply.get())) ?? .empty
-        guard !hasResigned, let machine,
+      upgradeIfPossible()
+      runtime.propose(.claim, to: shard) { [self] output in
+        guard !hasResigned, let machine, let output,
           machine.state.epoch == output.withBytes({ $0.littleEndianInteger(as: UInt64.self) })
         else { return resign() }
         epoch = machine.state.epoch
         for call in sortedCalls { advance(activations.use(call.request.actor)) }
         wakeAllRecipients(machine)
-        relay.start()
+        relay.start(machine)
       }
+    }
+  }
+
+  private func upgradeIfPossible() {
+    guard !isUpgrading, canUpgrade else { return }
+    isUpgrading = true
+    runtime.propose(.upgrade, to: shard) { [self] _ in
+      isUpgrading = false
+      // Timers that waited for a failed message can run now.
+      if epoch != nil { backingOff.forEach(advance) }
     }
   }
 
@@ -84,7 +102,8 @@ final class ShardLeader {
     relay.stop()
     for call in sortedCalls {
       let redirect = NodeMessage.redirect(call.request.key, leader: nil, isVoid: !call.isCommitting)
-      runtime.send(redirect, about: shard, to: call.origin)
+      let work = work(of: call.request.actor).flatMap { $0.call === call ? $0 : nil }
+      runtime.send(work?.replyAfterCrash ?? redirect, about: shard, to: call.origin)
     }
     cancelMethods()
   }
@@ -92,14 +111,19 @@ final class ShardLeader {
   func cancelMethods() {
     hasResigned = true
     for (_, activation) in working.sorted(by: { $0.key < $1.key }) {
-      _ = activation.work?.turn.end()
-      activation.work.take()?.task?.cancel()
+      guard let work = activation.work.take(), let task = work.task else { continue }
+      _ = work.turn.end()
+      runtime.crashes?.watch(work)
+      task.cancel()
     }
-    (calls, working, backingOff) = ([:], [:], [])
+    calls = [:]
+    working = [:]
+    backingOff = []
   }
 
   func tick(activationsMax: Int) {
     guard epoch != nil else { return claimIfNeeded() }
+    upgradeIfPossible()
     let (now, options) = (now, runtime.options)
     let slow = working.filter {
       $1.work?.task != nil && now - $1.work!.probedAt >= .milliseconds(25)
@@ -108,15 +132,17 @@ final class ShardLeader {
       guard let work = activation.work, work.number == number else { continue }
       if now - work.startedAt >= options.methodTimeout {
         runtime.overdue.add(number, work.retryKey)
-        abort(activation, .failure(.timeout, "the method did not return within `methodTimeout`"))
+        abort(work, .failure(.timeout, "the method did not return within `methodTimeout`"))
       } else if now - work.probedAt >= Self.probeInterval {
         work.probedAt = now
         probe(from: [activation.actor], work, turn: number)
       }
     }
-    let due = backingOff.filter { $0.backoff?.until ?? now <= now }
-    backingOff.removeAll { $0.backoff?.until ?? now <= now }
-    due.forEach(advance)
+    for activation in backingOff {
+      if activation.retries.dueAt ?? now <= now { advance(activation) }
+      activation.isBackingOff = activation.retries.dueAt != nil
+    }
+    backingOff.removeAll { !$0.isBackingOff }
     activations.evictIfDue(
       at: now, after: options.idleTimeout, countMax: activationsMax)
     relay.tick()
@@ -125,6 +151,9 @@ final class ShardLeader {
   // MARK: Calls and messages
 
   func accept(_ request: Request, from origin: NodeID) {
+    if request.actor.isShard {
+      return SetAsideRequest.serve(request, from: origin, in: shard, runtime)
+    }
     if let known = calls[request.key] { return known.request.isRetry = true }
     let activation = activations.use(request.actor)
     let call = IncomingCall(request, from: origin, at: now)
@@ -140,7 +169,7 @@ final class ShardLeader {
     calls[request.key] = call
     // Most actors never need the memory of a queue.
     if activation.isIdle, let machine, machine.state.epoch == epoch,
-      machine.state.nextMessage(for: request.actor) == nil
+      machine.state.mailbox(of: request.actor) == nil, !runtime.isDying
     {
       if !isSettled(call, machine) { start(activation, call, nil, machine) }
       return
@@ -159,7 +188,7 @@ final class ShardLeader {
     runtime.later { [self] in
       hasNewEvents = false
       guard !hasResigned, let machine else { return }
-      relay.tick()
+      relay.readEvents()
       if machine.effects.events.droppedByType[ActorShard.arrivalType] ?? 0 > arrivalsThrough {
         return wakeAllRecipients(machine)
       }
@@ -181,12 +210,10 @@ final class ShardLeader {
 
   /// Starts an actor's next call or message, unless it is busy.
   private func advance(_ activation: Activation) {
-    guard !hasResigned, activation.work == nil else { return }
+    guard !hasResigned, activation.work == nil, !runtime.isDying else { return }
     // A replica that is being rebuilt may be behind.
     guard let machine, machine.state.epoch == epoch else { return resign() }
-    var message = machine.state.nextMessage(for: activation.actor)
-    if message == nil { activation.backoff = nil }
-    if let backoff = activation.backoff, backoff.until > now { message = nil }
+    let message = activation.retries.next(in: machine.state.mailbox(of: activation.actor), at: now)
     while message == nil || !activation.prefersMessage, let call = activation.queue.popFirst() {
       if !isSettled(call, machine) { return start(activation, call, nil, machine) }
     }
@@ -210,19 +237,21 @@ final class ShardLeader {
   }
 
   private func start(
-    _ activation: Activation, _ call: IncomingCall?, _ message: ActorShard.Message?,
+    _ activation: Activation, _ call: IncomingCall?, _ message: Message?,
     _ machine: TypedMachine<ActorShard>
   ) {
     let (number, actor) = (runtime.nextNumber(), activation.actor)
+    let invocation = call?.request.invocation ?? message!.invocation
+    let turn = Turn(actor, method: invocation.method, callers: call?.request.callers ?? [])
     let run = MethodRun(
-      shard: shard, number: number, turn: Turn(actor, callers: call?.request.callers ?? []),
-      invocation: call?.request.invocation ?? message!.invocation,
+      shard: shard, number: number, turn: turn, invocation: invocation,
       trace: call?.request.trace ?? [:],
       instance: activation.instance,
       storedState: activation.instance == nil ? machine.state.state(of: actor) : nil)
     if activation.instance.take() == nil { runtime.counts.activations += 1 }
     if call == nil { runtime.counts.messages += 1 } else { runtime.counts.calls += 1 }
     activation.prefersMessage = call != nil
+    if let message { activation.retries.started(message) }
     working[number] = activation
     let work = Activation.Work(run, call, message, at: now)
     activation.work = work
@@ -240,64 +269,41 @@ final class ShardLeader {
 
   // MARK: Commits
 
-  private func abort(_ activation: Activation, _ result: CallResult) {
-    guard let work = activation.work else { return }
+  /// Gives up a method that is still running.
+  func abort(_ work: Activation.Work, _ result: CallResult) {
     let task = work.task
+    runtime.crashes?.watch(work)
     returned(work.number, MethodRun.Outcome(result: result))
-    task?.cancel()
+    // Cancellation runs the app's handlers, which may need a lock of the thread that has trapped.
+    if !runtime.isDying { task?.cancel() }
   }
 
   func returned(_ number: UInt64, _ outcome: MethodRun.Outcome) {
-    guard let activation = working[number], var commit = activation.work?.turn.end() else { return }
-    activation.work?.task = nil
+    guard let activation = working[number], let work = activation.work, var commit = work.turn.end()
+    else { return }
+    work.task = nil
+    // Only a committed result keeps another node from running the call.
+    if work.turn.blame != nil { work.call?.request.isRetry = true }
     guard outcome.result.isValue else { return fail(activation, outcome.result) }
-    if let full = commit.messages.first(where: { isRefused($0, from: activation) }) {
-      return fail(
-        activation, .failure(.overloaded, "the mailbox of \(full.actor) is full; retry later"))
+    if let refusal = runtime.backpressure.admit(commit.messages, of: work, relay) {
+      work.bottleneck = nil
+      return fail(activation, .failure(.overloaded, refusal))
     }
-    commit.state = commit.deletes ? nil : outcome.state
-    commit.consumed = activation.work?.message?.number ?? 0
-    commit.result = activation.work?.call == nil ? .empty : outcome.result.encoded
+    commit.state = outcome.state
+    commit.consumed = work.message?.number ?? 0
+    commit.result = work.call == nil ? .empty : outcome.result.encoded
     activation.instance = commit.deletes ? nil : outcome.instance
     if bug == .sendsBeforeCommit { relay.deliverAtOnce(exchange(&commit.messages, with: [])) }
     finish(activation, commit)
   }
 
-  /// An actor that could not send to itself would never empty its mailbox.
-  private func isRefused(_ envelope: Envelope, from sender: Activation) -> Bool {
-    relay.isFull(envelope.actor) && (envelope.actor != sender.actor || sender.work?.call != nil)
-  }
-
-  /// Discards the changes of a run. A message stays in its mailbox.
-  private func fail(_ activation: Activation, _ result: CallResult) {
-    activation.instance = nil
-    runtime.counts.failures += 1
-    guard let message = activation.work?.message else {
-      return finish(activation, Commit(actor: activation.actor, result: result.encoded))
-    }
-    let delay = min(
-      activation.backoff.map { $0.delay * 2 } ?? Self.retryDelay.lowerBound,
-      Self.retryDelay.upperBound)
-    activation.backoff = (delay, now + delay)
-    backingOff.append(activation)
-    do { _ = try result.get(activation.actor) } catch {
-      runtime.logger.warning(
-        "a message to an actor failed, and stays in its mailbox",
-        metadata: [
-          "actor": "\(activation.actor)", "method": "\(message.invocation.method)",
-          "error": "\(error)", "retry_in": "\(delay)",
-        ])
-    }
-    endWork(activation)
-  }
-
   private func finish(_ activation: Activation, _ changes: Commit) {
     let call = activation.work?.call
-    if let call, changes.changesNothing, !call.request.isRetry {
+    if let call, changes.changesNothing, !call.request.isRetry, activation.work?.bottleneck == nil {
       return confirm(activation, call, changes.result)
     }
     var commit = changes
-    commit.epoch = bug == .staleCommit ? 0 : epoch!
+    commit.epoch = epoch!
     let key = bug == .retryRunsTwice ? nil : call?.request.key
     let command = ActorCommand(.commit(commit)).encoded(key: key)
     guard
@@ -310,6 +316,10 @@ final class ShardLeader {
     call?.isCommitting = true
     runtime.counts.commits += 1
     runtime.write(command, to: shard) { [self] in committed(activation, call, $0) }
+    if bug == .staleCommit {
+      commit.epoch += 1
+      runtime.propose(.commit(commit), key: key, to: shard) { _ in }
+    }
   }
 
   private func committed(
@@ -318,14 +328,22 @@ final class ShardLeader {
     guard !hasResigned, case .success(let reply) = reply else { return resign() }
     do {
       let result = try Self.coder.output(from: reply)
-      if let call { answer(call, result, isFinal: true) } else { activation.backoff = nil }
-      endWork(activation)
-    } catch let refusal as ReplicationError where refusal.code == .notDone {
-      call?.isCommitting = false
-      fail(activation, .failure(.overloaded, "its messages cannot be delivered now: \(refusal)"))
+      if let call, let bottleneck = activation.work?.bottleneck {
+        runtime.backpressure.delayReply(to: call, for: bottleneck) { [self] in
+          answer(call, result, isFinal: true)
+        }
+      } else if let call {
+        answer(call, result, isFinal: true)
+      }
     } catch {
-      resign()
+      // A caller that has timed out reuses its key, which voids only that call's commit.
+      guard let key = call?.request.key, bug != .timeoutRestartsShard,
+        machine?.effects.reply(for: key.name, at: 0)?.sequence ?? 0 > key.sequence
+      else { return resign() }
+      calls[key] = nil
+      activation.instance = nil
     }
+    endWork(activation)
   }
 
   /// Answers without a write, once it is certain that no other leader has committed meanwhile.
@@ -335,19 +353,63 @@ final class ShardLeader {
       endWork(activation)
     }
     if bug == .staleRead { return answerAndAdvance() }
-    runtime.access.confirmRead(of: shard) { [self, weak runtime] confirmation in
-      runtime?.later { [self] in
-        guard !hasResigned, case .success = confirmation, machine?.state.epoch == epoch else {
-          return resign()
-        }
-        answerAndAdvance()
-      }
+    runtime.confirmRead(of: shard) { [self] machine in
+      guard !hasResigned, machine?.state.epoch == epoch else { return resign() }
+      answerAndAdvance()
     }
   }
 
   private func endWork(_ activation: Activation) {
     if let work = activation.work.take() { working[work.number] = nil }
     advance(activation)
+  }
+
+  // MARK: Failures
+
+  /// Discards the changes of a run. A message stays in its mailbox, or is set aside.
+  private func fail(_ activation: Activation, _ result: CallResult) {
+    activation.instance = nil
+    runtime.counts.failures += 1
+    guard let work = activation.work, let message = work.message else {
+      return finish(activation, Commit(actor: activation.actor, result: result.encoded))
+    }
+    recordFailure(of: work, result) { [self] isSetAside in
+      guard !hasResigned else { return }
+      defer { endWork(activation) }
+      var metadata: Logger.Metadata = [
+        "actor": "\(activation.actor)", "method": "\(work.turn.method)",
+        "error": "\(result.reason)",
+      ]
+      if isSetAside {
+        return runtime.logger.error("a message to an actor was set aside", metadata: metadata)
+      }
+      metadata["retry_in"] = "\(activation.retries.failed(message, at: now))"
+      if !exchange(&activation.isBackingOff, with: true) { backingOff.append(activation) }
+      if message.timer == nil { runtime.backpressure.headFailed(of: activation.actor) }
+      runtime.logger.warning(
+        "a message to an actor failed, and stays in its mailbox", metadata: metadata)
+    }
+  }
+
+  /// Counts a message's failure in the log, and tells `done` whether it was set aside. Without a
+  /// limit only the first is counted, which tells senders that the mailbox is stuck.
+  func recordFailure(
+    of work: Activation.Work, _ result: CallResult, _ done: @escaping (Bool) -> Void
+  ) {
+    let blame = work.turn.blame
+    let countMax =
+      blame.map { $0 == .trapped ? 1 : Self.suspicionsMax } ?? runtime.options.messageAttemptsMax
+    guard let epoch, let message = work.message, machine?.state.isUpgraded == true,
+      countMax != nil || message.failures == nil
+    else { return runtime.later { done(false) } }
+    let failure = MessageFailure(
+      actor: work.turn.actor, epoch: epoch, number: message.number,
+      countMax: UInt64(countMax ?? .max), isCrash: blame != nil, reason: result.reason)
+    runtime.propose(.fail(failure), to: shard) { [self] output in
+      let isSetAside: Bool? = try? output?.decoded()
+      if isSetAside == nil { resign() }
+      done(isSetAside == true)
+    }
   }
 
   // MARK: Deadlocks
@@ -371,7 +433,7 @@ final class ShardLeader {
       // Only the probe of a cycle's first actor goes round, so that only that one fails.
       if path[0].path < activation.actor.path { probe(from: path, work, turn: turn) }
     } else if work.number == turn, work.turn.awaited.contains(path[1]) {
-      abort(activation, .cycle(path))
+      abort(work, .cycle(path))
     }
   }
 }

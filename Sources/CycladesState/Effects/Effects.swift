@@ -106,6 +106,11 @@ package final class Effects {
     }
   }
 
+  /// In no particular order.
+  package var pendingTimers: some Sequence<(name: String, timer: ScheduledCommand)> {
+    timers.entries.lazy.map { (name: $0.key.text, timer: $0.value.value) }
+  }
+
   func cancelTimer(_ name: String) { timers.set(nil, for: ExactString(name)) }
 
   package var nextDeadline: UInt64? { blockage == nil ? timers.nextDeadline : nil }

@@ -1,0 +1,44 @@
+import CycladesState
+import DequeModule
+
+/// A committed message that has yet to reach its recipient's shard.
+struct OutgoingMessage: Codable, Sendable {
+  /// Its position among the events of the sender's shard.
+  var index: UInt64
+  var envelope: Envelope
+}
+
+/// The messages that a shard keeps outside its mailboxes and its events.
+struct HeldMessages: Codable {
+  struct SetAside: Codable {
+    /// From the sequence of the shard's messages, as of when it was set aside.
+    var number: UInt64
+    var envelope: Envelope
+    var timer: String?
+    var reason: String
+  }
+
+  /// Sorted by number.
+  private(set) var setAside = Deque<SetAside>()
+  /// By recipient's shard, those that could not be delivered. As events they would keep all later
+  /// events from being dropped.
+  private(set) var parked: [Int: Deque<OutgoingMessage>] = [:]
+
+  mutating func add(_ message: SetAside) { setAside.append(message) }
+
+  mutating func removeSetAside(_ number: UInt64) -> SetAside? {
+    setAside.index(of: number, by: \.number).map { setAside.remove(at: $0) }
+  }
+
+  mutating func removeSetAside(of actor: ActorAddress) {
+    setAside.removeAll { $0.envelope.actor == actor }
+  }
+
+  /// Adds the messages that are new, and removes those that have been delivered.
+  mutating func park(_ messages: [OutgoingMessage], for target: UInt32, delivered: UInt64) {
+    var queue = parked.removeValue(forKey: Int(target)) ?? []
+    for message in messages where message.index > queue.last?.index ?? 0 { queue.append(message) }
+    while let first = queue.first, first.index <= delivered { queue.removeFirst() }
+    if !queue.isEmpty { parked[Int(target)] = queue }
+  }
+}

@@ -1,0 +1,39 @@
+import CycladesState
+
+/// A message or timer that no longer runs by itself, because it crashed a node or used up
+/// ``ActorOptions/messageAttemptsMax``. Other systems call it a dead letter.
+public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
+  /// Unique in the cluster. A message gets a new one each time that it is set aside.
+  public let id: String
+  /// The recipient.
+  public let actor: ActorAddress
+  /// With its labels, as in `deposit(_:)`.
+  public let method: String
+  /// The name of the timer that sent it.
+  public let timer: String?
+  /// How its last run ended.
+  public let reason: String
+  private let arguments: [SmallBytes]
+
+  init(_ stored: HeldMessages.SetAside, shard: Int) {
+    id = EventPosition(shard: shard, index: stored.number).description
+    actor = stored.envelope.actor
+    method = stored.envelope.invocation.method
+    arguments = stored.envelope.invocation.arguments
+    timer = stored.timer
+    reason = stored.reason
+  }
+
+  /// Decodes an argument, counted from 0.
+  public func argument<Value: Codable & Sendable>(at index: Int, as type: Value.Type = Value.self)
+    throws -> Value
+  {
+    guard arguments.indices.contains(index) else {
+      throw ActorError(.misuse, actor, .notDone, "\(method) has no argument at index \(index)")
+    }
+    return try arguments[index].decoded(droppingUnknownFields: true)
+  }
+
+  /// One line with the ID, the actor, the method and the reason.
+  public var description: String { "\(id) \(actor).\(method): \(reason)" }
+}

@@ -1,0 +1,102 @@
+#!/usr/bin/env python3
+"""Has the methods of actors crash nodes of Examples/ActorWorker, and counts the nodes that die."""
+
+import argparse
+import os
+import resource
+import subprocess
+
+from harness import Processes, free_port, wait_for
+from processes import lines, tell
+
+
+class Cluster:
+    def __init__(self, processes, program):
+        self.processes, self.program = processes, program
+        self.ports = ",".join(str(free_port()) for _ in range(3))
+        self.nodes, self.obituaries = {}, []
+        for node in (1, 2, 3):
+            self.start(node)
+
+    def start(self, node):
+        self.nodes[node] = self.processes.start(self.program, "faulty", node, self.processes.folder / str(node), self.ports)
+
+    def restart_the_dead(self):
+        for node, process in self.nodes.items():
+            if process.poll() is not None:
+                self.obituaries.append(process.log.read_text())
+                self.start(node)
+
+    def ask(self, line):
+        """Node 1's answer; None if it dies first."""
+        self.restart_the_dead()
+        process = self.nodes[1]
+        count = len(lines(process, "answer"))
+        tell(process, line)
+        wait_for(lambda: self.restart_the_dead() or process.returncode or lines(process, "answer")[count:], line)
+        answers = lines(process, "answer")[count:]
+        return " ".join(answers[0][1:]) if answers else None
+
+    def key_at(self, node):
+        """An actor that this node runs, if its leadership stays."""
+
+        def attempt():
+            key = os.urandom(4).hex()
+            return self.ask(f"where {key}") == str(node) and key
+
+        return wait_for(attempt, f"an actor at node {node}")
+
+    def expect_deaths(self, count, key):
+        wait_for(lambda: self.restart_the_dead() or len(self.obituaries) >= count, "a crash")
+        # The second call comes after whatever the new leader has found in the mailbox.
+        for _ in range(2):
+            assert self.ask(f"run {key}") == "done"
+        logs, self.obituaries = self.obituaries, []
+        assert len(logs) == count, logs
+        for log in logs:
+            assert key in log, log
+            assert "run(_:)" in log, log
+            assert "Program crashed" in log, f"Swift's backtrace is missing: {log}"
+
+
+def call(cluster, kind, outer_node=None):
+    outer = f"{cluster.key_at(outer_node)} call " if outer_node else ""
+    key = cluster.key_at(2)
+    answer = cluster.ask(f"run {outer}{key} {kind}")
+    assert answer is None or answer.startswith("crashed" if kind == "thread" else "trapped"), answer
+    cluster.expect_deaths(1, key)
+
+
+def message(cluster, kind, route):
+    sender, key = cluster.key_at(3), cluster.key_at(2)
+    steps = {"send": f"{sender} send {key}", "timer": f"{key} timer t", "call": f"{sender} send {sender} call {key}"}
+    cluster.ask(f"run {steps[route]} {kind}")
+    cluster.expect_deaths(3 if kind == "thread" else 1, key)
+    (listed,) = wait_for(lambda: cluster.ask("list"), "a set-aside message").split(";")
+    assert f'Faulty("{sender if route == "call" else key}").run(_:)' in listed, listed
+    assert cluster.ask(f"discard {listed.split()[0]}") == "true"
+
+
+CASES = [
+    (call, "overflow", 2),
+    (message, "recursion", "send"),
+    (call, "overflow"),
+    (call, "recursion", 3),
+    (call, "thread"),
+    (message, "overflow", "timer"),
+    (message, "overflow", "call"),
+    (message, "thread", "send"),
+]
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--cases", type=int, default=len(CASES))
+    options = parser.parse_args()
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    environment = os.environ | {"SWIFT_BACKTRACE": "enable=yes,interactive=no,symbolicate=off,threads=crashed,top=0"}
+    with Processes(stdin=subprocess.PIPE, env=environment) as processes:
+        cluster = Cluster(processes, options.program)
+        for check, *arguments in CASES[: options.cases]:
+            check(cluster, *arguments)
+            print("contained:", check.__name__, *arguments, flush=True)
