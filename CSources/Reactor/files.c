@@ -4,6 +4,9 @@
 // transfer (a signal, a full quota) the rest is resubmitted, so the caller gets one result: the
 // full length or an error. A transfer that makes no progress, such as a read at EOF, completes with
 // the count so far. A read allocates one block, which the event passes to the caller.
+//
+// Where RWF_DSYNC is refused, as on gVisor's volumes, a durable write is a plain write and then an
+// fdatasync. It completes after both, and fails if either does.
 
 #include "driver.h"
 
@@ -36,7 +39,8 @@ int cyc_file_write(cyc_reactor *r, int fd, const cyc_slice *slices, uint32_t cou
     return r->shut ? -ESHUTDOWN : -ENOMEM;
   }
   *operation = (cyc_file_operation){
-      .user = user, .fd = fd, .durable = durable, .offset = offset, .count = count};
+      .user = user, .fd = fd, .offset = offset, .count = count,
+      .durable = durable && !r->lacks_dsync, .syncs_after = durable && r->lacks_dsync};
   operation->vectors = (struct iovec *)((uint8_t *)operation + size);
   for (uint32_t i = 0; i < count; i++) {
     operation->slices[i] = slices[i];
@@ -127,15 +131,32 @@ static void end(cyc_reactor *r, cyc_file_operation *operation, int64_t result) {
   free(operation);
 }
 
+// Errors by which a kernel or a seccomp filter rejects a call or its flags. If one has another
+// cause, such as misaligned direct I/O, the plain write reports it. Failures of the disk (EIO,
+// ENOSPC) are not among them: a failed sync must never be retried.
+static bool is_refusal(int result) {
+  return result == -EOPNOTSUPP || result == -ENOSYS || result == -EINVAL || result == -EPERM;
+}
+
 void cyc_file_on_done(cyc_reactor *r, cyc_file_operation *operation, int result) {
   if (result == -EINTR || result == -EAGAIN) {
     append(r, operation);
-  } else if (result < 0 || operation->kind == CYC_FILE_SYNC) {
+  } else if (operation->durable && is_refusal(result)) {
+    operation->durable = false;
+    operation->syncs_after = true;
+    append(r, operation);
+  } else if (result < 0) {
     end(r, operation, result);
+  } else if (operation->kind == CYC_FILE_SYNC) {
+    if (operation->syncs_after) r->lacks_dsync = true;
+    end(r, operation, (int64_t)operation->done);
   } else {
     if (operation->kind == CYC_FILE_WRITE) r->statistics.file_bytes += (uint64_t)result;
     advance(operation, (uint64_t)result);
     if (operation->done < operation->total && result > 0) {
+      append(r, operation);
+    } else if (operation->syncs_after) {
+      operation->kind = CYC_FILE_SYNC;
       append(r, operation);
     } else {
       end(r, operation, (int64_t)operation->done);

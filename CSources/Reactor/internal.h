@@ -157,7 +157,8 @@ typedef struct cyc_file_operation {
   uint64_t user;
   int fd;
   cyc_file_kind kind;
-  bool durable;
+  bool durable;           // the write has RWF_DSYNC
+  bool syncs_after;       // or it becomes a sync when all is written
   int64_t offset;
   uint64_t total, done;
   uint32_t count, first;  // slices, and the first not fully written
@@ -226,6 +227,7 @@ struct cyc_reactor {
   bool listeners_dirty;
 
   cyc_file_operation *files_first, *files_last;  // not yet submitted
+  bool lacks_dsync;  // RWF_DSYNC was refused, and a separate sync worked
   cyc_timers timers;
 
   // Stream input between begin and end.

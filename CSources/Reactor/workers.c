@@ -57,7 +57,8 @@ static int carry_out(const cyc_file_operation *operation) {
   ssize_t result = 0;
   switch (operation->kind) {
     case CYC_FILE_WRITE:
-      result = pwritev2(operation->fd, vectors, count, offset, operation->durable ? RWF_DSYNC : 0);
+      result = operation->durable ? pwritev2(operation->fd, vectors, count, offset, RWF_DSYNC)
+                                  : pwritev(operation->fd, vectors, count, offset);
       break;
     case CYC_FILE_READ:
       result = preadv(operation->fd, vectors, count, offset);

@@ -52,3 +52,15 @@ int cyc_testing_refuse_submissions(void) {
   };
   return install(code, sizeof code / sizeof code[0]);
 }
+
+int cyc_testing_refuse_dsync(int write_error, int sync_error) {
+  struct sock_filter code[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+      jump(true, SYS_pwritev2, 2),
+      jump(sync_error != 0, SYS_fdatasync, 2),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (uint32_t)write_error),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (uint32_t)sync_error),
+  };
+  return install(code, sizeof code / sizeof code[0]);
+}

@@ -20,6 +20,10 @@ int cyc_testing_refuse_uring(unsigned calls, int error);
 /// of memory for a moment. Otherwise as above.
 int cyc_testing_refuse_submissions(void);
 
+/// Fails pwritev2 with `write_error`, and fdatasync with `sync_error` unless that is 0. Otherwise
+/// as above.
+int cyc_testing_refuse_dsync(int write_error, int sync_error);
+
 /// Allocations that the calling thread has made; negative when a sanitizer owns malloc.
 int64_t cyc_testing_allocations(void);
 
