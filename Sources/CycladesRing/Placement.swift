@@ -27,12 +27,14 @@ public protocol Placement: Sendable {
   /// The indices in ``members`` of the owners of many positions.
   ///
   /// - Precondition: `owners` has as many elements as `positions`.
+  @_lifetime(owners: copy owners)
   func owners(ofPositions positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>)
 }
 
 extension Placement {
   /// The indices in ``members`` of the owners of many positions, one after the other.
   @inlinable
+  @_lifetime(owners: copy owners)
   public func owners(ofPositions positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>) {
     precondition(positions.count == owners.count, "as many owners as positions")
     for index in positions.indices {

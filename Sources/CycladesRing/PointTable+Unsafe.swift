@@ -98,6 +98,7 @@ struct PointSource {
     unsafe Int(cyc_ring_owner_by_search(block, position))
   }
 
+  @_lifetime(owners: copy owners)
   func owners(_ positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>) {
     precondition(positions.count == owners.count, "as many owners as positions")
     unsafe positions.withUnsafeBufferPointer { positions in
@@ -107,6 +108,7 @@ struct PointSource {
     }
   }
 
+  @_lifetime(owners: copy owners)
   func owners(
     ofKeys keys: Span<UInt8>, endingAt ends: Span<UInt32>, into owners: inout MutableSpan<UInt16>
   ) {

@@ -123,6 +123,7 @@ public final class Ring: Placement {
   ///
   /// - Precondition: `owners` has as many elements as `positions`.
   /// - Complexity: O(1) expected per position.
+  @_lifetime(owners: copy owners)
   public func owners(ofPositions positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>) {
     table.owners(positions, into: &owners)
   }
@@ -135,6 +136,7 @@ public final class Ring: Placement {
   ///   - owners: gets one index per key.
   /// - Precondition: `ends` ascends and stays within `keys`; `owners` has as many elements.
   /// - Complexity: O(bytes).
+  @_lifetime(owners: copy owners)
   public func owners(
     ofKeys keys: Span<UInt8>, endingAt ends: Span<UInt32>, into owners: inout MutableSpan<UInt16>
   ) {

@@ -66,6 +66,7 @@ enum RingCoding {
 
     var isAtEnd: Bool { offset == bytes.count }
 
+    @_lifetime(self: copy self)
     mutating func integer<Value: FixedWidthInteger>(_: Value.Type = Value.self) -> Value? {
       guard bytes.count - offset >= Value.bitWidth / 8 else { return nil }
       var value: Value = 0
@@ -76,6 +77,7 @@ enum RingCoding {
       return value
     }
 
+    @_lifetime(self: copy self)
     mutating func string(_ count: UInt16) -> String? {
       guard bytes.count - offset >= Int(count) else { return nil }
       var utf8: [UInt8] = []

@@ -92,6 +92,7 @@ struct ArcWalk: ~Escapable {
   }
 
   /// Goes on to the arc that holds `position`.
+  @_lifetime(self: copy self)
   mutating func skip(below position: UInt64) {
     while next < ends.count, ends[next] >> RingUnits.shift < position { next += 1 }
   }

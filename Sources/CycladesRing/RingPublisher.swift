@@ -119,6 +119,7 @@ public struct RingReader: ~Copyable {
   /// The indices, in the newest ring's members, of the owners of many positions.
   ///
   /// See ``Ring/owners(ofPositions:into:)``. One ring answers them all.
+  @_lifetime(owners: copy owners)
   public mutating func owners(
     ofPositions positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>
   ) {
@@ -129,6 +130,7 @@ public struct RingReader: ~Copyable {
   /// The indices, in the newest ring's members, of the owners of many keys, hashed on the way.
   ///
   /// See ``Ring/owners(ofKeys:endingAt:into:)``. One ring answers them all.
+  @_lifetime(owners: copy owners)
   public mutating func owners(
     ofKeys keys: Span<UInt8>, endingAt ends: Span<UInt32>, into owners: inout MutableSpan<UInt16>
   ) {

@@ -21,7 +21,8 @@ extension [UInt8] {
   /// The elements as raw bytes, readable while the array is not changed.
   @inlinable package var rawSpan: RawSpan {
     @_lifetime(borrow self) get {
-      let bytes = unsafe span.bytes
+      // `span.bytes` needs `unsafe` in Swift 6.3, about which 6.2 warns.
+      let bytes = RawSpan(_elements: span)
       return unsafe _overrideLifetime(bytes, borrowing: self)
     }
   }

@@ -122,7 +122,7 @@ extension TransportTests {
 }
 
 private func check(_ bytes: [UInt8]) throws(SealedFrame.Fault) -> UInt16 {
-  try unsafe SealedFrame.check(bytes.span.bytes)
+  try SealedFrame.check(RawSpan(_elements: bytes.span))
 }
 
 /// Sends every frame back, alternating between the ways to send one.

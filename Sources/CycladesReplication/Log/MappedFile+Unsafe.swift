@@ -195,8 +195,7 @@ struct LogWrite {
     unsafe withBytes(write, image) { bytes in
       let from = offset + Int(CYC_LOG_PREFIX_SIZE)
       guard from + WireHeader.byteCount <= bytes.count else { return nil }
-      let span = unsafe RawSpan(
-        _unsafeStart: bytes.baseAddress! + from, byteCount: bytes.count - from)
+      let span = unsafe bytes.bytes.extracting(droppingFirst: from)
       return try? WireHeader(verifyingHeaderOf: span, cluster: cluster)
     }
   }
@@ -208,7 +207,7 @@ struct LogWrite {
     return unsafe withBytes(write, nil) { bytes in
       let from = offset + Int(CYC_LOG_PREFIX_SIZE)
       guard from + size <= bytes.count else { return false }
-      let span = unsafe RawSpan(_unsafeStart: bytes.baseAddress! + from, byteCount: size)
+      let span = unsafe bytes.bytes.extracting(from..<from + size)
       return (try? WireHeader(verifying: span, cluster: cluster))?.frameByteCount == size
     }
   }

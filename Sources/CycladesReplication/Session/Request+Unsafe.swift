@@ -79,9 +79,10 @@ struct RequestBuilder: ~Copyable {
   ///   - prefix: Bytes left free before the first item, for headers.
   ///   - capacity: The expected size. Exceeding it only costs a copy.
   init(prefix: Int, capacity: Int, pool: BufferPool) throws(TransportError) {
+    // This comes first: after a throw, Swift 6.2 releases an initialised `self.pool` twice.
+    buffer = try Buffer(minimumCapacity: max(4096, capacity), sparingReserveOf: pool)
     start = prefix
     self.pool = pool
-    buffer = try Buffer(minimumCapacity: max(4096, capacity), sparingReserveOf: pool)
     buffer.appendZeros(prefix)
   }
 

@@ -61,6 +61,7 @@ public struct KetamaRing: Placement {
   public func ownerIndex(ofPosition position: UInt64) -> Int { table.owner(position) }
 
   /// The indices in ``members`` of the owners of many positions, their memory accesses overlapped.
+  @_lifetime(owners: copy owners)
   public func owners(ofPositions positions: Span<UInt64>, into owners: inout MutableSpan<UInt16>) {
     table.owners(positions, into: &owners)
   }

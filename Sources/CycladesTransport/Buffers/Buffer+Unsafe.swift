@@ -57,7 +57,7 @@ internal import CCycladesBuffer
   }
 
   /// Appends an array's bytes, which must fit.
-  public mutating func append(_ bytes: [UInt8]) { unsafe append(bytes.span.bytes) }
+  public mutating func append(_ bytes: [UInt8]) { append(RawSpan(_elements: bytes.span)) }
 
   /// Appends an integer's bytes, least significant first; they must fit.
   public mutating func append<T: FixedWidthInteger & BitwiseCopyable>(littleEndian value: T) {

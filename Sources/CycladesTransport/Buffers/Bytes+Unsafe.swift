@@ -27,7 +27,7 @@ package import CCycladesBuffer
   ///
   /// - Complexity: O(*n*) for *n* bytes.
   public convenience init(copying bytes: [UInt8], in pool: BufferPool) throws(TransportError) {
-    try unsafe self.init(copying: bytes.span.bytes, in: pool)
+    try self.init(copying: RawSpan(_elements: bytes.span), in: pool)
   }
 
   /// Concatenates slices into a new page-aligned block, which may exceed the pool's budget.

@@ -68,7 +68,7 @@ public enum SealedFrame {
   ///
   /// - Complexity: O(*n*) for *n* bytes.
   public static func encode(kind: UInt16, _ payload: [UInt8]) -> [UInt8] {
-    unsafe header(kind: kind, of: payload.span.bytes) + payload
+    header(kind: kind, of: RawSpan(_elements: payload.span)) + payload
   }
 }
 

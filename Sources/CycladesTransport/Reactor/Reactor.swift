@@ -243,7 +243,9 @@ public final class Reactor {
       }
       return
     }
-    while let frame = core.nextFrame(connection) {
+    while let next = core.nextFrame(connection) {
+      // Swift 6.2 generates invalid SIL for a span that borrows the variable of a `while let`.
+      let frame = next
       shownFrame = frame
       viewer.received(connection, frame: frame.span)
       shownFrame = nil
@@ -406,8 +408,9 @@ public final class Reactor {
   /// Writes slices consecutively to a file at `offset`, as one vectored write.
   ///
   /// With `durable`, the bytes and the metadata needed to read them are on stable storage when the
-  /// write completes (`RWF_DSYNC`). File operations are not ordered: wait for one to complete
-  /// before starting another that depends on it. The descriptor must stay open until then.
+  /// write completes (`RWF_DSYNC`, or `fdatasync` where that is refused). File operations are not
+  /// ordered: wait for one to complete before starting another that depends on it. The descriptor
+  /// must stay open until then.
   public func write(
     _ slices: [Bytes], to file: Int32, at offset: Int64, durable: Bool,
     completion: any FileCompletion, token: UInt64

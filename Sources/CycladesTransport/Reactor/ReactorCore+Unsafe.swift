@@ -185,7 +185,7 @@ internal import CCycladesReactor
   }
 
   func send(_ connection: ConnectionID, copying bytes: [UInt8]) {
-    unsafe send(connection, copying: bytes.span.bytes)
+    send(connection, copying: RawSpan(_elements: bytes.span))
   }
 
   func send(_ connection: ConnectionID, copying text: String) {
