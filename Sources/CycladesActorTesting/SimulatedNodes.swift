@@ -18,9 +18,11 @@ final class SimulatedNodes {
   private let options: ActorOptions
   private let folder: String
   private var random: SplitMix
-  private var nodes: [NodeID: Node] = [:] { didSet { ids = nodes.keys.sorted() } }
+  private var nodes: [NodeID: Node] = [:] { didSet { listNodes() } }
   private var ids: [NodeID] = []
-  private var paused: NodeID?
+  private var paused: NodeID? { didSet { listNodes() } }
+  /// Of the nodes that are not paused. Listing them in each step would take a quarter of a run.
+  private var reactors: [Reactor] = []
   /// When the last fault of each node ends.
   private(set) var healthyFrom: [NodeID: Duration] = [:]
   /// Whether each of the nodes that join and leave should be a member.
@@ -71,7 +73,6 @@ final class SimulatedNodes {
   /// Does all that is due, and then advances the clock.
   func step() throws {
     while let timer = timers.last, timer.at <= world.now { try timers.removeLast().body() }
-    let reactors = ids.filter { $0 != paused }.map { nodes[$0]!.shards.access.reactor }
     var hasWorked = executor.step()
     for reactor in reactors where reactor.isDue {
       try reactor.turn()
@@ -79,11 +80,17 @@ final class SimulatedNodes {
     }
     if let failure { throw failure }
     if hasWorked { return }
-    let times = reactors.compactMap(\.nextTimer) + [timers.last?.at ?? world.now + .seconds(1)]
-    _ = world.advance(until: times.min()!)
+    var next = timers.last?.at ?? world.now + .seconds(1)
+    for reactor in reactors { next = min(next, reactor.nextTimer ?? next) }
+    _ = world.advance(until: next)
   }
 
   // MARK: Nodes
+
+  private func listNodes() {
+    ids = nodes.keys.sorted()
+    reactors = ids.filter { $0 != paused }.map { nodes[$0]!.shards.access.reactor }
+  }
 
   private func boot(_ id: NodeID) throws {
     var logger = Logger(label: "node \(id)")

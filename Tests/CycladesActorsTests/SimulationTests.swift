@@ -252,7 +252,6 @@ private final class Bank: @unchecked Sendable {
   func overloadOneActor() async throws {
     let (id, cluster, terms) = (UUID(), simulation.cluster, simulation.terms)
     banks.withLock { $0[id] = self }
-    defer { banks.withLock { $0[id] = nil } }
     let (timeout, start) = (options.callTimeout, simulation.now)
     await withDiscardingTaskGroup { group in
       var count = 0
@@ -264,6 +263,9 @@ private final class Bank: @unchecked Sendable {
         await simulation.sleep(for: timeout / 12)
       }
     }
+    banks.withLock { $0[id] = nil }
+    // The last slow run must end within the simulation.
+    await simulation.sleep(for: timeout)
     let repeated = runs.filter { $0.key != "slow" && $0.value > 1 }
     try require(repeated.isEmpty || simulation.terms != terms, "methods ran again: \(repeated)")
   }
