@@ -23,6 +23,8 @@ final class SimulatedNodes {
   private var paused: NodeID? { didSet { listNodes() } }
   /// Of the nodes that are not paused. Listing them in each step would take a quarter of a run.
   private var reactors: [Reactor] = []
+  /// Overlaps the faults of nodes.
+  private var downShard: UInt32?
   /// When the last fault of each node ends.
   private(set) var healthyFrom: [NodeID: Duration] = [:]
   /// Whether each of the nodes that join and leave should be a member.
@@ -42,6 +44,13 @@ final class SimulatedNodes {
     if Bool.random(using: &random) { world.setClock(of: 0, offset: .zero, drift: -700_000) }
     for id in Self.founders { try boot(id) }
     schedule(after: .seconds(1), injectFault)
+    if Bool.random(using: &random) {
+      let shard = UInt32.random(in: 0..<UInt32(options.shards), using: &random)
+      schedule(after: duration(0..<4000)) { [unowned self] in
+        downShard = shard
+        schedule(after: duration(1000..<4000)) { [unowned self] in downShard = nil }
+      }
+    }
   }
 
   func end() {
@@ -99,9 +108,12 @@ final class SimulatedNodes {
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
       directory: "\(folder)/\(id)", logger: logger
     ) { [weak self] in self?.failure = $0 }
+    let access = FaultyShardAccess(shards.access) { [weak self] in
+      self?.injectsFaults == true && self?.downShard == $0
+    }
     nodes[id] = (
       shards,
-      ActorCluster(simulating: shards.access, types, options, executor: executor, logger: logger)
+      ActorCluster(simulating: access, types, options, executor: executor, logger: logger)
     )
   }
 
