@@ -15,6 +15,7 @@ distributed actor Faulty: DurableActor {
     case "call": try await actorSystem.actor(Faulty.self, steps[1]).run(rest)
     case "send": try await send(to: Faulty.self, steps[1]) { try await $0.run(rest) }
     case "timer": try await schedule(steps[1], after: .milliseconds(200)) { try await $0.run(rest) }
+    case "sleep": try await Task.sleep(for: .seconds(5))
     case "overflow": state += .max
     case "recursion": state = depth(state)
     case "thread":

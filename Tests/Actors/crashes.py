@@ -69,9 +69,12 @@ def call(cluster, kind, outer_node=None):
 
 def message(cluster, kind, route):
     sender, key = cluster.key_at(3), cluster.key_at(2)
+    if kind == "thread":
+        # A bystander, which is suspected once and must not be set aside.
+        cluster.ask(f"run {sender} send {cluster.key_at(2)} sleep")
     steps = {"send": f"{sender} send {key}", "timer": f"{key} timer t", "call": f"{sender} send {sender} call {key}"}
     cluster.ask(f"run {steps[route]} {kind}")
-    cluster.expect_deaths(3 if kind == "thread" else 1, key)
+    cluster.expect_deaths(2 if kind == "thread" else 1, key)
     (listed,) = wait_for(lambda: cluster.ask("list"), "a set-aside message").split(";")
     assert f'Faulty("{sender if route == "call" else key}").run(_:)' in listed, listed
     assert cluster.ask(f"discard {listed.split()[0]}") == "true"

@@ -37,6 +37,8 @@ distributed actor Stage: DurableActor {
     state.append(gate)
   }
 
+  distributed func cancel(_ gate: String) throws { try cancelTimer(gate) }
+
   distributed func passLater(_ gate: String) async throws {
     try await schedule(gate, after: .seconds(1)) { try await $0.pass(gate, waits: false) }
   }
@@ -105,6 +107,37 @@ private func withStages(
     #expect(try await cluster.setAsideMessages().map(\.id) == listed[3...].map(\.id))
     await #expect(throws: ReplicationError.self) { try await cluster.retryMessage("99:1") }
     await cluster.stop()
+  }
+
+  @Test("a set-aside timer is cancelled, replaced and deleted as any other")
+  func setAsideTimers() async throws {
+    try await withStages {
+      $0.messageAttemptsMax = 1
+    } body: { memory, stage in
+      for key in ["a", "b", "c", "kept"] { try await stage(key).passLater("never") }
+      await memory.advanceTime(by: .seconds(2))
+      try await stage("a").cancel("never")
+      try await stage("b").passLater("never")
+      try await memory.cluster.delete(Stage.self, "c")
+      let listed = try await memory.cluster.setAsideMessages()
+      #expect(listed.map(\.actor.key) == ["kept"] && listed.first?.timer == "never")
+    }
+  }
+
+  @Test("a failing recipient does not close the actor that feeds it")
+  func failingRecipient() async throws {
+    try await withStages {
+      $0.mailboxMax = 3
+    } body: { memory, stage in
+      for _ in 0..<20 {
+        for path in [["hub", "broken", "never"], ["hub", "healthy", ""]] {
+          try await stage("a").forward(path, waits: false)
+          await memory.settle()
+        }
+      }
+      let count = try await stage("healthy").passed().count
+      #expect(count == 20)
+    }
   }
 
   @Test("actors that send to each other empty their full mailboxes, and no call is refused")

@@ -1,6 +1,7 @@
 import CycladesReplicated
 import CycladesTransport
 import Glibc
+import Synchronization
 
 /// Holds a thread that has trapped until the reactors have recorded what it ran.
 ///
@@ -21,6 +22,7 @@ enum ProcessCrash {
   }
 
   private static let state = Lock(State())
+  private static let flag = Atomic(false)
   private static let pollMicroseconds: UInt32 = 10_000
   /// Six seconds, in case a reactor waits for a lock of the trapped thread.
   private static let pollsMax = 600
@@ -33,13 +35,13 @@ enum ProcessCrash {
     return true
   }()
 
+  static var hasTrapped: Bool { flag.load(ordering: .relaxed) }
+
   /// `nil` in a healthy process.
   static var traps: Traps? {
+    guard hasTrapped else { return nil }
     // A copy, so that the handler's array stays unique.
-    state.withLock { state in
-      state.traps.count == 0
-        ? nil : Traps(turns: state.traps.turns.map { $0 }, count: state.traps.count)
-    }
+    return state.withLock { Traps(turns: $0.traps.turns.map { $0 }, count: $0.traps.count) }
   }
 
   /// Registers a responder or reports its progress; `nil` removes it.
@@ -70,6 +72,7 @@ enum ProcessCrash {
       $0.traps.count += 1
       if let turn { $0.traps.turns.append(turn) }
     }
+    flag.store(true, ordering: .relaxed)
     var polls = 0
     while !isHandled, polls < pollsMax {
       usleep(pollMicroseconds)

@@ -37,18 +37,17 @@ public struct ActorOptions: Sendable {
   public init() {}
 
   func validate() throws(ReplicationError) {
-    let counts = [
-      activationsMax, stateBytesMax, messageBytesMax, queuedCallsMax, mailboxMax,
-      messageAttemptsMax ?? 1,
+    let isValid: KeyValuePairs<String, Bool> = [
+      "callTimeout": callTimeout > .zero && callTimeout <= CallKeys.timeoutMax,
+      "methodTimeout": methodTimeout > .zero, "idleTimeout": idleTimeout > .zero,
+      "activationsMax": activationsMax > 0, "stateBytesMax": stateBytesMax > 0,
+      "messageBytesMax": messageBytesMax > 0, "queuedCallsMax": queuedCallsMax > 0,
+      "mailboxMax": mailboxMax > 0, "messageAttemptsMax": messageAttemptsMax.map { $0 > 0 } ?? true,
     ]
-    guard counts.allSatisfy({ $0 > 0 }), min(callTimeout, methodTimeout, idleTimeout) > .zero,
-      callTimeout <= CallKeys.timeoutMax
-    else {
-      throw ReplicationError(
-        .badConfiguration,
-        "the limits and timeouts of ActorOptions must be positive, and `callTimeout` at most 30 "
-          + "minutes (not done)")
-    }
+    guard let name = isValid.first(where: { !$0.value })?.key else { return }
+    let limit = name == "callTimeout" ? ", and at most 30 minutes" : ""
+    throw ReplicationError(
+      .badConfiguration, "`ActorOptions.\(name)` must be positive\(limit) (not done)")
   }
 }
 

@@ -86,7 +86,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
       return Self.output(record(failure))
     case .resolve(let number, let retries):
       let message = held?.removeSetAside(number)
-      if let message, retries { enqueue(message.envelope) }
+      if let message, retries { enqueue(message.envelope, timer: message.timer) }
       return Self.output(message != nil)
     case .park(let messages, let target, let delivered, let epoch):
       guard epoch == self.epoch, isUpgraded else { throw Stale() }
@@ -107,7 +107,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
         context.cancelTimer(Self.name(of: name, path))
       }
       removeMessages(of: path) { commit.discardsMessages || $0.timer != nil }
-      if commit.discardsMessages { held?.removeSetAside(of: actor) }
+      held?.removeTimers(of: actor, andMessages: commit.discardsMessages)
     }
     if let state = commit.state { states[actor.type, default: [:]][ExactString(actor.key)] = state }
     for timer in commit.timers { set(timer, of: actor, context) }
@@ -125,6 +125,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   private mutating func set(_ timer: Commit.Timer, of actor: ActorAddress, _ context: ApplyContext)
   {
     let (name, path) = (ExactString(timer.name), actor.path)
+    held?.removeTimer(name, of: path)
     // It may have fired while the method ran.
     if !forget(name, of: path), mailboxes[path]?.firedTimers.contains(name) == true {
       removeMessages(of: path) { $0.timer == name }
@@ -206,7 +207,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     let envelope = Envelope(actor: failure.actor, invocation: message.invocation)
     held?.add(
       .init(
-        number: messageCount, envelope: envelope, timer: message.timer?.text, reason: failure.reason
+        number: messageCount, envelope: envelope, timer: message.timer, reason: failure.reason
       ))
     return true
   }

@@ -1,5 +1,6 @@
 import CycladesState
 import DequeModule
+import HashTreeCollections
 
 /// A committed message that has yet to reach its recipient's shard.
 struct OutgoingMessage: Codable, Sendable {
@@ -14,24 +15,43 @@ struct HeldMessages: Codable {
     /// From the sequence of the shard's messages, as of when it was set aside.
     var number: UInt64
     var envelope: Envelope
-    var timer: String?
+    var timer: ExactString?
     var reason: String
   }
 
   /// Sorted by number.
   private(set) var setAside = Deque<SetAside>()
+  /// By path and name, the numbers of those that timers sent.
+  private var timers = TreeDictionary<ExactString, [ExactString: UInt64]>()
   /// By recipient's shard, those that could not be delivered. As events they would keep all later
   /// events from being dropped.
   private(set) var parked: [Int: Deque<OutgoingMessage>] = [:]
 
-  mutating func add(_ message: SetAside) { setAside.append(message) }
-
-  mutating func removeSetAside(_ number: UInt64) -> SetAside? {
-    setAside.index(of: number, by: \.number).map { setAside.remove(at: $0) }
+  mutating func add(_ message: SetAside) {
+    setAside.append(message)
+    if let name = message.timer {
+      timers[message.envelope.actor.path, default: [:]][name] = message.number
+    }
   }
 
-  mutating func removeSetAside(of actor: ActorAddress) {
-    setAside.removeAll { $0.envelope.actor == actor }
+  mutating func removeSetAside(_ number: UInt64) -> SetAside? {
+    guard let index = setAside.index(of: number, by: \.number) else { return nil }
+    let message = setAside.remove(at: index)
+    if let name = message.timer {
+      let path = message.envelope.actor.path
+      timers[path]?[name] = nil
+      if timers[path]?.isEmpty == true { timers[path] = nil }
+    }
+    return message
+  }
+
+  mutating func removeTimer(_ name: ExactString, of path: ExactString) {
+    if let number = timers[path]?[name] { _ = removeSetAside(number) }
+  }
+
+  mutating func removeTimers(of actor: ActorAddress, andMessages: Bool) {
+    guard timers.removeValue(forKey: actor.path) != nil || andMessages else { return }
+    setAside.removeAll { $0.envelope.actor == actor && (andMessages || $0.timer != nil) }
   }
 
   /// Adds the messages that are new, and removes those that have been delivered.

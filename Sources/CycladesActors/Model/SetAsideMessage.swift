@@ -20,7 +20,7 @@ public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
     actor = stored.envelope.actor
     method = stored.envelope.invocation.method
     arguments = stored.envelope.invocation.arguments
-    timer = stored.timer
+    timer = stored.timer?.text
     reason = stored.reason
   }
 
@@ -34,6 +34,9 @@ public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
     return try arguments[index].decoded(droppingUnknownFields: true)
   }
 
-  /// One line with the ID, the actor, the method and the reason.
-  public var description: String { "\(id) \(actor).\(method): \(reason)" }
+  /// One line with the ID, the actor, the method, any timer and the reason.
+  public var description: String {
+    let origin = timer.map { " of the timer \($0.debugDescription)" } ?? ""
+    return "\(id) \(actor).\(method)\(origin): \(reason)"
+  }
 }

@@ -28,6 +28,7 @@ final class Activation {
     var probedAt: Instant
     /// `nil` once the method has ended.
     var task: MethodWorkers.Worker?
+    var permit: SuspectPermit?
     /// The actor whose full mailbox the method has fed.
     var bottleneck: ActorAddress?
 

@@ -86,8 +86,8 @@ final class ActorRuntime: ShardObserver {
     leaders = Array(repeating: nil, count: options.shards)
   }
 
-  /// Whether a thread of this process has trapped.
-  var isDying: Bool { crashes?.isDying == true }
+  /// Whether a thread of this process has trapped. No method starts from then on.
+  var isDying: Bool { crashes != nil && ProcessCrash.hasTrapped }
 
   private func tick() {
     crashes?.tick(leaders)

@@ -17,6 +17,8 @@ final class Backpressure {
     var addedCount = 0, addedBytes = 0
     /// By actor, how many messages it has added since that was last announced.
     var feeders: [ActorAddress: Int] = [:]
+    /// How many messages of all feeders were announced.
+    var fedCount = 0
     var replies: [(deadline: Instant, send: () -> Void)] = []
   }
 
@@ -30,6 +32,8 @@ final class Backpressure {
 
   /// While no reply waits; otherwise every tick polls.
   private static let pollInterval = Duration.milliseconds(100)
+  /// One failing message affects the actors upstream only after this many more messages.
+  private static let failingBacklogMax = 100_000
 
   init(_ runtime: ActorRuntime) {
     self.runtime = runtime
@@ -39,7 +43,9 @@ final class Backpressure {
   /// The actor whose full mailbox a message to `recipient` feeds.
   private func bottleneck(of recipient: ActorAddress) -> ActorAddress? {
     if full.isEmpty { return nil }
-    return full[recipient] != nil ? recipient : upstream[recipient]
+    if full[recipient] != nil { return recipient }
+    guard let fed = upstream[recipient], let mailbox = full[fed] else { return nil }
+    return mailbox.isFailing && mailbox.fedCount < Self.failingBacklogMax ? nil : fed
   }
 
   private func markFull(_ actor: ActorAddress) -> FullMailbox {
@@ -125,7 +131,7 @@ final class Backpressure {
   }
 
   func noteThat(_ feeder: ActorAddress, feeds bottleneck: ActorAddress) {
-    _ = markFull(bottleneck)
+    markFull(bottleneck).fedCount += min(runtime.options.mailboxMax, Self.failingBacklogMax)
     upstream[feeder] = bottleneck
   }
 

@@ -25,11 +25,9 @@ final class CrashResponder {
 
   deinit { ProcessCrash.setHandled(nil, by: self) }
 
-  /// No method starts from then on.
-  var isDying: Bool { noticedAt != nil }
-
   func watch(_ work: Activation.Work) {
-    if !isDying || work.turn.blame == nil { abandoned[work.number] = work }
+    work.permit = nil
+    if noticedAt == nil || work.turn.blame == nil { abandoned[work.number] = work }
   }
 
   func ended(_ run: UInt64) { if !abandoned.isEmpty { abandoned[run] = nil } }

@@ -29,7 +29,7 @@ final class ShardLeader {
   private static let coder = CommandCoder<ActorShard>()
   private static let probeInterval = Duration.milliseconds(200)
   /// A message that was only near a crash is set aside after this many.
-  private static let suspicionsMax = 3
+  private static let suspicionsMax = 2
 
   init(_ shard: UInt32, term: UInt64, _ runtime: ActorRuntime) {
     self.shard = shard
@@ -240,6 +240,11 @@ final class ShardLeader {
     _ activation: Activation, _ call: IncomingCall?, _ message: Message?,
     _ machine: TypedMachine<ActorShard>
   ) {
+    let permit = message?.crashes == nil ? nil : SuspectPermit.take()
+    if let message, message.crashes != nil, permit == nil {
+      _ = backOff(activation, from: message)
+      return advance(activation)
+    }
     let (number, actor) = (runtime.nextNumber(), activation.actor)
     let invocation = call?.request.invocation ?? message!.invocation
     let turn = Turn(actor, method: invocation.method, callers: call?.request.callers ?? [])
@@ -254,6 +259,7 @@ final class ShardLeader {
     if let message { activation.retries.started(message) }
     working[number] = activation
     let work = Activation.Work(run, call, message, at: now)
+    work.permit = permit
     activation.work = work
     if runtime.overdue.isAtLimit(work.retryKey) {
       let reason =
@@ -383,12 +389,16 @@ final class ShardLeader {
       if isSetAside {
         return runtime.logger.error("a message to an actor was set aside", metadata: metadata)
       }
-      metadata["retry_in"] = "\(activation.retries.failed(message, at: now))"
-      if !exchange(&activation.isBackingOff, with: true) { backingOff.append(activation) }
+      metadata["retry_in"] = "\(backOff(activation, from: message))"
       if message.timer == nil { runtime.backpressure.headFailed(of: activation.actor) }
       runtime.logger.warning(
         "a message to an actor failed, and stays in its mailbox", metadata: metadata)
     }
+  }
+
+  private func backOff(_ activation: Activation, from message: Message) -> Duration {
+    if !exchange(&activation.isBackingOff, with: true) { backingOff.append(activation) }
+    return activation.retries.failed(message, at: now)
   }
 
   /// Counts a message's failure in the log, and tells `done` whether it was set aside. Without a
