@@ -41,7 +41,7 @@ extension Replicated {
           link: link, cursor: TrapReport.cursor()
         ) { configuration.logger.warning("\($0)") })
     }
-    replica.serveClients(ClientGateway.handler([replica.calls]))
+    replica.serveClients(ClientGateway.handler([replica.calls], CommandCoder<State>()))
     let relay = Task.detached {
       for await now in replica.leadership {
         link.leadershipChanged(leader: now.leader, token: now.token.map(FencingToken.init))

@@ -3,7 +3,7 @@ import CycladesState
 
 extension ClientGateway {
   /// Passes the requests of clients to a node's reactors, each of which has every *n*th group.
-  static func handler(_ sinks: [any CallSink]) -> Handler {
+  static func handler<State>(_ sinks: [any CallSink], _ coder: CommandCoder<State>) -> Handler {
     { request in
       let (sink, group) = (sinks[Int(request.group) % sinks.count], request.group)
       do throws(ReplicationError) {
@@ -14,6 +14,7 @@ extension ClientGateway {
           throw ReplicationError(
             .notDone, "the client's clock is far behind the node's (not done); correct the clocks")
         }
+        try coder.check(ofClient: request.bytes.rawSpan)
         return .success(try await sink.call(.command, request.bytes, group: group, .extended))
       } catch {
         return .failure(error)

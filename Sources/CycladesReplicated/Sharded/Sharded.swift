@@ -39,7 +39,7 @@ public final class Sharded<State: ReplicatedState>: Sendable {
     self.settings = settings
     self.threads = threads
     sinks = threads.map(\.queue)
-    let clients = ClientGateway.handler(sinks)
+    let clients = ClientGateway.handler(sinks, coder)
     for thread in threads {
       thread.post { $0.host.serveClients(groupCount: settings.shards, clients) }
     }

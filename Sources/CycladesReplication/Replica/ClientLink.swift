@@ -8,7 +8,7 @@ import Synchronization
 /// It sends every pending call again to the next node if one fails, so commands must be idempotent.
 package final class ClientLink: CallSink {
   private let thread: ReactorThread
-  private let dialer: Confined<Dialer>
+  private let dialer: Confined<ClientDialer>
   private let hasClosed = Atomic(false)
   /// The number of groups that the cluster serves.
   package let groupCount: Int
@@ -26,7 +26,8 @@ package final class ClientLink: CallSink {
         _ in
       }
       dialer = try await thread.executor.withReactor {
-        Confined(Dialer(cluster, addresses, timeout, $0) { greeting.yield($0) })
+        Confined(
+          ClientDialer(cluster, addresses, timeout, $0, NameResolver($0)) { greeting.yield($0) })
       }
     } catch {
       throw ReplicationError(.ioFailed, "\(error)")
@@ -51,7 +52,7 @@ package final class ClientLink: CallSink {
     thread.mailbox.post { [dialer] _ in
       dialer.value.submit(isWrite: isWrite, group: call.group, bytes, slow)
     } orDropped: {
-      slow.complete(.failure(Dialer.closed))
+      slow.complete(.failure(ClientDialer.closed))
     }
     call.caller.resume(.slow(slow))
   }
@@ -71,7 +72,8 @@ package final class ClientLink: CallSink {
   }
 }
 
-private final class Dialer: Endpoint {
+/// The part of a `ClientLink` that runs on its reactor.
+final class ClientDialer: Endpoint {
   private struct Call {
     let header: WireHeader
     let body: [UInt8]
@@ -79,6 +81,8 @@ private final class Dialer: Endpoint {
     let caller: SlowCall
     /// How often it was sent without being refused.
     var attempts = 0
+    /// How many nodes have found no leader for it.
+    var leaderlessNodes = 0
   }
 
   private let cluster: (name: String, hash: UInt64)
@@ -98,18 +102,20 @@ private final class Dialer: Endpoint {
   private var nextID: UInt64 = 0
 
   static let closed = ReplicationError(.notDone, "the client is closed (not done)")
+  /// How the refusal of `PendingCalls` begins, in every release.
+  private static let noLeader = "not executed: \(Refusal.noLeader.explanation)"
   /// A node that is silent for this long may be paused or cut off, so the next one is tried.
   private static let patience = Duration.seconds(3)
 
   init(
     _ cluster: String, _ addresses: [String], _ timeout: Duration, _ reactor: Reactor,
-    greeted: @escaping (Result<Int, ReplicationError>) -> Void
+    _ resolver: NameResolver, greeted: @escaping (Result<Int, ReplicationError>) -> Void
   ) {
     self.cluster = (cluster, HostConfiguration.hash(ofCluster: cluster))
     self.addresses = addresses
     self.timeout = timeout
     self.reactor = reactor
-    resolver = NameResolver(reactor)
+    self.resolver = resolver
     greeting = (reactor.now + timeout, greeted)
     current = Int(reactor.random() % UInt64(addresses.count))
     for address in addresses { _ = resolver.resolve(address) }
@@ -211,6 +217,13 @@ private final class Dialer: Endpoint {
       calls.removeValue(forKey: header.slot)?.caller.complete(.success(SmallBytes(copying: body)))
     case .notDone:
       calls[header.slot]?.attempts -= 1
+      // The node may be cut off from a majority that the others still have.
+      if message.hasPrefix(Self.noLeader), let call = calls[header.slot],
+        call.leaderlessNodes + 1 < addresses.count
+      {
+        calls[header.slot]?.leaderlessNodes += 1
+        return disconnect(message)
+      }
       fail(header.slot, message)
     case .unknown, nil: return disconnect(message)
     }
