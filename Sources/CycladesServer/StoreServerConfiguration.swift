@@ -188,6 +188,8 @@ public struct StoreServerConfiguration: Sendable {
   package var scaling = ScalingPolicy()
   /// Whether a folder that has never taken part in a group may have other numbers of shards.
   package var refitsBlankFolder = false
+  /// Whether this founder has an empty folder, although it has been part of the cluster.
+  var hasLostFolder = false
   package var plantedBug: TransactionBug?
   package var plantedHostBug: HostBug?
   /// The reactor's limits and backend.

@@ -17,8 +17,8 @@ extension Sharded {
   ///   - replicationFactor: The nodes that hold each shard, from 1 to 9, or all nodes while there
   ///     are fewer. The same on all nodes, and never changed.
   ///   - configuration: This node and its peers.
-  /// - Throws: `badConfiguration`, naming the field, if the data folder or the cluster that this
-  ///   node joins has other settings. `incompatibleVersion` if replaying the log gives other results
+  /// - Throws: `badConfiguration`, naming the field, if the data folder or the cluster that its
+  ///   peers run has other settings. `incompatibleVersion` if replaying the log gives other results
   ///   than were acknowledged. Nothing is left running after any error.
   @inlinable public static func start(
     _ initial: State, shards: Int, replicationFactor: Int = 3,
@@ -49,9 +49,12 @@ extension Sharded {
       founders = announcement.founders
     }
     let agreed = try settings(founders ?? Array(configuration.peers.keys))
-    let host = try agreed.applied(
+    var host = try agreed.applied(
       to: resolved.host(founders: agreed.founders), appVersion: State.appVersion,
       acceptsChangedResults: configuration.acceptsChangedResults)
+    if let check = agreed.foundingCheck(host, names: configuration.peers) {
+      host.isJoining = try await check.mustJoin(reactor: resolved.reactor, logger: logger)
+    }
     let replicas = (0..<shards).map { shard in
       ReplicaEvents { logger.warning("\($0)", metadata: ["group": "\(shard)"]) }
     }

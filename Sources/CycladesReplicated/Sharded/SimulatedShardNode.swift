@@ -39,11 +39,27 @@ package final class SimulatedShardNode<State: ReplicatedState> {
     }
     self.world = world
     do {
+      host = try settings.applied(to: host, appVersion: State.appVersion)
       node = try ShardNode(
-        initial, settings, settings.applied(to: host, appVersion: State.appVersion),
+        initial, settings, host,
         addresses: peers.mapValues(\.description), evictionGrace: nil, reactor: reactor,
         resolver: resolver, logger: logger, onFailure: onFailure)
-      try node.start()
+      guard let check = settings.foundingCheck(host, names: [:]) else {
+        try node.start()
+        return
+      }
+      // The owner uses the node at once, so only its start waits for the check.
+      node.host.delegate = node
+      check.mustJoin(reactor: reactor, resolver: resolver, logger: logger) { [node] verdict in
+        if node.host.isStopping { return }
+        do throws(ReplicationError) {
+          let mustJoin = try verdict.get()
+          try node.start()
+          if mustJoin { node.host.joinRunningCluster() }
+        } catch {
+          onFailure(error)
+        }
+      }
     } catch {
       reactor.end()
       throw error

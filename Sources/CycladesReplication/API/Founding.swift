@@ -8,6 +8,12 @@ package struct Founding: Sendable {
   package var placement: UInt64
   /// Whether its cluster has an origin, and so has run with all its founders.
   package var isEstablished: Bool
+  /// `nil` unless it is a node of an app.
+  package var replica: ReplicaAnnouncement?
+  /// Whether its cluster may have acknowledged something.
+  var isRunning = false
+  /// The data folder with which it has met the asking node: 0 for none, `nil` if it does not tell.
+  var recordedFolder: UInt64?
 
   package init(initialState: UInt64, placement: UInt64, isEstablished: Bool) {
     self.initialState = initialState

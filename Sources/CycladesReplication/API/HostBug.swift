@@ -20,9 +20,12 @@ package enum HostBug: String, CaseIterable, Sendable {
 
   /// A peer that is connected but silent counts as one without idempotency keys.
   case silentPeerIsOld
+  /// A founder with an empty data folder does not ask whether its cluster exists.
+  case foundsWithoutAsking
 
   /// By the simulator that finds them.
   package static let ofStore = [staleIncarnation]
   package static let ofMemberChanges = [addReturnsEarly, timeoutIsNotDone, removalReturnsEarly]
+  package static let ofApps = [silentPeerIsOld, foundsWithoutAsking]
   package static let ofSharded = [forgetsNodeEarly, staleLocalRead, readJoinsBatch]
 }

@@ -15,7 +15,7 @@ extension ReplicaHost {
   func sendHello(_ connection: ConnectionID, refusing refusal: PeerRefusal?) {
     if refusal?.isOfFirstRelease == true { return sendUnknownVersion(connection) }
     let body = helloBody
-    var header = helloHeader(bodyByteCount: body.count, refusal?.conflict)
+    var header = helloHeader(bodyByteCount: body.count, refusal)
     reactor.send(connection, &header, body.rawSpan)
   }
 
@@ -26,10 +26,15 @@ extension ReplicaHost {
     peerDirectory.link(to: peer)?.send(&header, body.rawSpan)
   }
 
-  private func helloHeader(bodyByteCount: Int, _ conflict: BootConflict? = nil) -> WireHeader {
+  private func helloHeader(bodyByteCount: Int, _ refusal: PeerRefusal? = nil) -> WireHeader {
     // The group field carries the reason why the receiver is refused, or 0.
+    var reason = refusal?.conflict?.rawValue ?? 0
+    if refusal?.prober != nil {
+      let hasEntries = replicas.contains { $0?.core.last ?? 0 > 0 }
+      reason = (hasEntries ? ProbeAnswer.running : .blank).rawValue
+    }
     var header = WireHeader(
-      kind: .hello, cluster: cluster, group: conflict?.rawValue ?? 0, sender: node,
+      kind: .hello, cluster: cluster, group: reason, sender: node,
       bodyByteCount: bodyByteCount)
     header.token = incarnation
     header.configuration = compatibility.encoded
@@ -37,6 +42,7 @@ extension ReplicaHost {
     header.chain = configuration.initialState
     header.time = configuration.lease?.duration ?? 0
     header.slot = configuration.lease?.maximumDrift ?? 0
+    if let prober = refusal?.prober { header.slot = folder.identity.peers[prober] ?? 0 }
     header.count = UInt32(configuration.share.count)
     header.flags = UInt16(configuration.share.index)
     header.commit = origin ?? Origin.none
@@ -83,7 +89,7 @@ extension ReplicaHost {
     else { return refuse("the first frame is not a valid handshake") }
     announced = announcement
     if header.token == 0, header.extra == 0 {
-      return .failure(PeerRefusal(reason: "node \(peer) has no data folder yet", isProbe: true))
+      return .failure(PeerRefusal(reason: "node \(peer) has no data folder yet", prober: peer))
     }
     guard peer != node else {
       return refuse("another node also has ID \(peer): give each node its own ID")
@@ -101,7 +107,7 @@ extension ReplicaHost {
         return refuse(Founders.mismatch(own, of: node, other, of: peer))
       }
       return refuse(
-        configuration.explainMismatch?(peer, Founding(hello: header))
+        configuration.explainMismatch?(peer, Founding(hello: header, announcement: announcement))
           ?? "node \(peer) has different shards or founding members from this node: start both "
           + "with the same settings")
     }

@@ -15,7 +15,7 @@ import Logging
 //   none yet    A          nothing decided here: this node joins the running cluster;
 //                          something decided, and the peer's folder is unknown: refused
 //
-// A cluster is unprotected until its nodes have agreed on an origin.
+// Until its nodes have agreed on an origin, only the `FoundingCheck` protects a cluster.
 
 extension ReplicaHost {
   /// The cluster ID, which distinguishes this cluster from others of the same name; `nil` until its
@@ -88,7 +88,7 @@ extension ReplicaHost {
 
   /// Leaves the groups that this node was about to found, because they exist already. A replica
   /// that it gets back later counts as having forgotten state.
-  private func joinRunningCluster() {
+  package func joinRunningCluster() {
     let founded = configuration.groups.indices.filter { index in
       guard let replica = member(index), storage.forgotten[index] == 0 else { return false }
       return configuration.groups[index].members.contains(node)

@@ -18,6 +18,14 @@ extension HostConfiguration {
     }
   }
 
+  /// The incarnation of a folder that `isBlank`, or 0 if it is new; otherwise `nil`.
+  static func incarnation(ofBlank directory: String) -> UInt64? {
+    let count = max(1, SharedFolder.hostCount((try? Files.names(in: directory)) ?? []) ?? 1)
+    guard isBlank(directory, reactors: count) else { return nil }
+    let first = SharedFolder.path(HostShare(count: count), in: directory)
+    return Superblock.peek(in: first)?.identity.incarnation ?? 0
+  }
+
   /// Whether a data folder is new, or has never taken part in a group.
   package static func isBlank(_ directory: String, reactors: Int) -> Bool {
     (0..<reactors).allSatisfy { index in

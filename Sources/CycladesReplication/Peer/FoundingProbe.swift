@@ -1,78 +1,156 @@
 import CycladesPaxos
-package import CycladesTransport
-package import Logging
+import CycladesTransport
+import Logging
 
-extension Founding {
-  init(hello: WireHeader) {
-    self.init(
-      initialState: hello.chain, placement: hello.extra, isEstablished: hello.commit > Origin.none)
+/// Asks peers how their cluster was founded, before this node has opened its data folder.
+///
+/// It sends a hello without a folder. A peer refuses that, and replies with its own hello.
+final class FoundingProbe: Endpoint {
+  /// How long to wait for a machine that does not respond, and for a process that accepts the
+  /// connection and says nothing.
+  struct Timeouts {
+    var unreachable = Duration.seconds(5)
+    var silent = Duration.seconds(30)
   }
-}
 
-extension HostConfiguration {
-  /// Asks each peer once how its cluster was founded. Returns the answers in the order of the IDs.
-  package func foundingsOfPeers(
-    reactor: ReactorConfiguration, logger: Logger
-  ) async throws -> [Founding] {
-    let (results, result) = AsyncStream.makeStream(of: [Founding].self)
-    let thread = try ReactorThread.start(name: "probe", configuration: reactor, logger: logger) {
-      FoundingProbe(self, reactor: $0) { result.yield($0) }.start()
-    }
-    let found = await results.first { _ in true } ?? []
-    thread.stop()
-    await thread.finished()
-    return found
+  private struct Question {
+    var connection: ConnectionID?
+    var dueAt: Instant
+    var deadline: Instant
+    var failures = 0
   }
-}
 
-/// Sends the peers a hello without a folder. Each refuses that, and replies with its own hello.
-private final class FoundingProbe: Endpoint {
   private let configuration: HostConfiguration
+  private let names: [NodeID: String]
+  private let resolver: NameResolver
   private let reactor: Reactor
-  private var completion: (([Founding]) -> Void)?
-  private var connections: [ConnectionID: NodeID] = [:]
+  private let logger: Logger
+  private var completion: (([NodeID: Founding]) -> Void)?
+  private var questions: [NodeID: Question] = [:]
   private var answers: [NodeID: Founding] = [:]
+  private var deadline: Instant
+  private var reportAt: Instant?
+
+  private static let interval = Duration.milliseconds(10)
+  /// A proxy in front of an absent peer closes every connection, and a busy peer may close one.
+  private static let failuresMax = 3
+  private static let retryDelay = Duration.milliseconds(100)
+  /// How long the other peers get once one has told of a running cluster.
+  private static let grace = Duration.milliseconds(500)
 
   init(
-    _ configuration: HostConfiguration, reactor: Reactor,
-    completion: @escaping ([Founding]) -> Void
+    _ configuration: HostConfiguration, names: [NodeID: String], _ timeouts: Timeouts,
+    resolver: NameResolver, reactor: Reactor, logger: Logger,
+    completion: @escaping ([NodeID: Founding]) -> Void
   ) {
     self.configuration = configuration
+    self.names = names
+    self.resolver = resolver
     self.reactor = reactor
+    self.logger = logger
     self.completion = completion
+    let now = reactor.clock
+    deadline = now + timeouts.silent
+    reportAt = now + .seconds(3)
+    for peer in Set(configuration.peers.keys).union(names.keys) where peer != configuration.node {
+      questions[peer] = Question(dueAt: now, deadline: now + timeouts.unreachable)
+    }
   }
 
   func start() {
-    for (peer, address) in configuration.peers where peer != configuration.node {
-      let connection = reactor.connect(
-        to: address, mode: PeerFrames.mode, timeout: PeerFrames.helloTimeout, endpoint: self)
-      connections[connection] = peer
+    let now = reactor.now
+    for (peer, question) in questions.sorted(by: { $0.key < $1.key }) {
+      if now >= min(deadline, question.deadline) {
+        settle(peer)
+      } else if question.connection == nil, now >= question.dueAt {
+        ask(peer)
+      }
     }
-    reactor.schedule(after: connections.isEmpty ? .zero : PeerFrames.helloTimeout) { self.finish() }
+    if questions.isEmpty { return completion.take()?(answers) ?? () }
+    if let reportAt, now >= reportAt {
+      self.reportAt = nil
+      logger.notice(
+        "the data folder is empty; waiting for peers to tell whether the cluster exists",
+        metadata: ["peers": "\(questions.keys.sorted())"])
+    }
+    reactor.schedule(after: Self.interval) { self.start() }
+  }
+
+  private func ask(_ peer: NodeID) {
+    var address = configuration.peers[peer]
+    if let name = names[peer] {
+      guard let resolution = resolver.resolve(name) else { return }
+      address = (try? resolution.get()) ?? address
+    }
+    guard let address else { return settle(peer) }
+    let connection = reactor.connect(to: address, mode: PeerFrames.mode, endpoint: self)
+    questions[peer]?.connection = connection
+  }
+
+  private func settle(_ peer: NodeID) {
+    guard let connection = questions.removeValue(forKey: peer)?.connection else { return }
+    reactor.close(connection, flush: false)
+  }
+
+  private func peer(on connection: ConnectionID) -> NodeID? {
+    questions.first { $0.value.connection == connection }?.key
   }
 
   func opened(_ connection: ConnectionID) {
+    guard let peer = peer(on: connection) else { return }
+    questions[peer]?.deadline = deadline
+    reactor.sendProbe(on: connection, configuration)
+  }
+
+  func received(_ connection: ConnectionID, frame: Bytes) {
+    guard let peer = peer(on: connection) else { return }
+    settle(peer)
+    guard let hello = try? WireHeader(verifying: frame.span, cluster: configuration.clusterHash),
+      hello.kind == .hello, let body = HelloBody.decode(frame)
+    else { return }
+    let answer = Founding(hello: hello, announcement: body.announcement)
+    answers[hello.sender] = answer
+    if answer.isRunning { deadline = min(deadline, reactor.now + Self.grace) }
+  }
+
+  func closed(_ connection: ConnectionID, _ reason: CloseReason) {
+    guard let peer = peer(on: connection), var question = questions[peer] else { return }
+    question.connection = nil
+    question.dueAt = reactor.now + Self.retryDelay
+    if reason != .timedOut { question.failures += 1 }
+    questions[peer] = reason == .refused || question.failures == Self.failuresMax ? nil : question
+  }
+}
+
+extension Reactor {
+  /// Sends the hello of a node without a data folder.
+  func sendProbe(on connection: ConnectionID, _ configuration: HostConfiguration) {
     let body = HelloBody.encode(configuration.peerListen, [])
     var header = WireHeader(
       kind: .hello, cluster: configuration.clusterHash, group: 0, sender: configuration.node,
       bodyByteCount: body.count)
-    reactor.send(connection, &header, body.rawSpan)
+    send(connection, &header, body.rawSpan)
   }
+}
 
-  func received(_ connection: ConnectionID, frame: Bytes) {
-    if let peer = connections[connection],
-      let hello = try? WireHeader(verifying: frame.span, cluster: configuration.clusterHash),
-      hello.kind == .hello, hello.sender == peer
-    {
-      answers[peer] = Founding(hello: hello)
+/// The `group` of a hello that answers a probe. Its `slot` has the data folder that the sender has
+/// recorded for the asking node. Release 0.3.0 sends an ordinary hello.
+enum ProbeAnswer: UInt32 {
+  case blank = 0x100
+  case running = 0x101
+}
+
+extension Founding {
+  init(hello: WireHeader, announcement: [UInt8]) {
+    self.init(
+      initialState: hello.chain, placement: hello.extra, isEstablished: hello.commit > Origin.none)
+    replica = ReplicaAnnouncement(decoding: announcement)
+    isRunning = isEstablished || replica?.hasSeenLeader == true
+    if let answer = ProbeAnswer(rawValue: hello.group) {
+      recordedFolder = hello.slot
+      if answer == .running { isRunning = true }
+    } else if Compatibility(encoded: hello.configuration).requiredVersion > 1 {
+      isRunning = true
     }
-    reactor.close(connection, flush: false)
   }
-
-  func closed(_ connection: ConnectionID, _ reason: CloseReason) {
-    connections[connection] = nil
-    if connections.isEmpty || answers.values.contains(where: \.isEstablished) { finish() }
-  }
-
-  private func finish() { completion.take()?(answers.sorted { $0.key < $1.key }.map(\.value)) }
 }

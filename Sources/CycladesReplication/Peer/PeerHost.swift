@@ -51,6 +51,6 @@ struct PeerRefusal: Error {
   var announcement: [UInt8] = []
   /// The same hello may be accepted a moment later.
   var isTransient = false
-  /// The sender only wants this node's hello, so the refusal is not worth a warning.
-  var isProbe = false
+  /// The sender, if it only wants this node's hello, so the refusal is not worth a warning.
+  var prober: NodeID?
 }

@@ -78,7 +78,7 @@ final class PeerListener: Endpoint {
       peers[connection] = peer
       host.sendHello(connection, refusing: nil)
     case .failure(let refusal):
-      if !refusal.isProbe, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
+      if refusal.prober == nil, refusals.shouldLog(refusal.reason, now: host.reactor.now) {
         host.logger.warning(
           "refused a peer connection",
           metadata: [

@@ -64,11 +64,7 @@ final class FounderDiscovery: Endpoint {
   }
 
   func opened(_ connection: ConnectionID) {
-    let body = HelloBody.encode(configuration.peerListen, [])
-    var header = WireHeader(
-      kind: .hello, cluster: configuration.clusterHash, group: 0, sender: configuration.node,
-      bodyByteCount: body.count)
-    reactor.send(connection, &header, body.rawSpan)
+    reactor.sendProbe(on: connection, configuration)
   }
 
   func received(_ connection: ConnectionID, frame: Bytes) {

@@ -68,8 +68,13 @@ public final class Replica: Sendable {
       try ReplicationError.check(address: name, field: "peerNames[\(peer)]")
     }
     let founders = try await configuration.resolveFounders(logger: logger)
+    var configuration = configuration
+    if let check = try configuration.foundingCheck(founders: founders) {
+      configuration.isJoining = try await check.mustJoin(
+        reactor: configuration.reactor, logger: logger)
+    }
     let shared = Shared()
-    let thread = try configuration.startThread(logger: logger) { reactor in
+    let thread = try configuration.startThread(logger: logger) { [configuration] reactor in
       let core = try ReplicaCore(
         configuration, founders: founders, reactor: reactor, resolver: NameResolver(reactor),
         feed: shared.feed, logger: logger, machine: machine

@@ -3,12 +3,16 @@ package import CycladesTransport
 package import Logging
 
 extension ReplicaConfiguration {
+  package var reactor: ReactorConfiguration {
+    var reactor = ReactorConfiguration()
+    reactor.frameTLS = tls
+    return reactor
+  }
+
   /// Starts a reactor thread for this replica.
   package func startThread(
     logger: Logger, setUp: @escaping @Sendable (Reactor) throws -> Void
   ) throws(ReplicationError) -> ReactorThread {
-    var reactor = ReactorConfiguration()
-    reactor.frameTLS = tls
     do {
       return try ReactorThread.start(
         name: "replica-\(node)", configuration: reactor, logger: logger, setUp: setUp)
@@ -32,6 +36,14 @@ extension ReplicaConfiguration {
       return founders
     }
     return try found.get()
+  }
+
+  func foundingCheck(founders: [NodeID]) throws(ReplicationError) -> FoundingCheck? {
+    let host = try host(founders: founders)
+    try host.validate()
+    return FoundingCheck(host, names: peerNames) { [node] peer, other in
+      Founders.mismatch(founders, of: node, other.replica?.founders, of: peer)
+    }
   }
 
   /// Asks the peers for the announcement of a working group, before this node has a data folder.

@@ -129,6 +129,7 @@ public final class StoreServer: Sendable {
     }
     var configuration = configuration
     configuration.memoryCeiling = SystemLimits().memoryBytes.map { $0 / 4 * 3 }
+    try configuration.checkFounding(logger: logger)
     try SharedFolder.prepare(
       configuration.folderConfiguration(try configuration.makeShardMap()))
     var threads: [ReactorThread] = []

@@ -42,6 +42,16 @@ extension StoreServerConfiguration {
     return false
   }
 
+  /// Keeps a founder with an empty folder from founding a cluster that its peers already run.
+  mutating func checkFounding(logger: Logger) throws {
+    let host = folderConfiguration(try makeShardMap())
+    let check = FoundingCheck(host, names: peerNames) { [self] peer, founding in
+      let advice = "a node that is not one of its founders needs --join instead of --peers"
+      return mismatch(with: founding, of: peer).map { "\($0); \(advice)" } ?? advice
+    }
+    hasLostFolder = try check?.mustJoinBlocking(reactor: reactor, logger: logger) ?? false
+  }
+
   /// The number of spare shards that gives a peer's placement; `nil` if it has other founders.
   private func spareCount(of founding: Founding) -> Int? {
     var other = self

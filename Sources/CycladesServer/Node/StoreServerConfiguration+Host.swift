@@ -55,7 +55,7 @@ extension StoreServerConfiguration {
     host.lease = lease
     // Spare shards begin without slots.
     host.initialState = UInt64(self.shards)
-    host.isJoining = isJoining
+    host.isJoining = isJoining || hasLostFolder
     host.supportedVersion = supportedVersion.rawValue
     host.architecture = architecture
     host.plantedBug = plantedHostBug

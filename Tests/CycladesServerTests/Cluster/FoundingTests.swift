@@ -43,6 +43,34 @@ extension ServerTests {
       await cluster.stop()
     }
 
+    @Test("new nodes that list a running one among their founders do not start")
+    func oneToThree() async throws {
+      let cluster = try TestCluster(timeout: .seconds(60))
+      cluster.shards = 1
+      cluster.adjust[1] = { $0.founders = [1] }
+      try cluster.start(1)
+      #expect(try cluster.client(of: 1).ask("SET", "key", "value") == .ok)
+      for node in [NodeID(2), 3] {
+        let error = #expect(throws: ServerError.self) { try cluster.start(node) }
+        #expect(error.map { "\($0)".contains("needs --join") } == true)
+      }
+      await cluster.stop()
+    }
+
+    @Test("empty nodes do not outvote the one with data, also before the cluster has an origin")
+    func emptyMajority() async throws {
+      let cluster = try TestCluster(timeout: .seconds(2))
+      cluster.shards = 1
+      for node in [NodeID(2), 3] { try cluster.start(node) }
+      #expect(try eventually { try cluster.client(of: 3).ask("SET", "key", "value") == .ok })
+      await cluster.stop(2)
+      try cluster.startAnew(2, isFounding: true)
+      await cluster.stop(3)
+      try cluster.start(1)
+      #expect(try cluster.client(of: 2).ask("SET", "key", "other", "NX") != .ok)
+      await cluster.stop()
+    }
+
     @Test("a mismatch names both numbers")
     func mismatch() throws {
       func reason(shards: Int, spares: Int, founders: [NodeID] = [1, 2]) throws -> String {

@@ -63,13 +63,13 @@ final class PeerKeeper {
       let difference = other?.difference(
         from: client.settings, here: "on node \(peer)", there: "in this cluster")
     else { return ReplicationError(.notDone, refusal.reason) }
-    return ReplicationError(.badConfiguration, "\(difference); \(Self.advice)")
+    return ReplicationError(.badConfiguration, "\(difference); \(ShardSettings.advice)")
   }
 
   /// The error that stops this node, if it has never been part of a working cluster and a
   /// configured peer that is part of one has other settings.
   var misconfiguration: ReplicationError? {
-    guard !isEstablished, host.reachableNodes.count == 1 else { return nil }
+    guard !isEstablished, host.origin == nil else { return nil }
     for peer in resolver.names.keys.sorted() {
       guard let bytes = host.refusal(of: peer)?.announcement,
         let announcement = ReplicaAnnouncement(decoding: bytes), announcement.hasSeenLeader,
@@ -77,12 +77,8 @@ final class PeerKeeper {
         let difference = client.settings.difference(
           from: other, here: "here", there: "on node \(peer)")
       else { continue }
-      return ReplicationError(.badConfiguration, "\(difference); \(Self.advice)")
+      return ReplicationError(.badConfiguration, "\(difference); \(ShardSettings.advice)")
     }
     return nil
   }
-
-  private static let advice =
-    "a new node needs the cluster's `shards` and `replicationFactor`, `isJoining`, and an empty "
-    + "data folder"
 }

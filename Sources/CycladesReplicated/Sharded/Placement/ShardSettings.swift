@@ -122,6 +122,19 @@ struct ShardSettings {
     throw ReplicationError(.badConfiguration, "\(problem): correct it and start again (not done)")
   }
 
+  func foundingCheck(_ host: HostConfiguration, names: [NodeID: String]) -> FoundingCheck? {
+    FoundingCheck(host, names: names) { peer, founding in
+      let problem = founding.replica.flatMap(Self.init).flatMap {
+        difference(from: $0, here: "here", there: "on node \(peer)")
+      }
+      return problem.map { "\($0); \(Self.advice)" } ?? "it is not sharded: correct `peers`"
+    }
+  }
+
+  static let advice =
+    "a new node needs the cluster's `shards` and `replicationFactor`, `isJoining`, and an empty "
+    + "data folder"
+
   /// The first field that differs, as in "`shards` is 8 here, but 64 on node 1".
   func difference(from other: ShardSettings, here: String, there: String) -> String? {
     let fields = [

@@ -1,0 +1,150 @@
+package import CycladesPaxos
+package import CycladesTransport
+package import Logging
+
+/// Keeps a founder with an empty data folder from founding a cluster that exists.
+///
+/// It asks all peers before the node takes part in anything, so nodes that start together cannot
+/// outvote a running one.
+package struct FoundingCheck: Sendable {
+  /// Says in the application's terms how a running peer's settings differ, and what to do.
+  package typealias Explanation = @Sendable (NodeID, Founding) -> String
+
+  private let host: HostConfiguration
+  private let names: [NodeID: String]
+  private let explain: Explanation
+  /// Of the blank data folder; 0 if there is none yet.
+  private let incarnation: UInt64
+
+  /// `nil` if the node would found nothing, or has nobody to ask.
+  ///
+  /// - Parameter host: Names the node's whole data folder.
+  package init?(_ host: HostConfiguration, names: [NodeID: String], explain: @escaping Explanation)
+  {
+    guard !host.isJoining, host.plantedBug != .foundsWithoutAsking,
+      host.groups.contains(where: { $0.members.contains(host.node) }),
+      Set(host.peers.keys).union(names.keys).count > 1,
+      let incarnation = HostConfiguration.incarnation(ofBlank: host.directory)
+    else { return nil }
+    self.host = host
+    self.names = names
+    self.explain = explain
+    self.incarnation = incarnation
+  }
+
+  /// Whether the node has lost its folder, and must start as a joining one. Throws if its peers run
+  /// a cluster with other settings.
+  package func mustJoin(reactor: ReactorConfiguration, logger: Logger)
+    async throws(ReplicationError) -> Bool
+  {
+    let answers = try await host.probe(
+      names: names, timeouts(reactor), reactor: reactor, logger: logger)
+    return try verdict(answers, logger).get()
+  }
+
+  /// The same for a caller that may block.
+  package func mustJoinBlocking(reactor: ReactorConfiguration, logger: Logger)
+    throws(ReplicationError) -> Bool
+  {
+    let found = Lock<[NodeID: Founding]?>(nil)
+    let thread = try host.startProbe(names: names, timeouts(reactor), reactor, logger) { answers in
+      found.withLock { $0 = answers }
+    }
+    thread.join()
+    guard let answers = found.withLock({ $0 }) else {
+      throw ReplicationError(
+        .ioFailed, "cannot ask the peers: \(thread.failure.map { "\($0)" } ?? "stopped")")
+    }
+    return try verdict(answers, logger).get()
+  }
+
+  /// The same on a reactor that exists, as in a simulation.
+  package func mustJoin(
+    reactor: Reactor, resolver: NameResolver, logger: Logger,
+    _ completion: @escaping (Result<Bool, ReplicationError>) -> Void
+  ) {
+    FoundingProbe(host, names: names, .init(), resolver: resolver, reactor: reactor, logger: logger)
+    {
+      completion(verdict($0, logger))
+    }.start()
+  }
+
+  private func timeouts(_ reactor: ReactorConfiguration) -> FoundingProbe.Timeouts {
+    var timeouts = FoundingProbe.Timeouts()
+    // A TLS connection opens after its handshake, so a silent process looks unreachable.
+    if reactor.frameTLS != nil { timeouts.unreachable = timeouts.silent }
+    return timeouts
+  }
+
+  private func verdict(_ answers: [NodeID: Founding], _ logger: Logger)
+    -> Result<Bool, ReplicationError>
+  {
+    let running = answers.filter(\.value.isRunning)
+    let placement = DataFolder.placement(of: host.groups)
+    let same = running.filter {
+      $1.placement == placement && host.mayShareState(with: $1.initialState)
+    }
+    if same.isEmpty, let (peer, other) = running.min(by: { $0.key < $1.key }) {
+      let message =
+        "node \(host.node) has an empty data folder, and node \(peer) already runs cluster "
+        + "\"\(host.cluster)\" with other settings (not done: no second cluster was founded); "
+      return .failure(ReplicationError(.badConfiguration, message + explain(peer, other)))
+    }
+    // A founder that is merely late must not join, because groups may need its vote to begin.
+    let hasLostFolder = same.values.contains { peer in
+      if peer.isEstablished { return true }
+      if let recorded = peer.recordedFolder { return recorded != 0 && recorded != incarnation }
+      // An older release does not tell, so assume it if empty nodes could be a majority.
+      let founders = Set(host.groups.flatMap(\.members))
+      return 2 * founders.count { same[$0] == nil } > founders.count
+    }
+    if hasLostFolder { logger.notice("the cluster already exists; waiting to receive its state") }
+    return .success(hasLostFolder)
+  }
+}
+
+extension HostConfiguration {
+  /// Briefly asks the peers how their cluster was founded. The answers are in the order of the IDs.
+  package func foundingsOfPeers(
+    reactor: ReactorConfiguration, logger: Logger
+  ) async throws -> [Founding] {
+    try await probe(
+      names: [:], .init(silent: PeerFrames.helloTimeout), reactor: reactor, logger: logger
+    )
+    .sorted { $0.key < $1.key }.map(\.value)
+  }
+
+  fileprivate func probe(
+    names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, reactor: ReactorConfiguration,
+    logger: Logger
+  ) async throws(ReplicationError) -> [NodeID: Founding] {
+    let (results, result) = AsyncStream.makeStream(of: [NodeID: Founding].self)
+    let thread = try startProbe(names: names, timeouts, reactor, logger) { result.yield($0) }
+    let found = await results.first { _ in true }
+    thread.stop()
+    await thread.finished()
+    guard let found else { throw .cancelled }
+    return found
+  }
+
+  /// The thread ends after `done`.
+  fileprivate func startProbe(
+    names: [NodeID: String], _ timeouts: FoundingProbe.Timeouts, _ options: ReactorConfiguration,
+    _ logger: Logger, done: @escaping @Sendable ([NodeID: Founding]) -> Void
+  ) throws(ReplicationError) -> ReactorThread {
+    do {
+      return try ReactorThread.start(name: "probe", configuration: options, logger: logger) {
+        reactor in
+        FoundingProbe(
+          self, names: names, timeouts, resolver: NameResolver(reactor), reactor: reactor,
+          logger: logger
+        ) {
+          done($0)
+          reactor.stop()
+        }.start()
+      }
+    } catch {
+      throw ReplicationError(.ioFailed, "\(error)")
+    }
+  }
+}
