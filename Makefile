@@ -145,6 +145,7 @@ macros: built-tests ## Test the codecs that @FastCodable generates, and its diag
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
 	@# One test runs all seeds of the actors, which take about three seconds of CPU time each.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) \
+	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) \
 	  $(RUN_TESTS) --timeout $$((1800 + 6 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"

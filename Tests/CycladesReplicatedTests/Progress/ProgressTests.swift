@@ -1,0 +1,75 @@
+import CycladesPaxos
+import CycladesReplication
+import CycladesState
+import FoundationEssentials
+import Testing
+
+@Suite(.serialized) struct ProgressTests {
+  @Test(arguments: UInt64(1)...2) func aMinorityStopsNothing(seed: UInt64) throws {
+    try ProgressRun(seed: seed).run()
+  }
+
+  private func expectOrder(_ count: Int, at sink: any CallSink, _ world: AppWorld) throws {
+    world.spawn("order \(count)") {
+      let key = try IdempotencyKey.named("\(count)", lifetime: .seconds(60))
+      let found = try await CommandCoder<Orders>().propose(count, key, in: sink)
+      if found != count { throw AppWorld.Violation(description: "the count is \(found)") }
+    }
+    try world.awaitTasks()
+  }
+
+  @Test(arguments: [false, true])
+  func aMajorityFoundsWithoutASilentFounder(isPaused: Bool) throws {
+    let world = try AppWorld(seed: 1, .init())
+    defer { world.end() }
+    try world.start(1, founders: [1, 2, 3])
+    try world.awaitStart(of: [1])
+    if isPaused { world.paused = [1] } else { world.isolate(1) }
+    for node: NodeID in [2, 3] { try world.start(node, founders: [1, 2, 3]) }
+    try world.awaitStart(of: [2, 3])
+    try expectOrder(1, at: world.nodes[2]!.calls, world)
+  }
+
+  @Test func aLateFounderCompletesAQuorum() throws {
+    let world = try AppWorld(seed: 1, .init())
+    defer { world.end() }
+    for node: NodeID in [1, 2] { try world.start(node, founders: [1, 2, 3]) }
+    let client = world.connect(to: [1, 2, 3])
+    try expectOrder(1, at: client, world)
+    world.crash(1)
+    try world.start(3, founders: [1, 2, 3])
+    try expectOrder(2, at: client, world)
+  }
+
+  @Test func aClientLeavesANodeThatIsCutOff() throws {
+    let world = try AppWorld(seed: 1, .init(requestTimeout: .milliseconds(100)))
+    defer { world.end() }
+    for node: NodeID in [1, 2, 3] { try world.start(node, founders: [1, 2, 3]) }
+    try world.awaitStart(of: [1, 2, 3])
+    world.isolate(3)
+    try world.run(for: .seconds(2))
+    for count in 1...3 { try expectOrder(count, at: world.connect(to: [3, 3, 3, 1]), world) }
+  }
+}
+
+@Suite(.serialized) struct ProgressNightlyTests {
+  /// `CYCLADES_PROGRESS_SEEDS` is the number of seeds, or as `FIRST-LAST` selects some.
+  @Test func aMinorityStopsNothing() {
+    let bounds = (ProcessInfo.processInfo.environment["CYCLADES_PROGRESS_SEEDS"] ?? "100")
+      .split(separator: "-").compactMap { UInt64($0) }
+    for seed in (bounds.count > 1 ? bounds[0] : 1)...(bounds.last ?? 1) {
+      do { try ProgressRun(seed: seed).run() } catch { Issue.record("seed \(seed): \(error)") }
+    }
+  }
+
+  @Test(arguments: zip(HostBug.ofApps, ["runs Cyclades 0.2.0", "a second cluster"]))
+  func plantedBugIsFound(bug: HostBug, symptom: String) {
+    for seed: UInt64 in 1...300 {
+      do { try ProgressRun(seed: seed, plantedBug: bug).run() } catch {
+        #expect("\(error)".contains(symptom))
+        return print("\(bug): found by seed \(seed), \(error)")
+      }
+    }
+    Issue.record("\(bug) was not found")
+  }
+}
