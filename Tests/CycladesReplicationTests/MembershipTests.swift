@@ -287,7 +287,8 @@ struct MembershipTests {
     #expect(lonely?.code == .notDone)
     // The first is back: now the third is given a new membership, and all there is.
     replicas[0] = try await start(configurations[0])
-    try await wait(replicas[2], "the vote") { isVoter(3, $0) && folder($0) != lost }
+    // A new replica begins with the founding membership, which names no folder.
+    try await wait(replicas[2], "the vote") { isVoter(3, $0) && ![0, lost].contains(folder($0)) }
     await replicas[0].stop()
     #expect(integer(try await replicas[2].propose(bytes(1))) == 12)
     await replicas[1].stop()

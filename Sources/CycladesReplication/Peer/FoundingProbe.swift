@@ -145,12 +145,13 @@ extension Founding {
     self.init(
       initialState: hello.chain, placement: hello.extra, isEstablished: hello.commit > Origin.none)
     replica = ReplicaAnnouncement(decoding: announcement)
-    isRunning = isEstablished || replica?.hasSeenLeader == true
+    // A peer that has no entries yet may still have the version that a leader has required.
+    isRunning =
+      isEstablished || replica?.hasSeenLeader == true
+      || Compatibility(encoded: hello.configuration).requiredVersion > 1
     if let answer = ProbeAnswer(rawValue: hello.group) {
       recordedFolder = hello.slot
       if answer == .running { isRunning = true }
-    } else if Compatibility(encoded: hello.configuration).requiredVersion > 1 {
-      isRunning = true
     }
   }
 }
