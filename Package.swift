@@ -186,6 +186,7 @@ let package = Package(
     core("Rows"),
     core("Replay"),
     core("Methods"),
+    core("Types"),
     core(
       "Script",
       [
@@ -216,7 +217,10 @@ let package = Package(
     .macro(name: "CycladesMacros", dependencies: syntax, swiftSettings: swiftSettings),
     library(
       "CycladesState",
-      ["CycladesStateMachine", "CycladesPaxos", "CCycladesWire", macros, trees, heap, lifecycle]),
+      [
+        "CycladesStateMachine", "CycladesPaxos", "CCycladesWire", "CCycladesTypes", macros, trees,
+        heap, lifecycle,
+      ]),
     library(
       "CycladesReplication",
       [

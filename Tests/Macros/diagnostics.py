@@ -30,6 +30,7 @@ build, sources = Path(sys.argv[1]), Path(__file__).parents[2] / "CSources"
 flags = ["-typecheck", "-swift-version", "6", "-diagnostic-style", "llvm", "-warnings-as-errors"]
 flags += ["-load-plugin-executable", f"{build}/CycladesMacros-tool#CycladesMacros"]
 flags += [f"-I{path}" for path in (build / "Modules", build / "CCycladesWire.build", sources / "CXXHash")]
+flags += [f"-I{build}/CCycladesTypes.build"]
 
 
 def errors(declaration):

@@ -53,7 +53,7 @@ public struct EventError: Error, CustomStringConvertible {
     case gone
     /// The position is of another shard, or beyond the last event.
     case invalidPosition
-    /// An event does not decode as the requested type.
+    /// An event does not decode as the requested type, or could be of another type of its name.
     case undecodable
   }
 

@@ -9,12 +9,12 @@ public import CycladesStateMachine
 extension ApplyContext {
   /// Emits an event, which commits with the command, also if `apply` throws afterwards.
   ///
-  /// It is stored under the name of its type, without the module; see ``NamedEvent``. Outside of a
+  /// Handlers and streams find it by its type; to rename that, see ``NamedEvent``. Outside of a
   /// replica's `apply`, this and the calls for timers do nothing.
   public func emit<Event: Codable & Sendable>(_ event: Event) {
     guard let effects = Effects.current else { return }
     do {
-      effects.emit(try StateCodec<Event>.codable().encode(event), type: eventName(of: Event.self))
+      effects.emit(try StateCodec<Event>.codable().encode(event), as: Event.self)
     } catch {
       effects.failure = "the event \(Event.self) cannot be encoded: \(error)"
     }

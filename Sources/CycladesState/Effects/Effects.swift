@@ -36,6 +36,8 @@ package final class Effects {
 
   /// Called inside `apply`, after each event.
   package var onEvent: (() -> Void)?
+  /// Naming a type takes longer than encoding an event.
+  private var originsByType: [ObjectIdentifier: EventOrigin] = [:]
   private let retentionBytes: Int
   private let encodeCommand: (Any) throws -> [UInt8]
 
@@ -53,9 +55,17 @@ package final class Effects {
 
   // MARK: Events
 
-  package func emit(_ bytes: [UInt8], type: String) {
-    handlers.expect(type, in: events)
-    events.append(bytes, type: type)
+  package func emit(_ bytes: [UInt8], type: String) { emit(bytes, from: EventOrigin(name: type)) }
+
+  func emit(_ bytes: [UInt8], as type: Any.Type) {
+    let key = ObjectIdentifier(type)
+    if originsByType[key] == nil { originsByType[key] = EventOrigin(type) }
+    emit(bytes, from: originsByType[key]!)
+  }
+
+  private func emit(_ bytes: [UInt8], from origin: EventOrigin) {
+    handlers.expect(origin.name, in: events)
+    events.append(bytes, from: origin)
     note(bytes, events.last)
     handlersChanged()
     onEvent?()

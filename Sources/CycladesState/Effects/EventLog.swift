@@ -6,11 +6,14 @@ package struct EventLog: Sendable {
     var first: UInt64
     /// The name of its type and its bytes, for each event.
     var records: [UInt8] = []
+    /// The number of each event's origin.
+    var origins: [UInt32] = []
     var lastByType: [String: UInt64] = [:]
   }
 
   private var blocks: [Block] = []
   private var byteCount = 0
+  private(set) var origins = EventOrigins()
   /// The index of the newest event; 0 before the first.
   package private(set) var last: UInt64 = 0
   package private(set) var lastByType: [String: UInt64] = [:]
@@ -19,7 +22,8 @@ package struct EventLog: Sendable {
 
   private static let blockBytes = 16 << 10
 
-  mutating func append(_ bytes: [UInt8], type: String) {
+  mutating func append(_ bytes: [UInt8], from origin: EventOrigin) {
+    let type = origin.name
     last += 1
     if blocks.last?.records.count ?? .max >= Self.blockBytes { blocks.append(Block(first: last)) }
     let record = Reply.bytes {
@@ -27,6 +31,7 @@ package struct EventLog: Sendable {
       $0.append(field: bytes)
     }
     blocks[blocks.count - 1].records += record
+    blocks[blocks.count - 1].origins.append(origins.number(of: origin))
     blocks[blocks.count - 1].lastByType[type] = last
     lastByType[type] = last
     byteCount += record.count
@@ -40,6 +45,9 @@ package struct EventLog: Sendable {
     {
       self.byteCount -= blocks[count].records.count
       droppedByType.merge(blocks[count].lastByType) { $1 }
+      for (index, number) in zip(blocks[count].first..., blocks[count].origins) {
+        origins.noteDropped(index, of: number)
+      }
       count += 1
     }
     if count > 0 { blocks.removeFirst(count) }
@@ -73,11 +81,22 @@ package struct EventLog: Sendable {
     return (events, last)
   }
 
+  /// The numbers of the origins of retained events, whose indices ascend.
+  func originNumbers(of indices: [UInt64]) -> [UInt32] {
+    var block = blocks.lastIndex { $0.first <= indices.first ?? .max } ?? 0
+    return indices.map { index in
+      while index - blocks[block].first >= blocks[block].origins.count { block += 1 }
+      return blocks[block].origins[Int(index - blocks[block].first)]
+    }
+  }
+
   // MARK: Snapshots
 
   func append(to output: inout Reply) {
-    output.append(littleEndian: blocks.first?.first ?? 1)
-    output.append(list: droppedByType.sorted { $0.value < $1.value }) {
+    let first = blocks.first?.first ?? 1
+    let stored = origins.stored(retained: blocks.lazy.flatMap(\.origins), first: first)
+    output.append(littleEndian: first)
+    output.append(list: droppedByType.sorted { $0.value < $1.value } + stored) {
       $1.append(field: $0.key)
       $1.append(littleEndian: $0.value)
     }
@@ -88,9 +107,17 @@ package struct EventLog: Sendable {
 extension EventLog {
   init(from input: inout ByteReader) throws(StateCodingError) {
     last = max(try input.number(), 1) - 1
+    var numbers: [UInt64: UInt32] = [:]
     for _ in try input.listIndices() {
-      let type = try input.text()
-      droppedByType[type] = try input.number(UInt64.self)
+      let (type, dropped) = (try input.text(), try input.number(UInt64.self))
+      if let (number, events) = origins.restore(type, dropped: dropped) {
+        for index in events { numbers[index] = number }
+      } else {
+        droppedByType[type] = dropped
+      }
+    }
+    for (type, index) in droppedByType.sorted(by: { $0.value < $1.value }) {
+      origins.noteDropped(index, named: type)
     }
     lastByType = droppedByType
     for _ in try input.listIndices() {
@@ -98,7 +125,8 @@ extension EventLog {
       var records = ByteReader(block.rawSpan)
       while !records.isAtEnd {
         let type = try records.text()
-        append(try records.field(), type: type)
+        let label = numbers[last + 1].map { origins.all[Int($0)].origin.label }
+        append(try records.field(), from: EventOrigin(name: type, label: label ?? ""))
       }
     }
   }

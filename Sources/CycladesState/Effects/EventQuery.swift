@@ -1,6 +1,6 @@
 import CycladesStateMachine
 
-/// Asks a machine for the next events of a type.
+/// Asks a machine for the next events that are stored under a name.
 struct EventQuery {
   var type: String
   var after: UInt64
@@ -8,12 +8,19 @@ struct EventQuery {
   /// The first byte of the query.
   static let kind: UInt8 = 5
 
+  struct Event {
+    let index: UInt64
+    let bytes: [UInt8]
+    /// An index into the answer's `origins`.
+    var origin = 0
+  }
+
   struct Answer {
-    /// The newest event of the type that is no longer retained.
-    var dropped: UInt64
     /// The index through which `events` is complete, and that of the newest event of any type.
     var through, last: UInt64
-    var events: [(index: UInt64, bytes: [UInt8])] = []
+    var events: [Event] = []
+    /// All that the name has had.
+    var origins: [EventOrigins.Entry] = []
   }
 
   var encoded: [UInt8] {
@@ -36,15 +43,39 @@ struct EventQuery {
       $1.append(littleEndian: $0.index)
       $1.append(field: $0.bytes)
     }
+    // Release 0.3.0 neither writes nor reads the rest.
+    let origins = log.origins.all.enumerated().filter { $0.element.origin.name == type }
+    reply.append(list: origins) {
+      $1.append(field: $0.element.origin.label)
+      $1.append(littleEndian: $0.element.dropped)
+    }
+    for number in log.originNumbers(of: events.map(\.index)) {
+      reply.append(littleEndian: UInt32(origins.firstIndex { $0.offset == number }!))
+    }
   }
 }
 
 extension EventQuery.Answer {
   /// Throws for the reply of a node that has halted, or that predates events.
-  init(_ reply: [UInt8]) throws(StateCodingError) {
+  init(_ reply: [UInt8], name: String) throws(StateCodingError) {
     var input = ByteReader(reply.rawSpan)
     guard input.read(UInt8.self) == EventQuery.kind else { throw StateCodingError("no events") }
-    self.init(dropped: try input.number(), through: try input.number(), last: try input.number())
-    for _ in try input.listIndices() { events.append((try input.number(), try input.field())) }
+    let dropped = try input.number(UInt64.self)
+    self.init(through: try input.number(), last: try input.number())
+    for _ in try input.listIndices() {
+      events.append(.init(index: try input.number(), bytes: try input.field()))
+    }
+    if input.isAtEnd {
+      origins = [.init(origin: EventOrigin(name: name), dropped: dropped)]
+      return
+    }
+    for _ in try input.listIndices() {
+      let origin = EventOrigin(name: name, label: try input.text())
+      origins.append(.init(origin: origin, dropped: try input.number()))
+    }
+    for index in events.indices {
+      events[index].origin = Int(try input.number(UInt32.self))
+      guard events[index].origin < origins.count else { throw StateCodingError("no such origin") }
+    }
   }
 }

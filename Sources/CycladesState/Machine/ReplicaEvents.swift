@@ -25,6 +25,8 @@ package final class ReplicaEvents: Sendable {
 
   /// Logs a mistake of the app.
   let warn: @Sendable (String) -> Void
+  /// By name, the types of this node's event handlers.
+  let handlerTypes = Mutex<[String: EventOrigin]>([:])
   private let areEventsWatched = Atomic(false)
 
   package init(warn: @escaping @Sendable (String) -> Void = { _ in }) { self.warn = warn }

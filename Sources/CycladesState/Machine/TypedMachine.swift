@@ -322,7 +322,8 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
         bytes.append(copying: $0)
       }
       state = initial
-      try replaceState(with: bytes)
+      state = try stateCodec.decodeFresh(bytes.rawSpan)
+      encodedByteCount = bytes.count
     } catch {
       halt(.unusableState(State.self, StateCodingError(error)))
     }
@@ -355,9 +356,23 @@ package final class TypedMachine<State: ReplicatedState>: StateMachine {
     state = try stateCodec.decode(all.extracting(first: end))
     encodedByteCount = end
     if end < all.byteCount { try effects.restore(all.extracting(droppingFirst: end)) }
+    if runsAppCode { try checkTimers() }
     appVersion = header.appVersion
     history = header.history
     incoming = nil
+  }
+
+  /// A timer that does not decode would stop every replica when it fires, perhaps days after the
+  /// upgrade, when the previous release is already refused.
+  private func checkTimers() throws(StateCodingError) {
+    for (name, timer) in effects.pendingTimers where !skipped.contains(timer.position) {
+      do { _ = try coder.command(from: timer.command) } catch {
+        throw StateCodingError(
+          "the pending timer \"\(name)\" at \(timer.position) does not decode as "
+            + "\(State.Command.self): \(error). Keep its command until it has fired or is cancelled"
+        )
+      }
+    }
   }
 
   /// The host calls this once another machine has taken this one's place.

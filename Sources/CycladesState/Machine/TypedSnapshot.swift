@@ -75,7 +75,15 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
     header = SnapshotHeader(history: history, appVersion: appVersion, byteCount: 0)
   }
 
+  /// Throws before the end if an app's state does not decode, so that the host keeps the log.
   func forEachPart(byteCountTarget: Int, _ body: ([UInt8]) throws -> Void) throws {
+    try encode(
+      byteCountTarget: byteCountTarget, isChecked: !(State.self is any BuiltInState.Type), body)
+  }
+
+  private func encode(byteCountTarget: Int, isChecked: Bool, _ body: ([UInt8]) throws -> Void)
+    throws
+  {
     var part = Reply()
     let effects = effects?.encoded ?? []
     func flush() throws {
@@ -103,6 +111,16 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
     }
     do {
       switch content {
+      case .state(let state) where isChecked:
+        var bytes: [UInt8] = []
+        try State.stateCodec.stream(state) {
+          bytes.reserveCapacity($0)
+          try begin(byteCount: $0)
+        } to: {
+          bytes.append(copying: $0)
+          try append($0)
+        }
+        _ = try State.stateCodec.decodeFresh(bytes.rawSpan)
       case .state(let state): try State.stateCodec.stream(state, begin: begin, to: append)
       case .encoded(let bytes):
         try begin(byteCount: bytes.count)
@@ -119,7 +137,9 @@ struct TypedSnapshot<State: ReplicatedState>: DetachedSnapshot {
     if parts == nil {
       var all: [[UInt8]] = []
       // A source cannot fail, and the host would drop the log in favour of an empty snapshot.
-      do { try forEachPart(byteCountTarget: byteCountTarget) { all.append($0) } } catch {
+      // Simulators and replicas in memory, which come this way, check their states themselves.
+      do { try encode(byteCountTarget: byteCountTarget, isChecked: false) { all.append($0) } } catch
+      {
         fatalError("\(error)")
       }
       parts = all[...]

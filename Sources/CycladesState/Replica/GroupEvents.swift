@@ -1,4 +1,5 @@
 package import CycladesStateMachine
+import Synchronization
 
 /// Streams and handles the events of one group, for `Replicated`, `Sharded` and their clients.
 package struct GroupEvents: Sendable {
@@ -23,7 +24,7 @@ package struct GroupEvents: Sendable {
 
   private func read(_ query: EventQuery) async throws(ReplicationError) -> EventQuery.Answer {
     let reply = try await sink.call(.leaderRead, query.encoded, group: group)
-    guard let answer = try? EventQuery.Answer(reply) else {
+    guard let answer = try? EventQuery.Answer(reply, name: query.type) else {
       throw ReplicationError(.notDone, "the leader is stopping, or its release has no events")
     }
     return answer
@@ -60,7 +61,22 @@ package struct GroupEvents: Sendable {
     return nil
   }
 
-  private func decode<Event>(_ event: (index: UInt64, bytes: [UInt8]), _ codec: StateCodec<Event>)
+  fileprivate var isClient: Bool { replica == nil }
+
+  /// Whether an event is of the reader's type. Throws if that cannot be told.
+  fileprivate func isOwn(_ event: EventQuery.Event, _ matcher: EventMatcher) throws(EventError)
+    -> Bool
+  {
+    let verdict = matcher.verdict(on: event.bytes, origin: event.origin)
+    guard case .ambiguous(let rival) = verdict else { return verdict == .own }
+    throw EventError(
+      code: .undecodable, resumption: position(event.index),
+      description: "the event at \(position(event.index)) is ambiguous: it may be a "
+        + "\(matcher.origin.type?.stable ?? "") or a \(rival). To get all such events, conform the "
+        + "type to NamedEvent with the eventName \"\(matcher.origin.name)\"")
+  }
+
+  private func decode<Event>(_ event: EventQuery.Event, _ codec: StateCodec<Event>)
     throws(EventError) -> Event
   {
     do { return try codec.decodeKnownFields(event.bytes) } catch {
@@ -77,8 +93,12 @@ package struct GroupEvents: Sendable {
     EventStream(source: .success(self), start: position)
   }
 
-  fileprivate func refill<Event>(_ iterator: inout EventStream<Event>.AsyncIterator) async throws {
+  /// Returns false at the end of the stream.
+  fileprivate func refill<Event>(_ iterator: inout EventStream<Event>.AsyncIterator) async throws
+    -> Bool
+  {
     let (start, mayHaveGap) = (iterator.start, iterator.mayHaveGap)
+    var matcher = iterator.matcher
     func fault(_ query: EventQuery, _ answer: EventQuery.Answer) -> EventError? {
       if start?.shard ?? Int(group) != group || query.after > answer.last {
         return EventError(
@@ -86,23 +106,28 @@ package struct GroupEvents: Sendable {
           description: "the position \(start ?? position(query.after)) is not among the events of "
             + "shard \(group), which end at \(position(answer.last))")
       }
-      if answer.dropped <= query.after || mayHaveGap && query.after == 0 { return nil }
+      matcher.use(answer.origins.map(\.origin))
+      let own = answer.origins.indices.filter { !matcher.excludes(origin: $0) }
+      let dropped = own.map { answer.origins[$0].dropped }.max() ?? 0
+      if dropped <= query.after || mayHaveGap && query.after == 0 { return nil }
       return EventError(
-        code: .gone, resumption: position(answer.dropped),
+        code: .gone, resumption: position(dropped),
         description: "events of \(query.type) after \(position(query.after)) are no longer "
-          + "retained. Resume after \(position(answer.dropped)) without them, and raise "
+          + "retained. Resume after \(position(dropped)) without them, and raise "
           + "eventRetentionBytes or use a handler")
     }
     guard let answer = try await next(&iterator.query, isFinal: { fault($0, $1) != nil }) else {
-      return
+      return false
     }
     if let error = fault(iterator.query, answer) { throw error }
+    iterator.matcher = matcher
     (iterator.batch, iterator.query.after) = (answer.events[...], answer.through)
+    return true
   }
 
-  fileprivate func committed<Event>(
-    _ event: (index: UInt64, bytes: [UInt8]), _ codec: StateCodec<Event>
-  ) throws -> CommittedEvent<Event> {
+  fileprivate func committed<Event>(_ event: EventQuery.Event, _ codec: StateCodec<Event>) throws
+    -> CommittedEvent<Event>
+  {
     CommittedEvent(value: try decode(event, codec), position: position(event.index))
   }
 
@@ -117,13 +142,24 @@ package struct GroupEvents: Sendable {
       throw ReplicationError(
         .notDone, "`name` must have 1 to 255 bytes, and `backlogMax` must be positive (not done)")
     }
-    let (type, codec) = (eventName(of: Event.self), StateCodec<Event>.codable())
+    let origin = EventOrigin(Event.self)
+    let (type, codec) = (origin.name, StateCodec<Event>.codable())
+    try reserve(name, for: origin)
     do {
       try await replica.whileLeading { _ in
         let reply = try await persist(.register(name, type: type, backlogMax: UInt64(backlogMax)))
         var query = EventQuery(type: type, after: reply.rawSpan.littleEndianInteger(at: 1) ?? 0)
+        var matcher = EventMatcher(Event.self, isClient: false)
         while let answer = try await next(&query, isFinal: { _, _ in false }) {
+          matcher.use(answer.origins.map(\.origin))
           for event in answer.events {
+            do {
+              guard try isOwn(event, matcher) else { continue }
+            } catch {
+              replica.warn("the event handler \"\(name)\" has stopped: \(error)")
+              try await persist(.acknowledge(name, through: event.index - 1))
+              throw error
+            }
             var delay = Self.retryDelay.lowerBound
             while true {
               try Task.checkCancellation()
@@ -154,6 +190,20 @@ package struct GroupEvents: Sendable {
     }
   }
 
+  /// The machine knows only the stored name of a handler's type. Two types of one name would
+  /// acknowledge each other's events.
+  private func reserve(_ name: String, for origin: EventOrigin) throws(ReplicationError) {
+    let first = replica?.handlerTypes.withLock { types in
+      if types[name]?.name != origin.name { types[name] = origin }
+      return types[name]!
+    }
+    guard let first, first != origin, !first.isNamedEvent, !origin.isNamedEvent else { return }
+    throw ReplicationError(
+      .notDone,
+      "the handler \"\(name)\" is registered for \(first.label), not for \(origin.label) (not "
+        + "done). Choose another name, or call removeHandler")
+  }
+
   /// Repeats a command, which is idempotent, until the machine has answered it.
   @discardableResult
   private func persist(_ command: HandlerCommand) async throws -> [UInt8] {
@@ -178,6 +228,7 @@ package struct GroupEvents: Sendable {
   package func removeHandler(_ name: String) async throws(ReplicationError) {
     let reply = try await submit(.remove(name))
     if let refusal = ReplyStatus.refusal(in: reply.rawSpan) { throw refusal }
+    replica?.handlerTypes.withLock { $0[name] = nil }
   }
 }
 
@@ -191,15 +242,20 @@ public struct EventStream<Event: Codable & Sendable>: AsyncSequence, Sendable {
     fileprivate let source: Result<GroupEvents, ReplicationError>
     fileprivate let start: EventPosition?
     fileprivate var query: EventQuery
-    fileprivate var batch: ArraySlice<(index: UInt64, bytes: [UInt8])> = []
+    fileprivate var matcher: EventMatcher
+    fileprivate var batch: ArraySlice<EventQuery.Event> = []
     fileprivate var mayHaveGap: Bool { start == nil }
     fileprivate let codec = StateCodec<Event>.codable()
 
     /// The next event.
     public mutating func next() async throws -> CommittedEvent<Event>? {
       let source = try source.get()
-      if batch.isEmpty { try await source.refill(&self) }
-      return try batch.popFirst().map { try source.committed($0, codec) }
+      repeat {
+        while let event = batch.popFirst() {
+          if try source.isOwn(event, matcher) { return try source.committed(event, codec) }
+        }
+      } while try await source.refill(&self)
+      return nil
     }
   }
 
@@ -215,6 +271,7 @@ public struct EventStream<Event: Codable & Sendable>: AsyncSequence, Sendable {
   public func makeAsyncIterator() -> AsyncIterator {
     AsyncIterator(
       source: source, start: start,
-      query: EventQuery(type: eventName(of: Event.self), after: start?.index ?? 0))
+      query: EventQuery(type: eventName(of: Event.self), after: start?.index ?? 0),
+      matcher: EventMatcher(Event.self, isClient: (try? source.get().isClient) == true))
   }
 }
