@@ -3,6 +3,7 @@
   ///
   /// That includes `Codable`. A macro does not see other extensions, and a hand-written `encode(to:)`
   /// or `CodingKeys` in one must be a redeclaration, not a silent difference between two encodings.
+  /// Methods from a protocol extension are no redeclaration, so these defer to them; see `CodingProbe`.
   struct ConformanceWriter {
     private(set) var protocols = ["FastCodable"]
     private var others: [String] = []
@@ -27,14 +28,43 @@
     var members: [String] {
       // Inlined, a small type keeps the decoder in registers. A large one would slow its users' builds.
       let inline = fastEncode.count <= 64 ? "@inline(__always) " : ""
-      return others + [
+      let fastEncode =
+        ["if Self.inheritsEncoding { return try FastField.encodeInherited(self, to: &encoder) }"]
+        + fastEncode
+      let fastDecode = ["if Self.inheritsDecoding { throw FastDecoder.mismatch }"] + fastDecode
+      let encode = ["if Self.inheritsEncoding { return try self.encode(to: encoder) }"] + encode
+      return others + Self.inheritance + [
         block(
           "\(inline)public func fastEncode(to encoder: inout FastEncoder) throws", fastEncode),
         block("\(inline)public init(fastDecoding decoder: inout FastDecoder) throws", fastDecode),
-        block("public func encode(to encoder: any Swift.Encoder) throws", encode),
-        block("public init(from decoder: any Swift.Decoder) throws", decode),
+        block(
+          "@_disfavoredOverload public func encode(to encoder: any Swift.Encoder) throws", encode),
+        block("private init(decodingMembersFrom decoder: any Swift.Decoder) throws", decode),
       ]
     }
+
+    private static let inheritance = [
+      """
+      @inline(__always) private static var inheritsEncoding: Swift.Bool {
+        FastField.inheritsEncoding(Self.self) { try $0.encode(to: $1) }
+      }
+      """,
+      """
+      @inline(__always) public static var inheritsDecoding: Swift.Bool {
+        FastField.inheritsDecoding(Self.self) { try Self(from: $0) }
+      }
+      """,
+      """
+      @_disfavoredOverload public init(from decoder: any Swift.Decoder) throws {
+        do {
+          self = try Self.inheritsDecoding ? Self(from: decoder) : Self(decodingMembersFrom: decoder)
+        } catch let error where Self.inheritsEncoding && FastField.readsStoredValues(decoder) {
+          guard let stored = try? Self(decodingMembersFrom: decoder) else { throw error }
+          self = stored
+        }
+      }
+      """,
+    ]
 
     private mutating func writeRawValue() {
       fastEncode = ["try encoder.encode(self.rawValue)"]

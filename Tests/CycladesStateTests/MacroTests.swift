@@ -58,7 +58,45 @@
   /// Hides a conformance to `FastCodable`.
   private struct Wrapped<Value: Codable & Sendable>: Codable { var value: Value }
 
+  private protocol TextID: Codable {
+    var text: String { get }
+    init(text: String)
+  }
+
+  extension TextID {
+    init(from decoder: any Decoder) throws { self.init(text: try String(from: decoder)) }
+    func encode(to encoder: any Encoder) throws { try text.encode(to: encoder) }
+  }
+
+  private protocol Shouted: Codable, RawRepresentable where RawValue == String {}
+
+  extension Shouted {
+    func encode(to encoder: any Encoder) throws { try rawValue.uppercased().encode(to: encoder) }
+  }
+
+  private protocol Listed: Codable, RawRepresentable where RawValue: Codable {}
+
+  extension Listed {
+    func encode(to encoder: any Encoder) throws { try [rawValue].encode(to: encoder) }
+  }
+
+  @FastCodable private struct UserID: Equatable { let text: String }
+  extension UserID: TextID {}
+  @FastCodable private enum Level: String, Shouted { case low }
+  @FastCodable private enum Rank: Int, Listed { case first }
+  private enum PlainRank: Int, Listed { case first }
+
   struct MacroTests {
+    @Test func methodsOfAProtocolExtensionStayInUse() throws {
+      let id = UserID(text: "u1")
+      #expect(try encoded([id]) == encoded(["u1"]) && roundTrips([id]))
+      #expect(try encoded(Wrapped(value: id)) == encoded(["value": "u1"]))
+      #expect(try encoded(Level.low) == encoded("LOW"))
+      #expect(try encoded(Rank.first) == encoded(PlainRank.first))
+      // As release 0.3.0 stored it.
+      #expect(try decoded(encoded(["text": "u1"])) == id)
+    }
+
     @Test func theBytesAreThoseOfSynthesizedCodable() throws {
       for seed in 0..<300 {
         var samples = Samples(seed: seed)

@@ -34,6 +34,14 @@ public protocol FieldDecodable: Decodable {
 
   /// Reads the fields by their positions in ``fieldNames``.
   init(decodingFields fields: some FieldDecoder) throws
+
+  /// Whether `init(from:)` comes from a protocol extension, and must be used instead.
+  static var inheritsDecoding: Bool { get }
+}
+
+extension FieldDecodable {
+  /// False by default.
+  public static var inheritsDecoding: Bool { false }
 }
 
 /// Supplies the fields of a ``FieldDecodable`` type.
@@ -50,12 +58,14 @@ public protocol FieldDecoder {
   /// fraction of the time.
   ///
   /// It also generates the `Codable` conformance, so that the two cannot differ. `CodingKeys` in the
-  /// type's body rename and omit fields as usual. A field may be of any `Codable` type.
+  /// type's body rename and omit fields as usual. A field may be of any `Codable` type. Methods
+  /// of `Codable` that a protocol extension provides stay in use, at their own speed.
   @attached(
     extension, conformances: FastCodable, FieldDecodable,
     names: named(fastEncode(to:)),
     named(init(fastDecoding:)), named(fieldNames), named(init(decodingFields:)), named(encode(to:)),
-    named(init(from:)), named(CodingKeys))
+    named(init(from:)), named(CodingKeys), named(init(decodingMembersFrom:)),
+    named(inheritsEncoding), named(inheritsDecoding))
   @attached(
     member, names: named(fastEncode(to:)), named(init(fastDecoding:)), named(encode(to:)),
     named(init(from:)), arbitrary)
