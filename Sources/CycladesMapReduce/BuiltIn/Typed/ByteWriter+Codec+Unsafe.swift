@@ -9,4 +9,16 @@ extension ByteWriter {
     let count = try unsafe codec.encode(value, into: room) { append($0) }
     used &+= count
   }
+
+  /// Whether the key that was written from `offset` on needs no rewriting.
+  @usableFromInline func isNormal(from offset: Int, isText: Bool) -> Bool {
+    if overflowed { return true }
+    let bytes = unsafe RawSpan(_unsafeStart: start + offset, byteCount: used - offset)
+    return isText ? NormalForm.isNormal(text: bytes) : NormalForm.isNormal(bytes)
+  }
+
+  mutating func removeBytes(from offset: Int) -> [UInt8] {
+    defer { used = offset }
+    return unsafe Array(UnsafeRawBufferPointer(start: start + offset, count: used - offset))
+  }
 }

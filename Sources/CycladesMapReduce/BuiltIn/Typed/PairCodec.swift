@@ -1,7 +1,7 @@
 public import CycladesState
 
 /// Strings and numbers are encoded as keys of the span tier, which sort in their natural order.
-/// Other types get the encoding of replicated state, which is equal for equal values.
+/// Other types get the encoding of replicated state.
 @usableFromInline struct PairCodec<Value: Codable & SendableMetatype> {
   @usableFromInline let codec: StateCodec<Value>
 

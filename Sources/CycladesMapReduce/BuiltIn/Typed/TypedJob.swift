@@ -27,7 +27,7 @@ public protocol TypedJob: SendableMetatype {
   /// A row. Except in JSON, a property is the column of its name, whatever its letter case, blanks,
   /// hyphens and underscores. An optional is nil if its cell is missing.
   associatedtype Row: Decodable
-  /// The type of the keys.
+  /// The type of the keys. One with an `==` of its own must encode only what that compares.
   associatedtype Key: Codable & SendableMetatype
   /// The type of the values that `map` emits.
   associatedtype Value: Codable & SendableMetatype
@@ -54,7 +54,7 @@ extension MapReduce {
     key: Job.Key, value: Job.Output
   )] {
     try OutputLayout.checkFinished(in: output)
-    return try lines(of: output).map { line in
+    let results = try lines(of: output).map { line -> (key: Job.Key, value: Job.Output) in
       do {
         let result: TypedResult<Job.Key, Job.Output> = try JSON.decode(line)
         return (result.key, result.value)
@@ -63,6 +63,9 @@ extension MapReduce {
           .input, "'\(output)' has \(line.utf8.excerpt()), which is not a result of '\(Job.name)'")
       }
     }
+    let keys = KeyWriter<Job.Key>(checkedMax: .max)
+    for result in results { try keys.check(result.key) }
+    return results
   }
 }
 

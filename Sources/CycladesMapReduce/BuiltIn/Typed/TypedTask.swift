@@ -10,6 +10,7 @@ extension JobRegistry {
   /// Registers a typed job whose rows need no `Decoder`, replacing any job of the same name.
   @inlinable public mutating func register<Job: TypedJob>(_ job: Job.Type)
   where Job.Row: FieldDecodable {
+    if Job.Row.inheritsDecoding { return register(job, properties: nil) { try $0.decode($1) } }
     register(job, properties: Job.Row.fieldNames) { try $0.decodeFields($1) }
   }
 
@@ -20,7 +21,7 @@ extension JobRegistry {
   ) {
     register(Job.name, properties: properties) { arguments in
       var state = JobState(job: try Job(arguments: arguments))
-      let (keys, values) = (PairCodec<Job.Key>(), PairCodec<Job.Value>())
+      let (keys, values) = (KeyWriter<Job.Key>(), PairCodec<Job.Value>())
       return TypedTask(types: [Job.Key.self, Job.Output.self]) { decoder, text, packer, pairs in
         try state.job.map(decode(decoder, text)) { key, value in
           pairs.rollBack()
@@ -30,7 +31,8 @@ extension JobRegistry {
           if let packer { packer.add(&pairs) } else { pairs.commit() }
         }
       } reduce: { groups in
-        let key = try groups.withKey { try keys.read($0) }
+        let key = try groups.withKey { try keys.codec.read($0) }
+        try keys.check(key)
         let sequence = GroupValues(groups, values, isPacked: properties != nil)
         let result = try state.job.reduce(key, sequence)
         if let failure = sequence.failure { throw failure }
