@@ -146,7 +146,7 @@ long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator
 	@# One test runs all seeds of the actors, which take about three seconds of CPU time each.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) \
 	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) \
-	  $(RUN_TESTS) --timeout $$((1800 + 6 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests \
+	  $(RUN_TESTS) --timeout $$((1800 + 6 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests --filter ShapeTests \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
