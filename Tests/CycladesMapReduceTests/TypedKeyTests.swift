@@ -32,7 +32,7 @@ private enum Nested: Keys {
   static let all = [
     Key(tags: ["\u{E9}", "abc"], shares: ["\u{E9}": 0, "abc": 1], price: 0),
     Key(tags: ["e\u{301}", "abc"], shares: ["e\u{301}": -0.0, "abc": 1], price: Decimals.all[0]),
-    Key(tags: [], shares: ["a": -0.0]), Key(tags: [], shares: ["a": 0]),
+    Key(tags: [], shares: ["a": -0.0], price: nil), Key(tags: [], shares: ["a": 0], price: nil),
   ]
 }
 

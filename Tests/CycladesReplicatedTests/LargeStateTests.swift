@@ -1,5 +1,6 @@
 import CycladesReplicated
 import CycladesReplication
+import FoundationEssentials
 import Glibc
 import Synchronization
 import Testing
@@ -54,7 +55,9 @@ extension Archive.Marker {
   init(from decoder: any Decoder) throws {
     let numbers = try [Int](from: decoder)
     self.init(gate: numbers[0], isForDecoding: numbers[1] == 1)
-    if isForDecoding { Gate.all[gate].pass() }
+    // The thread that writes a snapshot decodes it too.
+    let thread = try String(contentsOfFile: "/proc/thread-self/comm", encoding: .utf8)
+    if isForDecoding, !thread.contains("snapshot") { Gate.all[gate].pass() }
   }
 }
 

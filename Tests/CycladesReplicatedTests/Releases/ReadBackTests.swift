@@ -18,7 +18,7 @@ private struct NextTrials: ReplicatedState, Codable {
   func apply(_ command: Command, _ context: ApplyContext) {}
 }
 
-private struct Journal: ReplicatedState, Codable {
+private struct Uploads: ReplicatedState, Codable {
   struct Entry: Codable {
     enum CodingKeys: CodingKey { case schema, size }
     let schema = 1
@@ -67,15 +67,15 @@ private struct Journal: ReplicatedState, Codable {
 
   @Test func aSnapshotThatDoesNotDecodeNeverReplacesTheLog() async throws {
     let nodes = try Nodes(1)
-    try await Replicated.withReplica(Journal(), nodes[1]) { journal in
-      try await journal.propose(1)
-      try await journal.takeSnapshot()
-      try await journal.propose(-1)
-      let error = await failure { try await journal.takeSnapshot() }
+    try await Replicated.withReplica(Uploads(), nodes[1]) { uploads in
+      try await uploads.propose(1)
+      try await uploads.takeSnapshot()
+      try await uploads.propose(-1)
+      let error = await failure { try await uploads.takeSnapshot() }
       #expect(error?.message.contains("entries[1].size") == true)
-      try await journal.propose(2)
+      try await uploads.propose(2)
     }
-    let sizes = try await Replicated.withReplica(Journal(), nodes[1]) {
+    let sizes = try await Replicated.withReplica(Uploads(), nodes[1]) {
       try await $0.read { $0.entries.map(\.size.value) }
     }
     #expect(sizes == [1, -1, 2])
