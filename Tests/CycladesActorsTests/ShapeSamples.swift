@@ -120,7 +120,7 @@ struct ShapeSamples {
     (0..<(depth == 1 && below(8) == 0 ? 40 : below(4))).map { _ in shape(depth: depth - 1) }
   }
 
-  mutating func shape(depth: Int = 3) -> Shape {
+  mutating func shape(depth: Int) -> Shape {
     switch depth > 0 ? below(8) : 7 {
     case 0: return .list(several(depth) + [nil])
     case 1: return .set(Set(several(depth)))

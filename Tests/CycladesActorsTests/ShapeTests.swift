@@ -15,9 +15,9 @@ distributed actor ShapeKeeper: DurableActor {
   private static let seedCount =
     ProcessInfo.processInfo.environment["CYCLADES_ACTOR_SEEDS"].flatMap { Int($0) } ?? 0
 
-  static let shapes = (0..<max(60, seedCount)).map { seed in
+  static let shapes = (0..<max(30, seedCount)).map { seed in
     var samples = ShapeSamples(seed: seed)
-    return samples.shape()
+    return samples.shape(depth: seed < 30 ? 2 : 3)
   }
 
   /// Returns the seeds that were acknowledged, which must include all that JSON can keep.

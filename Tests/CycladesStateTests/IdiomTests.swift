@@ -62,7 +62,7 @@ struct IdiomTests {
   }
 
   @Test(arguments: [1, 40]) func fieldsThatAreOnlyEncodedStayReadable(count: Int) throws {
-    struct Stamped: Codable, Equatable {
+    struct Stamped: Codable, Hashable {
       var prices: Set<Price>
 
       func encode(to encoder: any Encoder) throws {
@@ -74,6 +74,7 @@ struct IdiomTests {
     }
     let prices = (0..<count).map { Price(cents: $0) }
     #expect(try isKept(prices) && isKept(Set(prices)) && isKept([Stamped(prices: Set(prices))]))
+    #expect(try isKept(Set(prices.map { Stamped(prices: [$0]) })))
     #expect(try isKept(Locale.autoupdatingCurrent) && isKept(Calendar.autoupdatingCurrent))
     #expect(try isKept(TimeZone.autoupdatingCurrent))
   }

@@ -1,5 +1,5 @@
 /// A view of a well-formed encoding, for comparing two that are not identical.
-struct CodedValue: Hashable {
+struct CodedValue: Equatable {
   let bytes: ArraySlice<UInt8>
 
   /// The value that `bytes` begin with.
@@ -21,7 +21,7 @@ struct CodedValue: Hashable {
         ? PathKey(intValue: index)
         : PathKey(stringValue: String(decoding: Self.takeCounted(from: &rest), as: UTF8.self))
       let value = CodedValue(rest)
-      rest = rest.dropFirst(value.bytes.count)
+      rest = rest[rest.startIndex + value.bytes.count..<rest.endIndex]
       return (key, value)
     }
   }
@@ -44,18 +44,28 @@ struct CodedValue: Hashable {
     -> [any CodingKey]?
   {
     if self == copy { return nil }
-    guard tag == copy.tag, tag == .list || tag == .record else {
-      return copy != repeated || isClose(to: copy) || unordered == copy.unordered ? nil : []
+    let (own, copies) = (columns(ignoring: dropped), copy.columns(ignoring: dropped))
+    let repeats = repeated == copy ? copies : repeated?.columns(ignoring: dropped) ?? [:]
+    let changed = Set(own.keys).union(copies.keys).filter {
+      own[$0] != copies[$0] && copies[$0] == repeats[$0]
+    }
+    return changed.isEmpty ? nil : firstChange(in: copy, column: 0, among: changed, dropped)
+  }
+
+  private func firstChange(
+    in copy: CodedValue, column: Int, among changed: Set<Int>, _ dropped: Set<String>
+  ) -> [any CodingKey]? {
+    guard tag == copy.tag else { return [] }
+    guard tag == .list || tag == .record else {
+      return !changed.contains(column) || self == copy || isClose(to: copy) ? nil : []
     }
     var copies = copy.childrenByName
-    let repeats = repeated?.childrenByName ?? [:]
-    for (key, value) in children {
-      let name = key.stringValue
-      let other = copies.removeValue(forKey: name)
-      if dropped.contains(name) { continue }
-      guard let other else { return [key] }
-      if let path = value.firstChange(in: other, repeated: repeats[name], ignoring: dropped) {
-        return tag == .list && unordered == copy.unordered ? nil : [key] + path
+    for (key, value) in children where !dropped.contains(key.stringValue) {
+      guard let other = copies.removeValue(forKey: key.stringValue) else { return [key] }
+      let inner = Self.column(
+        named: tag == .list ? [] : Array(key.stringValue.utf8)[...], in: column)
+      if let path = value.firstChange(in: other, column: inner, among: changed, dropped) {
+        return [key] + path
       }
     }
     return copy.children.map(\.key).first {
@@ -63,16 +73,41 @@ struct CodedValue: Hashable {
     }.map { [$0] }
   }
 
-  /// Bytes that do not depend on the order within lists and strings.
-  private var unordered: [UInt8] {
-    switch tag {
-    case .string, .bytes: bytes.sorted()
-    case .record: [tag.rawValue] + children.flatMap { $0.key.stringValue.utf8 + $0.value.unordered }
-    case .list:
-      [tag.rawValue]
-        + children.map(\.value.unordered).sorted { $0.lexicographicallyPrecedes($1) }.joined()
-    default: Array(bytes)
+  /// A checksum for each *column*: the values whose paths differ only in their list indices. It does
+  /// not depend on the order within lists and strings.
+  private func columns(ignoring dropped: Set<String>) -> [Int: Int] {
+    var sums: [Int: Int] = [:]
+    var rest = bytes
+    func add(to column: Int) {
+      let start = rest.startIndex
+      let tag = Format.Tag(rawValue: rest[start])!
+      guard tag == .list || tag == .record else {
+        Self.skipValue(in: &rest)
+        let value = bytes[start..<rest.startIndex]
+        sums[column, default: 0] &+=
+          tag == .string || tag == .bytes ? value.sorted().hashValue : value.hashValue
+        return
+      }
+      sums[column, default: 0] &+= tag.hashValue
+      rest = rest[rest.startIndex + 1..<rest.endIndex]
+      for _ in 0..<Self.takeVarint(from: &rest) {
+        let name = tag == .record ? Self.takeCounted(from: &rest) : []
+        if !dropped.isEmpty, dropped.contains(String(decoding: name, as: UTF8.self)) {
+          Self.skipValue(in: &rest)
+        } else {
+          add(to: Self.column(named: name, in: column))
+        }
+      }
     }
+    add(to: 0)
+    return sums
+  }
+
+  private static func column(named name: ArraySlice<UInt8>, in parent: Int) -> Int {
+    var hasher = Hasher()
+    hasher.combine(parent)
+    hasher.combine(name)
+    return hasher.finalize()
   }
 
   /// Whether two numbers differ by rounding, as a date does that is stored in milliseconds.
@@ -91,12 +126,12 @@ struct CodedValue: Hashable {
   // MARK: Parsing
 
   private static func skipValue(in rest: inout ArraySlice<UInt8>) {
-    let tag = Format.Tag(rawValue: rest.popFirst()!)!
+    let tag = Format.Tag(rawValue: takeByte(from: &rest))!
     switch tag {
     case .null, .false, .true: break
     case .unsigned, .negative: _ = takeVarint(from: &rest)
     case .wideUnsigned, .wideNegative: for _ in 0..<2 { _ = takeVarint(from: &rest) }
-    case .double: rest = rest.dropFirst(8)
+    case .double: rest = rest[rest.startIndex + 8..<rest.endIndex]
     case .string, .bytes: _ = takeCounted(from: &rest)
     case .list, .record:
       for _ in 0..<takeVarint(from: &rest) {
@@ -106,14 +141,19 @@ struct CodedValue: Hashable {
     }
   }
 
+  private static func takeByte(from rest: inout ArraySlice<UInt8>) -> UInt8 {
+    defer { rest = rest[rest.startIndex + 1..<rest.endIndex] }
+    return rest[rest.startIndex]
+  }
+
   private static func takeCounted(from rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     let count = Int(takeVarint(from: &rest))
-    defer { rest = rest.dropFirst(count) }
-    return rest.prefix(count)
+    defer { rest = rest[rest.startIndex + count..<rest.endIndex] }
+    return rest[rest.startIndex..<rest.startIndex + count]
   }
 
   private static func takeVarint(from rest: inout ArraySlice<UInt8>) -> UInt64 {
-    let byte = rest.popFirst()!
+    let byte = takeByte(from: &rest)
     return byte < 0x80 ? UInt64(byte) : UInt64(byte & 0x7F) | takeVarint(from: &rest) << 7
   }
 }
