@@ -37,6 +37,8 @@ final class ClusterView {
   private(set) var hasTransactions = false
   /// The same for version 6.
   private(set) var hasInteractiveTransactions = false
+  /// The same for version 7.
+  private(set) var hasIdentifiedReads = false
   /// Whether the plain port treats all shards as one server. That holds from the start, unless the
   /// cluster turns out to be older: commands across shards wait for the version.
   private(set) var isOneKeyspace = false
@@ -186,6 +188,7 @@ final class ClusterView {
   func note(_ version: ClusterVersion, mayHaveTransactions: Bool) {
     hasTransactions = hasTransactions || version.has(.transactions)
     if version.has(.interactiveTransactions) { hasInteractiveTransactions = true }
+    if version.has(.identifiedReads) { hasIdentifiedReads = true }
     isOneKeyspace = hasTransactions || mayHaveTransactions
     table.shardsAdaptCursors = isOneKeyspace
   }

@@ -30,6 +30,7 @@ package final class TransactionSimulation {
     var time: UInt64 { world.time }
     var now: Instant { Instant(nanoseconds: world.microseconds * 1000) }
     var hasInteractiveTransactions: Bool { true }
+    var hasIdentifiedReads: Bool { true }
     func isReachable(_ shard: Int) -> Bool { true }
     func refreshTable(keeping patterns: [[UInt8]]) {
       if !patterns.isEmpty { table.keptPatterns = patterns }

@@ -10,6 +10,8 @@ package protocol TransactionHost: AnyObject {
 
   /// Whether the cluster has version 6.
   var hasInteractiveTransactions: Bool { get }
+  /// Whether the cluster has version 7.
+  var hasIdentifiedReads: Bool { get }
   /// Whether a shard has a leader, and the cluster has version 5.
   func isReachable(_ shard: Int) -> Bool
 

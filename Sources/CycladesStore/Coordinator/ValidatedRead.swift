@@ -29,7 +29,10 @@ final class ValidatedRead {
     let plan = TransactionPlan(program, host.table, .init(), coordinator.list)
     if plan.hasLoans { return done(nil, []) }
     guard plan.parts.allSatisfy({ host.isReachable($0.shard) }) else { return retry(after: nil) }
-    let reads = plan.parts.map { ShareRead(share: $0.share, horizon: horizons[$0.shard] ?? .max) }
+    let request = host.hasIdentifiedReads ? retries.ticket.id : nil
+    let reads = plan.parts.map {
+      ShareRead(share: $0.share, horizon: horizons[$0.shard] ?? .max, request: request)
+    }
     ask(plan, reads) { [self] results in
       for (part, result) in zip(plan.parts, results) where result.status == .conflict {
         horizons[part.shard] = horizons[part.shard] ?? result.slot

@@ -265,12 +265,14 @@ extension ShareRead: BinaryRecord {
     try reader.decode(into: &share)
     try reader.decode(into: &horizon)
     try reader.decode(into: &unchangedSince)
+    if !reader.isAtEnd { request = try TransactionID(from: &reader) }
   }
 
   func encode(to bytes: inout Reply) {
     share.encode(to: &bytes)
     horizon.encode(to: &bytes)
     unchangedSince.encode(to: &bytes)
+    if let request { request.encode(to: &bytes) }
   }
 }
 

@@ -153,6 +153,8 @@ struct ShareRead {
   var horizon = UInt64.max
   /// The log slot of the read to validate.
   var unchangedSince: UInt64?
+  /// From cluster version 7, the ID of the request's ticket.
+  var request: TransactionID?
 }
 
 /// A shard's reply to a step.

@@ -24,8 +24,10 @@ public struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
   /// Values cross shards in pieces that depend on their content alone, and shards remember that
   /// they have evicted a session.
   public static let v6 = Self(rawValue: 6)
+  /// Reads across shards name their request.
+  public static let v7 = Self(rawValue: 7)
   /// The highest version that this build supports.
-  public static let latest = v6
+  public static let latest = v7
 
   /// The version of Redis whose commands and replies are followed; clients switch features by it.
   package var redisVersion: String { has(.redis74Commands) ? "7.4.0" : "7.0.15" }

@@ -54,7 +54,7 @@ package enum VersionGate {
   /// A cluster can have more than 32 nodes.
   case largeClusters
 
-  // Version 6, unreleased. Removable once the logs and nodes of 0.2.0 are no longer supported.
+  // Version 6, since 0.3.0. Removable once the logs and nodes of 0.2.0 are no longer supported.
 
   /// Transferred values, logged scans and scripts do not depend on a replica's history.
   case contentOnlyResults
@@ -71,6 +71,11 @@ package enum VersionGate {
   /// An element of a collection may be as large as a string.
   case largeElements
 
+  // Version 7, unreleased. Removable once the logs and nodes of 0.3.0 are no longer supported.
+
+  /// A read across shards names its request, so that the slow log recognises a retry.
+  case identifiedReads
+
   /// The first cluster version with the new behaviour.
   @inline(__always) package var version: ClusterVersion {
     switch self {
@@ -83,6 +88,7 @@ package enum VersionGate {
     case .contentOnlyResults, .trackedEvictions, .verifiedExportSlots, .interactiveTransactions,
       .orderedSmallCollections, .grantedTurns, .largeElements:
       .v6
+    case .identifiedReads: .v7
     }
   }
 }

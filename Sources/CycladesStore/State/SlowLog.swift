@@ -7,6 +7,10 @@ internal import DequeModule
 /// It covers the commands that this reactor's shards executed, whichever node received them. GET
 /// and plain SET are never timed, and commands with the `fast` flag only if the threshold is 0:
 /// they are not worth two clock reads. Not replicated, and not thread-safe.
+///
+/// A request across shards may run a command several times: a read that fails its validation, a
+/// transaction after a conflict, a write on trial and at its commit. Those runs share one entry for
+/// each shard, which has the longest duration.
 package final class SlowLog {
   /// The settings of the log.
   package struct Limits: Sendable {
@@ -28,6 +32,16 @@ package final class SlowLog {
     package var words: [[UInt8]]
     /// Empty for a command that a shard has timed.
     package var client = (address: "", name: "")
+    fileprivate var origin: Origin?
+  }
+
+  /// Identifies a command of a request across shards, in all its attempts.
+  fileprivate struct Origin: Hashable {
+    var request: TransactionID
+    var shard: UInt32
+    var words: [[UInt8]]
+    /// Distinguishes equal commands of one request.
+    var occurrence: Int
   }
 
   private static let wordsMax = 32
@@ -35,13 +49,17 @@ package final class SlowLog {
 
   /// The current settings.
   package var limits = Limits() {
-    didSet { queue.removeFirst(max(queue.count - limits.count, 0)) }
+    didSet { trim(to: limits.count) }
   }
   /// Oldest first.
   package var entries: [Entry] { Array(queue) }
   private var queue: Deque<Entry> = []
   private var nextID: Int
   private let step: Int
+  private var idsByOrigin: [Origin: Int] = [:]
+  /// The transaction step that is running, and how often it has logged each command.
+  private var running: (request: TransactionID, shard: UInt32)?
+  private var occurrences: [[[UInt8]]: Int] = [:]
 
   /// Makes an empty log whose IDs are `first`, `first + step`, ..., so that those of several
   /// reactors differ.
@@ -51,7 +69,17 @@ package final class SlowLog {
   }
 
   /// Removes all entries.
-  package func removeAll() { queue = [] }
+  package func removeAll() { trim(to: 0) }
+
+  /// Attributes commands to a request across shards, until ``endStep()``.
+  func beginStep(of request: TransactionID?, in shard: UInt32) {
+    running = request.map { ($0, shard) }
+  }
+
+  func endStep() {
+    running = nil
+    if !occurrences.isEmpty { occurrences = [:] }
+  }
 
   /// The start time of a command; `nil` if it is not to be timed.
   func begin(_ command: Command) -> Instant? {
@@ -70,7 +98,21 @@ package final class SlowLog {
     if let source = script(), words.count > 1, words[1].isEmpty {
       words[1] = source.rawSpan.shortened(to: Self.wordBytesMax)
     }
-    append(Entry(id: nextID, time: call.time, microseconds: microseconds, words: words))
+    let origin = nextOrigin(of: words)
+    if let origin, let id = idsByOrigin[origin] {
+      let index = (id - queue[0].id) / step
+      queue[index].microseconds = max(queue[index].microseconds, microseconds)
+      return
+    }
+    append(
+      Entry(id: nextID, time: call.time, microseconds: microseconds, words: words, origin: origin))
+  }
+
+  private func nextOrigin(of words: [[UInt8]]) -> Origin? {
+    guard let (request, shard) = running else { return nil }
+    let occurrence = occurrences[words] ?? 0
+    occurrences[words] = occurrence + 1
+    return Origin(request: request, shard: shard, words: words, occurrence: occurrence)
   }
 
   /// Records a client's request that is not timed, as taking no time.
@@ -83,9 +125,16 @@ package final class SlowLog {
 
   private func append(_ entry: Entry) {
     guard limits.count > 0 else { return }
-    if queue.count == limits.count { queue.removeFirst() }
+    trim(to: limits.count - 1)
     queue.append(entry)
+    if let origin = entry.origin { idsByOrigin[origin] = entry.id }
     nextID += step
+  }
+
+  private func trim(to count: Int) {
+    while queue.count > count {
+      if let origin = queue.removeFirst().origin { idsByOrigin[origin] = nil }
+    }
   }
 
   private static func words(_ name: [UInt8], _ arguments: borrowing Arguments) -> [[UInt8]] {

@@ -168,6 +168,35 @@ extension ServerTests {
       }
     }
 
+    @Test("a command that concurrent writes make run again is in the slow log once for each shard")
+    func slowLogWithRetries() async throws {
+      try await withNode { node in
+        let clients = try node.clients()
+        let client = clients[0]
+        let settings = ["slowlog-log-slower-than", "0", "slowlog-max-len", "10000"]
+        #expect(try client.ask(all: ["CONFIG", "SET"] + settings) == .ok)
+        // The keys are in two shards. Each PING waits for the transaction before it.
+        let transaction = [
+          ["MULTI"], ["INCR", "a"], ["INCR", "a"], ["INCR", "b"], ["EXEC"], ["PING"],
+        ]
+        let rounds = 5
+        let writes = Array(repeatElement(transaction, count: rounds).joined())
+        for writer in clients[1...] { try writer.send(pipeline: writes) }
+        for _ in 0..<rounds {
+          #expect(try client.ask("KEYS", "none*") == .array([]))
+          _ = try client.ask("DBSIZE")
+        }
+        for writer in clients[1...] { for _ in writes { _ = try writer.read() } }
+
+        let logged = try client.ask("SLOWLOG", "GET", "-1").elements.map { $0.elements[3].elements }
+        func count(_ words: String...) -> Int { logged.count { $0 == words.map { .bulk($0) } } }
+        #expect(count("keys", "none*") == 16 * rounds)
+        #expect(count("dbsize") == 16 * rounds)
+        #expect(count("incr", "a") == 4 * rounds)
+        #expect(count("incr", "b") == 2 * rounds)
+      }
+    }
+
     @Test("INFO commandstats and LATENCY know the commands of all reactors, each once")
     func commandTimes() async throws {
       try await withNode { node in

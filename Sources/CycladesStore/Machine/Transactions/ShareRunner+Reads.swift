@@ -19,6 +19,7 @@ extension ShareRunner {
     } else if location.isLocked {
       return StepResult(status: .conflict)
     }
+    store.slowLog?.beginStep(of: read.request, in: context.group)
     let run = run(read.share, context, mayWrite: false)
     return run.failure.map(StepResult.failed) ?? StepResult(replies: run.replies.bytes)
   }

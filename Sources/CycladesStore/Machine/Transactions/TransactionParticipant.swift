@@ -135,7 +135,10 @@ final class TransactionParticipant {
     }
     dropOutdatedTrials()
     store.shard.observers.keyspaceStats.isCounting = !mayWrite || store.shard.outbox != nil
-    defer { store.shard.resetScope() }
+    defer {
+      store.shard.resetScope()
+      store.slowLog?.endStep()
+    }
     if step == .upload, let upload = Upload(decoding: bytes, at: offset) {
       return stager.apply(upload, context, &reply)
     }
@@ -177,6 +180,7 @@ final class TransactionParticipant {
     var reply = Reply()
     (store.shard.scope.footprint, store.shard.scope.horizon) = (Footprint(), retry.horizon)
     let command = retry.command
+    store.slowLog?.beginStep(of: retry.ticket.id, in: context.group)
     store.performUnwrapping(command.rawSpan, context, mayWrite: mayWrite, &reply)
     if store.shard.deferral == .conflict, let footprint = store.shard.scope.footprint {
       let status =
@@ -213,6 +217,7 @@ final class TransactionParticipant {
       ?? store.shard.lend(share.loans, bytesMax: limit)
     guard vote.status == .ok else { return vote }
     attempt.time = shares.time(of: attempt)
+    store.slowLog?.beginStep(of: attempt.ticket.id, in: context.group)
     let trial =
       shares.blindRun(share)
       ?? shares.at(attempt.time, context) { context in
@@ -282,6 +287,7 @@ final class TransactionParticipant {
     defer { store.leaveContext() }
     let tried = triedWrites[id] ?? TriedWrites()
     triedWrites[id] = tried
+    store.slowLog?.beginStep(of: ticket.id, in: context.group)
     let results = shares.at(prepared.attempt.time, context) { runner.trial(trial.calls, tried, $0) }
     return StepResult(
       replies: TrialResults(results: results, room: UInt64(clamping: store.room(context))).encoded,
@@ -320,6 +326,7 @@ final class TransactionParticipant {
     let author = prepared.attempt.author
     store.shard.observers.events.author = CommandAuthor(author.rawSpan)
     store.shard.scope.isCommitting = true
+    store.slowLog?.beginStep(of: prepared.attempt.ticket.id, in: context.group)
     store.shard.observers.keyspaceStats.isCounting = false
     if prepared.footprint.whole == .write { store.shard.restartMigration() }
     var context = context
@@ -468,6 +475,7 @@ final class TransactionParticipant {
     state.dropClaim(attempt.ticket)
     if let failure = shares.watchFailure(of: share, at: context.time) { return .failed(failure) }
     store.shard.scope.footprint = footprint
+    store.slowLog?.beginStep(of: attempt.ticket.id, in: context.group)
     var result: StepResult
     if let reassignment = share.reassignment {
       result = reassigner.adopt(reassignment, from: decide.participants, own: share.slots)
