@@ -63,6 +63,7 @@ final class S3Stream: InputStream {
   private let client: S3Client
   private var bytes: [UInt8] = []
   private var base = 0
+  private var acceptsGzip = true
 
   init(_ object: S3Path, _ segment: InputSegment, _ client: S3Client) {
     self.object = object
@@ -81,14 +82,23 @@ final class S3Stream: InputStream {
     let ahead = offset == base + bytes.count ? min(2 * bytes.count, horizon - offset) : 0
     let length = min(max(count, ahead), 8 << 20, segment.fileByteCount - offset)
     let response = try client.request(
-      "GET", object, headers: ["range": "bytes=\(offset)-\(offset + length - 1)"])
-    guard response.body.count == length,
+      "GET", object, headers: ["range": "bytes=\(offset)-\(offset + length - 1)"],
+      acceptsGzip: acceptsGzip)
+    // Status 200 means that the server has ignored the range.
+    let isWhole = response.status == 200 && response.body.count == segment.fileByteCount
+    if isWhole || response.body.count == length,
       version(response.headers["etag"] ?? "") == segment.identity.changedAt
-    else {
+    {
+      bytes = response.body
+      base = isWhole ? 0 : offset
+    } else if acceptsGzip, response.headers["content-encoding"] == "gzip" {
+      // A proxy may have compressed the reply.
+      acceptsGzip = false
+      try fetch(count, at: offset)
+    } else {
       throw MapReduceError(
         .input, "input '\(object)' was replaced while the job was running; run the job again")
     }
-    (bytes, base) = (response.body, offset)
   }
 
   /// Does nothing: every range is checked for changes.

@@ -5,7 +5,9 @@ final class S3Upload: PartFile {
   private let object: S3Path
   private let client: S3Client
   private var piece: [UInt8] = []
+  private var pieceBytes: Int
 
+  static let piecesMax = 10_000
   fileprivate static let ownerHeader = "x-amz-meta-cyclades-owner"
 
   init(_ object: S3Path, owner: String? = nil) throws {
@@ -19,14 +21,17 @@ final class S3Upload: PartFile {
       throw MapReduceError(.output, "cannot write '\(object)': the server starts no upload")
     }
     receipt = [id]
+    pieceBytes = Self.byteCount(ofPiece: 1, at: client.endpoint)
   }
 
-  /// An upload has at most 10,000 pieces, so later ones are larger.
-  private var pieceBytes: Int { (8 << 20) << (receipt.count / 2000) }
+  /// The size of a piece, counted from 1. Their number is limited, so later ones are larger where
+  /// the server allows that.
+  static func byteCount(ofPiece number: Int, at endpoint: S3Endpoint?) -> Int {
+    endpoint?.needsEqualPieces == true ? 24 << 20 : (8 << 20) << (number / 2000)
+  }
 
   func append(_ bytes: UnsafeRawBufferPointer) throws {
     unsafe piece.append(contentsOf: bytes)
-    // Some servers demand pieces of equal size.
     while piece.count > pieceBytes { try send(pieceBytes) }
   }
 
@@ -39,10 +44,17 @@ final class S3Upload: PartFile {
   func sendLastPiece() throws { try send(piece.count) }
 
   private func send(_ count: Int) throws {
+    guard receipt.count <= Self.piecesMax else {
+      throw MapReduceError(
+        .output,
+        "cannot write '\(object)': it exceeds the \(Self.piecesMax) pieces of an upload; "
+          + "use more partitions or shards")
+    }
     let query = ["partNumber": "\(receipt.count)", "uploadId": receipt[0]]
     let response = try client.request("PUT", object, query: query, body: Array(piece[..<count]))
     receipt.append(response.headers["etag"] ?? "")
     piece.removeFirst(count)
+    pieceBytes = Self.byteCount(ofPiece: receipt.count, at: client.endpoint)
   }
 }
 

@@ -19,11 +19,16 @@ final class S3Client {
     settings = try S3Settings()
   }
 
+  var endpoint: S3Endpoint? { settings.endpoint }
+
   /// Sends a request until it succeeds, has one of the `accepted` statuses, or cannot succeed.
+  ///
+  /// Google Cloud Storage and R2 decompress an object that has `Content-Encoding: gzip`, unless the
+  /// request `acceptsGzip`. Size, ETag and ranges are then not those of the stored bytes.
   @discardableResult func request(
     _ method: String, _ path: S3Path, query: [String: String] = [:],
     headers: [String: String] = [:],
-    body: [UInt8] = [], accepting accepted: [Int] = []
+    body: [UInt8] = [], acceptsGzip: Bool = false, accepting accepted: [Int] = []
   ) throws -> S3Response {
     var attempt = 0
     while true {
@@ -33,9 +38,13 @@ final class S3Client {
       let request = S3Request(
         method: method, scheme: scheme, host: host,
         path: root + "/" + Self.encode(path.key, keeping: "/"),
-        query: items.joined(separator: "&"), headers: headers, body: body)
+        query: items.joined(separator: "&"), headers: headers, body: body, acceptsGzip: acceptsGzip)
       let response = connection.send(request, settings)
       response.isRetry = attempt > 1
+      // Google Cloud Storage gives this error the status 400.
+      if response.status == 400, accepted.contains(501), response.xml["Code"] == "NotImplemented" {
+        response.status = 501
+      }
       let status = response.status
       // Completing an upload can fail after its status has been sent.
       let failedLate = method == "POST" && status == 200 && response.xml["Code"] != nil
@@ -81,10 +90,7 @@ final class S3Client {
       throw MapReduceError(.usage, "'\(path)' has no valid bucket name; use s3://BUCKET/KEY")
     }
     if let endpoint = settings.endpoint {
-      let url = endpoint.contains("://") ? endpoint : "http://" + endpoint
-      let parts = url.trimmed.split(separator: "/").map(String.init)
-      let root = (parts.dropFirst(2) + [path.bucket]).map { "/" + $0 }.joined()
-      return (String(parts[0].dropLast()), parts.dropFirst().first ?? "", root)
+      return (endpoint.scheme, endpoint.host, endpoint.root + "/" + path.bucket)
     }
     let host = "s3.\(settings.region).\(settings.domain)"
     // A bucket with a dot does not match the wildcard certificate.
@@ -103,10 +109,14 @@ final class S3Client {
   /// The object's size and ETag, or nil if it does not exist. Without the right to list its
   /// key, that is status 403.
   func status(_ path: S3Path) throws -> Object? {
-    let response = try request("HEAD", path, accepting: [403, 404])
-    guard response.status == 200, let size = Int(response.headers["content-length"] ?? "") else {
-      return nil
+    // Not accepting gzip at first keeps a proxy from describing its own compression.
+    var response = try request("HEAD", path, accepting: [403, 404])
+    if response.status == 200, response.mayBeTranscoded {
+      response = try request("HEAD", path, acceptsGzip: true, accepting: [403, 404])
     }
+    let length =
+      response.headers["x-goog-stored-content-length"] ?? response.headers["content-length"]
+    guard response.status == 200, let size = Int(length ?? "") else { return nil }
     return Object(key: path.key, byteCount: size, tag: response.headers["etag"] ?? "")
   }
 

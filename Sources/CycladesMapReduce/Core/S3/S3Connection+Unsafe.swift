@@ -11,6 +11,7 @@ struct S3Request {
   let query: String
   let headers: [String: String]
   let body: [UInt8]
+  var acceptsGzip = false
 
   var hasBody: Bool { method == "PUT" || method == "POST" }
 }
@@ -37,6 +38,12 @@ final class S3Response {
     let silence = progress.time.duration(to: .now)
     guard JobCancellation.current?.isCancelled == true else { return silence > progress.timeout }
     return silence > .milliseconds(500) || byteCount > 1 << 20
+  }
+
+  /// Whether the headers may describe other bytes than the stored ones.
+  var mayBeTranscoded: Bool {
+    headers["x-goog-stored-content-encoding"] == "gzip" || headers["content-length"] == nil
+      || headers["etag"]?.hasPrefix("W/") == true
   }
 
   var xml: S3Document { S3Document(body[...]) }
@@ -79,6 +86,8 @@ final class S3Response {
 
       var list: UnsafeMutablePointer<curl_slist>?
       for line in request.signedHeaders(settings) { unsafe list = curl_slist_append(list, line) }
+      // Unsigned, because Google's front end changes this header before the signature is checked.
+      if request.acceptsGzip { unsafe list = curl_slist_append(list, "Accept-Encoding: gzip") }
       defer { unsafe curl_slist_free_all(list) }
       _ = unsafe cyc_curl_set_pointer(curl, CURLOPT_HTTPHEADER, list)
 

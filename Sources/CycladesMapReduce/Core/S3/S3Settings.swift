@@ -1,4 +1,6 @@
 internal import CycladesTransport
+import Glibc
+import Synchronization
 
 /// The address of an object or a prefix: `s3://BUCKET/KEY`.
 struct S3Path: CustomStringConvertible {
@@ -32,9 +34,11 @@ package struct S3Settings {
   let secretKey: String
   let sessionToken: String?
   var region: String
-  let endpoint: String?
+  let endpoint: S3Endpoint?
   let certificates: String?
   let attempts: Int
+
+  private static let hasWarned = Atomic(false)
 
   package init() throws {
     let home = environmentVariable("HOME") ?? ""
@@ -72,9 +76,13 @@ package struct S3Settings {
     }
     let configured =
       services?["s3.endpoint_url"] ?? profile["s3.endpoint_url"] ?? profile["endpoint_url"]
-    endpoint =
+    let address =
       ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"].compactMap(environmentVariable).first
       ?? configured
+    endpoint = address.map(S3Endpoint.init)
+    if let warning = endpoint?.warning, !Self.hasWarned.exchange(true, ordering: .relaxed) {
+      try? writeAll(Array("warning: \(warning)\n".utf8), to: STDERR_FILENO)
+    }
     certificates = setting("CA_BUNDLE")
     attempts = max(1, setting("MAX_ATTEMPTS").flatMap { Int($0) } ?? 8)
   }
@@ -85,7 +93,7 @@ package struct S3Settings {
       "AWS_ACCESS_KEY_ID": accessKey, "AWS_SECRET_ACCESS_KEY": secretKey, "AWS_REGION": region,
     ]
     variables["AWS_SESSION_TOKEN"] = sessionToken
-    variables["AWS_ENDPOINT_URL"] = endpoint
+    variables["AWS_ENDPOINT_URL"] = endpoint.map { "\($0.scheme)://\($0.host)\($0.root)" }
     return variables
   }
 

@@ -80,21 +80,3 @@ package final class PipedProcess {
     ends[stream] = -1
   }
 }
-
-/// Writes all bytes to a standard stream.
-func writeAll(_ bytes: [UInt8], to descriptor: Int32) throws {
-  var written = 0
-  while written < bytes.count {
-    let count = unsafe bytes[written...].withUnsafeBytes {
-      unsafe write(descriptor, $0.baseAddress, $0.count)
-    }
-    if count < 0, errno == EINTR || errno == EAGAIN {
-      usleep(1000)
-      continue
-    }
-    // As after `| head`: the reader has all that it wants.
-    if count < 0, errno == EPIPE { return }
-    guard count > 0 else { throw Files.failed(.output, "write to", "-") }
-    written += count
-  }
-}
