@@ -40,70 +40,94 @@ def check_history(calls):
         assert len(written) == len(set(written)), f"account {key} wrote a version twice"
 
 
-def transfers(program, faults):
-    ports = ",".join(str(free_port()) for _ in range(5))
-    with Processes(stdin=subprocess.PIPE) as processes:
-        nodes, every = {}, []
+class Bank:
+    """Up to five nodes, each of which makes transfers while it runs."""
 
-        def start(node):
-            nodes[node] = processes.start(program, "node", node, processes.folder / str(node), ports)
-            every.append(nodes[node])
-            wait_for(lambda: lines(nodes[node], "started"), f"node {node}")
+    def __init__(self, processes):
+        self.processes = processes
+        self.ports = ",".join(str(free_port()) for _ in range(5))
+        self.nodes, self.every = {}, []
+
+    def start(self, node, program):
+        self.nodes[node] = self.processes.start(program, "node", node, self.processes.folder / str(node), self.ports)
+        self.every.append(self.nodes[node])
+        wait_for(lambda: lines(self.running(node), "started"), f"node {node}")
+
+    def running(self, node):
+        assert self.nodes[node].poll() is None, self.nodes[node].log.read_text()[-2000:]
+        return self.nodes[node]
+
+    def kill(self, node):
+        self.running(node).kill()
+        self.nodes.pop(node).wait()
+
+    def await_transfers(self, count):
+        goals = {node: len(lines(process, "write")) + count for node, process in self.nodes.items()}
+        wait_for(lambda: all(len(lines(self.running(node), "write")) >= goals[node] for node in goals), "transfers")
+
+    def audit(self):
+        count = len(lines(self.running(1), "audit"))
+        tell(self.running(1), "audit")
+        states = json.loads(wait_for(lambda: lines(self.running(1), "audit")[count:], "an audit")[0][1])
+        ids = {field: sorted(one for state in states for one in state[field]) for field in ("sent", "received", "fired")}
+        return ids | {"total": sum(state["balance"] for state in states)}
+
+    def check(self):
+        """Ends the transfers, and compares the accounts with what the callers were told."""
+        for process in self.nodes.values():
+            tell(process, "rest")
+        # Two equal readings are of one point in time. The last timers take two seconds.
+        found = self.audit()
+        for _ in range(10):
+            time.sleep(2)
+            before, found = found, self.audit()
+            if before == found:
+                break
+        calls = [line for process in self.every for line in lines(process, "read", "write")]
+        acknowledged = {line[1] for line in calls if line[0] == "write"}
+        refused = {line[1] for process in self.every for line in lines(process, "refused")}
+        sent = set(found["sent"])
+        assert found["total"] == 100 * 10_000, f"the total is {found['total']}"
+        assert len(sent) == len(found["sent"]), "a transfer was made twice"
+        assert acknowledged, "no transfer has succeeded"
+        assert acknowledged <= sent, "an acknowledged transfer is lost"
+        assert not refused & sent, "a refused transfer was made"
+        assert found["received"] == found["sent"], "a message did not run exactly once"
+        assert found["fired"] == found["sent"], "a timer did not fire exactly once"
+        check_history(calls)
+        for process in self.every:
+            assert "diverged" not in process.log.read_text(), "a replica has diverged"
+        return f"{len(sent):,} transfers and {len(calls):,} calls are exact"
+
+
+def transfers(program, faults):
+    with Processes(stdin=subprocess.PIPE) as processes:
+        bank = Bank(processes)
 
         def disturb(count):
             for _ in range(count):
                 time.sleep(random.uniform(0.3, 1.2))
-                node = random.choice(list(nodes))
-                assert nodes[node].poll() is None, nodes[node].log.read_text()[-2000:]
+                node = random.choice(list(bank.nodes))
                 if random.random() < 0.5:
-                    nodes[node].kill()
-                    nodes[node].wait()
-                    start(node)
+                    bank.kill(node)
+                    bank.start(node, program)
                 else:
-                    nodes[node].send_signal(signal.SIGSTOP)
+                    bank.running(node).send_signal(signal.SIGSTOP)
                     time.sleep(random.uniform(0.3, 2))
-                    nodes[node].send_signal(signal.SIGCONT)
-
-        def audit():
-            count = len(lines(nodes[1], "audit"))
-            tell(nodes[1], "audit")
-            states = json.loads(wait_for(lambda: lines(nodes[1], "audit")[count:], "an audit")[0][1])
-            ids = {field: sorted(one for state in states for one in state[field]) for field in ("sent", "received", "fired")}
-            return ids | {"total": sum(state["balance"] for state in states)}
+                    bank.running(node).send_signal(signal.SIGCONT)
 
         for node in (1, 2, 3):
-            start(node)
+            bank.start(node, program)
         disturb(faults // 3)
         for node in (4, 5):
-            start(node)
+            bank.start(node, program)
         disturb(faults // 3)
         for node in (4, 5):
-            tell(nodes[node], "leave")
-            assert nodes[node].wait(600) == 0, nodes[node].log.read_text()[-2000:]
-            del nodes[node]
+            process = bank.nodes.pop(node)
+            tell(process, "leave")
+            assert process.wait(600) == 0, process.log.read_text()[-2000:]
         disturb(faults - 2 * (faults // 3))
-        for process in nodes.values():
-            tell(process, "rest")
-        # Two equal readings are of one point in time. The last timers take two seconds.
-        found = audit()
-        for _ in range(10):
-            time.sleep(2)
-            before, found = found, audit()
-            if before == found:
-                break
-        calls = [line for process in every for line in lines(process, "read", "write")]
-        acknowledged = {line[1] for line in calls if line[0] == "write"}
-        refused = {line[1] for process in every for line in lines(process, "refused")}
-    sent = set(found["sent"])
-    assert found["total"] == 100 * 10_000, f"the total is {found['total']}"
-    assert len(sent) == len(found["sent"]), "a transfer was made twice"
-    assert acknowledged, "no transfer has succeeded"
-    assert acknowledged <= sent, "an acknowledged transfer is lost"
-    assert not refused & sent, "a refused transfer was made"
-    assert found["received"] == found["sent"], "a message did not run exactly once"
-    assert found["fired"] == found["sent"], "a timer did not fire exactly once"
-    check_history(calls)
-    print(f"{len(sent):,} transfers and {len(calls):,} calls are exact after {faults} faults.", flush=True)
+        print(f"{bank.check()} after {faults} faults.", flush=True)
 
 
 def events(program):

@@ -1,4 +1,4 @@
-"""Upgrades three nodes of release 0.2.0 one at a time, under checked transactions on large collections.
+"""Upgrades three nodes of release 0.2.0 or later one at a time, under checked transactions on large collections.
 
 Usage: collections_across_shards.py OLD_BINARY NEW_BINARY
 """
@@ -118,7 +118,8 @@ def upgrade(old, new, folder, shards):
             node.start(old)
         first.ready()
         cluster.await_health()
-        wait_for(lambda: cluster.versions() == [5, 5, 5], "cluster version 5")
+        version = first.status()["nodes"][0]["supportedVersion"]
+        wait_for(lambda: cluster.versions() == [version] * 3, f"cluster version {version}")
         for mover in cluster.writers:
             mover.fill()
             mover.start()
@@ -129,9 +130,9 @@ def upgrade(old, new, folder, shards):
         write_snapshots(cluster)
 
         for node in cluster.nodes:
-            assert cluster.versions() == [5, 5, 5]
+            assert cluster.versions() == [version] * 3
             cluster.replace(node, new)
-        wait_for(lambda: min(cluster.versions()) > 5, "the cluster version to rise")
+        wait_for(lambda: min(cluster.versions()) > version, "the cluster version to rise")
         # The audits have resumed, and must find nothing after further restarts.
         write_snapshots(cluster)
         for node in cluster.nodes:

@@ -1,0 +1,1 @@
+../Upgrade/AppFixtures/FixtureActors.swift
