@@ -117,6 +117,13 @@ class CheckTests(ScratchRepository):
         self.assertIn("Top uses DequeModule but does not declare it", output)
         self.assertIn("Top declares Base but does not use it", output)
 
+    def test_targets_need_the_prefix(self):
+        self.replace("Package.swift", '"Base"', '"CycladesBase"')
+        self.replace("Package.swift", '"Top"', '"CCycladesTop"')
+        self.output(".ci/check_target_names.py", succeeds=True)
+        self.replace("Package.swift", "targets: [.target", 'targets: [.systemLibrary(name: "CZlib"), .target')
+        self.assertIn("CZlib may clash", self.output(".ci/check_target_names.py", succeeds=False))
+
     def test_layers_are_checked_and_exemptions_expire(self):
         rules = '[Base]\norder = ". < Low < Left, Right"\n'
         self.write(".ci/layers.toml", rules)
