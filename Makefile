@@ -55,7 +55,7 @@ FUZZ_SECONDS ?= 600
 COMMANDS ?= 200000
 OPERATIONS ?= 1000000
 # The release whose public API must keep compiling.
-API_BASELINE ?= c9e61bad
+API_BASELINE ?= 06f5d56c
 
 # These do not check durability, and on a disk they would mostly wait for fsync.
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
@@ -151,12 +151,13 @@ long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
 .PHONY: lint
-lint: ## Check the format of Swift and C, each target's imports, and the layers of its folders.
+lint: ## Check the format of Swift and C, each target's name and imports, and the layers of its folders.
 	swift format lint --strict --parallel --recursive $(SWIFT_SOURCES)
 	@! grep -rnP '\t|.{101,}| +$$' CSources --include='*.[ch]' --include='*.cc' \
 	  || { echo 'error: tab, trailing space or a line above 100 columns in C' >&2; exit 1; }
 	@echo 'Format is clean.'
 	@.ci/check_imports.py . Examples Benchmarks
+	@.ci/check_target_names.py
 	@.ci/check_layers.py
 
 .PHONY: lint-scripts
@@ -205,7 +206,7 @@ fencing: build built-examples ## Check fencing tokens while leaders and lock hol
 
 .PHONY: actors
 actors: built-examples ## Check durable actors while their processes are killed or paused FAULTS times, and a subscriber.
-	PYTHONPATH=Tests/Fencing python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
+	python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.
@@ -267,13 +268,13 @@ simulate-steady: build ## Run STEADY_SEEDS groups and SEEDS clusters of whole no
 	.build/release/cyclades simulate --nodes --steady --seeds $(SEEDS) --jobs $(JOBS)
 
 .PHONY: fixtures
-fixtures: tools build ## Open the first release's data files; check that results do not depend on the processor.
+fixtures: tools build ## Open each release's data files; check that results do not depend on the processor.
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/fixtures.py .build/release/cyclades
 	"$(CYCLADES_PYTHON)" Tests/Upgrade/machines.py .build/release/cyclades
 
 .PHONY: upgrade-test
-upgrade-test: tools build ## Run a rolling upgrade from the previous release under load, and check the results.
-	Tests/Upgrade/run.sh .build/release/cyclades
+upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of each release under checked load.
+	Tests/Upgrade/run.sh .build/release/cyclades $(EXAMPLES)/ActorWorker
 
 # What takes too long for CI, or runs there only briefly. Two steps run at a time: first the simulators, whose
 # schedules differ after almost any change, and then the longest.

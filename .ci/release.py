@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """release.py X.Y.Z: sets the version, dates the changelog's "Unreleased" section, commits and tags.
 
+A second commit sets the next minor version with the suffix -dev, so that only the tag calls itself X.Y.Z.
 It changes nothing unless all checks pass, and it pushes nothing.
 """
 
@@ -15,7 +16,7 @@ CHANGELOG = ROOT / "CHANGELOG.md"
 
 VERSION = r"(?:0|[1-9][0-9]*)\.(?:0|[1-9][0-9]*)\.(?:0|[1-9][0-9]*)"
 # The constants that `cyclades --version`, INFO and the status report print.
-CONSTANT = re.compile(rf'(static let (?:version|cyclades) = ")({VERSION})"')
+CONSTANT = re.compile(rf'(static let (?:version|cyclades) = "){VERSION}(?:-dev)?"')
 UNRELEASED = re.compile(r"^## Unreleased\n(.*?)(?=^## |\Z)", re.MULTILINE | re.DOTALL)
 
 
@@ -36,16 +37,13 @@ def number(version: str) -> list[int]:
 
 def updated_sources(version: str) -> dict[Path, str]:
     texts = {file: file.read_text() for file in (ROOT / "Sources").rglob("*.swift")}
-    current = [match[2] for text in texts.values() for match in CONSTANT.finditer(text)]
-    if not current:
+    if not any(CONSTANT.search(text) for text in texts.values()):
         raise ReleaseError("Sources has no version constant. Update CONSTANT in .ci/release.py.")
-    if number(version) < number(highest := max(current, key=number)):
-        raise ReleaseError(f"the sources are already at {highest}. Choose a higher version.")
     return {file: CONSTANT.sub(rf'\g<1>{version}"', text) for file, text in texts.items() if CONSTANT.search(text)}
 
 
 def updated_charts(version: str) -> dict[Path, str]:
-    field = re.compile(rf'^((?:version|appVersion): "?){VERSION}', re.MULTILINE)
+    field = re.compile(rf'^((?:version|appVersion): "?){VERSION}(?:-dev)?', re.MULTILINE)
     return {file: field.sub(rf"\g<1>{version}", file.read_text()) for file in ROOT.glob("Packaging/*/Chart.yaml")}
 
 
@@ -64,24 +62,31 @@ def updated_changelog(version: str) -> str:
     return UNRELEASED.sub(rf"## Unreleased\n\n## {version} - {today}\n\1", text)
 
 
+def commit(files: dict[Path, str], message: str) -> None:
+    for file, text in files.items():
+        file.write_text(text)
+    git("commit", "--all", "--message", message)
+
+
 def release(version: str) -> None:
     if not re.fullmatch(VERSION, version):
         raise ReleaseError(f'"{version}" is not a version. Use three numbers, as in `make release VERSION=1.2.3`.')
     if changes := git("status", "--porcelain", "--untracked-files=normal"):
         raise ReleaseError(f"the working tree has uncommitted changes. Commit or remove them:\n{changes.rstrip()}")
     files = {CHANGELOG: updated_changelog(version), **updated_sources(version), **updated_charts(version)}
+    major, minor, _ = number(version)
+    following = f"{major}.{minor + 1}.0-dev"
 
     before = git("rev-parse", "HEAD").strip()
     try:
-        for file, text in files.items():
-            file.write_text(text)
-        git("commit", "--all", "--message", f"Release {version}")
-        git("tag", "--annotate", "--message", f"Cyclades {version}", version)
+        commit(files, f"Release {version}")
+        commit(updated_sources(following) | updated_charts(following), f"Begin {following}")
+        git("tag", "--annotate", "--message", f"Cyclades {version}", version, "HEAD~")
     except ReleaseError:
         # The tree was clean, so this discards only the changes above.
         git("reset", "--hard", before)
         raise
-    print(f"Committed and tagged {version}. To publish it, run `git push --follow-tags`.")
+    print(f"Committed and tagged {version}, and began {following}. To publish it, run `git push --follow-tags`.")
 
 
 if __name__ == "__main__":

@@ -3,7 +3,8 @@
 set -euo pipefail
 umask 022
 here=$(realpath "$(dirname "$0")")
-version=$("$1" --version)
+# Debian sorts 1.0.0~dev before 1.0.0, but 1.0.0-dev after it.
+version=$("$1" --version | tr - '~')
 architecture=$(dpkg --print-architecture)
 output=$(realpath --canonicalize-missing "$2")
 work=$(mktemp -d)

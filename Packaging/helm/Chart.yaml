@@ -1,5 +1,5 @@
 apiVersion: v2
 name: cyclades
 description: A replicated Redis-compatible store that never loses an acknowledged write
-version: 0.1.0
-appVersion: "0.1.0"
+version: 0.4.0-dev
+appVersion: "0.4.0-dev"

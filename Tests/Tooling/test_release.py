@@ -12,11 +12,16 @@ class ReleaseTests(ScratchRepository):
     def setUp(self):
         super().setUp()
         shutil.copytree(ROOT / "Sources", self.root / "Sources")
+        shutil.copytree(ROOT / "Packaging", self.root / "Packaging")
         self.write("CHANGELOG.md", CHANGELOG)
         self.commit()
 
     def release(self, version):
         self.output("make", "release", f"VERSION={version}", succeeds=True)
+
+    def assert_version(self, version):
+        self.assertIn(f'"{version}"', self.git("grep", "-h", "static let cyclades = ", "Sources"))
+        self.assertIn(f'\nversion: {version}\nappVersion: "{version}"\n', (self.root / "Packaging/helm/Chart.yaml").read_text())
 
     def assert_refused(self, version, reason):
         def state():
@@ -28,13 +33,15 @@ class ReleaseTests(ScratchRepository):
 
     def test_sets_the_version_commits_and_tags(self):
         constant = self.git("grep", "-h", "static let cyclades = ", "Sources")
-        old = re.search(r'"[0-9.]+"', constant)[0]
+        old = re.search(r'"[0-9.]+(-dev)?"', constant)[0]
         self.release("90.10.0")
 
         self.assertEqual(self.git("status", "--porcelain"), "")
+        self.assert_version("90.11.0-dev")
+        self.git("checkout", "--quiet", "HEAD~")
         self.assertEqual(self.git("describe"), "90.10.0")
         self.assertEqual(self.git("log", "-1", "--format=%s"), "Release 90.10.0")
-        self.assertIn('"90.10.0"', self.git("grep", "-h", "static let cyclades = ", "Sources"))
+        self.assert_version("90.10.0")
         # No other copy of the version is left behind, and nothing else in the sources has changed.
         self.output("git", "grep", "-F", old, "Sources", succeeds=False)
         for line in self.git("diff", "--unified=0", "HEAD~", "Sources").splitlines():
