@@ -144,7 +144,7 @@ final class Outcomes: ReplicaHostDelegate {
     startedAt = nanoseconds()
     let command = command
     let span = command.span
-    unsafe host.write(0, RequestContext(a: 0, b: 0), span.bytes)
+    host.write(0, RequestContext(a: 0, b: 0), RawSpan(_elements: span))
   }
 }
 

@@ -10,7 +10,7 @@ struct ReplyParserTests {
     var items: [ReplyParser.Item] = []
     for start in stride(from: 0, to: bytes.count, by: step) {
       let part = Array(bytes[start..<min(start + step, bytes.count)])
-      items += try unsafe parser.take(part.span.bytes)
+      items += try parser.take(RawSpan(_elements: part.span))
     }
     return items
   }
@@ -57,7 +57,7 @@ struct ReplyParserTests {
     var (parser, read, buffer) = (ReplyParser(), [ReplyParser.Item](), [UInt8]())
     for start in stride(from: 0, to: bytes.count, by: step) {
       let part = Array(bytes[start...].prefix(step))
-      unsafe parser.feed(part.span.bytes)
+      parser.feed(RawSpan(_elements: part.span))
       while true {
         if let range = parser.nextShortString(appendingTo: &buffer) {
           read.append(.reply(.bytes(Array(buffer[range]))))
@@ -87,7 +87,7 @@ struct ReplyParserTests {
     for _ in 0..<200 {
       state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
       let byte = alphabet[Int(state >> 33) % alphabet.count]
-      guard (try? unsafe parser.take([byte].span.bytes)) != nil else { return }
+      guard (try? parser.take(RawSpan(_elements: [byte].span))) != nil else { return }
     }
   }
 }

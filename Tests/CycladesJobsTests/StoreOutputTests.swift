@@ -23,7 +23,7 @@ struct StoreOutputTests {
     }
     for number in numbers {
       let key = Array("k\(number)".utf8)
-      guard unsafe store.partition(ofKey: key.span.bytes) == shard else { continue }
+      guard store.partition(ofKey: RawSpan(_elements: key.span)) == shard else { continue }
       bytes += fourBytes(4 + key.count + value.count) + fourBytes(key.count) + key + value
     }
     try unsafe bytes.withUnsafeBytes { try unsafe part.append($0) }
@@ -177,7 +177,7 @@ struct StoreOutputTests {
         }
         try await splitting
         let keys = (0..<30_000).map { "k\($0)" }
-          .filter { unsafe store.partition(ofKey: Array($0.utf8).span.bytes) < 3 }
+          .filter { store.partition(ofKey: RawSpan(_elements: Array($0.utf8).span)) < 3 }
         try await expect(keys: keys.count + 1, client)
         // What was removed since is not written again, on either side of a split.
         let removals = await client.sendAll(keys.map { StoreCommand("DEL", "out:" + $0) })

@@ -106,7 +106,7 @@ struct FormatTests {
         print(*[rows.line_num for row in rows], sep=',')
         """
       let expected = try shell("python3 -c \"\(program)\"")
-      let span = unsafe text.span.bytes
+      let span = text.rawSpan
       var (offset, lines) = (0, 0)
       var ends: [String] = []
       while offset < text.count {
@@ -140,7 +140,7 @@ struct FormatTests {
   func fields() {
     func fields(_ text: String, _ quote: UInt8?, limit: Int = 64) -> [String] {
       let bytes = Array(text.utf8)
-      let span = unsafe bytes.span.bytes
+      let span = bytes.rawSpan
       return span.withFields(separatedBy: UInt8(ascii: ","), quote: quote, limit: limit) { fields in
         (0..<fields.count).map { fields.text($0) }
       }
@@ -162,7 +162,7 @@ struct FormatTests {
   func fixedPoint() {
     func read(_ text: String, _ decimals: Int) -> Int? {
       let bytes = Array(text.utf8)
-      let span = unsafe bytes.span.bytes
+      let span = bytes.rawSpan
       return span.fixedPoint(decimals: decimals)
     }
     #expect(read("12.5", 2) == 1250 && read("-0.07", 2) == -7 && read("3", 2) == 300)
@@ -189,7 +189,7 @@ struct FormatTests {
       }
       if Bool.random(using: &random) { text.insert(UInt8(ascii: "-"), at: 0) }
       let decimals = Int.random(in: 0...7, using: &random)
-      let span = unsafe text.span.bytes
+      let span = text.rawSpan
       let expected = span.fixedPointByByte(decimals: decimals)
       numbers += expected == nil ? 0 : 1
       guard span.fixedPoint(decimals: decimals) == expected else {
@@ -208,7 +208,7 @@ struct FormatTests {
         UInt8.random(in: 58...63 + UInt8.random(in: 0...190, using: &random), using: &random)
       }
       let from = Int.random(in: 0...text.count, using: &random)
-      let span = unsafe text.span.bytes
+      let span = text.rawSpan
       let expected = text[from...].firstIndex(of: UInt8(ascii: ";"))
       guard span.firstOffset(of: UInt8(ascii: ";"), from: from) == expected else {
         Issue.record("\(text) from \(from)")
@@ -240,7 +240,7 @@ struct FormatTests {
     var records = 0
     let bytes = try Files.contents(folder.file("pairs"))
     var offset = 0
-    let span = unsafe bytes.span.bytes
+    let span = bytes.rawSpan
     while offset < bytes.count {
       let record = prefixedRecord(span, offset)
       span.extracting(record.from..<record.to).withPair { key, value in

@@ -33,8 +33,8 @@ final class Ledger: DecisionLog {
       state.left -= 1
       state.commands += 1
       var reply = Reply()
-      unsafe state.machine.apply(
-        command.span.bytes, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
+      state.machine.apply(
+        command.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
       return reply.bytes
     }
   }
@@ -42,8 +42,8 @@ final class Ledger: DecisionLog {
   func read(_ query: [UInt8]) async throws -> [UInt8] {
     state.withLock { state in
       var reply = Reply()
-      unsafe state.machine.read(
-        query.span.bytes, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
+      state.machine.read(
+        query.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
       return reply.bytes
     }
   }
@@ -323,8 +323,8 @@ struct LedgerTests {
     put(&writer)
     var reply = Reply()
     let bytes = writer.bytes
-    unsafe machine.apply(
-      bytes.span.bytes, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
+    machine.apply(
+      bytes.rawSpan, ApplyContext(group: 0, slot: 1, time: 0), reply: &reply)
   }
 
   @Test("a ledger forgets the oldest jobs, ended ones first", arguments: [true, false])
@@ -367,21 +367,21 @@ struct LedgerTests {
       writer.put(UInt64(0))
       var reply = Reply()
       let bytes = writer.bytes
-      unsafe machine.apply(bytes.span.bytes, context, reply: &reply)
+      machine.apply(bytes.rawSpan, context, reply: &reply)
     }
     var source = machine.snapshot()
     var part = Reply()
     #expect(source.next(into: &part, byteCountTarget: 1 << 16))
     var copy = JobLedger()
     let bytes = part.bytes
-    unsafe try copy.restore(bytes.span.bytes)
+    try copy.restore(bytes.rawSpan)
     var (first, second) = (Reply(), Reply())
     machine.read(RawSpan(), context, reply: &first)
     copy.read(RawSpan(), context, reply: &second)
     #expect(first.bytes == second.bytes && first.byteCount > 500)
     #expect(throws: MapReduceError.self) {
       let cut = Array(bytes.dropLast(3))
-      unsafe try copy.restore(cut.span.bytes)
+      try copy.restore(cut.rawSpan)
     }
   }
 

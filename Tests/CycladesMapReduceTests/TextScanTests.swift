@@ -68,7 +68,7 @@ struct TextScanTests {
   func longWord() {
     let text = [0x20] + [UInt8](repeating: 0x78, count: 1_000_003) + [0x0a]
     var lengths: [Int] = []
-    unsafe text.span.bytes.forEachWord { lengths.append($0.byteCount) }
+    RawSpan(_elements: text.span).forEachWord { lengths.append($0.byteCount) }
     #expect(lengths == [1_000_003])
   }
 
@@ -86,7 +86,8 @@ struct TextScanTests {
       let expected = (from..<max(from, text.count - needle.count + 1))
         .first { Array(text[$0..<$0 + needle.count]) == needle }
       #expect(
-        unsafe text.span.bytes.firstOffset(of: needle.span.bytes, from: from) == expected)
+        RawSpan(_elements: text.span).firstOffset(of: RawSpan(_elements: needle.span), from: from)
+          == expected)
     }
   }
 }

@@ -2,9 +2,10 @@ import CycladesReplicated
 import CycladesState
 public import Distributed
 
-// The requirements of an actor system, which only the compiler's code calls.
+// The requirements of an actor system, which only the compiler's code calls. The class itself
+// declares the conformance: on an extension, that fails an assertion in Swift 6.2.
 
-extension ActorCluster: DistributedActorSystem {
+extension ActorCluster {
   /// Actors are identified by type and key.
   public typealias ActorID = ActorAddress
   /// Encodes arguments.

@@ -1,6 +1,7 @@
 public import CycladesReplicated
 import CycladesState
 import CycladesTransport
+public import Distributed
 package import Logging
 
 #if ServiceLifecycle
@@ -16,7 +17,7 @@ package import Logging
 /// ```
 ///
 /// An actor runs at the leader of its key's shard, and any node calls any actor.
-public final class ActorCluster: Sendable {
+public final class ActorCluster: Sendable, DistributedActorSystem {
   /// What holds the shards: nodes, or memory.
   package struct Backend: Sendable {
     var sharded: Sharded<ActorShard>?

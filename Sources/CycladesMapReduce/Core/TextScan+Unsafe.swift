@@ -41,9 +41,9 @@ extension RawSpan {
           if found == 0 { return }
           for index in 0..<found {
             let part = unsafe parts[index]
-            try body(
-              unsafe RawSpan(
-                _unsafeStart: base + Int(part.start), byteCount: Int(part.length)))
+            // Swift 6.2 generates invalid SIL for a span that borrows an unnamed sum.
+            let start = unsafe base + Int(part.start)
+            try body(unsafe RawSpan(_unsafeStart: start, byteCount: Int(part.length)))
           }
         }
       }
@@ -119,8 +119,8 @@ extension RawSpan {
     unsafe memchr(text + start, 0x0D, min(count, Int(cursor)) - start) != nil
   else { return found }
   for index in 0..<found {
-    let line = unsafe RawSpan(
-      _unsafeStart: text + Int(parts[index].start), byteCount: Int(parts[index].length))
+    let first = unsafe text + Int(parts[index].start)
+    let line = unsafe RawSpan(_unsafeStart: first, byteCount: Int(parts[index].length))
     unsafe parts[index].length = UInt32(line.withoutCarriageReturn.byteCount)
   }
   return found

@@ -254,8 +254,8 @@
   let values = unsafe table.memory.values
   let places = unsafe table.memory.places
   for index in 0..<count {
-    let emitted = unsafe Combine.Value(
-      words: Span(_unsafeStart: values + index &* words, count: words))
+    let value = unsafe values + index &* words
+    let emitted = unsafe Combine.Value(words: Span(_unsafeStart: value, count: words))
     let next = partial ? emitted : Combine.initial(emitted)
     let place = unsafe places[index].unsafelyUnwrapped
     var slot = unsafe MutableSpan(_unsafeStart: place, count: words)

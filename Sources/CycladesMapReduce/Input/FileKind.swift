@@ -86,8 +86,10 @@ enum FileKind: Equatable {
     if head.starts(with: [0xFF, 0xFE, 0, 0]) { return "UTF-32LE" }
     if head.starts(with: [0, 0, 0xFE, 0xFF]) { return "UTF-32BE" }
     for (name, low) in [("UTF-16LE", 0), ("UTF-16BE", 1)] {
-      let units = (0..<min(head.count / 2, 1024)).map {
-        Int(head[2 * $0 + low]) | Int(head[2 * $0 + 1 - low]) << 8
+      let units = (0..<min(head.count / 2, 1024)).map { (unit: Int) -> Int in
+        let start = 2 * unit
+        let high = Int(head[start + 1 - low])
+        return high << 8 | Int(head[start + low])
       }
       let ascii = units.count { (32..<127).contains($0) || (9...13).contains($0) }
       if units[0] == 0xFEFF, ascii > 0 || units.count == 1 { return name }

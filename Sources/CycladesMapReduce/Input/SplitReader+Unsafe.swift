@@ -205,8 +205,8 @@ import Glibc
     case .lengthPrefixed:
       past = lastSkip { index, count in
         guard count >= 4 else { return 0 }
-        let length = unsafe RawSpan(_unsafeStart: region.start + index, byteCount: 4)
-          .prefixedLength(at: 0)
+        let prefix = unsafe region.start + index
+        let length = unsafe RawSpan(_unsafeStart: prefix, byteCount: 4).prefixedLength(at: 0)
         return count - 4 >= length ? 4 + length : 0
       }
     }

@@ -73,7 +73,7 @@ extension Reactor {
   /// Queues a frame.
   func send(_ connection: ConnectionID, _ frame: Frame) {
     let bytes = frame.encoded()
-    unsafe send(connection, copying: bytes.span.bytes)
+    send(connection, copying: RawSpan(_elements: bytes.span))
   }
 }
 

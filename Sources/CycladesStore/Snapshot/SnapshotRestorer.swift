@@ -148,6 +148,7 @@ struct SnapshotRestorer {
   }
 
   /// Appends items to a collection.
+  @_lifetime(reader: copy reader)
   private func take(
     _ piece: RawSpan, _ key: RawSpan, _ kind: ValueKind, isLarge: Bool,
     _ reader: inout ByteReader, _ shard: inout Shard

@@ -105,8 +105,9 @@ struct ValueKind: Equatable {
   @_lifetime(copy self)
   func member(_ rank: Int) -> RawSpan {
     let item = unsafe cyc_tree_at(trees, UInt64(rank))
+    let start = unsafe UnsafeRawPointer(item.key + head)
     return unsafe _overrideLifetime(
-      RawSpan(_unsafeStart: item.key + head, byteCount: Int(item.key_length) - head),
+      RawSpan(_unsafeStart: start, byteCount: Int(item.key_length) - head),
       copying: self)
   }
 
@@ -151,8 +152,9 @@ struct ValueKind: Equatable {
     var item = unsafe cyc_tree_item()
     for _ in ranks {
       guard unsafe cyc_tree_next(&iterator, &item) else { return }
+      let start = unsafe UnsafeRawPointer(item.key + head)
       let goesOn = unsafe visit(
-        RawSpan(_unsafeStart: item.key + head, byteCount: Int(item.key_length) - head),
+        RawSpan(_unsafeStart: start, byteCount: Int(item.key_length) - head),
         RawSpan(_unsafeStart: item.value, byteCount: Int(item.value_length)))
       if !goesOn { return }
     }
@@ -190,8 +192,9 @@ extension Collection {
   @_lifetime(copy self)
   func orderedMember(_ rank: Int) -> RawSpan {
     let item = unsafe cyc_tree_at(ordered, UInt64(rank))
+    let start = unsafe UnsafeRawPointer(item.key + 8)
     return unsafe _overrideLifetime(
-      RawSpan(_unsafeStart: item.key + 8, byteCount: Int(item.key_length) - 8), copying: self)
+      RawSpan(_unsafeStart: start, byteCount: Int(item.key_length) - 8), copying: self)
   }
 
   /// The score at a rank in score order.
@@ -213,8 +216,9 @@ extension Collection {
     var item = unsafe cyc_tree_item()
     for _ in ranks {
       guard unsafe cyc_tree_next(&iterator, &item) else { return }
+      let start = unsafe UnsafeRawPointer(item.key + 8)
       let goesOn = unsafe visit(
-        RawSpan(_unsafeStart: item.key + 8, byteCount: Int(item.key_length) - 8),
+        RawSpan(_unsafeStart: start, byteCount: Int(item.key_length) - 8),
         cyc_tree_score_of(item.key))
       if !goesOn { return }
     }

@@ -101,14 +101,11 @@ extension JobSummary {
       ("outputBytes", outputBytes),
       ("spilledBytes", spilledBytes),
     ]
-    let members =
-      ["\"job\":\(quoted(job))", "\"output\":\(quoted(output))"]
-      + figures.map { "\"\($0)\":\($1)" }
-      + [
-        "\"counters\":{"
-          + counters.sorted { $0.key < $1.key }.map { "\(quoted($0.key)):\($0.value)" }
-          .joined(separator: ",") + "}"
-      ] + ["\"seconds\":\(decimal(duration / .seconds(1), places: 6))"]
+    let counts = counters.sorted { $0.key < $1.key }.map { "\(quoted($0.key)):\($0.value)" }
+    var members = ["\"job\":\(quoted(job))", "\"output\":\(quoted(output))"]
+    members += figures.map { "\"\($0)\":\($1)" }
+    members.append("\"counters\":{\(counts.joined(separator: ","))}")
+    members.append("\"seconds\":\(decimal(duration / .seconds(1), places: 6))")
     return "{" + members.joined(separator: ",") + "}"
   }
 

@@ -77,7 +77,10 @@ public struct StoreJoin: ReducingJob, ParameterizedJob {
       }
       if stored.isEmpty { output.count(Self.unmatched) }
       for other in stored.isEmpty ? [[]] : stored {
-        output.emit(ByteString(rest + [UInt8(ascii: "\t")] + other))
+        var line = Array(rest)
+        line.append(UInt8(ascii: "\t"))
+        line += other
+        output.emit(ByteString(line))
       }
     }
   }

@@ -13,7 +13,8 @@ extension ByteWriter {
   /// Whether the key that was written from `offset` on needs no rewriting.
   @usableFromInline func isNormal(from offset: Int, isText: Bool) -> Bool {
     if overflowed { return true }
-    let bytes = unsafe RawSpan(_unsafeStart: start + offset, byteCount: used - offset)
+    let first = unsafe start + offset
+    let bytes = unsafe RawSpan(_unsafeStart: first, byteCount: used - offset)
     return isText ? NormalForm.isNormal(text: bytes) : NormalForm.isNormal(bytes)
   }
 

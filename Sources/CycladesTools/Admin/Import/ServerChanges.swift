@@ -104,7 +104,7 @@ struct ServerChanges {
     let options = (words[2..<list] + words[end...]).filter {
       !["NX", "XX", "FNX", "FXX"].contains(name($0))
     }
-    return Array(words[..<2]) + options + words[list..<end]
+    return [Array(words[..<2]), Array(options), Array(words[list..<end])].flatMap { $0 }
   }
 
   /// Rewrites a change in Redis 7.0 commands; `nil` if it needs no rewriting or has no equivalent.

@@ -1,23 +1,23 @@
 import CycladesPaxos
 
-// Arrays as frames: `Span.bytes` counts as unsafe, so it is used here alone.
+// Arrays as frames.
 
 extension WireHeader {
   init(verifying bytes: [UInt8], cluster: UInt64) throws(Fault) {
-    unsafe try self.init(verifying: bytes.span.bytes, cluster: cluster)
+    try self.init(verifying: RawSpan(_elements: bytes.span), cluster: cluster)
   }
 
   init(verifyingHeaderOf bytes: [UInt8], cluster: UInt64) throws(Fault) {
-    unsafe try self.init(verifyingHeaderOf: bytes.span.bytes, cluster: cluster)
+    try self.init(verifyingHeaderOf: RawSpan(_elements: bytes.span), cluster: cluster)
   }
 
   static func checksum(ofBody body: [UInt8], cluster: UInt64) -> Checksum {
-    unsafe checksum(ofBody: body.span.bytes, cluster: cluster)
+    checksum(ofBody: RawSpan(_elements: body.span), cluster: cluster)
   }
 
   mutating func seal(_ frame: inout [UInt8]) {
     var elements = frame.mutableSpan
-    var bytes = unsafe elements.mutableBytes
+    var bytes = MutableRawSpan(_elements: &elements)
     seal(&bytes)
   }
 }
