@@ -40,6 +40,8 @@ package struct S3Settings {
 
   private static let hasWarned = Atomic(false)
 
+  static func suppressWarnings() { hasWarned.store(true, ordering: .relaxed) }
+
   package init() throws {
     let home = environmentVariable("HOME") ?? ""
     let name = environmentVariable("AWS_PROFILE") ?? "default"

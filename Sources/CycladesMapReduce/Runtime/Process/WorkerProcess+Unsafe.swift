@@ -24,6 +24,8 @@ enum WorkerProcess {
   static func takeBootstrap() -> WorkerBootstrap? {
     guard let text = unsafe getenv(variable).map({ unsafe String(cString: $0) }) else { return nil }
     unsafe unsetenv(variable)
+    // The parent has the same settings and standard error.
+    S3Settings.suppressWarnings()
     return WorkerBootstrap(text: text)
   }
 
