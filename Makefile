@@ -143,10 +143,10 @@ macros: built-tests ## Test the codecs that @FastCodable generates, and its diag
 
 .PHONY: long-tests
 long-tests: built-tests ## Run Tests/Runner/nightly.txt, and the job coordinator with SEED_BLOCKS x 100 seeds.
-	@# One test runs all seeds of the actors, which take about three seconds of CPU time each.
+	@# One test runs all seeds of the actors, which take about eight seconds of CPU time each.
 	CYCLADES_SEED_BLOCKS=$(SEED_BLOCKS) CYCLADES_MEMBER_SEEDS=$(NIGHTLY_SEEDS) CYCLADES_ACTOR_SEEDS=$(NIGHTLY_SEEDS) \
 	  CYCLADES_PROGRESS_SEEDS=$(NIGHTLY_SEEDS) \
-	  $(RUN_TESTS) --timeout $$((1800 + 6 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests --filter ShapeTests \
+	  $(RUN_TESTS) --timeout $$((1800 + 16 * $(NIGHTLY_SEEDS))) --filter ActorSimulationTests --filter ShapeTests \
 	  --filter '$(NIGHTLY_TESTS)' --filter CycladesMapReduceTests.CoordinatorTests
 	$(MAKE) -o built-tests test IO=epoll ARGS="--filter ServerTests/ClusterTests"
 
@@ -207,6 +207,7 @@ fencing: build built-examples ## Check fencing tokens while leaders and lock hol
 .PHONY: actors
 actors: built-examples ## Check durable actors while their processes are killed or paused FAULTS times, and a subscriber.
 	python3 Tests/Actors/processes.py $(EXAMPLES)/ActorWorker --faults $(FAULTS)
+	PYTHONPATH=Tests/Fencing python3 Tests/Actors/crashes.py $(EXAMPLES)/ActorWorker
 
 .PHONY: vectors
 vectors: tools ## Check the golden vectors of placement against PyPI's xxhash and uhashring.

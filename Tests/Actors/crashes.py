@@ -94,12 +94,11 @@ CASES = [
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
-    parser.add_argument("--cases", type=int, default=len(CASES))
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     environment = os.environ | {"SWIFT_BACKTRACE": "enable=yes,interactive=no,symbolicate=off,threads=crashed,top=0"}
     with Processes(stdin=subprocess.PIPE, env=environment) as processes:
         cluster = Cluster(processes, options.program)
-        for check, *arguments in CASES[: options.cases]:
+        for check, *arguments in CASES:
             check(cluster, *arguments)
             print("contained:", check.__name__, *arguments, flush=True)
