@@ -10,6 +10,8 @@ struct SingleExecutionTests {
   private var restored = Harness()
   private let attempt: Attempt
   private var versionsBefore: [UInt8] = []
+  /// The commands that `kept` has run, each time that it did.
+  private var keptRuns: [String] = []
 
   private static let watch = PackedCommand.watch(bytes("n h l long x new"))
 
@@ -46,7 +48,7 @@ struct SingleExecutionTests {
     return PackedCommand.pack(found(words[0])!, Array(words.dropFirst()), .v2)
   }
 
-  /// The commands that a replica has run, each time that it did.
+  /// The commands that a replica has run in the last step.
   private func runs(_ replica: Harness) -> [String] {
     replica.shard.slowLog!.entries.map {
       $0.words.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
@@ -56,7 +58,10 @@ struct SingleExecutionTests {
   private mutating func step(_ step: TransactionStep, _ record: some BinaryRecord) throws {
     restored = try restored.restored()
     Self.observe(restored)
+    // The slow log would merge the runs of one transaction's steps.
+    kept.shard.slowLog!.removeAll()
     let reply = Self.apply(step.packed(record), to: kept)
+    keptRuns += runs(kept)
     #expect(StepResult(decoding: reply.rawSpan)?.status == .ok)
     #expect(reply == Self.apply(step.packed(record), to: restored))
     #expect(kept.shard.stateDigest == restored.shard.stateDigest)
@@ -95,7 +100,7 @@ struct SingleExecutionTests {
     for line in lines { commands.append(sized: packed(line)) }
     try step(.prepare, Prepare(attempt: attempt, share: Share(commands: commands.bytes)))
     try commit()
-    #expect(runs(kept) == lines && runs(restored) == lines)
+    #expect(keptRuns == lines && runs(restored) == lines)
   }
 
   @Test("interactive calls, in one trial or in one each", arguments: programs, [false, true])
@@ -109,7 +114,7 @@ struct SingleExecutionTests {
       try trial(calls, isOpen: false)
     }
     try commit(calls)
-    #expect(runs(kept) == lines && runs(restored) == lines)
+    #expect(keptRuns == lines && runs(restored) == lines)
   }
 
   @Test("a write that followed a wrong guess costs only the writes of its own key")
@@ -118,7 +123,7 @@ struct SingleExecutionTests {
     try trial(Array(calls[..<4]), isOpen: false)
     try trial([calls[4]])
     try commit([calls[0], calls[1], calls[4]])
-    #expect(runs(kept).dropFirst(5) == ["incr n"])
+    #expect(keptRuns.dropFirst(5) == ["incr n"])
   }
 
   @Test(
@@ -143,7 +148,7 @@ struct SingleExecutionTests {
       loans: [Loan(key: key, isWritable: true)], values: [TransferredValue(records: records.bytes)])
     try trial([call], isOpen: false)
     try commit([call])
-    #expect(runs(kept) == ["rpoplpush other l"] && kept("EXISTS", "other") == ":0\r\n")
+    #expect(keptRuns == ["rpoplpush other l"] && kept("EXISTS", "other") == ":0\r\n")
   }
 
   @Test(
@@ -153,7 +158,7 @@ struct SingleExecutionTests {
     let calls = calls([line, "xadd x 2 f v"])
     try trial(calls, isOpen: false)
     try commit(calls)
-    #expect(runs(kept).count == 4)
+    #expect(keptRuns.count == 4)
   }
 }
 

@@ -156,7 +156,9 @@ private struct Shop: ReplicatedState, Codable {
     let nodes = try unpack("06f5d56c", cluster: "replicated-orders")
     var replicas: [Replicated<FixtureOrders>] = []
     for node: NodeID in [1, 2, 3] { replicas.append(try await .start(.init(), nodes[node])) }
-    // Node 1 has the events from a snapshot.
+    for replica in replicas { _ = try await replica.read { $0.expired } }
+    // The leader answers. Only node 1 has the events from a snapshot, and so without their types.
+    for node: NodeID in [3, 2] { try await replicas[0].remove(node) }
     let receipts = replicas[0].events(FixtureOrders.Receipt.Issued.self).map { $0.value.number }
     await #expect(throws: EventError.self) { try await first(1, of: receipts) }
     for replica in replicas { await replica.stop() }
