@@ -47,8 +47,12 @@ start() {
 
 name 1
 start 1
+# Node 1 reads the same file, and must not see the name that node 2 needs for its own start.
+kill -STOP "${nodes[0]}"
 name 2
 start 2
+name
+kill -CONT "${nodes[0]}"
 "$cyclades" status --check --connect "127.0.0.2:$((port + 10))" 2>"$folder/refusal" \
   && fail "all is well though no node knows another"
 grep -q 'no leader' "$folder/refusal" || fail "other than expected: $(cat "$folder/refusal")"
