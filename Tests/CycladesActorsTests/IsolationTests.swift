@@ -143,6 +143,7 @@ private func withStages(
   @Test("actors that send to each other empty their full mailboxes, and no call is refused")
   func fullMailboxes() async throws {
     try await withStages {
+      $0.callTimeout = .seconds(600)
       $0.mailboxMax = 2
     } body: { memory, stage in
       try await withThrowingDiscardingTaskGroup { group in
@@ -163,6 +164,7 @@ private func withStages(
   @Test("a full mailbox slows down a caller", arguments: ["directly", "by message", "by call"])
   func backpressure(gate: String) async throws {
     try await withStages {
+      $0.callTimeout = .seconds(600)
       $0.mailboxMax = 3
     } body: { memory, stage in
       let path = gate == "by message" ? ["middle", "end", gate] : ["end", gate]
@@ -186,6 +188,19 @@ private func withStages(
       await memory.settle()
       let count = try await stage("end").passed().count
       #expect(count == 100)
+    }
+  }
+
+  @Test("callers are told of a mailbox that stays full")
+  func stalledMailbox() async throws {
+    try await withStages {
+      $0.callTimeout = .seconds(12)
+      $0.mailboxMax = 50
+    } body: { _, stage in
+      let text = await expectFailure(.overloaded) {
+        for _ in 0..<70 { try await stage("a").forward(["b", "never"], waits: true) }
+      }
+      #expect(text.contains("has had no room"))
     }
   }
 

@@ -276,7 +276,7 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   options.shards = 3
   options.plantedBug = bug
   options.idleTimeout = seed % 2 == 0 ? .milliseconds(200) : .seconds(60)
-  options.callTimeout = seed % 3 == 2 ? .milliseconds(seed % 9 == 2 ? 200 : 1000) : .seconds(30)
+  options.callTimeout = seed % 3 == 2 ? .milliseconds(seed % 9 == 2 ? 200 : 1000) : .seconds(60)
   options.mailboxMax = [10_000, 1, 2, 4, 10_000][Int(seed % 5)]
   options.messageAttemptsMax = seed % 7 < 4 ? Int(seed % 7) + 1 : nil
   try ActorSimulation.run([Ledger.self, Machine.self, Sleeper.self], seed: seed, options: options) {

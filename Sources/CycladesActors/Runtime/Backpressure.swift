@@ -13,8 +13,6 @@ final class Backpressure {
     var isFailing = false
     /// Whether a reply has waited in vain.
     var isStalled = false
-    /// What outside calls have added since it became full.
-    var addedCount = 0, addedBytes = 0
     /// By actor, how many messages it has added since that was last announced.
     var feeders: [ActorAddress: Int] = [:]
     /// How many messages of all feeders were announced.
@@ -74,8 +72,6 @@ final class Backpressure {
           return "too many messages wait for the shard of \(bottleneck); retry later"
         }
         if let refusal = refusal(by: bottleneck) { return refusal }
-        full[bottleneck]?.addedCount += 1
-        full[bottleneck]?.addedBytes += message.byteCount
       }
       work.bottleneck = bottleneck
     }
@@ -92,11 +88,8 @@ final class Backpressure {
       cause = "its first message fails"
     } else if mailbox.replies.count >= runtime.options.queuedCallsMax {
       cause = "`queuedCallsMax` calls are waiting for it"
-    } else if mailbox.isStalled,
-      mailbox.addedCount >= runtime.options.mailboxMax
-        || mailbox.addedBytes >= ActorMailbox.bytesMax
-    {
-      cause = "it has had no room for half of `callTimeout`"
+    } else if mailbox.isStalled {
+      cause = "it has had no room for a sixth of `callTimeout`"
     } else {
       return nil
     }
@@ -112,7 +105,7 @@ final class Backpressure {
         .callFed(caller, bottleneck: bottleneck), about: runtime.shard(of: caller), to: call.origin)
       return send()
     }
-    markFull(bottleneck).replies.append((call.receivedAt + runtime.options.callTimeout / 2, send))
+    markFull(bottleneck).replies.append((call.receivedAt + runtime.options.callTimeout / 6, send))
   }
 
   // MARK: Messages
