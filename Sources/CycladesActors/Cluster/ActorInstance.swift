@@ -31,7 +31,7 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
 
-  init(_ stored: SmallBytes?, _ shared: Shared, in cluster: ActorCluster) async throws {
+  init(_ stored: StoredState?, _ shared: Shared, in cluster: ActorCluster) async throws {
     self.shared = shared
     actor = Actor(actorSystem: cluster)
     wasStored = stored != nil
@@ -69,17 +69,16 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
   ///
   /// An assignment of the same value cannot be told from none. So a state that is not stored yet is
   /// stored even if it is unchanged, unless the method is known to only read it.
-  func stateToCommit(after turn: Turn, isReadOnly: Bool, bytesMax: Int) async throws(ActorError)
-    -> SmallBytes?
+  func change(_ request: ChangeRequest, in cluster: ActorCluster) async throws(ActorError)
+    -> StateChange?
   {
     func refusal(_ code: ActorError.Code, _ reason: String) -> ActorError {
-      ActorError(code, turn.actor, .notDone, reason)
+      ActorError(code, actor.id, .notDone, reason)
     }
-    let effects = turn.effects
     let current: SmallBytes?
     do {
       current = try await actor.whenLocal { [shared] actor -> SmallBytes? in
-        if let deleted = effects.deletedState, try actor.comparableState().elementsEqual(deleted) {
+        if let deleted = request.deletedState, try actor.comparableState().elementsEqual(deleted) {
           return nil
         }
         return try shared.codec.bytes(of: actor.state)
@@ -88,12 +87,14 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
       throw refusal(.coding, "its state cannot be encoded: \(error)")
     }
     guard let current else { return nil }
-    let hasChanged = effects.deletes || !current.elementsEqual(state)
-    if !hasChanged, origin == .stored || origin == .code && isReadOnly && effects.isEmpty {
+    let hasChanged = request.deletes || !current.elementsEqual(state)
+    if !hasChanged,
+      origin == .stored || origin == .code && request.isReadOnly && !request.hasEffects
+    {
       return nil
     }
     // A state above a lowered limit may still shrink.
-    if current.count > max(bytesMax, state.count) {
+    if current.count > max(cluster.options.stateBytesMax, state.count) {
       throw refusal(.tooLarge, "its state would have \(current.count) bytes, above `stateBytesMax`")
     }
     do { try current.withBytes { try shared.codec.checkReadable($0) } } catch {
@@ -103,13 +104,17 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     }
     state = current
     origin = .stored
-    return current
+    return StateChange(bytes: current)
   }
+
+  /// Returns to the state after the last `change` that did not throw, with the actor's other
+  /// properties reset. False if the instance must be discarded instead.
+  func rollBack(in cluster: ActorCluster) async -> Bool { false }
 }
 
 extension DurableActor {
   /// Equal bytes for equal states, which an app's own codec may not give.
-  func comparableState() throws -> SmallBytes {
+  func comparableState() throws -> DeletedState {
     try (try? SmallBytes(encoding: state)) ?? Self.stateCodec.bytes(of: state)
   }
 }

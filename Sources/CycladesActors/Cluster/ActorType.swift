@@ -104,14 +104,19 @@ final class ActorType: Sendable {
       return failure(.unknownMethod, "\(run.invocation.method) cannot be called: \(error)")
     }
     let result = handler.result.withLock { $0 }
-    guard case .value(let value) = result else { return .init(result: result) }
+    guard case .value(let value) = result else {
+      return .init(result: result, instance: await instance.rollBack(in: cluster) ? instance : nil)
+    }
     if value.count > cluster.options.messageBytesMax {
       return failure(.tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
     }
     do {
-      let state = try await instance.stateToCommit(
-        after: run.turn, isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
-        bytesMax: cluster.options.stateBytesMax)
+      let effects = run.turn.effects
+      let request = ChangeRequest(
+        isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
+        hasEffects: !effects.isEmpty, deletes: effects.deletes, deletedState: effects.deletedState,
+        allowsDeltas: run.allowsDeltas)
+      let state = try await instance.change(request, in: cluster)
       return .init(result: result, instance: instance, state: state)
     } catch {
       return failure(error.code, error.message)

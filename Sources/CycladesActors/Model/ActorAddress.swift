@@ -36,6 +36,8 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
     key = String(decoding: bytes.dropFirst(type.count + 1), as: UTF8.self)
   }
 
+  var name: SmallBytes { SmallBytes(Reply.bytes(append)) }
+
   func append(to output: inout Reply) {
     output.append(field: type)
     output.append(field: key)

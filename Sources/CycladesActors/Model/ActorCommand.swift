@@ -91,7 +91,7 @@ struct Commit: Sendable {
   var epoch: UInt64 = 0
   /// Whether the state and the timers are removed first, and also the waiting messages.
   var deletes = false, discardsMessages = false
-  var state: SmallBytes?
+  var state: StateChange?
   /// The number of the message that ran; 0 for a call.
   var consumed: UInt64 = 0
   var messages: [Envelope] = []
@@ -136,8 +136,8 @@ package struct ActorCommand: Sendable {
       output.append(littleEndian: commit.epoch)
       output.append(littleEndian: commit.consumed)
       let deletion: UInt8 = (commit.deletes ? 2 : 0) | (commit.discardsMessages ? 1 : 0)
-      output.append(commit.state == nil ? deletion : deletion | 4)
-      if let state = commit.state { output.append(field: state) }
+      output.append(commit.state == nil ? deletion : deletion | (commit.state!.isDelta ? 12 : 4))
+      if let state = commit.state { output.append(field: state.bytes) }
       output.append(field: commit.result)
       output.append(list: commit.messages) { $0.append(to: &$1) }
       output.append(list: commit.timers) { timer, output in
@@ -224,7 +224,9 @@ package struct ActorCommand: Sendable {
     (commit.epoch, commit.consumed) = (try input.number(), try input.number())
     let flags = try input.number(UInt8.self)
     (commit.deletes, commit.discardsMessages) = (flags & 2 != 0, flags & 1 != 0)
-    if flags & 4 != 0 { commit.state = try input.smallField() }
+    if flags & 4 != 0 {
+      commit.state = StateChange(bytes: try input.smallField(), isDelta: flags & 8 != 0)
+    }
     commit.result = try input.smallField()
     for _ in try input.listIndices() { commit.messages.append(try Envelope(from: &input)) }
     for _ in try input.listIndices() {

@@ -7,8 +7,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   package struct Stale: Error, Codable {}
 
   private(set) var epoch: UInt64 = 0
-  /// By type and key.
-  private var states: [String: TreeDictionary<ExactString, SmallBytes>] = [:]
+  private var states = ActorStates()
   /// By path, for the actors that have any.
   private var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
@@ -35,7 +34,9 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   package init() {}
 
-  func state(of actor: ActorAddress) -> SmallBytes? { states[actor.type]?[ExactString(actor.key)] }
+  func state(of actor: ActorAddress) -> StoredState? {
+    actor.name.withBytes { states.state(of: $0) }
+  }
 
   func mailbox(of actor: ActorAddress) -> ActorMailbox? {
     hasMessages ? mailboxes[actor.path] : nil
@@ -45,7 +46,7 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   var isUpgraded: Bool { held != nil }
   var hasMessages: Bool { !mailboxes.isEmpty }
   var recipients: [ActorAddress] { mailboxes.keys.sorted().map(ActorAddress.init(path:)) }
-  var actorCount: Int { states.values.reduce(0) { $0 + $1.count } }
+  var actorCount: Int { states.count }
 
   package mutating func apply(_ command: ActorCommand, _ context: ApplyContext) throws(Stale)
     -> SmallBytes
@@ -102,14 +103,18 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     let actor = commit.actor
     if commit.deletes {
       let path = actor.path
-      states[actor.type]?[ExactString(actor.key)] = nil
+      actor.name.withBytes { states.remove($0) }
       for name in timers.removeValue(forKey: path) ?? [] {
         context.cancelTimer(Self.name(of: name, path))
       }
       removeMessages(of: path) { commit.discardsMessages || $0.timer != nil }
       held?.removeTimers(of: actor, andMessages: commit.discardsMessages)
     }
-    if let state = commit.state { states[actor.type, default: [:]][ExactString(actor.key)] = state }
+    if let state = commit.state {
+      actor.name.withBytes { name in
+        state.bytes.withBytes { states.apply($0, isDelta: state.isDelta, to: name) }
+      }
+    }
     for timer in commit.timers { set(timer, of: actor, context) }
     for envelope in commit.messages {
       Effects.current?.emit(Reply.bytes { envelope.append(to: &$0) }, type: Envelope.eventType)

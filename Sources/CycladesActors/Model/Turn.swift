@@ -7,7 +7,7 @@ final class Turn: Sendable {
     /// `nil` once the turn has ended.
     var commit: Commit?
     var awaited: [ActorAddress] = []
-    var deletedState: SmallBytes?
+    var deletedState: DeletedState?
   }
 
   /// The part that a run had in the crash of a node.
@@ -51,10 +51,10 @@ final class Turn: Sendable {
   }
 
   /// Remembers the state that `delete()` has removed, to tell whether the method sets another.
-  func noteDeletion(of state: SmallBytes) { storage.withLock { $0.deletedState = state } }
+  func noteDeletion(of state: DeletedState) { storage.withLock { $0.deletedState = state } }
 
   /// A summary of what was recorded so far.
-  var effects: (isEmpty: Bool, deletes: Bool, deletedState: SmallBytes?) {
+  var effects: (isEmpty: Bool, deletes: Bool, deletedState: DeletedState?) {
     storage.withLock {
       ($0.commit?.changesNothing ?? true, $0.commit?.deletes ?? false, $0.deletedState)
     }

@@ -11,14 +11,15 @@ struct MethodRun: Sendable {
   let trace: [String: String]
   /// The active instance or, without one, the state to activate it with.
   let instance: (any AnyObject & Sendable)?
-  let storedState: SmallBytes?
+  let storedState: StoredState?
+  let allowsDeltas: Bool
 
   struct Outcome: Sendable {
     var result: CallResult
     /// `nil` unless the method has returned.
     var instance: (any AnyObject & Sendable)?
     /// `nil` if it is unchanged.
-    var state: SmallBytes?
+    var state: StateChange?
   }
 }
 

@@ -252,7 +252,8 @@ final class ShardLeader {
       shard: shard, number: number, turn: turn, invocation: invocation,
       trace: call?.request.trace ?? [:],
       instance: activation.instance,
-      storedState: activation.instance == nil ? machine.state.state(of: actor) : nil)
+      storedState: activation.instance == nil ? machine.state.state(of: actor) : nil,
+      allowsDeltas: machine.state.isUpgraded)
     if activation.instance.take() == nil { runtime.counts.activations += 1 }
     if call == nil { runtime.counts.messages += 1 } else { runtime.counts.calls += 1 }
     activation.prefersMessage = call != nil
@@ -290,7 +291,7 @@ final class ShardLeader {
     work.task = nil
     // Only a committed result keeps another node from running the call.
     if work.turn.blame != nil { work.call?.request.isRetry = true }
-    guard outcome.result.isValue else { return fail(activation, outcome.result) }
+    guard outcome.result.isValue else { return fail(activation, outcome.result, outcome.instance) }
     if let refusal = runtime.backpressure.admit(commit.messages, of: work, relay) {
       work.bottleneck = nil
       return fail(activation, .failure(.overloaded, refusal))
@@ -373,8 +374,10 @@ final class ShardLeader {
   // MARK: Failures
 
   /// Discards the changes of a run. A message stays in its mailbox, or is set aside.
-  private func fail(_ activation: Activation, _ result: CallResult) {
-    activation.instance = nil
+  private func fail(
+    _ activation: Activation, _ result: CallResult, _ restored: (any AnyObject & Sendable)? = nil
+  ) {
+    activation.instance = restored
     runtime.counts.failures += 1
     guard let work = activation.work, let message = work.message else {
       return finish(activation, Commit(actor: activation.actor, result: result.encoded))

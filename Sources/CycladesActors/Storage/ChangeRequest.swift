@@ -1,0 +1,18 @@
+import CycladesState
+
+/// The state that `delete()` has removed, to tell whether the method then sets another.
+typealias DeletedState = SmallBytes
+
+/// What decides how the state is committed after a method has returned.
+struct ChangeRequest: Sendable {
+  var isReadOnly = false
+  /// Whether the method has sent a message, changed a timer or deleted its actor.
+  var hasEffects = false
+  /// Whether the commit removes the stored state first.
+  var deletes = false
+  var deletedState: DeletedState?
+  /// False while the shard is in format 1.
+  var allowsDeltas = false
+  /// What the rest of the commit leaves of `commandBytesMax`.
+  var changeBytesMax = Int.max
+}
