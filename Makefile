@@ -516,13 +516,14 @@ test-bench: build ## Test the benchmark suite itself, on short runs.
 	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" -m unittest discover --start-directory Tests/Benchmarks
 
 .PHONY: allocations
-allocations: build ## Count the allocations per command on the fast paths of the Swift API and across shards.
+allocations: build ## Count the allocations of commands, log entries and actors' writes, and an idle actor's bytes.
 	@.ci/setup redis
 	$(BENCH_PYTHON) python3 Tests/Allocations/across_shards.py .build/release/cyclades
-	$(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
-	  --product count-allocations $(BUILD_FLAGS)
+	for product in count-allocations ladder; do $(SWIFT) build -c release --package-path Benchmarks \
+	  --scratch-path .build/benchmarks --product $$product $(BUILD_FLAGS); done
 	$(BENCH_PYTHON) python3 Tests/Allocations/allocations.py .build/release/cyclades \
 	  .build/benchmarks/release/count-allocations
+	$(BENCH_PYTHON) python3 Tests/Allocations/three_nodes.py .build/benchmarks/release/ladder
 
 .PHONY: bench-store
 bench-store: build bench-tools ## The store's throughput and memory from `make bench`, without its second build.

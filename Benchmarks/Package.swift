@@ -82,6 +82,16 @@ let package = Package(
     .executableTarget(
       name: "actor-calls", dependencies: [.product(name: "CycladesActors", package: "cyclades")],
       path: "actor-calls", swiftSettings: settings),
+    .executableTarget(
+      name: "ladder",
+      dependencies: [
+        .product(name: "CycladesActors", package: "cyclades"),
+        .product(name: "CycladesPaxos", package: "cyclades"),
+        .product(name: "CycladesReplication", package: "cyclades"),
+        .product(name: "CycladesTransport", package: "cyclades"),
+        .product(name: "Logging", package: "swift-log"),
+      ],
+      path: "ladder", swiftSettings: settings),
     .executableTarget(name: "paxos-raw", path: "paxos-raw"),
     .target(name: "CountAllocations", path: "CountAllocations"),
     .executableTarget(

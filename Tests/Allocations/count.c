@@ -1,4 +1,5 @@
-/* Preloaded into a server, it counts the calls of malloc in the file that ALLOCATION_COUNT names. */
+/* Preloaded into a server, it counts the allocations in the file that ALLOCATION_COUNT names. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -6,6 +7,8 @@
 
 void *__libc_malloc(size_t size);
 void *__libc_realloc(void *old, size_t size);
+void *__libc_calloc(size_t number, size_t size);
+void *__libc_memalign(size_t alignment, size_t size);
 
 static _Atomic uint64_t early, *count = &early;
 
@@ -23,4 +26,19 @@ void *malloc(size_t size) {
 void *realloc(void *old, size_t size) {
   ++*count;
   return __libc_realloc(old, size);
+}
+
+void *calloc(size_t number, size_t size) {
+  ++*count;
+  return __libc_calloc(number, size);
+}
+
+void *aligned_alloc(size_t alignment, size_t size) {
+  ++*count;
+  return __libc_memalign(alignment, size);
+}
+
+int posix_memalign(void **result, size_t alignment, size_t size) {
+  *result = aligned_alloc(alignment, size);
+  return *result ? 0 : ENOMEM;
 }
