@@ -239,7 +239,8 @@ let package = Package(
       "CycladesActors",
       [
         "CycladesState", "CycladesTransport", "CycladesReplication", "CycladesReplicated",
-        "CycladesSupport", "CCycladesMethods", logging, deque, heap, trees, lifecycle, tracing,
+        "CycladesPaxos", "CycladesSupport", "CCycladesMethods", logging, deque, heap, trees,
+        lifecycle, tracing,
       ]),
     library(
       "CycladesActorTesting",

@@ -92,6 +92,9 @@ public final class ActorSimulation: @unchecked Sendable {
       && nodes.healthyFrom[cluster.node, default: .zero] <= time
   }
 
+  /// Keeps the shards in the format of release 0.3.0. Call it before the workload first waits.
+  package func delayUpgrade(until time: Duration) { nodes.upgradesAt = time }
+
   /// Changes with every failover.
   package var terms: [UInt64?] { nodes.terms }
 

@@ -3,21 +3,28 @@ import CycladesPaxos
 import CycladesReplicated
 import CycladesTransport
 
-/// Makes one shard look down to the nodes that do not lead it. No fault of a single node does that.
+/// Refuses writes, as a shard without a quorum or with a full disk does, and delays the upgrade of
+/// shards, as a node of an earlier release does.
 final class FaultyShardAccess: ShardAccess {
   private let base: any ShardAccess<ActorShard>
-  private let isDown: (UInt32) -> Bool
+  private let refusesWrite: (UInt32) -> Bool
+  private let isUpgraded: () -> Bool
 
-  init(_ base: any ShardAccess<ActorShard>, isDown: @escaping (UInt32) -> Bool) {
+  init(
+    _ base: any ShardAccess<ActorShard>, refusesWrite: @escaping (UInt32) -> Bool,
+    isUpgraded: @escaping () -> Bool
+  ) {
     self.base = base
-    self.isDown = isDown
+    self.refusesWrite = refusesWrite
+    self.isUpgraded = isUpgraded
   }
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
-    guard isDown(shard), term(of: shard) == nil else {
-      return base.write(command, to: shard, completion)
+    guard refusesWrite(shard) else { return base.write(command, to: shard, completion) }
+    // Meanwhile the leader goes on.
+    reactor.schedule(after: .milliseconds(reactor.random() % 20)) {
+      completion(.failure(ReplicationError(.notDone, "the shard refuses writes")))
     }
-    completion(.failure(ReplicationError(.notDone, "the shard is down")))
   }
 
   var reactor: Reactor { base.reactor }
@@ -31,7 +38,9 @@ final class FaultyShardAccess: ShardAccess {
   func leader(of shard: UInt32) -> NodeID? { base.leader(of: shard) }
   func knownLeader(of shard: UInt32) -> NodeID? { base.knownLeader(of: shard) }
   func term(of shard: UInt32) -> UInt64? { base.term(of: shard) }
-  func allRunCurrentRelease(shard: UInt32) -> Bool { base.allRunCurrentRelease(shard: shard) }
+  func allRunCurrentRelease(shard: UInt32) -> Bool {
+    isUpgraded() && base.allRunCurrentRelease(shard: shard)
+  }
   func machine(of shard: UInt32) -> TypedMachine<ActorShard>? { base.machine(of: shard) }
   func send(_ message: [UInt8], to node: NodeID) { base.send(message, to: node) }
   func confirmRead(of shard: UInt32, _ completion: @escaping Completion) {

@@ -10,6 +10,8 @@ final class SimulatedNodes {
 
   let executor = SteppedExecutor()
   var injectsFaults = true
+  /// Until then the shards stay in format 1.
+  var upgradesAt = Duration.zero
   /// There is one at a time, so that every shard can keep a quorum.
   private(set) var hasFault = false
   private let world: World
@@ -108,8 +110,11 @@ final class SimulatedNodes {
       id, ActorShard(), shards: options.shards, founders: Self.founders, in: world,
       directory: "\(folder)/\(id)", logger: logger
     ) { [weak self] in self?.failure = $0 }
-    let access = FaultyShardAccess(shards.access) { [weak self] in
-      self?.injectsFaults == true && self?.downShard == $0
+    let access = FaultyShardAccess(shards.access) { [weak self] shard in
+      guard let self, injectsFaults else { return false }
+      return downShard == shard || Int.random(in: 0..<200, using: &random) == 0
+    } isUpgraded: { [weak self] in
+      self.map { $0.elapsed >= $0.upgradesAt } ?? true
     }
     nodes[id] = (
       shards,

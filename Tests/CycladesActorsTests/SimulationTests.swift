@@ -12,14 +12,21 @@ distributed actor Ledger: DurableActor {
     var sent: [Int] = [], received: [Int] = [], confirmed: [Int] = [], fired: [Int] = []
   }
   struct Overdrawn: Error, Codable { var version: Int }
+  @TaskLocal static var pipelinesCalls = false
   var state = State()
 
   distributed func read() -> State { state }
 
+  /// Also tells the outside world what it sees.
+  distributed func version(telling id: UUID) -> Int {
+    if let last = state.sent.last { banks.withLock { $0[id] }?.seen.insert(last) }
+    return state.version
+  }
+
   distributed func transfer(_ id: Int, amount: Int, to payee: String) async throws -> Int {
-    guard amount <= state.balance else { throw Overdrawn(version: state.version) }
     state.balance -= amount
     state.sent.append(id)
+    guard state.balance >= 0 else { throw Overdrawn(version: state.version) }
     state.version += 1
     try await send(to: Ledger.self, payee) { try await $0.deposit(id, amount: amount, from: key) }
     try await schedule("\(id)", after: .milliseconds(id % 900)) { try await $0.fire(id) }
@@ -93,6 +100,10 @@ private final class Bank: @unchecked Sendable {
   var written: [String: Set<Int>] = [:]
   var acknowledged: Set<Int> = [], refused: Set<Int> = []
   var nextID = 0
+  /// The transfers that methods have seen.
+  var seen: Set<Int> = []
+  let id = UUID()
+  let isPipelined: Bool
   var runs: [String: Int] = [:]
   let options: ActorOptions
   let machines = (0..<3).map { "machine \($0)" }
@@ -100,7 +111,8 @@ private final class Bank: @unchecked Sendable {
   /// Whether a call can time out during an election.
   var isImpatient: Bool { options.callTimeout < .seconds(10) }
 
-  init(_ simulation: ActorSimulation, _ options: ActorOptions) {
+  init(_ simulation: ActorSimulation, _ options: ActorOptions, isPipelined: Bool) {
+    self.isPipelined = isPipelined
     self.simulation = simulation
     self.options = options
   }
@@ -110,12 +122,14 @@ private final class Bank: @unchecked Sendable {
   }
 
   func run() async throws {
+    banks.withLock { $0[id] = self }
+    defer { banks.withLock { $0[id] = nil } }
     try await withThrowingTaskGroup { group in
-      for _ in 0..<8 {
+      for _ in 0..<6 {
         group.addTask { [self] in
           while simulation.now < .seconds(8), !Task.isCancelled {
-            try await makeCall()
-            await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<150)))
+            try await makeBurst()
+            await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<250)))
           }
         }
       }
@@ -153,9 +167,20 @@ private final class Bank: @unchecked Sendable {
     }
   }
 
-  /// Versions order the calls on an actor, so its history is linearizable if they respect real time.
-  func makeCall() async throws {
+  /// Calls that queue up for one actor, and share batches or follow each other's.
+  func makeBurst() async throws {
     let key = keys[simulation.random(in: keys.indices)]
+    try await withThrowingTaskGroup { group in
+      repeat {
+        group.addTask { [self] in try await makeCall(to: key) }
+        await simulation.sleep(for: .milliseconds(simulation.random(in: 0..<3)))
+      } while simulation.random(in: 0..<2) == 0
+      try await group.waitForAll()
+    }
+  }
+
+  /// Versions order the calls on an actor, so its history is linearizable if they respect real time.
+  func makeCall(to key: String) async throws {
     let (cluster, start) = (simulation.cluster, simulation.now)
     let (actor, least) = (cluster.actor(Ledger.self, key), floor[key, default: 0])
     nextID += 1
@@ -163,7 +188,7 @@ private final class Bank: @unchecked Sendable {
     id = nextID
     do {
       if simulation.random(in: 0..<2) == 0 {
-        version = try await actor.read().version
+        version = try await actor.version(telling: self.id)
       } else {
         let payee = keys[simulation.random(in: keys.indices)]
         version = try await actor.transfer(id, amount: simulation.random(in: 1..<15), to: payee)
@@ -212,6 +237,7 @@ private final class Bank: @unchecked Sendable {
     try require(Set(sent).count == sent.count, "a transfer was made twice")
     try require(acknowledged.isSubset(of: sent), "lost: \(acknowledged.subtracting(sent))")
     try require(refused.isDisjoint(with: sent), "refused but made: \(refused.intersection(sent))")
+    try require(isPipelined || seen.isSubset(of: sent), "a method saw what did not commit")
     try require(received == sent, "\(sent.count) sent and \(received.count) received")
     try require(states.flatMap(\.confirmed).sorted() == sent, "a transfer was not confirmed once")
     for (payer, payee) in states.flatMap({ payer in states.map { (payer, $0) } }) {
@@ -279,21 +305,30 @@ private func simulate(seed: UInt64, bug: ActorBug? = nil) throws {
   options.callTimeout = seed % 3 == 2 ? .milliseconds(seed % 9 == 2 ? 200 : 1000) : .seconds(60)
   options.mailboxMax = [10_000, 1, 2, 4, 10_000][Int(seed % 5)]
   options.messageAttemptsMax = seed % 7 < 4 ? Int(seed % 7) + 1 : nil
-  try ActorSimulation.run([Ledger.self, Machine.self, Sleeper.self], seed: seed, options: options) {
-    [options] in try await Bank($0, options).run()
+  let isPipelined = seed % 4 < 2
+  try Ledger.$pipelinesCalls.withValue(isPipelined) {
+    try ActorSimulation.run(
+      [Ledger.self, Machine.self, Sleeper.self], seed: seed, options: options
+    ) {
+      [options] in
+      if seed % 11 % 4 == 2 { $0.delayUpgrade(until: .milliseconds($0.random(in: 1000..<7000))) }
+      try await Bank($0, options, isPipelined: isPipelined).run()
+    }
   }
 }
 
 @Suite struct ActorSimulationTests {
-  private static let seeds = ProcessInfo.processInfo.environment["CYCLADES_ACTOR_SEEDS"].flatMap {
-    UInt64($0)
-  }
+  /// `CYCLADES_ACTOR_SEEDS` is the number of seeds, or as `FIRST-LAST` selects some.
+  private static let bounds = (ProcessInfo.processInfo.environment["CYCLADES_ACTOR_SEEDS"] ?? "2")
+    .split(separator: "-").compactMap { UInt64($0) }
 
   @Test(
     "money, messages and timers are exact and make progress under faults, and each actor is linearizable"
   )
-  func transfers() throws {
-    for seed in 1...(Self.seeds ?? 2) { try simulate(seed: seed) }
+  func transfers() {
+    for seed in (Self.bounds.count > 1 ? Self.bounds[0] : 1)...(Self.bounds.last ?? 1) {
+      do { try simulate(seed: seed) } catch { Issue.record(error) }
+    }
   }
 
   @Test("planted bugs are found", arguments: ActorBug.allCases)

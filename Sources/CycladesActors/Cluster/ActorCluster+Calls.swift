@@ -111,7 +111,7 @@ extension ActorCluster {
     let reply: SmallBytes
     do throws(ReplicationError) {
       reply = try await ReplicaCaller.wait { caller in
-        runtimes[shard % runtimes.count].submit(.call(request, shard: UInt32(shard), caller))
+        runtimes[shard % runtimes.count].submit(request, to: UInt32(shard), caller)
       }
     } catch {
       let outcome: ActorError.Outcome = error.code == .notDone ? .notDone : .unknown

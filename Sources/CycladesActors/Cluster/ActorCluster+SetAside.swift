@@ -13,7 +13,7 @@ extension ActorCluster {
     var found: [SetAsideMessage] = []
     while found.count < limit, cursor.shard < options.shards {
       let request = SetAsideRequest.list(after: cursor.index, countMax: limit - found.count)
-      let page: [HeldMessages.SetAside] = try await ask(request, of: cursor.shard) ?? []
+      let page: [SetAsideList.Entry] = try await ask(request, of: cursor.shard) ?? []
       found += page.map { SetAsideMessage($0, shard: cursor.shard) }
       if page.isEmpty { cursor.shard += 1 }
       cursor.index = page.last?.number ?? 0

@@ -49,7 +49,9 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
       }
     }
     for (index, runtime) in runtimes.enumerated() {
-      runtime.post { $0.start(index, of: runtimes, on: executor) { await self.perform($0) } }
+      runtime.post {
+        $0.start(index, of: runtimes, types.kinds, on: executor) { await self.perform($0) }
+      }
     }
   }
 
@@ -111,20 +113,29 @@ public final class ActorCluster: Sendable, DistributedActorSystem {
     return cluster
   }
 
-  private func perform(_ run: MethodRun) async -> MethodRun.Outcome {
-    let actor = run.turn.actor
-    if run.invocation.isDeletion {
-      _ = run.turn.record {
-        ($0.deletes, $0.discardsMessages) = (true, run.invocation.discardsMessages)
-      }
-      return .init(result: .value(.empty))
+  private func perform(_ run: MethodRun) async {
+    let type = run.kind.map { types.all[$0.index] }
+    guard let type, let method = type.method(for: run.work) else { return performBuiltIn(run) }
+    run.turn.method = method.name
+    await Turn.$current.withValue(run.turn) {
+      await ActorTracing.serve(run) { await type.perform(run, method, self) }
     }
-    guard let type = types[actor.type] else {
-      let reason = "node \(node) was started without this type; list it in `actors` on all nodes"
-      return .init(result: .failure(.unknownActor, reason))
-    }
-    return await Turn.$current.withValue(run.turn) {
-      await ActorTracing.serve(run) { await type.run(run, in: self) }
+  }
+
+  private func performBuiltIn(_ run: MethodRun) {
+    let name = run.work.method
+    let discardsMessages = name == Invocation.deletionWithMessages.method
+    if discardsMessages || name == Invocation.deletion.method {
+      run.effects = TurnEffects(deletes: true, discardsMessages: discardsMessages)
+    } else if run.kind == nil {
+      run.result = .failure(
+        .unknownActor,
+        "node \(node) was started without this type; list it in `actors` on all nodes")
+    } else {
+      run.result = .failure(
+        .unknownMethod,
+        "node \(node) has no method \(name); deploy it everywhere before calling it, or list it in "
+          + "`renamedMethods`")
     }
   }
 

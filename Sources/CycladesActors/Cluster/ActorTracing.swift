@@ -8,7 +8,9 @@ enum ActorTracing {
     _ request: Request, _ body: nonisolated(nonsending) (Request) async throws -> SmallBytes
   ) async throws -> SmallBytes {
     #if Tracing
-      if let span = startSpan(request.actor, request.invocation, .client, .current ?? .topLevel) {
+      if let span = startSpan(
+        request.actor, request.invocation.method, .client, .current ?? .topLevel)
+      {
         defer { span.end() }
         var request = request
         InstrumentationSystem.instrument.inject(
@@ -23,36 +25,34 @@ enum ActorTracing {
     return try await body(request)
   }
 
-  @inline(__always) static func serve(_ run: MethodRun, _ body: () async -> MethodRun.Outcome) async
-    -> MethodRun.Outcome
-  {
+  @inline(__always) static func serve(_ run: MethodRun, _ body: () async -> Void) async {
     #if Tracing
       var context = ServiceContext.topLevel
       if !run.trace.isEmpty {
         InstrumentationSystem.instrument.extract(run.trace, into: &context, using: Carrier())
       }
-      if let span = startSpan(run.turn.actor, run.invocation, .server, context) {
+      if let span = startSpan(run.turn.actor, run.turn.method, .server, context) {
         defer { span.end() }
-        let outcome = await ServiceContext.$current.withValue(span.context) { await body() }
-        if !outcome.result.isValue { span.setStatus(SpanStatus(code: .error)) }
-        return outcome
+        await ServiceContext.$current.withValue(span.context) { await body() }
+        if !run.result.isValue { span.setStatus(SpanStatus(code: .error)) }
+        return
       }
     #endif
-    return await body()
+    await body()
   }
 
   #if Tracing
     private static func startSpan(
-      _ actor: ActorAddress, _ invocation: Invocation, _ kind: SpanKind, _ context: ServiceContext
+      _ actor: ActorAddress, _ method: String, _ kind: SpanKind, _ context: ServiceContext
     ) -> (any Tracing.Span)? {
       let tracer = InstrumentationSystem.tracer
       if tracer is NoOpTracer { return nil }
       let span = tracer.startSpan(
-        "\(actor.type)/\(invocation.method)", context: context, ofKind: kind)
+        "\(actor.type)/\(method)", context: context, ofKind: kind)
       span.updateAttributes { attributes in
         attributes["rpc.system"] = "cyclades"
         attributes["rpc.service"] = actor.type
-        attributes["rpc.method"] = invocation.method
+        attributes["rpc.method"] = method
         attributes["cyclades.actor.key"] = actor.key
       }
       return span

@@ -1,6 +1,5 @@
 import CycladesState
 import Distributed
-import Synchronization
 
 /// A registered type of actor, and how to run its methods.
 final class ActorType: Sendable {
@@ -9,15 +8,27 @@ final class ActorType: Sendable {
   let methodNames: [String: String]
   /// By current or earlier name.
   private let methods: [String: Method]
-  private let perform: @Sendable (MethodRun, Method, ActorCluster) async -> MethodRun.Outcome
-  private let dryRun: @Sendable (Method, [SmallBytes], ActorCluster) async throws -> CallResult
+  /// The same, for a search by bytes.
+  private let encodedMethods: [(name: [UInt8], method: Method)]
+  let pipelinesCalls: Bool
+  let perform: @Sendable (MethodRun, Method, ActorCluster) async -> Void
+  private let dryRun: @Sendable (Method, Arguments, ActorCluster) async throws -> CallResult
 
-  private struct Method {
-    let symbol: String
-    let arity: Int
-    let isGeneric: Bool
+  final class Method: Sendable {
+    let name: String
+    fileprivate let symbol: String
+    fileprivate let arity: Int
+    fileprivate let isGeneric: Bool
     /// `nil` if the type does not say.
-    let isReadOnly: Bool?
+    fileprivate let isReadOnly: Bool?
+
+    fileprivate init(_ linked: LinkedMethod, isReadOnly: Bool?) {
+      name = linked.name
+      symbol = linked.symbol
+      arity = linked.name.utf8.count { $0 == UInt8(ascii: ":") }
+      isGeneric = linked.isGeneric
+      self.isReadOnly = isReadOnly
+    }
   }
 
   init<Actor: DurableActor>(_: Actor.Type) throws(ReplicationError) {
@@ -25,6 +36,7 @@ final class ActorType: Sendable {
       ReplicationError(.badConfiguration, "the actor type \(Actor.self) \(reason) (not done)")
     }
     name = Actor.typeName
+    pipelinesCalls = Actor.pipelinesCalls
     dryRun = { try await ActorType.dryRun($0, $1, on: Actor.self, $2) }
     perform = { [shared = ActorInstance<Actor>.Shared()] in
       await ActorType.perform($0, $1, on: Actor.self, shared, $2)
@@ -36,8 +48,7 @@ final class ActorType: Sendable {
     let owner = LinkedMethod.plain(String(reflecting: Actor.self))
     for method in LinkedMethod.all where method.owner == owner {
       let entry = Method(
-        symbol: method.symbol, arity: method.name.utf8.count { $0 == UInt8(ascii: ":") },
-        isGeneric: method.isGeneric, isReadOnly: Actor.readOnlyMethods?.contains(method.name))
+        method, isReadOnly: Actor.readOnlyMethods?.contains(method.name))
       guard methods.updateValue(entry, forKey: method.name) == nil else {
         throw refusal("has two distributed methods named \(method.name): rename one")
       }
@@ -61,66 +72,73 @@ final class ActorType: Sendable {
       }
     }
     (self.methodNames, self.methods) = (methodNames, methods)
+    encodedMethods = methods.map { (Array($0.utf8), $1) }
   }
 
-  func run(_ run: MethodRun, in cluster: ActorCluster) async -> MethodRun.Outcome {
-    let invocation = run.invocation
-    guard let method = methods[invocation.method], invocation.arguments.count <= method.arity else {
-      let reason =
-        "node \(cluster.node) has no method \(invocation.method); deploy it everywhere before "
-        + "calling it, or list it in `renamedMethods`"
-      return .init(result: .failure(.unknownMethod, reason))
+  func method(for work: Work) -> Method? {
+    guard let method = encodedMethods.first(where: { work.hasMethod($0.name) })?.method else {
+      return nil
     }
-    return await perform(run, method, cluster)
+    return work.argumentCount <= method.arity ? method : nil
   }
 
   private static func perform<Actor: DurableActor>(
     _ run: MethodRun, _ method: Method, on _: Actor.Type, _ shared: ActorInstance<Actor>.Shared,
     _ cluster: ActorCluster
-  ) async -> MethodRun.Outcome {
-    func failure(_ code: ActorError.Code, _ reason: String) -> MethodRun.Outcome {
-      .init(result: .failure(code, reason))
-    }
+  ) async {
     let instance: ActorInstance<Actor>
     do {
       if let active = run.instance {
         instance = active as! ActorInstance<Actor>
       } else {
         instance = try await ActorInstance(run.storedState, shared, in: cluster)
+        run.instance = instance
       }
     } catch {
-      return failure(
+      run.result = .failure(
         .coding,
         "its stored state does not decode as \(Actor.State.self): \(error). It is intact; make the "
           + "type or its `stateCodec` read it")
+      return
     }
-    let handler = ActorResultHandler()
-    var decoder = ActorInvocationDecoder(arguments: run.invocation.arguments)
+    var decoder = ActorInvocationDecoder(run.work.arguments)
     do {
       try await cluster.executeDistributedTarget(
         on: instance.actor, target: RemoteCallTarget(method.symbol), invocationDecoder: &decoder,
-        handler: handler)
+        handler: run.handler)
     } catch {
-      return failure(.unknownMethod, "\(run.invocation.method) cannot be called: \(error)")
+      run.result = .failure(.unknownMethod, "\(method.name) cannot be called: \(error)")
     }
-    let result = handler.result.withLock { $0 }
-    guard case .value(let value) = result else {
-      return .init(result: result, instance: await instance.rollBack(in: cluster) ? instance : nil)
+    if let request = changeRequest(after: run, method, cluster.options.messageBytesMax) {
+      do { return run.state = try await instance.change(request, in: cluster) } catch {
+        run.result = .failure(error.code, error.message)
+      }
     }
-    if value.count > cluster.options.messageBytesMax {
-      return failure(.tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
+    if await !instance.rollBack(in: cluster) { run.instance = nil }
+  }
+
+  /// Ends the turn; `nil` if the run has failed, or fails now.
+  private static func changeRequest(after run: MethodRun, _ method: Method, _ resultBytesMax: Int)
+    -> ChangeRequest?
+  {
+    let (effects, deletedState) = run.turn.end()
+    guard case .value(let value) = run.result else { return nil }
+    if value.count > resultBytesMax {
+      run.result = .failure(
+        .tooLarge, "its result has \(value.count) bytes, above `messageBytesMax`")
+      return nil
     }
-    do {
-      let effects = run.turn.effects
-      let request = ChangeRequest(
-        isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
-        hasEffects: !effects.isEmpty, deletes: effects.deletes, deletedState: effects.deletedState,
-        allowsDeltas: run.allowsDeltas)
-      let state = try await instance.change(request, in: cluster)
-      return .init(result: result, instance: instance, state: state)
-    } catch {
-      return failure(error.code, error.message)
+    let byteCount = (run.rules.runsCalls ? value.count : 0) + (effects?.byteCount ?? 0)
+    if effects != nil, byteCount > run.rules.commitBytesMax {
+      run.result = .failure(
+        .tooLarge, "its changes have \(byteCount) bytes, more than `commandBytesMax`")
+      return nil
     }
+    run.effects = effects
+    return ChangeRequest(
+      isReadOnly: method.isReadOnly ?? (method.arity == 0 && value.count > 0),
+      hasEffects: effects != nil, deletes: effects?.deletes == true, deletedState: deletedState,
+      allowsDeltas: run.rules.allowsDeltas, changeBytesMax: run.rules.commitBytesMax - byteCount)
   }
 
   // MARK: Dry runs
@@ -129,7 +147,7 @@ final class ActorType: Sendable {
   func checkMethods(in cluster: ActorCluster) async throws(ReplicationError) {
     for name in methodNames.values.sorted() {
       guard let method = methods[name], !method.isGeneric else { continue }
-      do { _ = try await dryRun(method, [], cluster) } catch {
+      do { _ = try await dryRun(method, Arguments(), cluster) } catch {
         throw ReplicationError(
           .badConfiguration,
           "the Swift runtime cannot call \(name) of the actor type \(self.name). The types of its "
@@ -152,13 +170,13 @@ final class ActorType: Sendable {
   /// Has the runtime resolve a method's types and decode its arguments. The target is a proxy of a
   /// cluster without shards, so the method does not run.
   private static func dryRun<Actor: DurableActor>(
-    _ method: Method, _ arguments: [SmallBytes], on _: Actor.Type, _ cluster: ActorCluster
+    _ method: Method, _ arguments: Arguments, on _: Actor.Type, _ cluster: ActorCluster
   ) async throws -> CallResult {
     let handler = ActorResultHandler()
-    var decoder = ActorInvocationDecoder(arguments: arguments)
+    var decoder = ActorInvocationDecoder(arguments)
     try await cluster.executeDistributedTarget(
       on: cluster.actor(Actor.self, ""), target: RemoteCallTarget(method.symbol),
       invocationDecoder: &decoder, handler: handler)
-    return handler.result.withLock { $0 }
+    return handler.result
   }
 }

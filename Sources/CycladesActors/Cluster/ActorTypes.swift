@@ -3,6 +3,7 @@ import CycladesState
 
 /// The types that a node was started with.
 package struct ActorTypes: Sendable {
+  private(set) var all: [ActorType] = []
   private var byName: [String: ActorType] = [:]
   private var byIdentity: [ObjectIdentifier: ActorType] = [:]
 
@@ -14,7 +15,15 @@ package struct ActorTypes: Sendable {
           .badConfiguration, "two actor types have the `typeName` \"\(entry.name)\" (not done)")
       }
       byIdentity[ObjectIdentifier(type)] = entry
+      all.append(entry)
     }
+  }
+
+  var kinds: [String: ActorKind] {
+    Dictionary(
+      uniqueKeysWithValues: all.enumerated().map {
+        ($1.name, ActorKind(index: $0, pipelinesCalls: $1.pipelinesCalls))
+      })
   }
 
   subscript(name: String) -> ActorType? { byName[name] }

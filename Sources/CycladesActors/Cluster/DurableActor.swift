@@ -35,6 +35,13 @@ public protocol DurableActor: DistributedActor where ActorSystem == ActorCluster
   /// With `nil`, these are the methods that have a result and no parameters.
   static var readOnlyMethods: Set<String>? { get }
 
+  /// Whether a method may start before the changes of the one before it have committed. The calls
+  /// of a busy actor then share commits.
+  ///
+  /// Replies, messages and timers still wait for the commits that they depend on. But a failover may
+  /// undo what a method has seen, so it must not tell that to an outside service or an awaited actor.
+  static var pipelinesCalls: Bool { get }
+
   /// Encodes the state. Give your own to migrate it, or `.codable(dropping:)` after removing a field.
   static var stateCodec: StateCodec<State> { get }
 
@@ -49,6 +56,8 @@ extension DurableActor {
   public static var renamedMethods: [String: String] { [:] }
   /// Those that have a result and no parameters.
   public static var readOnlyMethods: Set<String>? { nil }
+  /// False, so a method sees only committed state.
+  public static var pipelinesCalls: Bool { false }
   /// The deterministic `Codable` encoding.
   public static var stateCodec: StateCodec<State> { .codable() }
 
@@ -70,9 +79,9 @@ extension DurableActor {
   ) async throws {
     let recipient = actorSystem.actor(type, key)
     let invocations = try await CallRecorder.record(on: recipient.id) { try await call(recipient) }
-    try change { commit in
+    try change { effects in
       for invocation in invocations {
-        commit.messages.append(Envelope(actor: recipient.id, invocation: invocation))
+        effects.messages.append(Envelope(actor: recipient.id, invocation: invocation))
       }
     }
   }
@@ -119,14 +128,14 @@ extension DurableActor {
     }
   }
 
-  private func setTimer(_ timer: Commit.Timer) throws {
+  private func setTimer(_ timer: TurnEffects.Timer) throws {
     guard timer.name.utf8.count <= ActorOptions.keyBytesMax else {
       throw ActorError(.tooLarge, id, .notDone, "the name of a timer may have 1,024 bytes")
     }
     try change { $0.timers.append(timer) }
   }
 
-  private func change(_ body: (inout Commit) -> Void) throws {
+  private func change(_ body: (inout TurnEffects) -> Void) throws {
     guard let turn = Turn.current, turn.actor == id, turn.record(body) else {
       throw ActorError(
         .misuse, id, .notDone, "messages, timers and deletion need a running method of this actor")

@@ -1,6 +1,5 @@
 import CycladesState
 public import Distributed
-import Synchronization
 
 /// Encodes the arguments of a call. Only the compiler's code uses it.
 public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
@@ -9,7 +8,7 @@ public struct ActorInvocationEncoder: DistributedTargetInvocationEncoder {
 
   /// Set if the call becomes a message or a timer.
   let recorder = CallRecorder.current
-  var arguments: [SmallBytes] = []
+  var arguments = Arguments()
   /// Thrown once the actor is known, so that the error can name it.
   var failure: (code: ActorError.Code, message: String)?
 
@@ -48,19 +47,21 @@ public struct ActorInvocationDecoder: DistributedTargetInvocationDecoder {
 
   struct Failure: Error { let message: String }
 
-  let arguments: [SmallBytes]
-  var position = 0
+  private var arguments: Arguments.Iterator
+  private var position = 0
+
+  init(_ arguments: Arguments) { self.arguments = arguments.makeIterator() }
 
   /// Decodes an argument. An optional one that the caller does not know is `nil`.
   public mutating func decodeNextArgument<Argument: Codable & Sendable>() throws -> Argument {
     position += 1
-    guard position <= arguments.count else {
+    guard let argument = arguments.next() else {
       if let optional = Argument.self as? any ExpressibleByNilLiteral.Type {
         return optional.init(nilLiteral: ()) as! Argument
       }
       throw Failure(message: "argument \(position) is missing")
     }
-    do { return try arguments[position - 1].decoded() } catch {
+    do { return try argument.decoded() } catch {
       throw Failure(message: "argument \(position) does not decode as \(Argument.self): \(error)")
     }
   }
@@ -74,19 +75,20 @@ public struct ActorInvocationDecoder: DistributedTargetInvocationDecoder {
 }
 
 /// Encodes how a method ended. Only the compiler's code uses it.
-public final class ActorResultHandler: DistributedTargetInvocationResultHandler, Sendable {
+public final class ActorResultHandler: DistributedTargetInvocationResultHandler, @unchecked Sendable
+{
   /// Arguments and results are `Codable`.
   public typealias SerializationRequirement = Codable & Sendable
 
-  let result = Mutex(CallResult.value(.empty))
+  /// Only the task of the method uses it.
+  var result = CallResult.value(.empty)
 
   /// Encodes a result.
   public func onReturn<Success: Codable & Sendable>(value: Success) async throws {
     do {
-      let bytes = try SmallBytes(encoding: value)
-      result.withLock { $0 = .value(bytes) }
+      result = .value(try SmallBytes(encoding: value))
     } catch {
-      result.withLock { $0 = .failure(.coding, "the result cannot be encoded: \(error)") }
+      result = .failure(.coding, "the result cannot be encoded: \(error)")
     }
   }
 
@@ -96,6 +98,6 @@ public final class ActorResultHandler: DistributedTargetInvocationResultHandler,
   /// Encodes an error.
   public func onThrow<Failure: Error>(error: Failure) async {
     let undecodable = error as? ActorInvocationDecoder.Failure
-    result.withLock { $0 = undecodable.map { .failure(.coding, $0.message) } ?? CallResult(error) }
+    result = undecodable.map { .failure(.coding, $0.message) } ?? CallResult(error)
   }
 }

@@ -22,12 +22,12 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
     isShard ? "shard \(key)" : "\(type)(\(String(key.prefix(128)).debugDescription))"
   }
 
-  /// The recipient of a `SetAsideRequest`.
+  /// The recipient of a `SetAsideRequest` or a `Delivery`.
   static func shard(_ shard: Int) -> ActorAddress { ActorAddress(type: "", key: "\(shard)") }
   var isShard: Bool { type.isEmpty }
 
   /// As one stored name. The name of a type has no slash.
-  var path: ExactString { ExactString("\(type)/\(key)") }
+  var path: ExactString { ExactString(type + "/" + key) }
 
   init(path: ExactString) {
     let bytes = path.text.utf8
@@ -36,7 +36,11 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
     key = String(decoding: bytes.dropFirst(type.count + 1), as: UTF8.self)
   }
 
-  var name: SmallBytes { SmallBytes(Reply.bytes(append)) }
+  /// From its encoding, which must be whole.
+  init(name: RawSpan) {
+    var input = ByteReader(name)
+    try! self.init(from: &input)
+  }
 
   func append(to output: inout Reply) {
     output.append(field: type)
@@ -44,31 +48,4 @@ public struct ActorAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   init(from input: inout ByteReader) throws { (type, key) = (try input.text(), try input.text()) }
-}
-
-/// A method and its encoded arguments.
-struct Invocation: Codable, Sendable {
-  /// With its labels, as in `add(_:count:)`.
-  var method: String
-  var arguments: [SmallBytes] = []
-
-  /// What `ActorCluster.delete` calls.
-  static let deletion = Invocation(method: "delete")
-  static let deletionWithMessages = Invocation(method: "delete with messages")
-
-  var isDeletion: Bool { method == Self.deletion.method || discardsMessages }
-  var discardsMessages: Bool { method == Self.deletionWithMessages.method }
-  var byteCount: Int { arguments.reduce(method.utf8.count) { $0 + $1.count } }
-
-  func append(to output: inout Reply) {
-    output.append(field: method)
-    output.append(list: arguments) { $1.append(field: $0) }
-  }
-}
-
-extension Invocation {
-  init(from input: inout ByteReader) throws {
-    method = try input.text()
-    for _ in try input.listIndices() { arguments.append(try input.smallField()) }
-  }
 }

@@ -2,16 +2,12 @@ import CycladesState
 
 /// A message on its way to an actor.
 struct Envelope: Sendable {
-  /// The name of the events that carry these.
-  static let eventType = "message"
-
   var actor: ActorAddress
   var invocation: Invocation
 
   /// The size of its encoding.
   var byteCount: Int {
-    actor.type.utf8.count + actor.key.utf8.count + invocation.byteCount
-      + 4 * (4 + invocation.arguments.count)
+    8 + actor.type.utf8.count + actor.key.utf8.count + invocation.encodedByteCount
   }
 
   func append(to output: inout Reply) {
@@ -44,7 +40,6 @@ extension Envelope: Codable {
 /// A run of a message that has failed.
 struct MessageFailure: Sendable {
   var actor: ActorAddress
-  var epoch: UInt64
   var number: UInt64
   /// The message is set aside after this many failures of the same kind.
   var countMax: UInt64
@@ -52,75 +47,25 @@ struct MessageFailure: Sendable {
   var reason: String
 }
 
-/// The reply to a delivery: the paths of full mailboxes.
-struct FullMailboxes {
-  var all = Set<ExactString>()
-  /// Those whose first message has failed. Format 2 repeats them after the list.
-  var failing = Set<ExactString>()
-
-  var encoded: SmallBytes {
-    SmallBytes(
-      Reply.bytes { output in
-        output.append(list: all.sorted()) { $1.append(field: $0.text) }
-        for path in failing.sorted() { output.append(field: path.text) }
-      })
-  }
-}
-
-extension FullMailboxes {
-  init(decoding bytes: SmallBytes) throws {
-    self.init()
-    try bytes.withBytes {
-      var input = ByteReader($0)
-      for _ in try input.listIndices() { all.insert(ExactString(try input.text())) }
-      while !input.isAtEnd { failing.insert(ExactString(try input.text())) }
-    }
-  }
-}
-
-/// All that one run of a method changes.
-struct Commit: Sendable {
-  struct Timer {
-    var name: String
-    /// In milliseconds; `nil` cancels the timer.
-    var setting: (delay: UInt64, invocation: Invocation)?
-  }
-
-  var actor: ActorAddress
-  /// The leader's epoch; see `ActorCommand.claim`.
-  var epoch: UInt64 = 0
-  /// Whether the state and the timers are removed first, and also the waiting messages.
-  var deletes = false, discardsMessages = false
-  var state: StateChange?
-  /// The number of the message that ran; 0 for a call.
-  var consumed: UInt64 = 0
-  var messages: [Envelope] = []
-  var timers: [Timer] = []
-  /// An encoded `CallResult`, which the shard returns and so keeps for a retry.
-  var result = SmallBytes.empty
-
-  var changesNothing: Bool {
-    !deletes && state == nil && consumed == 0 && messages.isEmpty && timers.isEmpty
-  }
-}
-
 /// The commands of an `ActorShard`. Their bytes are stored in logs.
 package struct ActorCommand: Sendable {
   enum Kind {
     /// Begins an epoch, and returns it. Activations of earlier ones can no longer commit.
     case claim
-    case commit(Commit)
-    /// Messages from a shard. Returns the `FullMailboxes` of the recipients and `watched` actors.
-    case deliver(source: UInt32, [OutgoingMessage], watched: [ActorAddress], mailboxMax: UInt64)
+    /// A `Commit` in format 1, whose result it returns.
+    case commit([UInt8])
+    /// Returns `FullMailboxes`.
+    case deliver(Delivery)
     case fire(timer: String, Envelope)
     /// Begins format 2, which the kinds below need. Release 0.3.0 stops at it.
-    case upgrade
-    /// Returns whether the message was set aside.
+    case upgrade(shardCount: UInt32)
     case fail(MessageFailure)
     /// Retries or discards a set-aside message, and returns whether it was there.
     case resolve(UInt64, retries: Bool)
-    /// See `HeldMessages.park`.
-    case park([OutgoingMessage], target: UInt32, delivered: UInt64, epoch: UInt64)
+    /// Removes delivered messages from the outbox.
+    case acknowledge(target: UInt32, through: UInt64)
+    /// The records of a leader: `Commit`s, deliveries, failures and acknowledgements.
+    case batch(epoch: UInt64, records: [UInt8])
   }
 
   let kind: Kind
@@ -130,36 +75,22 @@ package struct ActorCommand: Sendable {
   func append(to output: inout Reply) {
     switch kind {
     case .claim: output.append(UInt8(0))
-    case .commit(let commit):
-      output.append(UInt8(1))
-      commit.actor.append(to: &output)
-      output.append(littleEndian: commit.epoch)
-      output.append(littleEndian: commit.consumed)
-      let deletion: UInt8 = (commit.deletes ? 2 : 0) | (commit.discardsMessages ? 1 : 0)
-      output.append(commit.state == nil ? deletion : deletion | (commit.state!.isDelta ? 12 : 4))
-      if let state = commit.state { output.append(field: state.bytes) }
-      output.append(field: commit.result)
-      output.append(list: commit.messages) { $0.append(to: &$1) }
-      output.append(list: commit.timers) { timer, output in
-        output.append(field: timer.name)
-        output.append(littleEndian: timer.setting?.delay ?? .max)
-        timer.setting?.invocation.append(to: &output)
-      }
-    case .deliver(let source, let messages, let watched, let mailboxMax):
+    case .commit(let bytes):
+      output.append(Commit.kind)
+      output.append(contentsOf: bytes)
+    case .deliver(let delivery):
       output.append(UInt8(2))
-      output.append(littleEndian: source)
-      output.append(littleEndian: mailboxMax)
-      Self.append(messages, to: &output)
-      output.append(list: watched) { $0.append(to: &$1) }
+      delivery.append(to: &output)
     case .fire(let timer, let envelope):
       output.append(UInt8(3))
       output.append(field: timer)
       envelope.append(to: &output)
-    case .upgrade: output.append(UInt8(4))
+    case .upgrade(let shardCount):
+      output.append(UInt8(4))
+      output.append(littleEndian: shardCount)
     case .fail(let failure):
       output.append(UInt8(5))
       failure.actor.append(to: &output)
-      output.append(littleEndian: failure.epoch)
       output.append(littleEndian: failure.number)
       output.append(littleEndian: failure.countMax)
       output.append(UInt8(failure.isCrash ? 1 : 0))
@@ -168,73 +99,41 @@ package struct ActorCommand: Sendable {
       output.append(UInt8(6))
       output.append(littleEndian: number)
       output.append(UInt8(retries ? 1 : 0))
-    case .park(let messages, let target, let delivered, let epoch):
+    case .acknowledge(let target, let index):
       output.append(UInt8(7))
-      Self.append(messages, to: &output)
       output.append(littleEndian: target)
-      output.append(littleEndian: delivered)
+      output.append(littleEndian: index)
+    case .batch(let epoch, let records):
+      output.append(UInt8(8))
       output.append(littleEndian: epoch)
-    }
-  }
-
-  private static func append(_ messages: [OutgoingMessage], to output: inout Reply) {
-    output.append(list: messages) {
-      $1.append(littleEndian: $0.index)
-      $0.envelope.append(to: &$1)
+      output.append(contentsOf: records)
     }
   }
 
   init(decoding bytes: RawSpan) throws {
     var input = ByteReader(bytes)
-    switch try input.number(UInt8.self) {
+    try self.init(kind: input.number(), from: &input)
+  }
+
+  init(kind tag: UInt8, from input: inout ByteReader) throws {
+    switch tag {
     case 0: kind = .claim
-    case 1: kind = .commit(try Self.commit(from: &input))
-    case 2:
-      let (source, mailboxMax): (UInt32, UInt64) = (try input.number(), try input.number())
-      let messages = try Self.messages(from: &input)
-      var watched: [ActorAddress] = []
-      for _ in try input.listIndices() { watched.append(try ActorAddress(from: &input)) }
-      kind = .deliver(source: source, messages, watched: watched, mailboxMax: mailboxMax)
+    case 1: kind = .commit(input.read(byteCount: input.remainingCount)!)
+    case 2: kind = .deliver(try Delivery(from: &input))
     case 3: kind = .fire(timer: try input.text(), try Envelope(from: &input))
-    case 4: kind = .upgrade
+    case 4: kind = .upgrade(shardCount: try input.number())
     case 5:
       kind = .fail(
         try MessageFailure(
-          actor: ActorAddress(from: &input), epoch: input.number(), number: input.number(),
+          actor: ActorAddress(from: &input), number: input.number(),
           countMax: input.number(), isCrash: input.number(UInt8.self) != 0, reason: input.text()))
     case 6: kind = try .resolve(input.number(), retries: input.number(UInt8.self) != 0)
-    case 7:
-      kind = try .park(
-        Self.messages(from: &input), target: input.number(), delivered: input.number(),
-        epoch: input.number())
+    case 7: kind = try .acknowledge(target: input.number(), through: input.number())
+    case 8:
+      kind = .batch(
+        epoch: try input.number(), records: input.read(byteCount: input.remainingCount)!)
     case let other: throw ReplicationError(.incompatibleVersion, "the kind \(other) is unknown")
     }
-  }
-
-  private static func messages(from input: inout ByteReader) throws -> [OutgoingMessage] {
-    var messages: [OutgoingMessage] = []
-    for _ in try input.listIndices() {
-      messages.append(.init(index: try input.number(), envelope: try Envelope(from: &input)))
-    }
-    return messages
-  }
-
-  private static func commit(from input: inout ByteReader) throws -> Commit {
-    var commit = Commit(actor: try ActorAddress(from: &input))
-    (commit.epoch, commit.consumed) = (try input.number(), try input.number())
-    let flags = try input.number(UInt8.self)
-    (commit.deletes, commit.discardsMessages) = (flags & 2 != 0, flags & 1 != 0)
-    if flags & 4 != 0 {
-      commit.state = StateChange(bytes: try input.smallField(), isDelta: flags & 8 != 0)
-    }
-    commit.result = try input.smallField()
-    for _ in try input.listIndices() { commit.messages.append(try Envelope(from: &input)) }
-    for _ in try input.listIndices() {
-      let (name, delay) = (try input.text(), try input.number(UInt64.self))
-      commit.timers.append(
-        .init(name: name, setting: delay == .max ? nil : (delay, try Invocation(from: &input))))
-    }
-    return commit
   }
 
   /// The bytes to propose. They are urgent, because a leader of release 0.3.0 limits the backlog of

@@ -38,6 +38,12 @@ struct ActorMailbox: Codable {
     timers.flatMap { $0[$0.index(notBelow: number + 1, by: \.number)...].first }
   }
 
+  /// The messages that follow the head before any later timer.
+  var followers: some Sequence<Message> {
+    let end = firstTimer(after: head?.number ?? 0)?.number ?? .max
+    return messages.dropFirst().lazy.prefix { $0.number < end }
+  }
+
   /// The head or the message of a timer, if it has that number.
   func runnable(_ number: UInt64) -> Message? {
     if head?.number == number { return head }
@@ -80,7 +86,7 @@ struct ActorMailbox: Codable {
 }
 
 // Binary searches, for elements that are sorted by a number.
-extension Deque {
+extension RandomAccessCollection where Index == Int {
   func index(notBelow bound: UInt64, by number: (Element) -> UInt64) -> Int {
     var (low, high) = (0, count)
     while low < high {

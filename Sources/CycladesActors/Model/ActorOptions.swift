@@ -65,6 +65,12 @@ package enum ActorBug: CaseIterable, Sendable {
   case mailboxDeadlock
   /// A leader resigns when it commits a call whose caller has timed out.
   case timeoutRestartsShard
-  /// A new leader does not relay the parked messages.
-  case forgetsParkedMessages
+  /// A new leader does not relay the messages that it finds in the outbox.
+  case forgetsOutbox
+  /// Calls are answered when their methods return.
+  case repliesBeforeCommit
+  /// The next batch is proposed after one was refused.
+  case survivesPredecessor
+  /// A throw leaves the changed entries of durable collections.
+  case throwKeepsEntries
 }

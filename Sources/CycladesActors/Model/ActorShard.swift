@@ -6,8 +6,14 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   /// The command is of an earlier epoch, or its message is gone.
   package struct Stale: Error, Codable {}
 
+  struct Format2: Codable {
+    var outbox: Outbox
+    var results = KeptResults()
+    var setAside = SetAsideList()
+  }
+
   private(set) var epoch: UInt64 = 0
-  private var states = ActorStates()
+  private(set) var states = ActorStates()
   /// By path, for the actors that have any.
   private var mailboxes = TreeDictionary<ExactString, ActorMailbox>()
   private var timers = TreeDictionary<ExactString, TreeSet<ExactString>>()
@@ -15,9 +21,10 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   private var delivered: [Int: UInt64] = [:]
   private var messageCount: UInt64 = 0
   /// `nil` in format 1, which release 0.3.0 reads.
-  private(set) var held: HeldMessages?
+  private(set) var held: Format2?
 
-  /// The name of the events that tell the leader of a message that can run. They hold its path.
+  /// The name of the events that tell the leader of a message that can run, and that was not in its
+  /// own batch. They hold the path.
   static let arrivalType = "arrival"
 
   package static let eventRetentionBytes = 64 << 10
@@ -34,10 +41,6 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
 
   package init() {}
 
-  func state(of actor: ActorAddress) -> StoredState? {
-    actor.name.withBytes { states.state(of: $0) }
-  }
-
   func mailbox(of actor: ActorAddress) -> ActorMailbox? {
     hasMessages ? mailboxes[actor.path] : nil
   }
@@ -46,78 +49,123 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
   var isUpgraded: Bool { held != nil }
   var hasMessages: Bool { !mailboxes.isEmpty }
   var recipients: [ActorAddress] { mailboxes.keys.sorted().map(ActorAddress.init(path:)) }
-  var actorCount: Int { states.count }
+
+  func fullMailboxes(after delivery: Delivery) -> FullMailboxes {
+    var full = FullMailboxes()
+    func check(_ path: ExactString) {
+      guard let mailbox = mailboxes[path], mailbox.isFull(countMax: delivery.mailboxMax) else {
+        return
+      }
+      full.all.insert(path)
+      if mailbox.head?.failures != nil { full.failing.insert(path) }
+    }
+    for message in delivery.messages { check(message.envelope.actor.path) }
+    for actor in delivery.watched { check(actor.path) }
+    return full
+  }
 
   package mutating func apply(_ command: ActorCommand, _ context: ApplyContext) throws(Stale)
     -> SmallBytes
   {
-    switch command.kind {
+    do { return try apply(command.kind, isBatched: false, context) } catch { throw Stale() }
+  }
+
+  private mutating func apply(_ kind: ActorCommand.Kind, isBatched: Bool, _ context: ApplyContext)
+    throws -> SmallBytes
+  {
+    switch kind {
     case .claim:
       epoch += 1
       return SmallBytes(Reply.bytes { $0.append(littleEndian: epoch) })
-    case .commit(let commit):
-      guard commit.epoch == epoch else { throw Stale() }
-      if commit.consumed != 0 {
-        let wasThere = withMailbox(commit.actor.path) { $0.remove(commit.consumed) }
-        if isUpgraded, !wasThere { throw Stale() }
+    case .batch(let epoch, let records):
+      guard epoch == self.epoch, isUpgraded else { throw Stale() }
+      try apply(records: records.rawSpan, context)
+    case .commit(let bytes): return try apply(format1: bytes.rawSpan, context)
+    case .deliver(let delivery):
+      let source = Int(delivery.source)
+      for message in delivery.messages where message.index > delivered[source, default: 0] {
+        delivered[source] = message.index
+        enqueue(message.envelope, announces: !isBatched)
       }
-      apply(commit, context)
-      return commit.result
-    case .deliver(let source, let messages, let watched, let mailboxMax):
-      for message in messages where message.index > delivered[Int(source), default: 0] {
-        delivered[Int(source)] = message.index
-        enqueue(message.envelope)
-      }
-      var full = FullMailboxes()
-      for path in Set((messages.map(\.envelope.actor) + watched).map(\.path)) {
-        guard let mailbox = mailboxes[path], mailbox.isFull(countMax: mailboxMax) else { continue }
-        full.all.insert(path)
-        if mailbox.head?.failures != nil { full.failing.insert(path) }
-      }
-      return full.encoded
+      if !isBatched { return fullMailboxes(after: delivery).encoded }
     case .fire(let name, let envelope):
       _ = forget(ExactString(name), of: envelope.actor.path)
       enqueue(envelope, timer: ExactString(name))
-    case .upgrade:
-      if isUpgraded { break }
-      held = HeldMessages()
-      mailboxes = mailboxes.mapValues { $0.filter(separatingTimers: true) { _ in true } }
-    case .fail(let failure):
-      guard failure.epoch == epoch, isUpgraded else { throw Stale() }
-      return Self.output(record(failure))
+    case .upgrade(let shardCount): if !isUpgraded { upgrade(shardCount: Int(shardCount)) }
+    case .fail(let failure): record(failure)
     case .resolve(let number, let retries):
-      let message = held?.removeSetAside(number)
+      let message = held?.setAside.remove(number)
       if let message, retries { enqueue(message.envelope, timer: message.timer) }
-      return Self.output(message != nil)
-    case .park(let messages, let target, let delivered, let epoch):
-      guard epoch == self.epoch, isUpgraded else { throw Stale() }
-      held?.park(messages, for: target, delivered: delivered)
+      return try SmallBytes(encoding: message != nil)
+    case .acknowledge(let target, let index): held?.outbox.remove(for: Int(target), through: index)
     }
     return .empty
   }
 
-  // A `Bool` always encodes.
-  private static func output(_ flag: Bool) -> SmallBytes { try! SmallBytes(encoding: flag) }
+  private mutating func upgrade(shardCount: Int) {
+    let effects = Effects.current!
+    var outbox = Outbox(
+      shardCount: shardCount, after: effects.acknowledged(by: Outbox.handlerName) ?? 0)
+    outbox.read(effects.events)
+    _ = effects.perform(.remove(Outbox.handlerName))
+    held = Format2(outbox: outbox)
+    mailboxes = mailboxes.mapValues { $0.filter(separatingTimers: true) { _ in true } }
+  }
 
-  private mutating func apply(_ commit: Commit, _ context: ApplyContext) {
-    let actor = commit.actor
-    if commit.deletes {
+  // MARK: Commits
+
+  /// Stops at a record that is refused, because the later ones may depend on it.
+  private mutating func apply(records: RawSpan, _ context: ApplyContext) throws {
+    var input = ByteReader(records)
+    while let kind = input.read(UInt8.self) {
+      if kind == Commit.kind {
+        try apply(Commit(from: &input), context)
+      } else {
+        _ = try apply(ActorCommand(kind: kind, from: &input).kind, isBatched: true, context)
+      }
+    }
+  }
+
+  private mutating func apply(format1 bytes: RawSpan, _ context: ApplyContext) throws -> SmallBytes
+  {
+    var (input, epoch) = (ByteReader(bytes), UInt64(0))
+    let commit = try Commit(format1: &input, epoch: &epoch)
+    guard epoch == self.epoch else { throw Stale() }
+    try apply(commit, context)
+    return SmallBytes(copying: commit.result)
+  }
+
+  private mutating func apply(_ commit: borrowing Commit, _ context: ApplyContext) throws {
+    if case let number = commit.consumed, number != 0 {
+      let wasThere = withMailbox(ActorAddress(name: commit.name).path) { $0.remove(number) }
+      if isUpgraded, !wasThere { throw Stale() }
+    }
+    if let effects = commit.effects {
+      if effects.deletes { states.remove(commit.name) }
+      apply(effects, of: ActorAddress(name: commit.name), context)
+    }
+    if commit.hasState { states.apply(commit.state, isDelta: commit.isDelta, to: commit.name) }
+    if let call = commit.call { held?.results.keep(commit.result, of: call, at: context.time) }
+  }
+
+  private mutating func apply(
+    _ effects: TurnEffects, of actor: ActorAddress, _ context: ApplyContext
+  ) {
+    if effects.deletes {
       let path = actor.path
-      actor.name.withBytes { states.remove($0) }
       for name in timers.removeValue(forKey: path) ?? [] {
         context.cancelTimer(Self.name(of: name, path))
       }
-      removeMessages(of: path) { commit.discardsMessages || $0.timer != nil }
-      held?.removeTimers(of: actor, andMessages: commit.discardsMessages)
+      removeMessages(of: path) { effects.discardsMessages || $0.timer != nil }
+      held?.setAside.removeTimers(of: actor, andMessages: effects.discardsMessages)
     }
-    if let state = commit.state {
-      actor.name.withBytes { name in
-        state.bytes.withBytes { states.apply($0, isDelta: state.isDelta, to: name) }
+    for timer in effects.timers { set(timer, of: actor, context) }
+    for envelope in effects.messages {
+      if isUpgraded {
+        held?.outbox.append(envelope)
+      } else {
+        Effects.current?.emit(Reply.bytes(envelope.append), type: Outbox.eventType)
       }
-    }
-    for timer in commit.timers { set(timer, of: actor, context) }
-    for envelope in commit.messages {
-      Effects.current?.emit(Reply.bytes { envelope.append(to: &$0) }, type: Envelope.eventType)
     }
   }
 
@@ -127,10 +175,11 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     "\(path.text.utf8.count):\(path.text)\(timer.text)"
   }
 
-  private mutating func set(_ timer: Commit.Timer, of actor: ActorAddress, _ context: ApplyContext)
-  {
+  private mutating func set(
+    _ timer: TurnEffects.Timer, of actor: ActorAddress, _ context: ApplyContext
+  ) {
     let (name, path) = (ExactString(timer.name), actor.path)
-    held?.removeTimer(name, of: path)
+    held?.setAside.removeTimer(name, of: path)
     // It may have fired while the method ran.
     if !forget(name, of: path), mailboxes[path]?.firedTimers.contains(name) == true {
       removeMessages(of: path) { $0.timer == name }
@@ -179,12 +228,16 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     return change(&mailbox)
   }
 
-  private mutating func enqueue(_ envelope: Envelope, timer: ExactString? = nil) {
+  private mutating func enqueue(
+    _ envelope: Envelope, timer: ExactString? = nil, announces: Bool = true
+  ) {
     messageCount += 1
     let path = envelope.actor.path
     let message = Message(number: messageCount, invocation: envelope.invocation, timer: timer)
     withMailbox(path) { [isUpgraded] mailbox in
-      if mailbox.head == nil || isUpgraded && timer != nil {
+      if announces, mailbox.head == nil || isUpgraded && timer != nil {
+        // A deposed leader may have registered it after the upgrade, and it would retain all events.
+        if isUpgraded { _ = Effects.current?.perform(.remove(Outbox.handlerName)) }
         Effects.current?.emit(Array(path.text.utf8), type: Self.arrivalType)
       }
       mailbox.append(message, separatingTimers: isUpgraded)
@@ -197,24 +250,21 @@ package struct ActorShard: ReplicatedState, BuiltInState, FastCodable {
     }
   }
 
-  /// Returns whether the message was set aside.
-  private mutating func record(_ failure: MessageFailure) -> Bool {
+  private mutating func record(_ failure: MessageFailure) {
     let path = failure.actor.path
-    guard var message = mailboxes[path]?.runnable(failure.number) else { return false }
+    guard var message = mailboxes[path]?.runnable(failure.number) else { return }
     let count = ((failure.isCrash ? message.crashes : message.failures) ?? 0) + 1
     guard count >= failure.countMax else {
       if failure.isCrash { message.crashes = count } else { message.failures = count }
-      withMailbox(path) { $0.update(message) }
-      return false
+      return withMailbox(path) { $0.update(message) }
     }
     _ = withMailbox(path) { $0.remove(message.number) }
     messageCount += 1
     let envelope = Envelope(actor: failure.actor, invocation: message.invocation)
-    held?.add(
+    held?.setAside.add(
       .init(
         number: messageCount, envelope: envelope, timer: message.timer, reason: failure.reason
       ))
-    return true
   }
 }
 

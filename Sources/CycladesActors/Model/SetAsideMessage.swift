@@ -15,11 +15,11 @@ public struct SetAsideMessage: Sendable, Identifiable, CustomStringConvertible {
   public let reason: String
   private let arguments: [SmallBytes]
 
-  init(_ stored: HeldMessages.SetAside, shard: Int) {
+  init(_ stored: SetAsideList.Entry, shard: Int) {
     id = EventPosition(shard: shard, index: stored.number).description
     actor = stored.envelope.actor
     method = stored.envelope.invocation.method
-    arguments = stored.envelope.invocation.arguments
+    arguments = Array(stored.envelope.invocation.arguments)
     timer = stored.timer?.text
     reason = stored.reason
   }

@@ -1,11 +1,14 @@
 import CycladesState
+import CycladesTransport
 import Synchronization
 
-/// One run of a method, from its start to its commit. The method's task reaches it as a task local.
-final class Turn: Sendable {
+/// One run of a method, as its task and the tasks that it starts see it.
+///
+/// Unchecked: it is begun again only when no other task refers to it.
+final class Turn: @unchecked Sendable {
   private struct Storage {
-    /// `nil` once the turn has ended.
-    var commit: Commit?
+    var isRunning = false
+    var effects: TurnEffects?
     var awaited: [ActorAddress] = []
     var deletedState: DeletedState?
   }
@@ -20,27 +23,27 @@ final class Turn: Sendable {
 
   @TaskLocal static var current: Turn?
 
-  let actor: ActorAddress
-  let method: String
+  private(set) var actor = ActorAddress(type: "", key: "")
+  var method = ""
   /// The actors whose methods wait for this one, outermost first.
-  let callers: [ActorAddress]
-  private let storage: Mutex<Storage>
+  private(set) var callers: [ActorAddress] = []
+  private let storage = Lock(Storage())
   /// Atomic, because a signal handler sets it.
   private let rawBlame = Atomic<UInt8>(0)
 
-  init(_ actor: ActorAddress, method: String, callers: [ActorAddress]) {
-    self.method = method
+  func begin(_ actor: ActorAddress, callers: [ActorAddress]) {
+    storage.withLock { $0.isRunning = true }
     self.actor = actor
     self.callers = callers
-    storage = Mutex(Storage(commit: Commit(actor: actor)))
+    blame = nil
   }
 
   /// Adds to what the turn will commit; false if it has ended.
-  func record(_ change: (inout Commit) -> Void) -> Bool {
+  func record(_ change: (inout TurnEffects) -> Void) -> Bool {
     storage.withLock { storage in
-      guard var commit = storage.commit.take() else { return false }
-      change(&commit)
-      storage.commit = commit
+      guard storage.isRunning else { return false }
+      if storage.effects == nil { storage.effects = TurnEffects() }
+      change(&storage.effects!)
       return true
     }
   }
@@ -51,17 +54,17 @@ final class Turn: Sendable {
   }
 
   /// Remembers the state that `delete()` has removed, to tell whether the method sets another.
-  func noteDeletion(of state: DeletedState) { storage.withLock { $0.deletedState = state } }
-
-  /// A summary of what was recorded so far.
-  var effects: (isEmpty: Bool, deletes: Bool, deletedState: DeletedState?) {
-    storage.withLock {
-      ($0.commit?.changesNothing ?? true, $0.commit?.deletes ?? false, $0.deletedState)
-    }
+  func noteDeletion(of state: DeletedState) {
+    storage.withLock { if $0.isRunning { $0.deletedState = state } }
   }
 
-  /// Returns what was recorded; `nil` the second time.
-  func end() -> Commit? { storage.withLock { $0.commit.take() } }
+  /// Returns what was recorded.
+  @discardableResult func end() -> (effects: TurnEffects?, deletedState: DeletedState?) {
+    storage.withLock {
+      $0.isRunning = false
+      return ($0.effects.take(), $0.deletedState.take())
+    }
+  }
 
   /// The actors that the method is calling.
   var awaited: [ActorAddress] { storage.withLock { $0.awaited } }
@@ -75,8 +78,8 @@ final class Turn: Sendable {
   /// False if the turn has ended, so that the caller is a task that has outlived the method.
   func beginAwaiting(_ other: ActorAddress) -> Bool {
     storage.withLock {
-      if $0.commit != nil { $0.awaited.append(other) }
-      return $0.commit != nil
+      if $0.isRunning { $0.awaited.append(other) }
+      return $0.isRunning
     }
   }
 

@@ -16,40 +16,58 @@ struct ActorCounts: Sendable {
 /// It is confined to its reactor, and takes time and randomness only from it, so simulations run it
 /// unchanged. Only methods run elsewhere.
 final class ActorRuntime: ShardObserver {
-  /// Work that waits for the host's callbacks to end. The frequent kinds need no closure of their own.
-  private enum Deferred {
-    case receive(NodeMessage, shard: UInt32, from: NodeID)
-    case complete(ShardAccess.Completion, Result<[UInt8], ReplicationError>)
-    case run(() -> Void)
-  }
-
   let access: any ShardAccess<ActorShard>
   let reactor: Reactor
   let node: NodeID
   let options: ActorOptions
   let commandBytesMax: Int
   let logger: Logger
+  let callNanosecondsMax: UInt64
+  let bug: ActorBug?
   var counts = ActorCounts()
-  var overdue = OverdueRuns()
+  var slots = WorkPool()
+  private(set) var kinds: [String: ActorKind] = [:]
+  /// Read once for each batch of calls.
+  private(set) var wallClockMilliseconds: UInt64 = 0
   private(set) lazy var calls = OutgoingCalls(self)
   private(set) lazy var backpressure = Backpressure(self)
   /// `nil` in a simulation, and after the end.
-  private(set) var crashes: CrashResponder?
+  private var crashes: CrashResponder?
   /// `nil` before the start and after the end.
   private(set) var workers: MethodWorkers?
   private var siblings: [RuntimeHandle] = []
   private var index = 0
   /// By shard; `nil` where this node does not lead.
-  private var leaders: [ShardLeader?]
-  private var deferred = Deque<Deferred>()
-  /// Empty, and kept for its capacity.
-  private var inputs: [RuntimeHandle.Input] = []
-  /// By node, `u32 shard` and a message, for all that one iteration sends.
-  private var unsent: [NodeID: Reply] = [:]
-  private var isFlushScheduled = false
-  private var lastNumber: UInt64 = 0
+  private var terms: [ShardTerm?]
 
-  private static let coder = CommandCoder<ActorShard>()
+  // What the next flush does. The host's callbacks only add to these.
+  private var deferred = Deque<() -> Void>()
+  /// A 32-bit node and a field, for each frame that has arrived.
+  private var arrived = Reply()
+  private var woken = Deque<UInt32>()
+  private var isWoken: [Bool]
+  private var jobs: [Activation] = []
+  private lazy var frames = Frames { [unowned self] bytes, target in
+    if target == node {
+      received(bytes.rawSpan, from: node)
+    } else {
+      access.send(bytes, to: target)
+    }
+  }
+  private var isFlushScheduled = false
+  private var isWatchScheduled = false
+
+  // Empty, and kept for their capacity.
+  private var spareInbox = RuntimeHandle.Inbox()
+  private var spareOutcomes = MethodWorkers.Outcomes()
+  private var spareFrames = Reply()
+  // Made once, because a closure is an allocation.
+  private lazy var onFlush: () -> Void = { [weak self] in self?.flush() }
+  private lazy var onWatch: () -> Void = { [weak self] in self?.watch() }
+
+  static let coder = CommandCoder<ActorShard>()
+  /// How long a method that blocks or computes may hold up the rest of its batch.
+  private static let watchInterval = Duration.milliseconds(2)
   private static let tickInterval = Duration.milliseconds(25)
 
   init(
@@ -61,123 +79,178 @@ final class ActorRuntime: ShardObserver {
     self.commandBytesMax = commandBytesMax
     self.logger = logger
     (reactor, node) = (access.reactor, access.node)
-    leaders = Array(repeating: nil, count: options.shards)
+    bug = options.plantedBug
+    callNanosecondsMax = (Instant(nanoseconds: 0) + options.callTimeout).nanoseconds
+    terms = Array(repeating: nil, count: options.shards)
+    isWoken = Array(repeating: false, count: options.shards)
   }
 
   /// - Parameter siblings: All runtimes of the node, of which this has that `index`.
   func start(
-    _ index: Int, of siblings: [RuntimeHandle], on executor: any TaskExecutor,
-    perform: @escaping MethodWorkers.Perform
+    _ index: Int, of siblings: [RuntimeHandle], _ kinds: [String: ActorKind],
+    on executor: any TaskExecutor, perform: @escaping MethodWorkers.Perform
   ) {
-    (self.index, self.siblings) = (index, siblings)
-    workers = MethodWorkers(on: executor, perform: perform) { [own = siblings[index]] in
-      own.submit(.report($0))
-    }
+    self.index = index
+    self.siblings = siblings
+    self.kinds = kinds
+    workers = MethodWorkers(
+      on: executor, node: node, perform: perform, notify: siblings[index].notifyOfOutcomes)
     if !reactor.isSimulated { crashes = CrashResponder(self) }
     access.observer = self
     tick()
   }
 
+  /// The reactor has ended, so nothing may be scheduled or sent.
   func abandon() {
+    isFlushScheduled = true
+    frames = Frames { _, _ in }
+    for term in terms { term?.end() }
     calls.abandon()
-    for leader in leaders { leader?.cancelMethods() }
-    (workers, siblings, deferred) = (nil, [], [])
+    workers.take()?.stop()
+    siblings = []
+    deferred = []
     crashes = nil
-    leaders = Array(repeating: nil, count: options.shards)
+    terms = Array(repeating: nil, count: options.shards)
   }
 
-  /// Whether a thread of this process has trapped. No method starts from then on.
-  var isDying: Bool { crashes != nil && ProcessCrash.hasTrapped }
-
   private func tick() {
-    crashes?.tick(leaders)
-    let ledCount = max(1, leaders.count { $0 != nil }) * siblings.count
-    for shard in stride(from: index, to: leaders.count, by: siblings.count) {
-      leader(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
+    guard let workers else { return }
+    crashes?.tick(workers, terms.compactMap { $0?.leader })
+    let ledCount = max(1, terms.count { $0 != nil }) * siblings.count
+    for shard in stride(from: index, to: terms.count, by: siblings.count) {
+      term(of: UInt32(shard))?.tick(activationsMax: options.activationsMax / ledCount)
     }
     backpressure.tick()
     calls.tick()
-    workers?.tick()
-    reactor.schedule(after: Self.tickInterval) { [weak self] in
-      if self?.workers != nil { self?.tick() }
+    for method in workers.tick(
+      at: reactor.now, timeout: options.methodTimeout, probeInterval: DeadlockProbe.interval)
+    {
+      DeadlockProbe(path: [method.activation.actor], run: method.number).forward(from: method, self)
     }
+    if !isWatchScheduled { watch() }
+    reactor.schedule(after: Self.tickInterval) { [weak self] in self?.tick() }
   }
 
   func shard(of actor: ActorAddress) -> UInt32 { UInt32(actor.key.shard(among: options.shards)) }
 
-  /// A number that this runtime has not given before.
-  func nextNumber() -> UInt64 {
-    lastNumber += 1
-    return lastNumber
+  /// `nil` if this node does not lead the shard.
+  func term(of shard: UInt32) -> ShardTerm? {
+    let number = workers == nil ? nil : access.term(of: shard)
+    if let term = terms[Int(shard)], term.number == number, !term.hasEnded { return term }
+    terms[Int(shard)].take()?.end()
+    terms[Int(shard)] = number.map { ShardTerm($0, of: shard, self) }
+    return terms[Int(shard)]
   }
 
-  /// This node's leader of a shard, which begins and ends with its term.
-  func leader(of shard: UInt32) -> ShardLeader? {
-    let term = workers == nil ? nil : access.term(of: shard)
-    if let old = leaders[Int(shard)], old.term != term || old.hasResigned {
-      leaders[Int(shard)] = nil
-      old.resign()
-    }
-    if let term, leaders[Int(shard)] == nil {
-      leaders[Int(shard)] = ShardLeader(shard, term: term, self)
-    }
-    return leaders[Int(shard)]
+  /// Its term may have ended, which its next step notices.
+  private func leader(of shard: UInt32) -> ShardLeader? {
+    guard let leader = terms[Int(shard)]?.leader, !leader.hasResigned else { return nil }
+    return leader
   }
 
   /// Whether no method runs, and no call or message waits other than to be retried.
   var isIdle: Bool {
-    calls.isEmpty && deferred.isEmpty
-      && leaders.indices.allSatisfy { leader(of: UInt32($0))?.isIdle ?? true }
+    calls.isEmpty && !isFlushScheduled
+      && terms.indices.allSatisfy { term(of: UInt32($0))?.isIdle ?? true }
   }
 
   var currentCounts: ActorCounts {
     var counts = counts
-    for case let leader? in leaders {
-      counts.active += leader.activeCount
-      let state = access.machine(of: leader.shard)?.state
-      counts.stored += state?.actorCount ?? 0
-      counts.setAside += state?.held?.setAside.count ?? 0
+    for case let (shard, term?) in terms.enumerated() {
+      counts.active += term.leader?.scheduler.activeCount ?? 0
+      let state = access.machine(of: UInt32(shard))?.state
+      counts.stored += state?.states.count ?? 0
+      counts.setAside += state?.held?.setAside.entries.count ?? 0
     }
     return counts
   }
 
-  // MARK: Work
+  // MARK: Callers
 
-  /// Handles the inputs for which `take` exchanges an empty list.
-  func process(_ take: (inout [RuntimeHandle.Input]) -> Void) {
-    take(&inputs)
-    defer { inputs.removeAll(keepingCapacity: true) }
-    guard let workers else {
-      for input in inputs { input.drop() }
-      return
-    }
-    for input in inputs {
-      switch input {
-      case .call(let request, let shard, let caller): calls.submit(request, to: shard, caller)
-      case .report(let report):
-        let leader = leader(of: report.shard)
-        overdue.remove(report.number)
-        crashes?.ended(report.number)
-        workers.release(leader?.worker(of: report.number), report.next)
-        leader?.returned(report.number, report.outcome)
+  func takeCalls(from inbox: Lock<RuntimeHandle.Inbox>) {
+    var taken = inbox.withLock { exchange(&$0, with: exchange(&spareInbox, with: .init())) }
+    guard workers != nil else { return taken.drop() }
+    wallClockMilliseconds = reactor.wallClockMilliseconds
+    do {
+      let bytes = taken.requests.bytes
+      var input = ByteReader(bytes.rawSpan)
+      for (shard, caller) in taken.callers {
+        calls.submit(try! input.fields(2), to: shard, .task(caller))
       }
     }
+    taken.callers.removeAll(keepingCapacity: true)
+    taken.requests.removeAll()
+    spareInbox = taken
   }
 
-  /// Runs `body` in this iteration or the next, outside the host's callbacks.
-  func later(_ body: @escaping () -> Void) { postpone(.run(body)) }
-
-  private func postpone(_ work: consuming Deferred) {
-    deferred.append(work)
-    scheduleFlush()
+  /// Makes a call of the runtime's own. `done` gets `nil` if it times out.
+  func call(_ request: Request, on shard: UInt32, _ done: @escaping (SmallBytes?) -> Void) {
+    final class Completion {
+      let run: (SmallBytes?) -> Void
+      init(_ run: @escaping (SmallBytes?) -> Void) { self.run = run }
+    }
+    guard workers != nil else { return }
+    let owner = Int(shard) % siblings.count
+    guard owner == index else {
+      let (own, done) = (siblings[index], Confined(Completion(done)))
+      return siblings[owner].post {
+        $0.call(request, on: shard) { result in own.post { _ in done.value.run(result) } }
+      }
+    }
+    let bytes = Reply.bytes(request.append)
+    calls.submit(bytes.rawSpan, to: shard, .closure(done))
   }
+
+  // MARK: Workers
+
+  /// Hands an actor's job to the workers at the end of this flush.
+  func start(_ activation: Activation) { jobs.append(activation) }
+
+  func cancelJobs(of shard: UInt32) {
+    jobs.removeAll { $0.shard == shard }
+    workers?.cancel(shard: shard)
+  }
+
+  func collectOutcomes() {
+    var outcomes = exchange(&spareOutcomes, with: .init())
+    workers?.collect(into: &outcomes)
+    for work in outcomes.finished {
+      guard let activation = work.activation, let leader = leader(of: activation.shard),
+        leader.epoch == activation.epoch
+      else { continue }
+      leader.finished(work, of: activation)
+    }
+    for activation in outcomes.released {
+      guard let leader = leader(of: activation.shard), leader.epoch == activation.epoch else {
+        continue
+      }
+      leader.scheduler.jobEnded(activation)
+    }
+    outcomes.finished.removeAll(keepingCapacity: true)
+    outcomes.released.removeAll(keepingCapacity: true)
+    spareOutcomes = outcomes
+  }
+
+  private func scheduleWatch() {
+    if reactor.isSimulated || exchange(&isWatchScheduled, with: true) { return }
+    reactor.schedule(after: Self.watchInterval, onWatch)
+  }
+
+  private func watch() {
+    isWatchScheduled = false
+    guard workers?.supervise() == true else { return }
+    collectOutcomes()
+    scheduleWatch()
+  }
+
+  // MARK: The log
 
   /// Proposes a command, and passes the machine's reply to `completion` as `later` would.
   func write(
     _ command: [UInt8], to shard: UInt32,
     _ completion: @escaping (Result<[UInt8], ReplicationError>) -> Void
   ) {
-    access.write(command, to: shard) { [weak self] in self?.postpone(.complete(completion, $0)) }
+    access.write(command, to: shard) { [weak self] reply in self?.later { completion(reply) } }
   }
 
   /// Like `write`, with the command's output; `nil` if it has failed or its outcome is unknown.
@@ -191,7 +264,6 @@ final class ActorRuntime: ShardObserver {
   }
 
   /// Passes this node's replica, as `later` would, if it may be read linearizably.
-  @inline(__always)
   func confirmRead(of shard: UInt32, _ completion: @escaping (TypedMachine<ActorShard>?) -> Void) {
     access.confirmRead(of: shard) { [weak self] confirmation in
       guard let self else { return }
@@ -200,71 +272,128 @@ final class ActorRuntime: ShardObserver {
     }
   }
 
-  private func scheduleFlush() {
-    if exchange(&isFlushScheduled, with: true) { return }
-    reactor.schedule(after: .zero) { [weak self] in self?.flush() }
-  }
+  func eventsChanged(in shard: UInt32) { leader(of: shard)?.eventsChanged() }
 
-  private func flush() {
-    while let work = deferred.popFirst() {
-      switch work {
-      case .receive(let message, let shard, let sender):
-        receive(message, about: shard, from: sender)
-      case .complete(let completion, let result): completion(result)
-      case .run(let body): body()
-      }
-    }
-    isFlushScheduled = false
-    for node in unsent.keys.sorted() { sendNow(to: node) }
-  }
+  // MARK: Flushes
 
-  /// Keeps the buffer of a node until a flush has nothing for it.
-  private func sendNow(to node: NodeID) {
-    guard unsent[node]!.byteCount > 0 else { return unsent[node] = nil }
-    access.send(unsent[node]!.bytes, to: node)
-    unsent[node]!.removeAll()
-  }
-
-  // MARK: Messages
-
-  func send(_ message: NodeMessage, about shard: UInt32, to target: NodeID) {
-    if target == node { return postpone(.receive(message, shard: shard, from: target)) }
-    func append(to output: inout Reply) -> Int {
-      output.append(littleEndian: shard)
-      message.append(to: &output)
-      return output.byteCount
-    }
-    if append(to: &unsent[target, default: Reply()]) >= 1 << 20 || message.endsBatch {
-      sendNow(to: target)
-    }
+  /// Runs `body` in this iteration or the next, outside the host's callbacks.
+  func later(_ body: @escaping () -> Void) {
+    guard workers != nil else { return }
+    deferred.append(body)
     scheduleFlush()
   }
 
-  func received(_ bytes: RawSpan, from node: NodeID) {
-    var input = ByteReader(bytes)
-    while let shard = input.read(UInt32.self), shard < options.shards,
-      let message = try? NodeMessage(from: &input)
+  /// Has the next flush step the leader of a shard.
+  func wake(_ shard: UInt32) {
+    if exchange(&isWoken[Int(shard)], with: true) { return }
+    woken.append(shard)
+    scheduleFlush()
+  }
+
+  private func scheduleFlush() {
+    if exchange(&isFlushScheduled, with: true) { return }
+    reactor.schedule(after: .zero, onFlush)
+  }
+
+  private func flush() {
+    wallClockMilliseconds = reactor.wallClockMilliseconds
+    frames.flush(to: node)
+    while !deferred.isEmpty || arrived.byteCount > 0 || !woken.isEmpty {
+      while let body = deferred.popFirst() { body() }
+      if arrived.byteCount > 0 { receiveFrames() }
+      while let shard = woken.popFirst() {
+        isWoken[Int(shard)] = false
+        term(of: shard)?.leader?.step()
+      }
+      frames.flush(to: node)
+    }
+    isFlushScheduled = false
+    frames.flushAll()
+    if jobs.isEmpty { return }
+    workers?.submit(jobs)
+    jobs.removeAll(keepingCapacity: true)
+    scheduleWatch()
+  }
+
+  // MARK: Records between nodes
+
+  @inline(__always) func send(
+    about shard: UInt32, to target: NodeID, _ record: (inout Reply) -> Void
+  ) {
+    frames.append(about: shard, to: target, record)
+    scheduleFlush()
+  }
+
+  func send(_ message: NodeMessage, about shard: UInt32, to target: NodeID) {
+    send(about: shard, to: target, message.append)
+    if message.endsFrame { frames.flush(to: target) }
+  }
+
+  func received(_ frame: RawSpan, from node: NodeID) {
+    arrived.append(littleEndian: node.rawValue)
+    arrived.append(sized: frame)
+    scheduleFlush()
+  }
+
+  private func receiveFrames() {
+    swap(&arrived, &spareFrames)
+    do {
+      let bytes = spareFrames.bytes
+      var input = ByteReader(bytes.rawSpan)
+      while let sender = input.read(UInt32.self) {
+        receive(try! input.fieldSpan(), from: NodeID(sender))
+      }
+    }
+    spareFrames.removeAll()
+  }
+
+  /// Handles a frame up to its first unknown record. Other reactors get their shares as frames.
+  func receive(_ frame: RawSpan, from sender: NodeID) {
+    guard workers != nil else { return }
+    var input = ByteReader(frame)
+    var shares: [Int: [UInt8]] = [:]
+    while case let start = input.offset, let shard = input.read(UInt32.self),
+      shard < options.shards, let kind = input.read(UInt8.self)
     {
-      postpone(.receive(message, shard: shard, from: node))
+      let owner = Int(shard) % siblings.count
+      if kind == CallRecord.kind {
+        guard let call = try? CallRecord(from: &input) else { break }
+        if owner == index {
+          receive(call, frame.extracting(start..<input.offset), about: shard, from: sender)
+        }
+      } else {
+        guard let message = try? NodeMessage(kind: kind, from: &input) else { break }
+        if owner == index { receive(message, about: shard, from: sender) }
+      }
+      if owner != index {
+        shares[owner, default: []].append(copying: frame.extracting(start..<input.offset))
+      }
+    }
+    for (owner, share) in shares {
+      siblings[owner].post { $0.received(share.rawSpan, from: sender) }
     }
   }
 
-  func receive(_ message: NodeMessage, about shard: UInt32, from sender: NodeID) {
-    guard workers != nil else { return }
-    let owner = Int(shard) % siblings.count
-    guard owner == index else {
-      return siblings[owner].post { $0.receive(message, about: shard, from: sender) }
-    }
+  private func receive(
+    _ call: borrowing CallRecord, _ bytes: RawSpan, about shard: UInt32, from sender: NodeID
+  ) {
+    if let leader = leader(of: shard) { return leader.accept(call, from: sender) }
+    if let term = term(of: shard) { return term.postpone(bytes, call.id, from: sender) }
+    send(
+      .redirect(call.id, leader: access.knownLeader(of: shard), isVoid: true), about: shard,
+      to: sender)
+  }
+
+  private func receive(_ message: NodeMessage, about shard: UInt32, from sender: NodeID) {
     switch message {
-    case .call(let request):
-      if let leader = leader(of: shard) { return leader.accept(request, from: sender) }
-      let known = access.knownLeader(of: shard)
-      send(.redirect(request.key, leader: known, isVoid: true), about: shard, to: sender)
-    case .answer(let key, let result, let isFinal): calls.answered(key, result, isFinal: isFinal)
-    case .redirect(let key, let leader, let isVoid):
-      calls.redirected(key, by: sender, to: leader, isVoid: isVoid)
+    case .answer(let id, let result, let isFinal):
+      calls.answered(id, in: shard, result, isFinal: isFinal)
+    case .redirect(let id, let leader, let isVoid):
+      calls.redirected(id, in: shard, by: sender, to: leader, isVoid: isVoid)
     case .probe(let path, let turn):
-      if let leader = leader(of: shard) { return leader.probed(path, turn: turn) }
+      if let leader = leader(of: shard) {
+        return DeadlockProbe(path: path, run: turn).arrive(at: leader, self)
+      }
       if sender == node, let target = calls.route(to: shard), target != node {
         send(message, about: shard, to: target)
       }
@@ -273,9 +402,7 @@ final class ActorRuntime: ShardObserver {
         sibling.post { $0.backpressure.noteThat(actor, feeds: bottleneck) }
       }
     case .callFed(let actor, let bottleneck):
-      leader(of: shard)?.work(of: actor)?.bottleneck = bottleneck
+      leader(of: shard)?.scheduler.runningMethod(of: actor)?.work.bottleneck = bottleneck
     }
   }
-
-  func eventsChanged(in shard: UInt32) { leaders[Int(shard)]?.eventsChanged() }
 }

@@ -38,6 +38,8 @@ final class Backpressure {
     pollsAt = runtime.reactor.now
   }
 
+  var isActive: Bool { !full.isEmpty }
+
   /// The actor whose full mailbox a message to `recipient` feeds.
   private func bottleneck(of recipient: ActorAddress) -> ActorAddress? {
     if full.isEmpty { return nil }
@@ -56,18 +58,18 @@ final class Backpressure {
 
   /// Accounts for the messages of a method that has returned, and sets the `bottleneck` of its work.
   /// Returns the reason if they are refused.
-  func admit(_ messages: [Envelope], of work: Activation.Work, _ relay: MessageRelay) -> String? {
-    let sender = work.turn.actor
+  func admit(_ work: Work, mayRefuse: Bool, _ relay: MessageRelay) -> String? {
+    let sender = work.activation!.actor
     if let bottleneck = work.bottleneck, work.call == nil { count(from: sender, to: bottleneck) }
-    for message in messages {
+    for message in work.effects?.messages ?? [] {
       let isBackedUp = relay.isBackedUp(towards: message.actor)
       guard let bottleneck = isBackedUp ? message.actor : bottleneck(of: message.actor) else {
         continue
       }
       if work.call == nil {
-        if runtime.options.plantedBug == .mailboxDeadlock, bottleneck != sender { return "full" }
+        if runtime.bug == .mailboxDeadlock, mayRefuse, bottleneck != sender { return "full" }
         count(from: sender, to: bottleneck)
-      } else if work.turn.callers.isEmpty {
+      } else if work.callers.isEmpty, mayRefuse {
         if isBackedUp {
           return "too many messages wait for the shard of \(bottleneck); retry later"
         }
@@ -98,9 +100,9 @@ final class Backpressure {
 
   /// Calls `send` when the mailbox has room, but well before the caller times out. An actor gets its
   /// reply at once, and passes the delay on to its own caller.
-  func delayReply(to call: IncomingCall, for bottleneck: ActorAddress, _ send: @escaping () -> Void)
-  {
-    if let caller = call.request.callers.last {
+  func delayReply(to work: Work, for bottleneck: ActorAddress, _ send: @escaping () -> Void) {
+    let call = work.call!
+    if let caller = work.callers.last {
       runtime.send(
         .callFed(caller, bottleneck: bottleneck), about: runtime.shard(of: caller), to: call.origin)
       return send()
@@ -135,9 +137,10 @@ final class Backpressure {
     _ messages: [OutgoingMessage], watching watched: [ActorAddress] = [], from source: UInt32,
     to target: UInt32, _ done: @escaping (Bool) -> Void
   ) {
-    let command = ActorCommand.Kind.deliver(
-      source: source, messages, watched: watched, mailboxMax: UInt64(runtime.options.mailboxMax))
-    runtime.propose(command, to: target) { [self] output in
+    let delivery = Delivery(
+      source: source, mailboxMax: UInt64(runtime.options.mailboxMax), messages: messages,
+      watched: watched)
+    send(delivery, to: target) { [self] output in
       guard let output, let report = try? FullMailboxes(decoding: output) else {
         return done(false)
       }
@@ -151,6 +154,24 @@ final class Backpressure {
       if !freed.isEmpty { upstream = upstream.filter { full[$0.value] != nil } }
       done(true)
     }
+  }
+
+  /// As a call it shares a frame, and then a batch of the recipients' leader. A leader of release
+  /// 0.3.0 needs a command instead.
+  private func send(
+    _ delivery: Delivery, to target: UInt32, _ done: @escaping (SmallBytes?) -> Void
+  ) {
+    guard runtime.access.allRunCurrentRelease(shard: target) else {
+      return runtime.propose(.deliver(delivery), to: target, done)
+    }
+    let field = Reply.bytes {
+      let start = $0.beginSized()
+      delivery.append(to: &$0)
+      $0.endSized(at: start)
+    }
+    let invocation = Invocation(
+      method: Delivery.method, arguments: Arguments(count: 1, bytes: SmallBytes(field)))
+    runtime.call(Request(actor: .shard(Int(target)), invocation: invocation), on: target, done)
   }
 
   func tick() {

@@ -1,13 +1,14 @@
 import CycladesReplicated
 import CycladesTransport
+import DequeModule
 import Logging
 
 /// Keeps what has crashed this process from running on another node; see `ProcessCrash`.
 final class CrashResponder {
   private unowned let runtime: ActorRuntime
   private var noticedAt: Instant?
-  /// The runs that were given up, and whose tasks may still trap.
-  private var abandoned: [UInt64: Activation.Work] = [:]
+  /// The numbers of the runs that were blamed.
+  private var blamed = Set<UInt64>()
   private var pendingWrites = 0
   /// The traps that were dealt with at the last tick. Their replies have been sent since.
   private var handledCount = 0
@@ -25,21 +26,14 @@ final class CrashResponder {
 
   deinit { ProcessCrash.setHandled(nil, by: self) }
 
-  func watch(_ work: Activation.Work) {
-    work.permit = nil
-    if noticedAt == nil || work.turn.blame == nil { abandoned[work.number] = work }
-  }
-
-  func ended(_ run: UInt64) { if !abandoned.isEmpty { abandoned[run] = nil } }
-
-  func tick(_ leaders: [ShardLeader?]) {
+  func tick(_ workers: MethodWorkers, _ leaders: @autoclosure () -> [ShardLeader]) {
     guard let traps = ProcessCrash.traps else { return }
     ProcessCrash.setHandled(handledCount, by: self)
     noticedAt = noticedAt ?? runtime.reactor.now
     let age = runtime.reactor.now - noticedAt!
     var isHandled = true
-    func blame(_ work: Activation.Work) -> CallResult? {
-      let turn = work.turn
+    func blame(_ method: RunningMethod) -> CallResult? {
+      let turn = method.turn
       // Another run of a method that awaits the culprit would call it again.
       if let culprit = traps.turns.first(where: { $0 === turn || turn.awaits($0) }) {
         turn.blame = .trapped
@@ -52,30 +46,36 @@ final class CrashResponder {
       turn.blame = .suspected
       runtime.logger.critical(
         "a thread has crashed, for which this method may be waiting",
-        metadata: ["actor": "\(turn.actor)", "method": "\(turn.method)"])
+        metadata: ["actor": "\(turn.actor)", "method": "\(method.work.method)"])
       return .failure(
-        .crashed, "a thread of node \(runtime.node) crashed while \(turn.method) was waiting")
+        .crashed, "a thread of node \(runtime.node) crashed while \(method.work.method) was waiting"
+      )
     }
-    for work in abandoned.values { if let result = blame(work) { report(work, result) } }
-    for case let leader? in leaders {
-      for work in leader.allWork where work.task != nil {
-        if let result = blame(work) { leader.abort(work, result) }
-      }
-      guard leader.allWork.contains(where: { $0.turn.blame != nil }) else { continue }
+    for method in workers.running where !blamed.contains(method.number) {
+      guard let result = blame(method) else { continue }
+      blamed.insert(method.number)
+      if method.isAbandoned { report(method, result) } else { workers.abort(method, result) }
+    }
+    runtime.collectOutcomes()
+    for leader in leaders()
+    where leader.gate.batches.contains(where: { $0.works.contains { $0.blame != nil } }) {
       isHandled = false
       if age >= Self.commitTimeout { leader.resign() }
     }
     if isHandled, pendingWrites == 0 { handledCount = traps.count }
   }
 
-  private func report(_ work: Activation.Work, _ result: CallResult) {
-    abandoned[work.number] = nil
-    let shard = runtime.shard(of: work.turn.actor)
+  /// For a run that had been given up before it trapped.
+  private func report(_ method: RunningMethod, _ result: CallResult) {
+    let (work, shard) = (method.work, method.activation.shard)
+    work.blame = method.turn.blame
     if let call = work.call, let reply = work.replyAfterCrash {
       runtime.send(reply, about: shard, to: call.origin)
-    } else if let leader = runtime.leader(of: shard) {
+    } else if let leader = runtime.term(of: shard)?.leader {
+      work.fail(result)
+      leader.recordFailure(of: work)
       pendingWrites += 1
-      leader.recordFailure(of: work, result) { [weak self] _ in self?.pendingWrites -= 1 }
+      leader.gate.hold { [weak self] _ in self?.pendingWrites -= 1 }
     }
   }
 }

@@ -3,142 +3,120 @@ import CycladesState
 import CycladesTransport
 import DequeModule
 
-/// The event handler that moves a shard's committed messages to their recipients' mailboxes.
+/// Moves a shard's committed messages from its outbox to their recipients' mailboxes.
 ///
-/// Each recipient's shard has a queue of its own, which sends a batch only when all its earlier
-/// messages have arrived. So that shard can drop each message whose position is not above the last
-/// that it has from this one, even if two leaders relay at once.
+/// A recipient's shard gets a delivery only when all earlier messages for it have arrived. So it can
+/// drop each message whose index is not above the last that it has from this shard, even if two
+/// leaders relay at once.
 final class MessageRelay {
-  private final class Queue {
-    let target: UInt32
-    var messages = Deque<OutgoingMessage>()
-    var byteCount = 0
-    /// The last message that has arrived, and the last that is parked; 0 for none.
-    var delivered: UInt64 = 0, parked: UInt64 = 0
-    var isDelivering = false, isParking = false
-    var resumesAt: Instant
-    /// Since when the first message has been the first.
-    var waitsSince: Instant
-
-    init(to target: UInt32, at now: Instant) {
-      self.target = target
-      resumesAt = now
-      waitsSince = now
-    }
-
-    var unparked: Deque<OutgoingMessage>.SubSequence {
-      messages[messages.index(notBelow: parked + 1, by: \.index)...]
-    }
+  private struct Route {
+    /// The last message that has arrived, and the last whose removal was proposed.
+    var delivered: UInt64 = 0, acknowledged: UInt64 = 0
+    var isDelivering = false
+    var resumesAt = Instant(nanoseconds: 0)
   }
 
   private let shard: UInt32
+  private let gate: OutputGate
   private unowned let runtime: ActorRuntime
-  /// `nil` while this does not run.
-  private var epoch: UInt64?
-  /// The last event that was queued.
-  private var through: UInt64 = 0
-  private var acknowledged: UInt64 = 0
-  private var isAcknowledging = false
-  private var queues: [UInt32: Queue] = [:]
+  /// By recipient's shard.
+  private var routes: [Int: Route] = [:]
+  /// The shards for which there may be something to send.
+  private var due: [Int] = []
+  private var backedUp = Set<Int>()
+  /// Stands in for the shard's outbox in format 1.
+  private var eventOutbox: Outbox?
+  private var isAcknowledgingEvents = false
+  private var isStopped = false
 
-  private static let name = "relay"
   private static let queuedMax = 100_000
   private static let batchMax = 4096
   private static let retryInterval = Duration.milliseconds(100)
-  private static let parksAfter = Duration.milliseconds(500)
 
-  init(_ shard: UInt32, _ runtime: ActorRuntime) {
+  init(
+    _ shard: UInt32, _ machine: TypedMachine<ActorShard>, _ gate: OutputGate,
+    _ runtime: ActorRuntime
+  ) {
     self.shard = shard
+    self.gate = gate
     self.runtime = runtime
+    if runtime.bug == .forgetsOutbox, let outbox = machine.state.held?.outbox {
+      routes = outbox.queues.mapValues { _ in Route(delivered: outbox.last) }
+    }
   }
 
-  private var machine: TypedMachine<ActorShard>? { runtime.access.machine(of: shard) }
-  private var now: Instant { runtime.reactor.now }
-
-  /// Whether the shard has messages that are in no queue.
-  var hasBacklog: Bool {
-    guard let machine else { return false }
-    let last = machine.effects.events.lastByType[Envelope.eventType] ?? 0
-    if epoch != nil { return last > through }
-    return last > machine.effects.acknowledged(by: Self.name) ?? 0
-      || machine.state.held?.parked.isEmpty == false
+  static func hasBacklog(_ machine: TypedMachine<ActorShard>) -> Bool {
+    if let outbox = machine.state.held?.outbox { return !outbox.queues.isEmpty }
+    let last = machine.effects.events.lastByType[Outbox.eventType] ?? 0
+    return last > machine.effects.acknowledged(by: Outbox.handlerName) ?? 0
   }
 
-  var isIdle: Bool { !hasBacklog && queues.values.allSatisfy(\.messages.isEmpty) }
+  var isDue: Bool { !due.isEmpty }
 
-  /// Whether too many messages wait for the shard of an actor.
+  var isIdle: Bool {
+    guard let machine = runtime.access.machine(of: shard) else { return true }
+    return outbox(machine).queues.allSatisfy {
+      $1.messages(after: routes[$0]?.delivered ?? 0).isEmpty
+    }
+  }
+
+  /// Whether too many messages wait for some shard.
+  var isBackedUp: Bool { !backedUp.isEmpty }
+
   func isBackedUp(towards actor: ActorAddress) -> Bool {
-    guard let queue = queues[runtime.shard(of: actor)] else { return false }
-    return queue.messages.count >= Self.queuedMax || queue.byteCount >= ActorMailbox.bytesMax
+    isBackedUp && backedUp.contains(Int(runtime.shard(of: actor)))
   }
 
-  /// Has the shard retain its messages until they are acknowledged. The handler's backlog has no
-  /// limit, because reaching it would hold up all messages and timers of the shard.
-  func register(_ done: @escaping (Bool) -> Void) {
-    // The leader that upgraded the shard had done this.
-    if machine?.state.isUpgraded == true { return done(true) }
-    let command = HandlerCommand.register(Self.name, type: Envelope.eventType, backlogMax: .max)
-    runtime.write(ExtendedCommand.handler(command).encoded(), to: shard) {
-      done((try? $0.get()) != nil)
+  func stop() { isStopped = true }
+
+  func committed(_ messages: [Envelope]) {
+    for message in messages { due.append(Int(runtime.shard(of: message.actor))) }
+  }
+
+  func step(_ machine: TypedMachine<ActorShard>) {
+    let queues = outbox(machine).queues
+    while let target = due.popLast() {
+      guard let queue = queues[target] else { continue }
+      if queue.messages.count >= Self.queuedMax || queue.byteCount >= ActorMailbox.bytesMax {
+        backedUp.insert(target)
+      }
+      deliver(queue, to: target)
     }
   }
 
-  func start(_ machine: TypedMachine<ActorShard>) {
-    epoch = machine.state.epoch
-    through = machine.effects.acknowledged(by: Self.name) ?? 0
-    acknowledged = through
-    for (target, messages) in machine.state.held?.parked ?? [:]
-    where runtime.options.plantedBug != .forgetsParkedMessages {
-      for message in messages { _ = enqueue(message) }
-      queues[UInt32(target)]?.parked = messages.last?.index ?? 0
+  /// Retries, and removes what has arrived. Under load that shares a batch with commits.
+  func tick(_ machine: TypedMachine<ActorShard>) {
+    backedUp = []
+    let outbox = outbox(machine)
+    for target in outbox.queues.keys.sorted() {
+      due.append(target)
+      guard gate.isUpgraded, let route = routes[target], route.delivered > route.acknowledged else {
+        continue
+      }
+      gate.append(.acknowledge(target: UInt32(target), through: route.delivered))
+      routes[target]?.acknowledged = route.delivered
     }
-    tick()
+    if eventOutbox != nil { acknowledgeEvents(outbox, machine) }
+    if isDue { step(machine) }
   }
 
-  func stop() { epoch = nil }
-
-  func tick() {
-    guard epoch != nil else { return }
-    readEvents()
-    var needless = through
-    for (target, queue) in queues.sorted(by: { $0.key < $1.key }) {
-      deliver(queue)
-      park(queue)
-      if let first = queue.unparked.first { needless = min(needless, first.index - 1) }
-      if queue.messages.isEmpty, queue.parked == 0, !queue.isParking { queues[target] = nil }
+  private func deliver(_ queue: Outbox.Queue, to target: Int) {
+    let route = routes[target] ?? Route()
+    guard !route.isDelivering, runtime.reactor.now >= route.resumesAt else { return }
+    let batch = batch(of: queue.messages(after: route.delivered))
+    guard let last = batch.last?.index else { return }
+    routes[target, default: route].isDelivering = true
+    runtime.backpressure.deliver(batch, from: shard, to: UInt32(target)) { [self] isDone in
+      if isStopped { return }
+      routes[target]?.isDelivering = false
+      guard isDone else {
+        return routes[target]!.resumesAt = runtime.reactor.now + Self.retryInterval
+      }
+      routes[target]?.delivered = last
+      eventOutbox?.remove(for: target, through: last)
+      due.append(target)
+      runtime.wake(shard)
     }
-    acknowledge(needless)
-  }
-
-  /// Queues the next committed messages.
-  func readEvents() {
-    // A later leader may have parked events that this one would then skip.
-    guard let machine, machine.state.epoch == epoch, hasBacklog else { return }
-    let found = machine.effects.events.read(
-      Envelope.eventType, after: through, countMax: Self.batchMax)
-    through = found.through
-    var woken: [Queue] = []
-    for event in found.events {
-      var input = ByteReader(event.bytes.rawSpan)
-      // The shard has encoded it.
-      let queue = enqueue(.init(index: event.index, envelope: try! Envelope(from: &input)))
-      if queue.messages.count == 1 { woken.append(queue) }
-    }
-    woken.forEach(deliver)
-  }
-
-  private func enqueue(_ message: OutgoingMessage) -> Queue {
-    let target = runtime.shard(of: message.envelope.actor)
-    let queue = queues[target] ?? Queue(to: target, at: now)
-    if queue.messages.isEmpty {
-      queues[target] = queue
-      queue.waitsSince = now
-    }
-    // A parked message is also an event until it is acknowledged.
-    guard message.index > max(queue.parked, queue.delivered) else { return queue }
-    queue.messages.append(message)
-    queue.byteCount += message.envelope.byteCount
-    return queue
   }
 
   /// As many as fit into a command. The first does, because it fitted into its sender's commit.
@@ -151,49 +129,6 @@ final class MessageRelay {
     return Array(fitting.isEmpty ? messages.prefix(1) : fitting)
   }
 
-  private func deliver(_ queue: Queue) {
-    guard epoch != nil, !queue.isDelivering, !queue.messages.isEmpty, now >= queue.resumesAt else {
-      return
-    }
-    let batch = batch(of: queue.messages[...])
-    queue.isDelivering = true
-    runtime.backpressure.deliver(batch, from: shard, to: queue.target) { [self] isDone in
-      queue.isDelivering = false
-      guard isDone else { return queue.resumesAt = now + Self.retryInterval }
-      queue.messages.removeFirst(batch.count)
-      queue.byteCount -= batch.reduce(0) { $0 + $1.envelope.byteCount }
-      queue.delivered = batch[batch.count - 1].index
-      queue.waitsSince = now
-      readEvents()
-      deliver(queue)
-    }
-  }
-
-  /// Stores the messages of a queue that is stalled, and removes them when they have arrived.
-  private func park(_ queue: Queue) {
-    guard let epoch, !queue.isParking else { return }
-    let batch = now - queue.waitsSince >= Self.parksAfter ? batch(of: queue.unparked) : []
-    guard !batch.isEmpty || queue.parked > 0 && queue.delivered >= queue.parked,
-      machine?.state.isUpgraded == true
-    else { return }
-    queue.isParking = true
-    let command = ActorCommand.Kind.park(
-      batch, target: queue.target, delivered: queue.delivered, epoch: epoch)
-    runtime.propose(command, to: shard) { output in
-      queue.isParking = false
-      if output != nil { queue.parked = batch.last?.index ?? 0 }
-    }
-  }
-
-  private func acknowledge(_ index: UInt64) {
-    guard index > acknowledged, !exchange(&isAcknowledging, with: true) else { return }
-    let command = ExtendedCommand.handler(.acknowledge(Self.name, through: index)).encoded()
-    runtime.write(command, to: shard) { [self] reply in
-      isAcknowledging = false
-      if case .success = reply { acknowledged = index }
-    }
-  }
-
   /// Only for a planted bug.
   func deliverAtOnce(_ messages: [Envelope]) {
     for envelope in messages {
@@ -203,5 +138,30 @@ final class MessageRelay {
         to: runtime.shard(of: envelope.actor)
       ) { _ in }
     }
+  }
+
+  // MARK: Format 1
+
+  private func outbox(_ machine: TypedMachine<ActorShard>) -> Outbox {
+    if let outbox = machine.state.held?.outbox {
+      eventOutbox = nil
+      return outbox
+    }
+    if eventOutbox == nil {
+      let acknowledged = machine.effects.acknowledged(by: Outbox.handlerName) ?? 0
+      eventOutbox = Outbox(shardCount: runtime.options.shards, after: acknowledged)
+    }
+    eventOutbox!.read(machine.effects.events)
+    return eventOutbox!
+  }
+
+  private func acknowledgeEvents(_ outbox: Outbox, _ machine: TypedMachine<ActorShard>) {
+    let index = outbox.queues.values.map { $0.messages[0].index - 1 }.min() ?? outbox.last
+    guard Self.hasBacklog(machine),
+      index > machine.effects.acknowledged(by: Outbox.handlerName) ?? 0,
+      !exchange(&isAcknowledgingEvents, with: true)
+    else { return }
+    let command = ExtendedCommand.handler(.acknowledge(Outbox.handlerName, through: index))
+    runtime.write(command.encoded(), to: shard) { [self] _ in isAcknowledgingEvents = false }
   }
 }

@@ -4,41 +4,45 @@ import CycladesTransport
 
 /// An `ActorRuntime` as other threads see it.
 final class RuntimeHandle: Sendable {
-  /// What arrives with every call. One mailbox post serves all that arrive before the reactor looks.
-  enum Input: Sendable {
-    case call(Request, shard: UInt32, ReplicaCaller)
-    case report(MethodWorkers.Report)
+  /// The calls that arrive before the reactor looks, for which there is one mailbox post.
+  struct Inbox {
+    var callers: [(shard: UInt32, caller: ReplicaCaller)] = []
+    /// What `Request.append` has written for each.
+    var requests = Reply()
 
-    /// Resumes its task, because the runtime has ended.
+    /// Resumes the tasks, because the runtime has ended.
     func drop() {
-      switch self {
-      case .call(_, _, let caller): caller.resume(.reply(OutgoingCalls.stopped.encoded))
-      case .report(let report): report.next.resume(nil)
-      }
+      for (_, caller) in callers { caller.resume(.reply(OutgoingCalls.stopped.encoded)) }
     }
   }
 
   private let mailbox: Mailbox
   private let runtime: Confined<ActorRuntime>
-  private let inbox = Lock([Input]())
+  private let inbox = Lock(Inbox())
+  // Made once, because a closure is an allocation.
+  private let onCalls: @Sendable (Reactor) -> Void
+  private let onDrop: @Sendable () -> Void
+  private let onOutcomes: @Sendable (Reactor) -> Void
 
   init(_ runtime: ActorRuntime) {
     mailbox = runtime.reactor.mailbox
-    self.runtime = Confined(runtime)
+    let runtime = Confined(runtime)
+    self.runtime = runtime
+    onCalls = { [inbox] _ in runtime.value.takeCalls(from: inbox) }
+    onDrop = { [inbox] in inbox.withLock { exchange(&$0, with: Inbox()) }.drop() }
+    onOutcomes = { _ in runtime.value.collectOutcomes() }
   }
 
-  func submit(_ input: Input) {
+  func submit(_ request: Request, to shard: UInt32, _ caller: ReplicaCaller) {
     let isFirst = inbox.withLock {
-      $0.append(input)
-      return $0.count == 1
+      request.append(to: &$0.requests)
+      $0.callers.append((shard, caller))
+      return $0.callers.count == 1
     }
-    guard isFirst else { return }
-    post { [inbox] runtime in
-      runtime.process { empty in inbox.withLock { swap(&$0, &empty) } }
-    } orDropped: { [inbox] in
-      for input in inbox.withLock({ exchange(&$0, with: []) }) { input.drop() }
-    }
+    if isFirst { mailbox.post(onCalls, orDropped: onDrop) }
   }
+
+  func notifyOfOutcomes() { mailbox.post(onOutcomes, orDropped: {}) }
 
   func post(
     _ body: @escaping @Sendable (ActorRuntime) -> Void,

@@ -5,7 +5,7 @@ import DequeModule
 /// A request about a shard's set-aside messages. It travels as a call to `ActorAddress.shard`, and
 /// so is routed, repeated and deduplicated as any call is.
 enum SetAsideRequest: Codable {
-  /// Gives the next `HeldMessages.SetAside`s; none only at the end.
+  /// Gives the next `SetAsideList.Entry` values; none only at the end.
   case list(after: UInt64, countMax: Int)
   /// Retries or discards a message, and gives whether it was there.
   case resolve(UInt64, retries: Bool)
@@ -13,25 +13,21 @@ enum SetAsideRequest: Codable {
   private static let pageBytes = 1 << 20
 
   func invocation() throws -> Invocation {
-    Invocation(method: "set aside", arguments: [try SmallBytes(encoding: self)])
+    Invocation(method: "set aside", arguments: Arguments([try SmallBytes(encoding: self)]))
   }
 
-  static func serve(_ call: Request, from origin: NodeID, in shard: UInt32, _ runtime: ActorRuntime)
-  {
-    /// Without a result, the caller tries again.
-    let answer = { [weak runtime] (result: SmallBytes?) -> Void in
-      let reply = result.map { NodeMessage.answer(call.key, $0, isFinal: true) }
-      runtime?.send(
-        reply ?? .redirect(call.key, leader: nil, isVoid: false), about: shard, to: origin)
-    }
-    guard let request: Self = try? call.invocation.arguments.first?.decoded() else {
+  static func serve(
+    _ encoded: SmallBytes, _ id: CallID, in shard: UInt32, _ runtime: ActorRuntime,
+    _ answer: @escaping (SmallBytes?) -> Void
+  ) {
+    guard let request: Self = try? encoded.decoded() else {
       return answer(CallResult.failure(.unknownMethod, "upgrade node \(runtime.node)").encoded)
     }
     runtime.confirmRead(of: shard) { [weak runtime] machine in
       guard let machine else { return answer(nil) }
       switch request {
       case .list(let after, let countMax):
-        let all = machine.state.held?.setAside ?? []
+        let all = machine.state.held?.setAside.entries ?? []
         var room = pageBytes
         let page = all[all.index(notBelow: after &+ 1, by: \.number)...].prefix(max(0, countMax))
           .prefix { message in
@@ -41,7 +37,8 @@ enum SetAsideRequest: Codable {
         answer(try? SmallBytes(encoding: Array(page)))
       case .resolve(let number, let retries):
         guard machine.state.isUpgraded else { return answer(try? SmallBytes(encoding: false)) }
-        runtime?.propose(.resolve(number, retries: retries), key: call.key, to: shard, answer)
+        runtime?.propose(
+          .resolve(number, retries: retries), key: id.idempotencyKey, to: shard, answer)
       }
     }
   }

@@ -4,449 +4,285 @@ import CycladesTransport
 import DequeModule
 import Logging
 
-/// Runs the actors of a shard during one term of this node's leadership.
+/// Accepts, commits and answers the calls of a shard during one epoch.
 ///
-/// It first claims an epoch through the log. From then on its replica has every commit that can
-/// ever succeed but its own, so it loads states from there. Whenever it cannot tell whether a commit
-/// has succeeded, it resigns, and a successor claims the next epoch.
+/// Its replica has every commit that can ever succeed but its own, so it loads states from there.
+/// Whenever it cannot tell whether a commit has succeeded, it resigns, and a successor claims the
+/// next epoch.
 final class ShardLeader {
   let shard: UInt32
-  let term: UInt64
+  let epoch: UInt64
+  let gate: OutputGate
+  let scheduler: Scheduler
   private(set) var hasResigned = false
   private unowned let runtime: ActorRuntime
   private let relay: MessageRelay
-  private var epoch: UInt64?
-  private var isClaiming = false, isUpgrading = false
-  private var activations: Activations
-  private var calls: [IdempotencyKey: IncomingCall] = [:]
-  /// Those with work, by its number, and those with a message that waits to be retried.
-  private var working: [UInt64: Activation] = [:]
-  private var backingOff: [Activation] = []
-  /// The last event that was searched for arrivals.
-  private var arrivalsThrough: UInt64 = 0
+  private var calls = IncomingCalls()
   private var hasNewEvents = false
 
-  private static let coder = CommandCoder<ActorShard>()
-  private static let probeInterval = Duration.milliseconds(200)
   /// A message that was only near a crash is set aside after this many.
   private static let suspicionsMax = 2
 
-  init(_ shard: UInt32, term: UInt64, _ runtime: ActorRuntime) {
+  init(_ shard: UInt32, _ machine: TypedMachine<ActorShard>, _ runtime: ActorRuntime) {
     self.shard = shard
-    self.term = term
     self.runtime = runtime
-    relay = MessageRelay(shard, runtime)
-    activations = Activations(at: runtime.reactor.now)
+    epoch = machine.state.epoch
+    gate = OutputGate(shard, machine.state, runtime)
+    scheduler = Scheduler(shard, machine, runtime)
+    relay = MessageRelay(shard, machine, gate, runtime)
   }
 
-  private var machine: TypedMachine<ActorShard>? { runtime.access.machine(of: shard) }
-  private var now: Instant { runtime.reactor.now }
-  private var bug: ActorBug? { runtime.options.plantedBug }
-
-  var activeCount: Int { activations.count }
-  var allWork: [Activation.Work] { working.values.compactMap(\.work) }
-
-  func work(of actor: ActorAddress) -> Activation.Work? { activations[actor]?.work }
-
-  var isIdle: Bool {
-    epoch == nil ? !needsEpoch : working.isEmpty && !hasNewEvents && relay.isIdle
+  /// `nil` if the replica has left this epoch, or is being rebuilt.
+  private var machine: TypedMachine<ActorShard>? {
+    runtime.access.machine(of: shard).flatMap { $0.state.epoch == epoch ? $0 : nil }
   }
 
-  // MARK: The epoch
-
-  private var needsEpoch: Bool {
-    !calls.isEmpty || machine?.state.hasMessages == true || relay.hasBacklog || canUpgrade
-  }
-
-  private var canUpgrade: Bool {
-    machine?.state.isUpgraded == false && runtime.access.allRunCurrentRelease(shard: shard)
-  }
-
-  private func claimIfNeeded() {
-    guard !isClaiming, needsEpoch else { return }
-    isClaiming = true
-    relay.register { [self] isRegistered in
-      guard isRegistered, !hasResigned else { return resign() }
-      upgradeIfPossible()
-      runtime.propose(.claim, to: shard) { [self] output in
-        guard !hasResigned, let machine, let output,
-          machine.state.epoch == output.withBytes({ $0.littleEndianInteger(as: UInt64.self) })
-        else { return resign() }
-        epoch = machine.state.epoch
-        for call in sortedCalls { advance(activations.use(call.request.actor)) }
-        wakeAllRecipients(machine)
-        relay.start(machine)
-      }
-    }
-  }
-
-  private func upgradeIfPossible() {
-    guard !isUpgrading, canUpgrade else { return }
-    isUpgrading = true
-    runtime.propose(.upgrade, to: shard) { [self] _ in
-      isUpgrading = false
-      // Timers that waited for a failed message can run now.
-      if epoch != nil { backingOff.forEach(advance) }
-    }
-  }
-
-  private var sortedCalls: [IncomingCall] {
-    calls.values.sorted {
-      ($0.origin, $0.request.key.sequence) < ($1.origin, $1.request.key.sequence)
-    }
-  }
+  var isIdle: Bool { scheduler.isIdle && gate.batches.isEmpty && !hasNewEvents && relay.isIdle }
 
   /// Sends all callers elsewhere, and discards what methods still produce.
   func resign() {
     if exchange(&hasResigned, with: true) { return }
+    runtime.cancelJobs(of: shard)
     relay.stop()
-    for call in sortedCalls {
-      let redirect = NodeMessage.redirect(call.request.key, leader: nil, isVoid: !call.isCommitting)
-      let work = work(of: call.request.actor).flatMap { $0.call === call ? $0 : nil }
-      runtime.send(work?.replyAfterCrash ?? redirect, about: shard, to: call.origin)
+    gate.close()
+    for work in exchange(&calls, with: IncomingCalls()).all {
+      let call = work.call!
+      let redirect = NodeMessage.redirect(call.id, leader: nil, isVoid: !call.isCommitting)
+      runtime.send(work.replyAfterCrash ?? redirect, about: shard, to: call.origin)
     }
-    cancelMethods()
-  }
-
-  func cancelMethods() {
-    hasResigned = true
-    for (_, activation) in working.sorted(by: { $0.key < $1.key }) {
-      guard let work = activation.work.take(), let task = work.task else { continue }
-      _ = work.turn.end()
-      runtime.crashes?.watch(work)
-      task.cancel()
-    }
-    calls = [:]
-    working = [:]
-    backingOff = []
   }
 
   func tick(activationsMax: Int) {
-    guard epoch != nil else { return claimIfNeeded() }
-    upgradeIfPossible()
-    let (now, options) = (now, runtime.options)
-    let slow = working.filter {
-      $1.work?.task != nil && now - $1.work!.probedAt >= .milliseconds(25)
-    }
-    for (number, activation) in slow.sorted(by: { $0.key < $1.key }) {
-      guard let work = activation.work, work.number == number else { continue }
-      if now - work.startedAt >= options.methodTimeout {
-        runtime.overdue.add(number, work.retryKey)
-        abort(work, .failure(.timeout, "the method did not return within `methodTimeout`"))
-      } else if now - work.probedAt >= Self.probeInterval {
-        work.probedAt = now
-        probe(from: [activation.actor], work, turn: number)
-      }
-    }
-    for activation in backingOff {
-      if activation.retries.dueAt ?? now <= now { advance(activation) }
-      activation.isBackingOff = activation.retries.dueAt != nil
-    }
-    backingOff.removeAll { !$0.isBackingOff }
-    activations.evictIfDue(
-      at: now, after: options.idleTimeout, countMax: activationsMax)
-    relay.tick()
-  }
-
-  // MARK: Calls and messages
-
-  func accept(_ request: Request, from origin: NodeID) {
-    if request.actor.isShard {
-      return SetAsideRequest.serve(request, from: origin, in: shard, runtime)
-    }
-    if let known = calls[request.key] { return known.request.isRetry = true }
-    let activation = activations.use(request.actor)
-    let call = IncomingCall(request, from: origin, at: now)
-    if CallKeys.isTooOld(madeAt: request.madeAt, now: runtime.reactor.wallClockMilliseconds) {
-      let reason =
-        "the caller's clock is far behind that of node \(runtime.node); correct the clocks"
-      return answer(call, CallResult.failure(.timeout, reason).encoded, isFinal: false)
-    }
-    guard activation.queue.count < runtime.options.queuedCallsMax else {
-      let reason = "`queuedCallsMax` calls are waiting for this actor; retry later"
-      return answer(call, CallResult.failure(.overloaded, reason).encoded, isFinal: false)
-    }
-    calls[request.key] = call
-    // Most actors never need the memory of a queue.
-    if activation.isIdle, let machine, machine.state.epoch == epoch,
-      machine.state.mailbox(of: request.actor) == nil, !runtime.isDying
-    {
-      if !isSettled(call, machine) { start(activation, call, nil, machine) }
-      return
-    }
-    activation.queue.append(call)
-    if epoch == nil { claimIfNeeded() } else { advance(activation) }
-  }
-
-  private func answer(_ call: IncomingCall, _ result: SmallBytes, isFinal: Bool) {
-    calls[call.request.key] = nil
-    runtime.send(.answer(call.request.key, result, isFinal: isFinal), about: shard, to: call.origin)
+    guard let machine else { return resign() }
+    if !gate.isUpgraded { runtime.wake(shard) }
+    calls.expire(at: runtime.reactor.now)
+    scheduler.tick(activationsMax: activationsMax)
+    relay.tick(machine)
   }
 
   func eventsChanged() {
-    guard epoch != nil, !exchange(&hasNewEvents, with: true) else { return }
-    runtime.later { [self] in
-      hasNewEvents = false
-      guard !hasResigned, let machine else { return }
-      relay.readEvents()
-      if machine.effects.events.droppedByType[ActorShard.arrivalType] ?? 0 > arrivalsThrough {
-        return wakeAllRecipients(machine)
-      }
-      while arrivalsThrough < machine.effects.events.last {
-        let found = machine.effects.events.read(ActorShard.arrivalType, after: arrivalsThrough)
-        arrivalsThrough = found.through
-        for event in found.events {
-          let path = ExactString(String(decoding: event.bytes, as: UTF8.self))
-          advance(activations.use(ActorAddress(path: path)))
-        }
-      }
-    }
+    hasNewEvents = true
+    runtime.wake(shard)
   }
 
-  private func wakeAllRecipients(_ machine: TypedMachine<ActorShard>) {
-    arrivalsThrough = machine.effects.events.last
-    for actor in machine.state.recipients { advance(activations.use(actor)) }
+  /// Releases what has committed, starts what can run, and proposes the next batch.
+  func step() {
+    gate.release(ended)
+    if hasResigned { return }
+    let wasUpgraded = gate.isUpgraded
+    gate.checkFormat()
+    if exchange(&hasNewEvents, with: false) || relay.isDue || gate.isUpgraded != wasUpgraded {
+      guard let machine else { return resign() }
+      // Timers that waited for a failed message can run now.
+      if gate.isUpgraded != wasUpgraded { scheduler.wakeAllRecipients(machine) }
+      scheduler.readArrivals(machine)
+      relay.step(machine)
+    }
+    let hasBackpressure = runtime.backpressure.isActive || relay.isBackedUp
+    let isCurrent = scheduler.dispatch(
+      isUpgraded: gate.isUpgraded, hasBackpressure: hasBackpressure
+    ) {
+      calls.remove($0.call!.id)
+      runtime.slots.release($0)
+    }
+    if isCurrent { gate.proposeNext() } else { resign() }
   }
 
-  /// Starts an actor's next call or message, unless it is busy.
-  private func advance(_ activation: Activation) {
-    guard !hasResigned, activation.work == nil, !runtime.isDying else { return }
-    // A replica that is being rebuilt may be behind.
-    guard let machine, machine.state.epoch == epoch else { return resign() }
-    let message = activation.retries.next(in: machine.state.mailbox(of: activation.actor), at: now)
-    while message == nil || !activation.prefersMessage, let call = activation.queue.popFirst() {
-      if !isSettled(call, machine) { return start(activation, call, nil, machine) }
+  // MARK: Arrivals
+
+  func accept(_ record: borrowing CallRecord, from origin: NodeID) {
+    let (id, now) = (record.id, runtime.reactor.now)
+    func refuse(_ code: ActorError.Code, _ reason: String) {
+      runtime.send(
+        .answer(id, CallResult.failure(code, reason).encoded, isFinal: false), about: shard,
+        to: origin)
     }
-    if let message { start(activation, nil, message, machine) }
+    if record.isForShard { return serve(record.invocation, id, from: origin) }
+    switch calls.admit(id, at: now) {
+    case .new: break
+    case .ignored: return
+    case .uncertain: if isSettled(id, from: origin) { return }
+    }
+    if CallKeys.isTooOld(madeAt: record.madeAt, now: runtime.wallClockMilliseconds) {
+      return refuse(
+        .timeout,
+        "the caller's clock is far behind that of node \(runtime.node); correct the clocks")
+    }
+    let activation = scheduler.use(record.name)
+    // One of them is running.
+    guard activation.callCount <= runtime.options.queuedCallsMax else {
+      return refuse(.overloaded, "`queuedCallsMax` calls are waiting for this actor; retry later")
+    }
+    let work = runtime.slots.take()
+    work.begin(record, from: origin, at: now)
+    calls.insert(work, id)
+    activation.queue.append(work)
+    activation.callCount += 1
+    scheduler.wake(activation)
   }
 
   /// Whether a call need not run, because it has run before or its caller has given up.
-  private func isSettled(_ call: IncomingCall, _ machine: TypedMachine<ActorShard>) -> Bool {
-    let key = call.request.key
-    let kept = bug == .retryRunsTwice ? nil : machine.effects.reply(for: key.name, at: 0)
-    if let kept, kept.sequence == key.sequence,
-      let result = try? kept.reply.withBytes({ try Self.coder.output(from: $0) })
-    {
-      answer(call, result, isFinal: true)
+  private func isSettled(_ id: CallID, from origin: NodeID) -> Bool {
+    guard let machine else {
+      resign()
+      runtime.send(.redirect(id, leader: nil, isVoid: true), about: shard, to: origin)
       return true
     }
-    guard kept?.sequence ?? 0 > key.sequence || now - call.receivedAt > runtime.options.callTimeout
-    else { return false }
-    calls[key] = nil
-    return true
+    guard let kept = machine.keptResult(id), runtime.bug != .retryRunsTwice else { return false }
+    if kept.sequence == id.sequence {
+      runtime.send(.answer(id, kept.result, isFinal: true), about: shard, to: origin)
+    }
+    return kept.sequence >= id.sequence
   }
 
-  private func start(
-    _ activation: Activation, _ call: IncomingCall?, _ message: Message?,
-    _ machine: TypedMachine<ActorShard>
-  ) {
-    let permit = message?.crashes == nil ? nil : SuspectPermit.take()
-    if let message, message.crashes != nil, permit == nil {
-      _ = backOff(activation, from: message)
-      return advance(activation)
+  /// Serves a call to `ActorAddress.shard`.
+  private func serve(_ bytes: RawSpan, _ id: CallID, from origin: NodeID) {
+    // Without a result, the caller tries again.
+    let answer = { [runtime, shard] (result: SmallBytes?) in
+      let reply = result.map { NodeMessage.answer(id, $0, isFinal: true) }
+      runtime.send(reply ?? .redirect(id, leader: nil, isVoid: false), about: shard, to: origin)
     }
-    let (number, actor) = (runtime.nextNumber(), activation.actor)
-    let invocation = call?.request.invocation ?? message!.invocation
-    let turn = Turn(actor, method: invocation.method, callers: call?.request.callers ?? [])
-    let run = MethodRun(
-      shard: shard, number: number, turn: turn, invocation: invocation,
-      trace: call?.request.trace ?? [:],
-      instance: activation.instance,
-      storedState: activation.instance == nil ? machine.state.state(of: actor) : nil,
-      allowsDeltas: machine.state.isUpgraded)
-    if activation.instance.take() == nil { runtime.counts.activations += 1 }
-    if call == nil { runtime.counts.messages += 1 } else { runtime.counts.calls += 1 }
-    activation.prefersMessage = call != nil
-    if let message { activation.retries.started(message) }
-    working[number] = activation
-    let work = Activation.Work(run, call, message, at: now)
-    work.permit = permit
-    activation.work = work
-    if runtime.overdue.isAtLimit(work.retryKey) {
-      let reason =
-        "\(run.invocation.method) has timed out and is still running; make it check for "
-        + "cancellation, or restart node \(runtime.node)"
-      return fail(activation, .failure(.overloaded, reason))
+    var input = ByteReader(bytes)
+    guard let method = try? input.text(), input.read(UInt32.self) == 1,
+      let argument = try? input.fieldSpan()
+    else { return }
+    input = ByteReader(argument)
+    guard method == Delivery.method, let delivery = try? Delivery(from: &input) else {
+      return SetAsideRequest.serve(SmallBytes(copying: argument), id, in: shard, runtime, answer)
     }
-    work.task = runtime.workers?.start(run)
+    if !delivery.messages.isEmpty { gate.append(.deliver(delivery), byteCount: argument.byteCount) }
+    gate.hold { [self] isDone in
+      guard isDone, let state = runtime.access.machine(of: shard)?.state else { return answer(nil) }
+      for message in delivery.messages { scheduler.wake(recipient: message.envelope.actor) }
+      answer(state.fullMailboxes(after: delivery).encoded)
+    }
   }
-
-  /// The task of a run, unless that was given up.
-  func worker(of number: UInt64) -> MethodWorkers.Worker? { working[number]?.work?.task }
 
   // MARK: Commits
 
-  /// Gives up a method that is still running.
-  func abort(_ work: Activation.Work, _ result: CallResult) {
-    let task = work.task
-    runtime.crashes?.watch(work)
-    returned(work.number, MethodRun.Outcome(result: result))
-    // Cancellation runs the app's handlers, which may need a lock of the thread that has trapped.
-    if !runtime.isDying { task?.cancel() }
-  }
-
-  func returned(_ number: UInt64, _ outcome: MethodRun.Outcome) {
-    guard let activation = working[number], let work = activation.work, var commit = work.turn.end()
-    else { return }
-    work.task = nil
-    // Only a committed result keeps another node from running the call.
-    if work.turn.blame != nil { work.call?.request.isRetry = true }
-    guard outcome.result.isValue else { return fail(activation, outcome.result, outcome.instance) }
-    if let refusal = runtime.backpressure.admit(commit.messages, of: work, relay) {
-      work.bottleneck = nil
-      return fail(activation, .failure(.overloaded, refusal))
-    }
-    commit.state = outcome.state
-    commit.consumed = work.message?.number ?? 0
-    commit.result = work.call == nil ? .empty : outcome.result.encoded
-    activation.instance = commit.deletes ? nil : outcome.instance
-    if bug == .sendsBeforeCommit { relay.deliverAtOnce(exchange(&commit.messages, with: [])) }
-    finish(activation, commit)
-  }
-
-  private func finish(_ activation: Activation, _ changes: Commit) {
-    let call = activation.work?.call
-    if let call, changes.changesNothing, !call.request.isRetry, activation.work?.bottleneck == nil {
-      return confirm(activation, call, changes.result)
-    }
-    var commit = changes
-    commit.epoch = epoch!
-    let key = bug == .retryRunsTwice ? nil : call?.request.key
-    let command = ActorCommand(.commit(commit)).encoded(key: key)
-    guard
-      command.count <= runtime.commandBytesMax
-        || commit.changesNothing && commit.result.count < 32 << 10
-    else {
-      let reason = "its changes have \(command.count) bytes, more than `commandBytesMax`"
-      return fail(activation, .failure(.tooLarge, reason))
-    }
-    call?.isCommitting = true
-    runtime.counts.commits += 1
-    runtime.write(command, to: shard) { [self] in committed(activation, call, $0) }
-    if bug == .staleCommit {
-      commit.epoch += 1
-      runtime.propose(.commit(commit), key: key, to: shard) { _ in }
-    }
-  }
-
-  private func committed(
-    _ activation: Activation, _ call: IncomingCall?, _ reply: Result<[UInt8], ReplicationError>
-  ) {
-    guard !hasResigned, case .success(let reply) = reply else { return resign() }
-    do {
-      let result = try Self.coder.output(from: reply)
-      if let call, let bottleneck = activation.work?.bottleneck {
-        runtime.backpressure.delayReply(to: call, for: bottleneck) { [self] in
-          answer(call, result, isFinal: true)
-        }
-      } else if let call {
-        answer(call, result, isFinal: true)
+  /// Adds a run that has ended to the next batch.
+  func finished(_ work: Work, of activation: Activation) {
+    if work.effects != nil || work.bottleneck != nil { admitMessages(of: work, activation) }
+    if work.hasFailed { runtime.counts.failures += 1 }
+    work.changesActor = work.state != nil || work.effects != nil || work.call == nil
+    if work.changesActor { activation.uncommittedCount += 1 }
+    if let call = work.call {
+      runtime.counts.calls += 1
+      activation.callCount -= 1
+      // Only a committed result keeps another attempt from running, or from crashing another node.
+      if work.changesActor || call.isRetry || work.blame != nil || work.bottleneck != nil {
+        commit(work, activation)
       }
-    } catch {
-      // A caller that has timed out reuses its key, which voids only that call's commit.
-      guard let key = call?.request.key, bug != .timeoutRestartsShard,
-        machine?.effects.reply(for: key.name, at: 0)?.sequence ?? 0 > key.sequence
-      else { return resign() }
-      calls[key] = nil
+      if runtime.bug == .repliesBeforeCommit {
+        runtime.send(.answer(call.id, work.result, isFinal: true), about: shard, to: call.origin)
+      }
+    } else {
+      runtime.counts.messages += 1
+      if work.hasFailed { recordFailure(of: work) } else { commit(work, activation) }
+    }
+    gate.hold(work)
+  }
+
+  private func admitMessages(of work: Work, _ activation: Activation) {
+    let isLastOfJob = !activation.rules.runsAhead || activation.rules.stopsAtMessages
+    if !work.hasFailed,
+      let refusal = runtime.backpressure.admit(work, mayRefuse: isLastOfJob, relay)
+    {
+      work.bottleneck = nil
+      work.fail(.failure(.overloaded, refusal))
       activation.instance = nil
     }
-    endWork(activation)
-  }
-
-  /// Answers without a write, once it is certain that no other leader has committed meanwhile.
-  private func confirm(_ activation: Activation, _ call: IncomingCall, _ result: SmallBytes) {
-    func answerAndAdvance() {
-      answer(call, result, isFinal: false)
-      endWork(activation)
-    }
-    if bug == .staleRead { return answerAndAdvance() }
-    runtime.confirmRead(of: shard) { [self] machine in
-      guard !hasResigned, machine?.state.epoch == epoch else { return resign() }
-      answerAndAdvance()
+    if runtime.bug == .sendsBeforeCommit, work.effects != nil {
+      relay.deliverAtOnce(exchange(&work.effects!.messages, with: []))
     }
   }
 
-  private func endWork(_ activation: Activation) {
-    if let work = activation.work.take() { working[work.number] = nil }
-    advance(activation)
+  private func commit(_ work: Work, _ activation: Activation) {
+    if !work.changesActor, work.result.count > activation.rules.commitBytesMax {
+      work.fail(
+        .failure(.tooLarge, "its result has \(work.result.count) bytes, above `commandBytesMax`"))
+    }
+    let state = work.state.take()
+    let byteCount = activation.name.count + work.result.count + (state?.bytes.count ?? 0)
+    gate.append(byteCount: byteCount + (work.effects?.byteCount ?? 0)) {
+      Commit.append(
+        name: activation.name, call: work.call?.id, result: work.result,
+        consumed: work.message?.number ?? 0, state: state, effects: work.effects, to: &$0)
+    }
+    work.call?.isCommitting = true
+    runtime.counts.commits += 1
   }
 
-  // MARK: Failures
-
-  /// Discards the changes of a run. A message stays in its mailbox, or is set aside.
-  private func fail(
-    _ activation: Activation, _ result: CallResult, _ restored: (any AnyObject & Sendable)? = nil
-  ) {
-    activation.instance = restored
-    runtime.counts.failures += 1
-    guard let work = activation.work, let message = work.message else {
-      return finish(activation, Commit(actor: activation.actor, result: result.encoded))
-    }
-    recordFailure(of: work, result) { [self] isSetAside in
-      guard !hasResigned else { return }
-      defer { endWork(activation) }
-      var metadata: Logger.Metadata = [
-        "actor": "\(activation.actor)", "method": "\(work.turn.method)",
-        "error": "\(result.reason)",
-      ]
-      if isSetAside {
-        return runtime.logger.error("a message to an actor was set aside", metadata: metadata)
+  private func ended(_ batch: OutputGate.Batch, isDone: Bool) {
+    guard isDone || runtime.bug == .survivesPredecessor else { return resign() }
+    for work in batch.works {
+      let activation = work.activation!
+      if work.changesActor {
+        activation.uncommittedCount -= 1
+        scheduler.wake(activation)
       }
-      metadata["retry_in"] = "\(backOff(activation, from: message))"
-      if message.timer == nil { runtime.backpressure.headFailed(of: activation.actor) }
-      runtime.logger.warning(
-        "a message to an actor failed, and stays in its mailbox", metadata: metadata)
+      if let effects = work.effects { relay.committed(effects.messages) }
+      guard let call = work.call else {
+        if work.hasFailed { messageFailed(work, activation) }
+        runtime.slots.release(work)
+        continue
+      }
+      if !isDone || batch.superseded.contains(call.id) {
+        if work.changesActor, !activation.isRunning { activation.instance = nil }
+        calls.remove(call.id)
+        runtime.send(.redirect(call.id, leader: nil, isVoid: false), about: shard, to: call.origin)
+      } else if let bottleneck = work.bottleneck {
+        runtime.backpressure.delayReply(to: work, for: bottleneck) { [self] in answer(work, call) }
+      } else {
+        answer(work, call)
+      }
     }
   }
 
-  private func backOff(_ activation: Activation, from message: Message) -> Duration {
-    if !exchange(&activation.isBackingOff, with: true) { backingOff.append(activation) }
-    return activation.retries.failed(message, at: now)
-  }
-
-  /// Counts a message's failure in the log, and tells `done` whether it was set aside. Without a
-  /// limit only the first is counted, which tells senders that the mailbox is stuck.
-  func recordFailure(
-    of work: Activation.Work, _ result: CallResult, _ done: @escaping (Bool) -> Void
-  ) {
-    let blame = work.turn.blame
-    let countMax =
-      blame.map { $0 == .trapped ? 1 : Self.suspicionsMax } ?? runtime.options.messageAttemptsMax
-    guard let epoch, let message = work.message, machine?.state.isUpgraded == true,
-      countMax != nil || message.failures == nil
-    else { return runtime.later { done(false) } }
-    let failure = MessageFailure(
-      actor: work.turn.actor, epoch: epoch, number: message.number,
-      countMax: UInt64(countMax ?? .max), isCrash: blame != nil, reason: result.reason)
-    runtime.propose(.fail(failure), to: shard) { [self] output in
-      let isSetAside: Bool? = try? output?.decoded()
-      if isSetAside == nil { resign() }
-      done(isSetAside == true)
-    }
-  }
-
-  // MARK: Deadlocks
-
-  // A call carries its callers, which reveals a cycle within one chain of calls at once. Probes find
-  // those between chains, by following what slow methods await.
-
-  private func probe(from path: [ActorAddress], _ work: Activation.Work, turn: UInt64) {
-    var seen = Set(path.dropFirst())
-    for next in work.turn.awaited where seen.insert(next).inserted {
+  private func answer(_ work: Work, _ call: Work.Call) {
+    if calls.remove(call.id) {
       runtime.send(
-        .probe(path: path + [next], turn: turn), about: runtime.shard(of: next), to: runtime.node)
+        .answer(call.id, work.result, isFinal: call.isCommitting), about: shard, to: call.origin)
+    } else if runtime.bug == .timeoutRestartsShard {
+      runtime.later(resign)
     }
+    runtime.slots.release(work)
   }
 
-  func probed(_ path: [ActorAddress], turn: UInt64) {
-    guard path.count > 1, let activation = activations[path[path.count - 1]],
-      let work = activation.work, work.task != nil
+  // MARK: Failed messages
+
+  /// After how many failures of this kind the message is set aside.
+  private func failuresMax(of work: Work) -> Int? {
+    work.blame.map { $0 == .trapped ? 1 : Self.suspicionsMax } ?? runtime.options.messageAttemptsMax
+  }
+
+  /// Counts a message's failure in the log. Without a limit only the first is counted, which tells
+  /// senders that the mailbox is stuck.
+  func recordFailure(of work: Work) {
+    let countMax = failuresMax(of: work)
+    guard gate.isUpgraded, let message = work.message, let activation = work.activation,
+      countMax != nil || message.failures == nil
     else { return }
-    if activation.actor != path[0] {
-      // Only the probe of a cycle's first actor goes round, so that only that one fails.
-      if path[0].path < activation.actor.path { probe(from: path, work, turn: turn) }
-    } else if work.number == turn, work.turn.awaited.contains(path[1]) {
-      abort(work, .cycle(path))
+    let failure = MessageFailure(
+      actor: activation.actor, number: message.number, countMax: UInt64(countMax ?? .max),
+      isCrash: work.blame != nil, reason: CallResult(decoding: work.result).reason)
+    gate.append(.fail(failure), byteCount: activation.name.count + failure.reason.utf8.count)
+  }
+
+  private func messageFailed(_ work: Work, _ activation: Activation) {
+    let (message, actor) = (work.message!, activation.actor)
+    var metadata: Logger.Metadata = [
+      "actor": "\(actor)", "method": "\(work.method)",
+      "error": "\(CallResult(decoding: work.result).reason)",
+    ]
+    if failuresMax(of: work) != nil,
+      machine?.state.mailbox(of: actor)?.runnable(message.number) == nil
+    {
+      return runtime.logger.error("a message to an actor was set aside", metadata: metadata)
     }
+    metadata["retry_in"] = "\(scheduler.backOff(activation, from: message))"
+    if message.timer == nil { runtime.backpressure.headFailed(of: actor) }
+    runtime.logger.warning(
+      "a message to an actor failed, and stays in its mailbox", metadata: metadata)
   }
 }

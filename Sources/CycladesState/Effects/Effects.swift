@@ -75,7 +75,7 @@ package final class Effects {
   package func acknowledged(by name: String) -> UInt64? { handlers[name]?.acknowledged }
 
   /// Returns the reason for a refusal.
-  func perform(_ command: HandlerCommand) -> String? {
+  package func perform(_ command: HandlerCommand) -> String? {
     switch command {
     case .register(let name, let type, let backlogMax):
       if let other = handlers[name]?.type, other != type {

@@ -198,7 +198,7 @@ extension Stack<UInt8> {
 }
 
 extension RawSpan {
-  func hasSameBytes(as other: RawSpan) -> Bool {
+  package func hasSameBytes(as other: RawSpan) -> Bool {
     guard byteCount == other.byteCount, !isEmpty else { return byteCount == other.byteCount }
     return unsafe withUnsafeBytes { own in
       unsafe other.withUnsafeBytes {

@@ -1,0 +1,152 @@
+import CycladesPaxos
+import CycladesState
+import CycladesTransport
+
+/// What the runtime knows of a registered type of actor.
+struct ActorKind: Sendable {
+  let index: Int
+  let pipelinesCalls: Bool
+}
+
+/// An actor in memory at the leader of its shard.
+///
+/// Unchecked: while it `isRunning`, its second group of properties belongs to `MethodWorkers`.
+final class Activation: @unchecked Sendable {
+  /// How a worker runs the `job`.
+  struct Rules {
+    /// A job has either calls or messages.
+    var runsCalls = true
+    /// Whether the job goes on after a method with changes.
+    var runsAhead = false
+    /// Whether it ends at a call that sends, so that backpressure can still refuse that call.
+    var stopsAtMessages = false
+    var allowsDeltas = false
+    /// For the result, the state and the effects of one method.
+    var commitBytesMax = 0
+  }
+
+  let actor: ActorAddress
+  /// The encoding of `actor`.
+  let name: SmallBytes
+  /// `nil` if this node does not know the type.
+  let kind: ActorKind?
+  let shard: UInt32
+  let epoch: UInt64
+
+  var queue = WorkQueue()
+  /// Those in the queue and in the job.
+  var callCount = 0
+  /// The runs whose changes have not committed yet.
+  var uncommittedCount = 0
+  /// Whether its leader is about to look for work, and whether a worker has it.
+  var isReady = false
+  var isRunning = false
+  /// False if the mailbox is known to be empty.
+  var mayHaveMessages = false
+  /// Calls and messages take turns.
+  var prefersMessage = false
+  /// Whether its leader watches `retries`.
+  var isBackingOff = false
+  var retries = MessageRetries()
+  fileprivate var isRecent = false
+
+  var job = WorkQueue()
+  var rules = Rules()
+  /// The active instance or, without one, the state to activate it with.
+  var instance: (any AnyObject & Sendable)?
+  var storedState: StoredState?
+  var run: MethodRun?
+
+  init(name: RawSpan, kinds: [String: ActorKind], shard: UInt32, epoch: UInt64) {
+    actor = ActorAddress(name: name)
+    kind = kinds[actor.type]
+    self.name = SmallBytes(copying: name)
+    self.shard = shard
+    self.epoch = epoch
+  }
+
+  deinit {
+    queue.removeAll()
+    job.removeAll()
+  }
+
+  var isIdle: Bool {
+    callCount == 0 && uncommittedCount == 0 && !isReady && !isRunning && !mayHaveMessages
+  }
+}
+
+/// The activations of a shard: a hash table with linear probing, which is searched by a record's
+/// bytes. It evicts by generations, so that eviction costs a call nothing.
+struct Activations {
+  private typealias Bucket = (hash: UInt64, activation: Activation?)
+
+  private var buckets = [Bucket](repeating: (0, nil), count: 8)
+  private let seed: UInt64
+  private(set) var count = 0
+  /// How many were used in this generation.
+  private var recentCount = 0
+  private var agedAt: Instant
+
+  init(seed: UInt64, at now: Instant) {
+    self.seed = seed
+    agedAt = now
+  }
+
+  /// The bucket of a name, or the free one where it belongs.
+  private func find(_ name: RawSpan) -> (index: Int, hash: UInt64) {
+    let hash = WireHeader.checksum(ofBody: name, cluster: seed).low | 1 << 63
+    var index = Int(truncatingIfNeeded: hash) & (buckets.count - 1)
+    while buckets[index].hash != 0 {
+      if buckets[index].hash == hash,
+        buckets[index].activation!.name.withBytes({ $0.hasSameBytes(as: name) })
+      {
+        break
+      }
+      index = (index + 1) & (buckets.count - 1)
+    }
+    return (index, hash)
+  }
+
+  subscript(name: RawSpan) -> Activation? { buckets[find(name).index].activation }
+
+  @inline(__always) mutating func use(_ name: RawSpan, orInsert make: () -> Activation)
+    -> Activation
+  {
+    if 2 * count >= buckets.count { rebuild() }
+    let (index, hash) = find(name)
+    if buckets[index].hash == 0 {
+      buckets[index] = (hash, make())
+      count += 1
+    }
+    let activation = buckets[index].activation!
+    if !exchange(&activation.isRecent, with: true) { recentCount += 1 }
+    return activation
+  }
+
+  /// Evicts the idle ones that were not used for a whole generation.
+  mutating func evictIfDue(at now: Instant, after timeout: Duration, countMax: Int) {
+    guard now - agedAt >= timeout || recentCount > countMax / 2 else { return }
+    for index in buckets.indices {
+      guard let activation = buckets[index].activation,
+        !exchange(&activation.isRecent, with: false),
+        activation.isIdle
+      else { continue }
+      buckets[index] = (0, nil)
+      count -= 1
+    }
+    recentCount = 0
+    agedAt = now
+    rebuild()
+  }
+
+  private mutating func rebuild() {
+    var size = 8
+    while size < 3 * count { size *= 2 }
+    for bucket in exchange(&buckets, with: .init(repeating: (0, nil), count: size))
+    where bucket.hash != 0 {
+      var index = Int(truncatingIfNeeded: bucket.hash) & (size - 1)
+      while buckets[index].hash != 0 { index = (index + 1) & (size - 1) }
+      buckets[index] = bucket
+    }
+  }
+}

@@ -1,0 +1,88 @@
+import CycladesState
+import CycladesTransport
+
+/// The current run of a worker, which is a task that runs one method after another.
+///
+/// Unchecked: the first group of properties belongs to that task, and the second changes only under
+/// the lock of `MethodWorkers`.
+final class MethodRun: @unchecked Sendable {
+  var kind: ActorKind?
+  var rules = Activation.Rules()
+  var instance: (any AnyObject & Sendable)?
+  var storedState: StoredState?
+  let handler = ActorResultHandler()
+  /// `nil` if it is unchanged.
+  var state: StateChange?
+  var effects: TurnEffects?
+
+  var turn = Turn()
+  var work: Work!
+  var activation: Activation?
+  /// Unique within its reactor.
+  var number: UInt64 = 0
+  var task: Task<Void, Never>?
+  var isAbandoned = false
+  /// Set by a tick, so that a slow job gives way to its actor's messages and to timeouts.
+  var endsJob = false
+  /// When a tick first saw this run, and when it was last searched for a deadlock.
+  var seenAt: Instant?
+  var probedAt: Instant?
+  /// Its position among the busy workers.
+  var busyIndex: Int?
+
+  var result: CallResult {
+    get { handler.result }
+    set { handler.result = newValue }
+  }
+
+  var trace: [String: String] { work.trace }
+
+  var retryKey: OverdueRuns.Key {
+    .init(actor: turn.actor, method: work.method, message: work.message?.number)
+  }
+
+  func begin(_ work: Work, of activation: Activation, number: UInt64) {
+    // A task that has outlived its method keeps that turn.
+    if !isKnownUniquelyReferenced(&turn) { turn = Turn() }
+    turn.begin(activation.actor, callers: work.callers)
+    work.activation = activation
+    self.work = work
+    self.number = number
+    seenAt = nil
+  }
+
+  /// Moves the outcome to the work, and returns whether the job may go on.
+  func end() -> Bool {
+    let (result, work) = (exchange(&result, with: .value(.empty)), work!)
+    work.blame = turn.blame
+    work.state = state.take()
+    work.effects = effects.take()
+    guard case .value(let value) = result else {
+      turn.end()
+      work.fail(result)
+      return rules.runsCalls && instance != nil
+    }
+    work.result = value
+    guard let effects = work.effects else { return rules.runsAhead || work.state == nil }
+    if effects.deletes { instance = nil }
+    return rules.runsAhead && !effects.deletes
+      && (effects.messages.isEmpty || !rules.stopsAtMessages)
+  }
+}
+
+/// A run as the reactor sees it. It may have ended since.
+struct RunningMethod {
+  let number: UInt64
+  let turn: Turn
+  let work: Work
+  let activation: Activation
+  let isAbandoned: Bool
+
+  init(_ run: MethodRun) {
+    number = run.number
+    turn = run.turn
+    work = run.work
+    activation = run.activation!
+    isAbandoned = run.isAbandoned
+  }
+}

@@ -1,0 +1,154 @@
+import CycladesState
+import CycladesTransport
+
+/// The slot of a call or message at its shard's leader, from its arrival until its commit.
+///
+/// Unchecked: `MethodWorkers` hands it to a worker and back. Meanwhile the reactor uses only `call`
+/// and `bottleneck`.
+final class Work: @unchecked Sendable {
+  struct Call {
+    let id: CallID
+    let origin: NodeID
+    let receivedAt: Instant
+    /// See `CallRecord.isRetry`.
+    var isRetry: Bool
+    /// Whether its commit is in a batch.
+    var isCommitting = false
+  }
+
+  /// One of these is set.
+  var call: Call?
+  var message: Message?
+  private(set) var callers: [ActorAddress] = []
+  private(set) var trace: [String: String] = [:]
+  private var invocation = Reply()
+  var permit: SuspectPermit?
+  /// The actor whose full mailbox the method has fed.
+  var bottleneck: ActorAddress?
+  /// In a `WorkQueue`.
+  var next: Work?
+
+  /// Set when the method starts.
+  var activation: Activation?
+  /// An encoded `CallResult`.
+  var result = SmallBytes.empty
+  var hasFailed = false
+  var state: StateChange?
+  var effects: TurnEffects?
+  var blame: Turn.Blame?
+  /// Whether it counts in `Activation.uncommittedCount`.
+  var changesActor = false
+  /// Whether a task that was given up may still read it, so that it cannot be reused.
+  var isAbandoned = false
+
+  func begin(_ record: borrowing CallRecord, from origin: NodeID, at now: Instant) {
+    call = Call(id: record.id, origin: origin, receivedAt: now, isRetry: record.isRetry)
+    if !record.callers.isEmpty { callers = record.callers }
+    if !record.trace.isEmpty { trace = record.trace }
+    invocation.append(record.invocation)
+  }
+
+  func begin(_ message: Message) {
+    self.message = message
+    message.invocation.append(to: &invocation)
+  }
+
+  func fail(_ failure: CallResult) {
+    result = failure.encoded
+    hasFailed = true
+    state = nil
+    effects = nil
+  }
+
+  fileprivate func reset() {
+    call = nil
+    message = nil
+    if !callers.isEmpty { callers = [] }
+    if !trace.isEmpty { trace = [:] }
+    invocation.clear(keptBytesMax: 1024)
+    bottleneck = nil
+    activation = nil
+    result = .empty
+    hasFailed = false
+    effects = nil
+    blame = nil
+  }
+
+  // MARK: The invocation
+
+  private func number(at offset: Int) -> Int {
+    let bytes = invocation.bytes
+    return Int(bytes.rawSpan.littleEndianInteger(at: offset, as: UInt32.self)!)
+  }
+
+  private var methodEnd: Int { 4 + number(at: 0) }
+  var method: String { String(decoding: invocation.bytes[4..<methodEnd], as: UTF8.self) }
+  var argumentCount: Int { number(at: methodEnd) }
+
+  func hasMethod(_ name: [UInt8]) -> Bool {
+    let bytes = invocation.bytes
+    return name.count == number(at: 0)
+      && bytes.rawSpan.extracting(4..<methodEnd).hasSameBytes(as: name.rawSpan)
+  }
+
+  var arguments: Arguments {
+    let (bytes, range) = (invocation.bytes, methodEnd + 4..<invocation.byteCount)
+    return Arguments(
+      count: argumentCount,
+      bytes: SmallBytes(short: range, of: bytes.rawSpan) ?? .shared(bytes, range))
+  }
+
+  /// Keeps the caller from trying another node, if the run has caused a crash and cannot commit.
+  var replyAfterCrash: NodeMessage? {
+    guard let call, let blame else { return nil }
+    let result = CallResult.failure(
+      blame == .trapped ? .trapped : .crashed, .unknown, "a node crashed during \(method)")
+    return .answer(call.id, result.encoded, isFinal: true)
+  }
+}
+
+/// A linked list, so that an actor's queue needs no memory and moves between threads at once.
+struct WorkQueue {
+  private(set) var first: Work?
+  private var last: Work?
+
+  var isEmpty: Bool { first == nil }
+
+  mutating func append(_ work: Work) {
+    if let last { last.next = work } else { first = work }
+    last = work
+  }
+
+  mutating func prepend(_ other: WorkQueue) {
+    guard let end = other.last else { return }
+    end.next = first
+    first = other.first
+    last = last ?? end
+  }
+
+  mutating func popFirst() -> Work? {
+    guard let work = first.take() else { return nil }
+    first = work.next.take()
+    if first == nil { last = nil }
+    return work
+  }
+
+  /// Unlinks one at a time, because releasing a long list would overflow the stack.
+  mutating func removeAll() { while popFirst() != nil {} }
+}
+
+/// A reactor's free slots.
+struct WorkPool {
+  private var free: [Work] = []
+
+  private static let countMax = 4096
+
+  mutating func take() -> Work { free.popLast() ?? Work() }
+
+  mutating func release(_ work: Work) {
+    work.permit = nil
+    guard !work.isAbandoned, free.count < Self.countMax else { return }
+    work.reset()
+    free.append(work)
+  }
+}

@@ -1,0 +1,145 @@
+import CycladesState
+
+/// What a method commits beside its state.
+struct TurnEffects: Sendable {
+  struct Timer {
+    var name: String
+    /// In milliseconds; `nil` cancels the timer.
+    var setting: (delay: UInt64, invocation: Invocation)?
+  }
+
+  /// Whether the state and the timers are removed first, and also the waiting messages.
+  var deletes = false, discardsMessages = false
+  var messages: [Envelope] = []
+  var timers: [Timer] = []
+
+  /// The size of its lists.
+  var byteCount: Int {
+    timers.reduce(messages.reduce(8) { $0 + $1.byteCount }) { sum, timer in
+      sum + 12 + timer.name.utf8.count + (timer.setting?.invocation.encodedByteCount ?? 0)
+    }
+  }
+
+  fileprivate var flags: CommitFlags {
+    (deletes ? CommitFlags.deletes : []).union(discardsMessages ? .discardsMessages : [])
+  }
+
+  fileprivate func appendLists(to output: inout Reply) {
+    output.append(list: messages) { $0.append(to: &$1) }
+    output.append(list: timers) { timer, output in
+      output.append(field: timer.name)
+      output.append(littleEndian: timer.setting?.delay ?? .max)
+      timer.setting?.invocation.append(to: &output)
+    }
+  }
+}
+
+extension TurnEffects {
+  fileprivate init(_ flags: CommitFlags, listsFrom input: inout ByteReader) throws {
+    self.init(
+      deletes: flags.contains(.deletes), discardsMessages: flags.contains(.discardsMessages))
+    for _ in try input.listIndices() { messages.append(try Envelope(from: &input)) }
+    for _ in try input.listIndices() {
+      let (name, delay) = (try input.text(), try input.number(UInt64.self))
+      timers.append(
+        .init(name: name, setting: delay == .max ? nil : (delay, try Invocation(from: &input))))
+    }
+  }
+}
+
+/// Format 1 has the first three.
+private struct CommitFlags: OptionSet {
+  let rawValue: UInt8
+
+  static var discardsMessages: Self { Self(rawValue: 1) }
+  static var deletes: Self { Self(rawValue: 2) }
+  static var state: Self { Self(rawValue: 4) }
+  static var delta: Self { Self(rawValue: 8) }
+  static var call: Self { Self(rawValue: 16) }
+  static var effects: Self { Self(rawValue: 32) }
+}
+
+/// All that one run of a method changes, as a view of a command's bytes.
+///
+/// ```
+///   in a batch   1  flags  type  key  (call  result | consumed)  [state]  [messages  timers]
+///   format 1     1  type  key  epoch  consumed  flags  [state]  result  messages  timers
+/// ```
+struct Commit: ~Escapable {
+  /// The encoded `ActorAddress`.
+  let name: RawSpan
+  /// An encoded `CallResult`, which the shard keeps for a retry.
+  let result: RawSpan
+  /// The bytes of a `StateChange`, if it `hasState`.
+  let state: RawSpan
+  let call: CallID?
+  /// The number of the message that ran; 0 for a call.
+  let consumed: UInt64
+  let effects: TurnEffects?
+  private let flags: CommitFlags
+
+  static let kind: UInt8 = 1
+  /// More than a command needs beside a commit's name, result, state and effects, or beside a message.
+  static let overheadMax = 128
+
+  var hasState: Bool { flags.contains(.state) }
+  var isDelta: Bool { flags.contains(.delta) }
+
+  static func append(
+    name: SmallBytes, call: CallID?, result: SmallBytes, consumed: UInt64, state: StateChange?,
+    effects: TurnEffects?, to output: inout Reply
+  ) {
+    var flags = effects?.flags.union(.effects) ?? []
+    if call != nil { flags.formUnion(.call) }
+    if let state { flags.formUnion(state.isDelta ? CommitFlags.state.union(.delta) : .state) }
+    output.append(littleEndian: UInt16(kind) | UInt16(flags.rawValue) << 8)
+    name.withBytes { output.append($0) }
+    if let call {
+      call.append(to: &output)
+      output.append(field: result)
+    } else {
+      output.append(littleEndian: consumed)
+    }
+    if let state { output.append(field: state.bytes) }
+    effects?.appendLists(to: &output)
+  }
+
+  /// Reads what follows the kind.
+  @_lifetime(copy input) @_lifetime(input: copy input) @inline(__always)
+  init(from input: inout ByteReader) throws {
+    flags = CommitFlags(rawValue: try input.number())
+    name = try input.fields(2)
+    call = flags.contains(.call) ? try CallID(from: &input) : nil
+    consumed = call == nil ? try input.number() : 0
+    result = try call == nil ? input.fields(0) : input.fieldSpan()
+    state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
+    effects = flags.contains(.effects) ? try TurnEffects(flags, listsFrom: &input) : nil
+  }
+
+  // MARK: Format 1
+
+  @_lifetime(copy input) @_lifetime(input: copy input)
+  init(format1 input: inout ByteReader, epoch: inout UInt64) throws {
+    name = try input.fields(2)
+    call = nil
+    epoch = try input.number()
+    consumed = try input.number()
+    flags = CommitFlags(rawValue: try input.number())
+    state = try flags.contains(.state) ? input.fieldSpan() : input.fields(0)
+    result = try input.fieldSpan()
+    effects = try TurnEffects(flags, listsFrom: &input)
+  }
+
+  /// What follows the kind.
+  func format1(epoch: UInt64) -> [UInt8] {
+    var output = Reply()
+    output.append(name)
+    output.append(littleEndian: epoch)
+    output.append(littleEndian: consumed)
+    output.append(flags.subtracting([.call, .effects]).rawValue)
+    if hasState { output.append(sized: state) }
+    output.append(sized: result)
+    (effects ?? TurnEffects()).appendLists(to: &output)
+    return output.bytes
+  }
+}

@@ -1,0 +1,65 @@
+import CycladesState
+
+// Reading and building records in place. A field is a 32-bit size and that many bytes.
+
+extension ByteReader {
+  /// The bytes of a field.
+  @_lifetime(self: copy self) @_lifetime(copy self) @inline(__always)
+  mutating func fieldSpan() throws -> RawSpan {
+    guard let size = read(UInt32.self), let bytes = readSpan(byteCount: Int(size)) else {
+      throw ReplicationError(.incompatibleVersion, "a record is truncated")
+    }
+    return bytes
+  }
+
+  /// Some fields, with their sizes.
+  @_lifetime(self: copy self) @_lifetime(copy self)
+  mutating func fields(_ count: Int) throws -> RawSpan {
+    var end = self
+    for _ in 0..<count { _ = try end.fieldSpan() }
+    return readSpan(byteCount: end.offset - offset)!
+  }
+}
+
+extension SmallBytes {
+  /// Shares the array of long bytes.
+  subscript(range: Range<Int>) -> SmallBytes {
+    guard case .shared(let all, let own) = self else {
+      return withBytes { SmallBytes(copying: $0.extracting(range)) }
+    }
+    return .shared(all, own.lowerBound + range.lowerBound..<own.lowerBound + range.upperBound)
+  }
+
+  mutating func append(field: SmallBytes) {
+    let (start, size) = (count, UInt32(field.count).littleEndian)
+    let end = start + 4 + field.count
+    func fill(_ target: UnsafeMutableRawBufferPointer) {
+      unsafe target.storeBytes(of: size, toByteOffset: start, as: UInt32.self)
+      let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: target[(start + 4)...])
+      field.withBytes { unsafe $0.withUnsafeBytes { unsafe rest.copyMemory(from: $0) } }
+    }
+    if case .short(var words, _) = self, end <= MemoryLayout.size(ofValue: words) {
+      unsafe withUnsafeMutableBytes(of: &words, fill)
+      self = .short(words, byteCount: UInt8(end))
+      return
+    }
+    var all: [UInt8] = []
+    if case .shared(let own, let range) = self, range == own.indices {
+      all = own
+    } else {
+      all.reserveCapacity(Swift.max(end, 96))
+      withBytes { all.append(copying: $0) }
+    }
+    self = .empty
+    all.append(contentsOf: repeatElement(0, count: end - start))
+    unsafe all.withUnsafeMutableBytes(fill)
+    self = .shared(all, 0..<end)
+  }
+}
+
+extension Reply {
+  /// Empties a buffer that is reused, and frees it if it has grown beyond `keptBytesMax`.
+  mutating func clear(keptBytesMax: Int) {
+    if byteCount > keptBytesMax { self = Reply() } else { removeAll() }
+  }
+}

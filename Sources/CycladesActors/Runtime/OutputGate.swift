@@ -1,0 +1,175 @@
+import CycladesReplicated
+import CycladesState
+import DequeModule
+
+/// Collects a leader's records into batches, and holds back all that depends on a batch until it has
+/// committed.
+///
+/// One batch is in flight at a time, and the next fills meanwhile. So a commit never follows one
+/// that was refused, and a read waits for every commit that it has seen. A batch without records is
+/// confirmed by a linearizable read of the epoch.
+final class OutputGate {
+  final class Batch {
+    /// Empty without records.
+    fileprivate(set) var command = Reply()
+    fileprivate(set) var works: [Work] = []
+    /// Each is told whether the batch has committed.
+    fileprivate(set) var completions: [(Bool) -> Void] = []
+    /// The calls whose commits format 1 has refused, because their slots were reused.
+    fileprivate(set) var superseded: [CallID] = []
+  }
+
+  private enum Flight { case none, waiting, confirmed, committed, failed }
+
+  private unowned let runtime: ActorRuntime
+  private let shard: UInt32
+  private let epoch: UInt64
+  private let header: [UInt8]
+  private let bytesMax: Int
+  /// The first may be in flight.
+  private(set) var batches = Deque<Batch>()
+  private var open: Batch?
+  private var spares: [Batch] = []
+  private var flight = Flight.none
+  /// Whether all uncommitted records go into the log in format 2.
+  private(set) var isUpgraded: Bool
+
+  // Made once, because a closure is an allocation.
+  private lazy var onReply: ShardAccess.Completion = { [weak self] in
+    self?.landed((try? ActorRuntime.coder.output(from: $0.get())) == nil ? .failed : .committed)
+  }
+  private lazy var onConfirmation: ShardAccess.Completion = { [weak self] in
+    self?.landed((try? $0.get()) == nil ? .failed : .confirmed)
+  }
+
+  init(_ shard: UInt32, _ state: ActorShard, _ runtime: ActorRuntime) {
+    self.shard = shard
+    self.runtime = runtime
+    epoch = state.epoch
+    isUpgraded = state.isUpgraded
+    bytesMax = min(runtime.commandBytesMax, 4 << 20) - Commit.overheadMax
+    header = Self.header(epoch: epoch)
+  }
+
+  private static func header(epoch: UInt64) -> [UInt8] {
+    Reply.bytes {
+      CommandCoder<ActorShard>.appendPrefix(to: &$0)
+      ActorCommand(.batch(epoch: epoch, records: [])).append(to: &$0)
+    }
+  }
+
+  private var current: Batch {
+    if let open { return open }
+    let batch = spares.popLast() ?? Batch()
+    open = batch
+    batches.append(batch)
+    runtime.wake(shard)
+    return batch
+  }
+
+  // MARK: Filling
+
+  /// - Parameter byteCount: The size of the record, apart from `Commit.overheadMax`.
+  @inline(__always) func append(byteCount: Int, _ record: (inout Reply) -> Void) {
+    if let open, open.command.byteCount + byteCount > bytesMax { self.open = nil }
+    let batch = current
+    if batch.command.byteCount == 0 { batch.command.append(contentsOf: header) }
+    record(&batch.command)
+  }
+
+  func append(_ kind: ActorCommand.Kind, byteCount: Int = 0) {
+    append(byteCount: byteCount, ActorCommand(kind).append)
+  }
+
+  /// Holds the work until all records so far have committed, and the epoch is confirmed.
+  func hold(_ work: Work) { current.works.append(work) }
+  func hold(_ completion: @escaping (Bool) -> Void) { current.completions.append(completion) }
+
+  // MARK: Committing
+
+  private func landed(_ outcome: Flight) {
+    flight = outcome
+    runtime.wake(shard)
+  }
+
+  /// Passes on the batch in flight if it has ended, with whether it is known to have committed.
+  func release(_ body: (Batch, Bool) -> Void) {
+    guard flight != .none, flight != .waiting, let batch = batches.popFirst() else { return }
+    let isDone = flight == .committed || flight == .confirmed && replica?.epoch == epoch
+    flight = .none
+    body(batch, isDone)
+    for completion in batch.completions { completion(isDone) }
+    batch.command.clear(keptBytesMax: 64 << 10)
+    batch.works.removeAll(keepingCapacity: true)
+    if !batch.completions.isEmpty { batch.completions.removeAll(keepingCapacity: true) }
+    batch.superseded = []
+    if spares.count < 2 { spares.append(batch) }
+  }
+
+  private var replica: ActorShard? { runtime.access.machine(of: shard)?.state }
+
+  /// Notices an upgrade, unless commands of format 1 are in flight.
+  func checkFormat() {
+    if !isUpgraded, flight == .none { isUpgraded = replica?.isUpgraded == true }
+  }
+
+  func proposeNext() {
+    guard flight == .none, let batch = batches.first else { return }
+    if open === batch { open = nil }
+    flight = .waiting
+    if batch.command.byteCount == 0 {
+      if runtime.bug == .staleRead { return landed(.committed) }
+      return runtime.access.confirmRead(of: shard, onConfirmation)
+    }
+    guard isUpgraded else { return proposeInFormat1(batch) }
+    runtime.access.write(batch.command.bytes, to: shard, onReply)
+    if runtime.bug == .staleCommit {
+      let copy = Self.header(epoch: epoch + 1) + batch.command.bytes[header.count...]
+      runtime.access.write(copy, to: shard) { _ in }
+    }
+  }
+
+  /// Fails all that is held.
+  func close() {
+    open = nil
+    for batch in exchange(&batches, with: []) {
+      for completion in batch.completions { completion(false) }
+    }
+  }
+
+  /// Makes each record a command, for replicas of release 0.3.0. No actor runs ahead in such a shard,
+  /// so the records are independent.
+  private func proposeInFormat1(_ batch: Batch) {
+    let bytes = batch.command.bytes
+    var input = ByteReader(bytes.rawSpan, at: header.count)
+    var (pendingCount, hasFailed) = (1, false)
+    func ended(_ isDone: Bool) {
+      hasFailed = hasFailed || !isDone
+      pendingCount -= 1
+      if pendingCount == 0 { landed(hasFailed ? .failed : .confirmed) }
+    }
+    while let kind = input.read(UInt8.self) {
+      pendingCount += 1
+      guard kind == Commit.kind else {
+        runtime.propose(try! ActorCommand(kind: kind, from: &input).kind, to: shard) {
+          ended($0 != nil)
+        }
+        continue
+      }
+      let commit = try! Commit(from: &input)
+      let (call, key) = (commit.call, commit.call?.idempotencyKey)
+      runtime.write(
+        ActorCommand(.commit(commit.format1(epoch: epoch))).encoded(key: key), to: shard
+      ) { [self] reply in
+        guard case .success(let reply) = reply else { return ended(false) }
+        if (try? ActorRuntime.coder.output(from: reply)) != nil { return ended(true) }
+        let effects = runtime.access.machine(of: shard)?.effects
+        guard let call, let key, effects?.reply(for: key.name, at: 0)?.sequence ?? 0 > key.sequence
+        else { return ended(false) }
+        batch.superseded.append(call)
+        ended(true)
+      }
+    }
+    runtime.confirmRead(of: shard) { ended($0 != nil) }
+  }
+}

@@ -1,0 +1,88 @@
+import CycladesReplicated
+import CycladesState
+
+/// One term of this node's leadership of a shard. It claims an epoch through the log as soon as there
+/// is work, and then starts the `ShardLeader`.
+final class ShardTerm {
+  let number: UInt64
+  private(set) var leader: ShardLeader?
+  private let shard: UInt32
+  private unowned let runtime: ActorRuntime
+  /// The calls that wait for the epoch.
+  private var early: [(id: CallID, origin: NodeID, record: [UInt8])] = []
+  private var isClaiming = false, isUpgrading = false, isOver = false
+
+  init(_ number: UInt64, of shard: UInt32, _ runtime: ActorRuntime) {
+    self.number = number
+    self.shard = shard
+    self.runtime = runtime
+  }
+
+  private var machine: TypedMachine<ActorShard>? { runtime.access.machine(of: shard) }
+
+  var hasEnded: Bool { leader?.hasResigned ?? isOver }
+  var isIdle: Bool { leader?.isIdle ?? !needsEpoch }
+
+  private var needsEpoch: Bool {
+    guard early.isEmpty, let machine else { return !early.isEmpty }
+    return machine.state.hasMessages || MessageRelay.hasBacklog(machine) || canUpgrade
+  }
+
+  private var canUpgrade: Bool {
+    machine?.state.isUpgraded == false && runtime.access.allRunCurrentRelease(shard: shard)
+  }
+
+  func postpone(_ record: RawSpan, _ id: CallID, from origin: NodeID) {
+    early.append((id, origin, [UInt8](copying: record)))
+    claimIfNeeded()
+  }
+
+  func tick(activationsMax: Int) {
+    guard let leader else { return claimIfNeeded() }
+    if !leader.gate.isUpgraded, canUpgrade, !exchange(&isUpgrading, with: true) {
+      upgrade { [self] _ in isUpgrading = false }
+    }
+    leader.tick(activationsMax: activationsMax)
+  }
+
+  /// Sends all callers elsewhere.
+  func end() {
+    isOver = true
+    leader?.resign()
+    for call in exchange(&early, with: []) {
+      runtime.send(.redirect(call.id, leader: nil, isVoid: true), about: shard, to: call.origin)
+    }
+  }
+
+  private func upgrade(_ done: @escaping (Bool) -> Void) {
+    runtime.propose(.upgrade(shardCount: UInt32(runtime.options.shards)), to: shard) {
+      done($0 != nil)
+    }
+  }
+
+  private func claimIfNeeded() {
+    guard !isClaiming, needsEpoch else { return }
+    isClaiming = true
+    if machine?.state.isUpgraded == true { return claim(isPrepared: true) }
+    if canUpgrade { return upgrade(claim) }
+    // The backlog has no limit, because reaching it would hold up all messages and timers.
+    let command = HandlerCommand.register(
+      Outbox.handlerName, type: Outbox.eventType, backlogMax: .max)
+    runtime.write(ExtendedCommand.handler(command).encoded(), to: shard) { [self] in
+      claim(isPrepared: (try? $0.get()) != nil)
+    }
+  }
+
+  private func claim(isPrepared: Bool) {
+    guard isPrepared, !isOver else { return end() }
+    runtime.propose(.claim, to: shard) { [self] output in
+      guard !isOver, let machine, let output,
+        machine.state.epoch == output.withBytes({ $0.littleEndianInteger(as: UInt64.self) })
+      else { return end() }
+      leader = ShardLeader(shard, machine, runtime)
+      for call in exchange(&early, with: []) {
+        runtime.receive(call.record.rawSpan, from: call.origin)
+      }
+    }
+  }
+}

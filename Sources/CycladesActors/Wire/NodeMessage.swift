@@ -1,0 +1,67 @@
+import CycladesState
+
+/// What runtimes tell each other about a shard, beside calls. Both may be lost, but are never
+/// duplicated.
+enum NodeMessage: Sendable {
+  /// An encoded `CallResult`. It `isFinal` if it was committed.
+  case answer(CallID, SmallBytes, isFinal: Bool)
+  /// The node does not lead. The attempt `isVoid` if it can no longer take effect.
+  case redirect(CallID, leader: NodeID?, isVoid: Bool)
+  /// Each actor of the path awaits the next. `turn` is the first one's.
+  case probe(path: [ActorAddress], turn: UInt64)
+  /// The messages of an actor keep feeding a full mailbox; see `Backpressure`.
+  case feeds(ActorAddress, bottleneck: ActorAddress)
+  /// A call that an actor's method awaits has fed a full mailbox.
+  case callFed(ActorAddress, bottleneck: ActorAddress)
+
+  /// Release 0.3.0 ignores such a message, and the rest of its frame.
+  var endsFrame: Bool {
+    switch self {
+    case .feeds, .callFed: true
+    default: false
+    }
+  }
+
+  func append(to output: inout Reply) {
+    func begin(_ kind: UInt8, _ id: CallID, _ flag: Bool) {
+      output.append(kind)
+      id.append(to: &output)
+      output.append(UInt8(flag ? 1 : 0))
+    }
+    switch self {
+    case .answer(let id, let result, let isFinal):
+      begin(1, id, isFinal)
+      output.append(field: result)
+    case .redirect(let id, let leader, let isVoid):
+      begin(2, id, isVoid)
+      output.append(littleEndian: leader?.rawValue ?? 0)
+    case .probe(let path, let turn):
+      output.append(UInt8(3))
+      output.append(littleEndian: turn)
+      output.append(list: path) { $0.append(to: &$1) }
+    case .feeds(let actor, let bottleneck), .callFed(let actor, let bottleneck):
+      if case .feeds = self { output.append(UInt8(4)) } else { output.append(UInt8(5)) }
+      actor.append(to: &output)
+      bottleneck.append(to: &output)
+    }
+  }
+
+  init(kind: UInt8, from input: inout ByteReader) throws {
+    switch kind {
+    case 1:
+      let (id, isFinal) = (try CallID(from: &input), try input.number(UInt8.self) != 0)
+      self = .answer(id, try input.smallField(), isFinal: isFinal)
+    case 2:
+      let (id, isVoid) = (try CallID(from: &input), try input.number(UInt8.self) != 0)
+      let leader = try input.number(UInt32.self)
+      self = .redirect(id, leader: leader == 0 ? nil : NodeID(leader), isVoid: isVoid)
+    case 3:
+      var (turn, path) = (try input.number(UInt64.self), [ActorAddress]())
+      for _ in try input.listIndices() { path.append(try ActorAddress(from: &input)) }
+      self = .probe(path: path, turn: turn)
+    case 4: self = try .feeds(ActorAddress(from: &input), bottleneck: ActorAddress(from: &input))
+    case 5: self = try .callFed(ActorAddress(from: &input), bottleneck: ActorAddress(from: &input))
+    default: throw ReplicationError(.incompatibleVersion, "the kind \(kind) is unknown")
+    }
+  }
+}
