@@ -296,7 +296,7 @@ nightly: export JOBS := 1
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
 	@# Now, because two steps cannot run apt at once.
-	@.ci/setup tcl installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
+	@.ci/setup tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
 	@# The builds of CI, whose tests include the examples.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
 	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
@@ -489,31 +489,46 @@ bench-tools:
 
 .PHONY: built-benchmarks
 built-benchmarks: setup
-	for product in bench-ring bench-transport paxos-raw paxos-replica paxos-tasks store-client store-latency \
-	  mapreduce-jobs actor-calls; do \
+	for product in bench-ring bench-transport paxos-raw paxos-replica large-state store-client store-latency \
+	  mapreduce-jobs ladder; do \
 	  $(SWIFT) build -c release --package-path Benchmarks --scratch-path .build/benchmarks \
 	    --product $$product $(BUILD_FLAGS); \
 	done
 
+# Only the rung of @FastCodable needs swift-syntax, which takes minutes to build.
+LADDER_BUILD = .build/ladder
+bench-propose test-bench: LADDER_BUILD = .build/benchmarks
+ifeq ($(NAME),replicated-macro)
+profile: LADDER_BUILD = .build/benchmarks
+endif
+
+.PHONY: built-ladder
+built-ladder: setup
+	$(SWIFT) build -c release --package-path Benchmarks --scratch-path $(LADDER_BUILD) --product ladder \
+	  $(if $(filter .build/ladder,$(LADDER_BUILD)),--disable-default-traits) $(BUILD_FLAGS)
+
 .PHONY: bench
-ifneq ($(filter $(NAME),store scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
+ifneq ($(filter $(NAME),ladder store scaling client shards sizes scraping failover paxos propose ring transport mapreduce),)
 bench:
 	@$(call run,bench-$(NAME))
 else
-bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=store, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
-	@.ci/setup etcd duckdb "$(TOOLS)/bench"
+bench: build parquet built-benchmarks bench-tools ## Measure beside peers; or ARGS=ladder, store, scaling, client, shards, sizes, scraping, failover, paxos, propose, ring, transport or mapreduce.
+	@.ci/setup etcd postgresql duckdb "$(TOOLS)/bench"
 	@$(BENCH) $(ARGS)
 endif
 
+RUNGS := language-% core-% replica% sharded-% actor-% hot-% cart-%
+
 .PHONY: profile
-profile: build ## Draw a flame graph of the store under a load; ARGS="zadd --cluster three", or --help.
+profile: $(if $(filter $(RUNGS),$(NAME)),built-ladder,build) ## Draw a flame graph of a load on the store or of a rung; ARGS=zadd, actor-write or --help.
 	@.ci/setup redis profiler
-	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py $(ARGS)
+	@$(BENCH_PYTHON) python3 Benchmarks/suite/flame.py --ladder $(LADDER_BUILD)/release/ladder $(ARGS)
 
 .PHONY: test-bench
-test-bench: build ## Test the benchmark suite itself, on short runs.
-	@.ci/setup redis redis_server sockets plots "$(TOOLS)/plots"
-	$(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" -m unittest discover --start-directory Tests/Benchmarks
+test-bench: build built-ladder ## Test the benchmark suite itself, on short runs.
+	@.ci/setup postgresql redis redis_server sockets plots "$(TOOLS)/plots"
+	LADDER=$(LADDER_BUILD)/release/ladder $(BENCH_PYTHON) "$(TOOLS)/plots/bin/python3" \
+	  -m unittest discover --start-directory Tests/Benchmarks
 
 .PHONY: allocations
 allocations: build ## Count the allocations of commands, log entries and actors' writes, and an idle actor's bytes.
@@ -563,9 +578,10 @@ bench-paxos: setup ## Measure one replicated group beside etcd and Redis, all in
 	  --scratch-path .build/benchmarks --product $$product; done
 	python3 Benchmarks/bench-paxos/bench_paxos.py .build/benchmarks/release $(ARGS)
 
-.PHONY: bench-propose
-bench-propose: built-benchmarks bench-tools ## The ladder of `make bench`, from C to plain tasks.
-	@$(BENCH) --only propose $(ARGS)
+.PHONY: bench-ladder bench-propose
+bench-ladder bench-propose: built-ladder bench-tools ## Measure one update at each layer, beside PostgreSQL and Valkey.
+	@.ci/setup postgresql
+	@$(BENCH) --only ladder --ladder $(LADDER_BUILD)/release/ladder $(ARGS)
 
 .PHONY: bench-failover
 bench-failover: build ## Measure how long writes stall when a leader is killed, beside etcd and Redis Cluster.

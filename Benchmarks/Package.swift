@@ -6,8 +6,14 @@ let settings: [SwiftSetting] = [.swiftLanguageMode(.v6), .strictMemorySafety()]
 
 let package = Package(
   name: "benchmarks",
+  traits: [
+    .trait(name: "Macros", description: "Builds swift-syntax, which the ladder can do without."),
+    .default(enabledTraits: ["Macros"]),
+  ],
   dependencies: [
-    .package(name: "cyclades", path: "..", traits: ["Macros"]),
+    .package(
+      name: "cyclades", path: "..",
+      traits: [.trait(name: "Macros", condition: .when(traits: ["Macros"]))]),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     // Only as something to be measured against.
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
@@ -58,18 +64,14 @@ let package = Package(
     .executableTarget(
       name: "store-client", dependencies: [.product(name: "CycladesClient", package: "cyclades")],
       path: "store-client", swiftSettings: settings),
-    // What suite/swift_parts.py starts three of. It is apart from paxos-replica, whose allocation counter
-    // would be contended by several threads.
+    // What suite/swift_parts.py starts three of.
     .executableTarget(
-      name: "paxos-tasks",
+      name: "large-state",
       dependencies: [
-        .product(name: "CycladesPaxos", package: "cyclades"),
         .product(name: "CycladesReplicated", package: "cyclades"),
-        .product(name: "CycladesReplication", package: "cyclades"),
-        .product(name: "CycladesTransport", package: "cyclades"),
         .product(name: "Logging", package: "swift-log"),
       ],
-      path: "paxos-tasks", swiftSettings: settings),
+      path: "large-state", swiftSettings: settings),
     .executableTarget(
       name: "count-allocations",
       dependencies: [
@@ -79,9 +81,6 @@ let package = Package(
         .product(name: "CycladesTransport", package: "cyclades"),
       ],
       path: "count-allocations", swiftSettings: settings),
-    .executableTarget(
-      name: "actor-calls", dependencies: [.product(name: "CycladesActors", package: "cyclades")],
-      path: "actor-calls", swiftSettings: settings),
     .executableTarget(
       name: "ladder",
       dependencies: [

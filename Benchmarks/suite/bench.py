@@ -1,6 +1,7 @@
 """Measures Cyclades beside its peers, and writes results.json and report.html."""
 
 import argparse
+import fnmatch
 import os
 import platform
 import re
@@ -10,7 +11,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-import actor_part
+import ladder_part
 import library_parts
 import parquet_part
 import report
@@ -22,6 +23,7 @@ from command import positive, run_main
 from figures import RATIO, Figure, Run, distinct, read_run
 from loads import LOADS
 from rounds import Setup
+from rungs import CALLERS, KEYS, RUNGS
 from servers import note
 from stores import Peer
 
@@ -40,9 +42,8 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "ring": (library_parts.ring, "Lookups of hashed keys, with 256 virtual nodes each."),
     "transport": (library_parts.transport, "Echo servers, with one message in flight on each connection."),
     "paxos": (library_parts.paxos, "Three durable replicas without the store; 64 clients, 64-byte values."),
-    "propose": (swift_parts.ladder, "Three durable replicas, with 4,096 transfers or reads in flight at the leader."),
+    "ladder": (ladder_part.measure, "One update at each layer, on three durable nodes; CPU time includes the callers."),
     "state": (swift_parts.large_states, "Three replicas of 200-byte Codable records take a snapshot each, under writes."),
-    "actors": (actor_part.measure, "512 deposits in flight at one of three nodes, or at one Valkey with appendfsync always."),
     "client": (library_parts.client, "800 commands in flight to one node: 800 tasks, or 50 pipelines of 16."),
     "mapreduce": (
         library_parts.mapreduce,
@@ -51,20 +52,44 @@ PARTS: dict[str, tuple[Callable[[Setup], list[Figure]], str]] = {
     "parquet": (parquet_part.measure, "groupby on TPC-H's lineitem with two threads; equal outputs."),
     "typed": (swift_parts.typed_jobs, "A job with @FastCodable beside the built-in one, on TPC-H's lineitem as CSV."),
 }
+# Earlier names of parts.
+ALIASES = {"propose": "ladder", "actors": "ladder"}
+
+
+def matching_rungs(pattern: str) -> list[str]:
+    if names := fnmatch.filter(RUNGS, pattern):
+        return names
+    raise argparse.ArgumentTypeError(f"no rung matches '{pattern}'; choose from {', '.join(RUNGS)}")
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench ARGS=...", description=__doc__)
     parser.add_argument(
-        "--only", nargs="+", choices=PARTS, default=list(PARTS), metavar="PART", help="some of: %(choices)s"
+        "--only",
+        nargs="+",
+        type=lambda name: ALIASES.get(name, name),
+        choices=PARTS,
+        default=list(PARTS),
+        metavar="PART",
+        help="some of: %(choices)s",
     )
     parser.add_argument(
         "--loads", nargs="+", choices=LOADS, default=list(LOADS), metavar="LOAD", help="of the store: %(choices)s"
     )
+    parser.add_argument(
+        "--rungs",
+        nargs="+",
+        type=matching_rungs,
+        default=[list(RUNGS)],
+        metavar="RUNG",
+        help=f"of the ladder, also as in 'hot-*': {', '.join(RUNGS)}",
+    )
+    parser.add_argument("--keys", type=positive(int), default=KEYS, help="of the ladder (%(default)s)")
+    parser.add_argument("--callers", type=positive(int), default=CALLERS, help="of the ladder (%(default)s)")
     parser.add_argument("--pairs", "--rounds", type=positive(int), default=5, help="turns of each server (%(default)s)")
     parser.add_argument("--seconds", type=positive(float), default=0.4, help="average length of a turn (%(default)s)")
     parser.add_argument("--restart-keys", type=positive(int), default=10_000_000, metavar="COUNT", help="(%(default)s)")
-    parser.add_argument("--commands", type=positive(int), help="commands in a turn of the part propose")
+    parser.add_argument("--commands", type=positive(int), help="about how many commands a turn of the ladder has")
     parser.add_argument("--baseline", type=Path, metavar="PATH", help="another cyclades, for the part parquet")
     parser.add_argument("--baseline-client", type=Path, metavar="PATH", help="a store-client of another build")
     parser.add_argument("--compare", type=Path, metavar="OLD.json", help="show what changed since an earlier run")
@@ -76,6 +101,7 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--json", action="store_true", help="print JSON instead of tables")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
+    parser.add_argument("--ladder", type=Path, default=".build/benchmarks/release/ladder", help="(%(default)s)")
     parser.add_argument("--peer", default="redis-server", help="a valkey-server or redis-server")
     return parser.parse_args()
 
@@ -108,14 +134,18 @@ def measure(options: argparse.Namespace) -> Run:
             options.commands,
             options.baseline_client,
             options.baseline,
+            options.ladder.resolve(),
+            {name: RUNGS[name].resized(options.keys, options.callers) for names in options.rungs for name in names},
         )
         run, started, parts = Run(context(setup), [], []), time.monotonic(), distinct(options.only)
+        if ladder_part.PART in parts:
+            run.context["ladder"] = f"{options.callers} callers, {options.keys} keys"
         for index, part in enumerate(parts, 1):
             note(f"[{index}/{len(parts)}] {part}, at {time.monotonic() - started:.0f} s")
             # What the build or the last part wrote would go to the disk during this one.
             os.sync()
             run.figures += PARTS[part][0](setup)
-            judged = (store_parts, scaling_part, swift_parts, actor_part, parquet_part)
+            judged = (store_parts, scaling_part, swift_parts, ladder_part, parquet_part)
             run.targets = [one for part in judged for one in part.targets(run.figures)]
             # After each part, so that an interrupted run keeps what it measured.
             (options.output / "results.json").write_text(run.json())
@@ -133,11 +163,16 @@ def main() -> None:
     if ratios := tables.by_metric(run, "store").get(RATIO):
         title = f"Throughput relative to one durable {run.context['peer']}"
         (options.output / "store.svg").write_text(report.plot(ratios, title), encoding="utf-8")
+    if ladder_part.PART in options.only:
+        (options.output / "ladder.md").write_text(ladder_part.markdown(run.figures), encoding="utf-8")
     if options.json:
         print(run.json())
     else:
         for part in distinct(options.only):
             print(f"== {part}: {methods[part]}\n")
+            if part == ladder_part.PART:
+                print(ladder_part.markdown(run.figures))
+                continue
             for figures in tables.by_metric(run, part).values():
                 print(tables.text(tables.of_figures(figures)))
         if run.targets:

@@ -1,10 +1,11 @@
-"""Profiles the store under a load, or any command, with perf, and draws a flame graph.
+"""Profiles the store under a load, a rung of the ladder, or any command, with perf, and draws a flame graph.
 
 Swift frames are green, C frames yellow and kernel frames orange.
 """
 
 import argparse
 import collections
+import contextlib
 import dataclasses
 import json
 import os
@@ -13,8 +14,10 @@ import subprocess
 from pathlib import Path
 
 from command import positive, run_main
+from ladder_nodes import Nodes
 from loads import LOADS, warm_up
 from rounds import output_of, settle
+from rungs import RUNGS
 from servers import Failure, note
 from stores import ONE_NODE, SHARDED, THREE_NODES, Cluster, running
 
@@ -35,10 +38,10 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "load",
         nargs="?",
-        choices=LOADS,
+        choices=[*LOADS, *(name for name, rung in RUNGS.items() if not rung.is_peer)],
         default="set-pipelined",
         metavar="LOAD",
-        help="one of: %(choices)s (%(default)s)",
+        help="a load of the store, or a rung as the first argument: %(choices)s (%(default)s)",
     )
     parser.add_argument("--cluster", choices=CLUSTERS, default="one", help="one node, three, or three with 16 shards")
     parser.add_argument(
@@ -53,7 +56,29 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--json", action="store_true", help="print the hottest functions as JSON")
     parser.add_argument("--cyclades", type=Path, default=".build/release/cyclades", help="(%(default)s)")
+    parser.add_argument("--ladder", type=Path, default=".build/ladder/release/ladder", help="(%(default)s)")
     return parser.parse_args()
+
+
+def record_rung(options: argparse.Namespace, perf: list[object]) -> dict[int, str]:
+    rung = RUNGS[options.load]
+    with contextlib.ExitStack() as cleanup:
+        note(f"preparing {options.load}")
+        nodes = Nodes(cleanup, options.ladder.resolve(), options.output, rung)
+        nodes.prepare(rung)
+        settle(nodes.pids(), 0.5)
+        note(f"profiling it for {options.seconds} s")
+        # This command prints a line once perf has attached, and ends with its input.
+        command = [*map(str, perf), "--pid", ",".join(map(str, nodes.pids())), "--", "sh", "-c", "echo; exec cat"]
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as recorder:
+            if recorder.stdout and recorder.stdout.readline():
+                nodes.turn(rung, options.seconds)
+            errors = recorder.communicate()[1]
+        if recorder.returncode != 0:
+            raise Failure(f"perf failed: {errors.strip()}")
+        nodes.check(rung)
+        return {pid: f"node {index}" for index, pid in enumerate(nodes.pids(), 1)}
 
 
 def record(options: argparse.Namespace, data: Path) -> dict[int, str]:
@@ -62,6 +87,8 @@ def record(options: argparse.Namespace, data: Path) -> dict[int, str]:
     if options.run:
         output_of(*perf, "--", *options.run, timeout=86_400)
         return {}
+    if options.load in RUNGS:
+        return record_rung(options, perf)
     load = dataclasses.replace(LOADS[options.load], command=options.send or LOADS[options.load].command)
     with running(options.output, Cluster(options.cyclades.resolve(), CLUSTERS[options.cluster])) as (store,):
         note(f"profiling {load.command[0] if options.send else load.title} on {store.name} for {options.seconds} s")

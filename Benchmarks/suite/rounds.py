@@ -4,11 +4,12 @@ import resource
 import statistics
 import subprocess
 import time
-from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from figures import CPU, RATE, RATIO, Figure
+from rungs import Rung
 from servers import Failure
 
 
@@ -26,11 +27,14 @@ class Setup:
     turn_seconds: float
     loads: Sequence[str]
     restart_keys: int
-    # The commands in each turn of the ladder, in place of its time.
+    # About how many commands a turn of the ladder has, in place of its time.
     commands: int | None = None
     # A store-client and a cyclades of another build.
     baseline_client: Path | None = None
     baseline: Path | None = None
+    # The program of the ladder, and the chosen rungs by name.
+    ladder: Path = Path()
+    rungs: Mapping[str, Rung] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -79,13 +83,11 @@ def summary(part: str, workload: str, system: str, metric: str, values: Sequence
     return Figure(part, workload, system, metric, statistics.median(values), process, min(values), max(values))
 
 
-def compare(
-    setup: Setup, part: str, workload: str, contenders: Sequence[Contender], in_flight: int, work: int | None = None
-) -> list[Figure]:
+def compare(setup: Setup, part: str, workload: str, contenders: Sequence[Contender], in_flight: int) -> list[Figure]:
     """Rates, CPU times, and the ratios to the first contender within each round. All get the same work."""
     count = max(500, 20 * in_flight)
     warm_rates = [_turn(contender, count)[0] for contender in contenders]
-    count = in_flight * max(4, int((work or statistics.harmonic_mean(warm_rates) * setup.turn_seconds) / in_flight))
+    count = in_flight * max(4, int(statistics.harmonic_mean(warm_rates) * setup.turn_seconds / in_flight))
     turns: dict[str, list[tuple[float, dict[str, float]]]] = {contender.name: [] for contender in contenders}
     for index in range(setup.rounds):
         for contender in contenders if index % 2 == 0 else reversed(contenders):

@@ -1,6 +1,6 @@
 """The rungs of the ladder. Each operation adds 1 to a random counter and returns its value, unless said."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 KEYS, CALLERS = 100_000, 510
 # Beside PostgreSQL, which has a process for each caller.
@@ -26,6 +26,14 @@ class Rung:
     @property
     def is_peer(self) -> bool:
         return self.layer in (POSTGRESQL, VALKEY)
+
+    def resized(self, keys: int, callers: int) -> "Rung":
+        """Replaces the common sizes, and keeps those that the title names."""
+        return replace(
+            self,
+            keys=keys if self.keys == KEYS else self.keys,
+            callers=callers if self.callers == CALLERS else self.callers,
+        )
 
 
 def _carts(title: str, load: str) -> Rung:
@@ -61,10 +69,10 @@ RUNGS = {
     "cart-10kb": _carts("10 KB, `DurableDictionary`", "cart:800"),
     "cart-500kb": _carts("500 KB, `DurableDictionary`", "cart:40000"),
     "cart-500kb-plain": _carts("500 KB, `Dictionary`", "plain:40000"),
-    "actor-write-48": Rung("48 callers, random keys", "actors", callers=FEW_CALLERS),
+    "actor-write-48": Rung("Actors, 48 callers, random keys", "actors", callers=FEW_CALLERS),
     "postgresql": Rung("48 callers, random keys", POSTGRESQL, callers=FEW_CALLERS),
     "valkey": Rung("48 callers, random keys", VALKEY, callers=FEW_CALLERS),
-    "hot-write-48": Rung("48 callers, one key", "actors", load="hot", keys=1, callers=FEW_CALLERS),
+    "hot-write-48": Rung("Actors, 48 callers, one key", "actors", load="hot", keys=1, callers=FEW_CALLERS),
     "postgresql-hot": Rung("48 callers, one key", POSTGRESQL, load="hot", keys=1, callers=FEW_CALLERS),
     "valkey-hot": Rung("48 callers, one key", VALKEY, load="hot", keys=1, callers=FEW_CALLERS),
 }

@@ -1,104 +1,40 @@
-"""What the Swift API costs: the ladder from C to plain tasks, large states, and typed jobs."""
+"""What the Swift API costs: large states and typed jobs."""
 
 import contextlib
 import csv
 import json
-import re
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
 from decimal import Decimal
-from functools import partial
 from pathlib import Path
 
-import bench_paxos
-from figures import CPU, RATE, RATIO, SECONDS, Figure, Target
-from rounds import Contender, Setup, compare, cpu_seconds, output_of, settle, summary
-from servers import Failure, free_ports, redis_benchmark
+from dialogue import Dialogue
+from figures import RATE, RATIO, SECONDS, Figure, Target
+from rounds import Setup, cpu_seconds, output_of, settle, summary
+from servers import Failure, free_ports
 
-IN_FLIGHT = 4096
-PATHS = {
-    "callbacks": "ReplicaHost callbacks",
-    "reactor": "tasks on the reactor",
-    "batches": "batches of 16",
-    "tasks": "ordinary tasks",
-    "reads": "reads from ordinary tasks",
-}
-ENCODINGS = {"bytes": "bytes", "macro": "macro", "codable": "Codable enum"}
 TABLES = {"tree": "TreeDictionary", "dictionary": "Dictionary"}
 SMALL, LARGE = 100_000, 1_000_000
 WAIT, WATCHED = "longest write during snapshots, ms", "longest write with a subscriber, ms"
 PEAK, ELECTIONS, SNAPSHOT_CPU = "peak memory over heap", "elections", "CPU seconds per snapshot"
 
 
-class Node:
-    """A paxos-tasks process."""
-
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
-        self._process = process
-        self.pid = process.pid
-
-    def ask(self, verb: str, count: int = 0) -> float:
-        assert self._process.stdin and self._process.stdout
-        print(verb, count, file=self._process.stdin, flush=True)
-        if line := self._process.stdout.readline():
-            return float(line)
-        raise Failure(f"paxos-tasks has exited during '{verb}'")
-
-    def memory(self, field: str) -> int:
-        return int(re.findall(rf"{field}:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0])
-
-
 @contextlib.contextmanager
-def group(setup: Setup, kind: str) -> Iterator[list[Node]]:
+def group(setup: Setup, kind: str) -> Iterator[list[Dialogue]]:
     """Three replicas, with the leader first."""
     base = free_ports(3)
     ports = ",".join(str(base + index) for index in range(3))
     with contextlib.ExitStack() as cleanup:
-        folder, nodes = cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch)), []
-        for node in "123":
-            command = [str(setup.programs / "paxos-tasks"), kind, node, f"{folder}/{node}", ports]
-            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-            cleanup.enter_context(process)
-            cleanup.callback(process.kill)
-            nodes.append(Node(process))
+        folder = cleanup.enter_context(tempfile.TemporaryDirectory(dir=setup.scratch))
+        nodes = [Dialogue(cleanup, setup.programs / "large-state", kind, node, f"{folder}/{node}", ports) for node in "123"]
         deadline = time.monotonic() + 30
         while not (leader := int(nodes[0].ask("leader"))):
             if time.monotonic() > deadline:
                 raise Failure("the replicas elect no leader")
             time.sleep(0.05)
         yield [nodes.pop(leader - 1), *nodes]
-
-
-def ladder(setup: Setup) -> list[Figure]:
-    with contextlib.ExitStack() as cleanup:
-        floor = bench_paxos.Floor(tempfile.mkdtemp(dir=setup.scratch))
-        cleanup.callback(floor.stop)
-        floor.start(str(setup.programs / "paxos-raw"), latencies=1)
-        contenders = [
-            Contender(
-                "C, without a protocol or a state|bytes",
-                {str(index): floor.members[index].process.pid for index in range(len(floor.members))},
-                lambda count: float(redis_benchmark(floor.port, "set", 64, IN_FLIGHT // 64, count)["rate"]),
-            )
-        ]
-        groups = {kind: cleanup.enter_context(group(setup, kind)) for kind in ("callbacks", *ENCODINGS)}
-        for path, title in PATHS.items():
-            for kind in ["callbacks"] if path == "callbacks" else list(ENCODINGS):
-                pids = {str(index): node.pid for index, node in enumerate(groups[kind])}
-                name = f"{title}|{ENCODINGS.get(kind, 'bytes')}"
-                contenders.append(Contender(name, pids, partial(groups[kind][0].ask, path)))
-        measured = compare(setup, "propose", "", contenders, IN_FLIGHT, setup.commands)
-    figures = []
-    for contender in contenders:
-        path, encoding = contender.name.split("|")
-        own = [figure for figure in measured if figure.system == contender.name]
-        cpu = sum(figure.value for figure in own if figure.process in contender.pids)
-        figures.append(Figure("propose", path, encoding, CPU, cpu, "all replicas"))
-        figures += [Figure("propose", path, encoding, RATE, f.value, "", f.low, f.high) for f in own if f.metric == RATE]
-    return figures
 
 
 def _large_state(setup: Setup, kind: str, count: int) -> dict[str, list[float]]:
@@ -181,19 +117,9 @@ def targets(figures: list[Figure]) -> list[Target]:
     values = {(f.part, f.workload, f.system, f.metric): f.value for f in figures}
     parts, found = {figure.part for figure in figures}, []
 
-    def cpu(path: str, encoding: str) -> float:
-        return values["propose", PATHS[path], ENCODINGS[encoding], CPU]
-
     def state(metric: str, count: int = LARGE) -> float:
         return values["state", f"{count:,} entries", TABLES["tree"], metric]
 
-    if "propose" in parts:
-        for path, bound in (("reactor", 0.6), ("batches", 0.75)):
-            found.append(Target(f"{PATHS[path]}, against callbacks", cpu("callbacks", "bytes") / cpu(path, "bytes"), bound))
-        rows = [(path, "macro", 0.85) for path in ("reactor", "batches", "tasks")]
-        for path, encoding, bound in [*rows, ("tasks", "codable", 0.45), ("reads", "codable", 0.8)]:
-            name = f"{PATHS[path]}: {ENCODINGS[encoding]}, against bytes"
-            found.append(Target(name, cpu(path, "bytes") / cpu(path, encoding), bound))
     if "state" in parts:
         found += [Target(f"TreeDictionary: {m}", state(m), most, False) for m, most in ((WAIT, 100), (PEAK, 2), (ELECTIONS, 0))]
         growth = state(SNAPSHOT_CPU) / state(SNAPSHOT_CPU, SMALL)

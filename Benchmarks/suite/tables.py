@@ -55,3 +55,9 @@ def text(table: Table) -> str:
     first, *others = (max(map(len, column)) for column in zip(*table, strict=True))
     lines = ("   ".join([row[0].ljust(first), *map(str.rjust, row[1:], others)]).rstrip() for row in table)
     return "\n".join(lines) + "\n"
+
+
+def markdown(table: Table) -> str:
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    rows = [table[0], ["-" * width for width in widths], *table[1:]]
+    return "".join(f"| {' | '.join(map(str.ljust, row, widths))} |\n" for row in rows)

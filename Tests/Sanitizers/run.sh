@@ -16,7 +16,9 @@ tests() {
   if [[ $1 == thread ]]; then
     # The paths on which tasks, reactors and encoding threads meet.
     targets+=" CycladesReplicatedTests CycladesServerTests CycladesActorsTests"
-    filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests|ActorsTests.Actor(Cluster|Overdue)?Tests"
+    filter+="|CallPathTests|LargeStateTests|StoreClientPipelineTests"
+    # The searches among seeds would take too long.
+    filter+='|^CycladesActorsTests\.(?!\w*(Simulation|Nightly))'
   fi
   # Whole modules compile a third faster, and these builds are rarely incremental.
   CYCLADES_TEST_TARGETS=$targets SWIFT_DETERMINISTIC_HASHING=1 \

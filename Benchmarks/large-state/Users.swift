@@ -15,6 +15,10 @@ protocol UserTable: Codable, Sendable {
 extension [String: User]: UserTable {}
 extension TreeDictionary<String, User>: UserTable {}
 
+extension Replicated {
+  var leader: NodeID? { get async { await leaders.first { _ in true } ?? nil } }
+}
+
 /// A large state with plain `Codable`.
 struct Users<Table: UserTable>: ReplicatedState, Codable {
   enum Command: Codable {
