@@ -61,7 +61,7 @@ API_BASELINE ?= 06f5d56c
 allocations differential import-sizes redis-tests: export TMPDIR ?= /dev/shm
 
 CHECKS := actors allocations applications backup bugs chart clients crash-states crowd dependent differential elasticity engines \
-  examples fencing fixtures growth histories import import-sizes jobs languages long-tests macros nodes operating \
+  examples fencing fixtures growth histories import import-sizes installation jobs languages long-tests macros nodes operating \
   packaging rdb-files redis-py-tests redis-tests sanitize sharding sizes soak tables test-bench test-runner \
   test-tooling upgrade-test vectors
 # The first word of ARGS may select a part of a target, which then gets the other words.
@@ -171,7 +171,7 @@ docs: setup ## Build the DocC reference into .build/docs and compile its example
 
 .PHONY: api-check
 api-check: setup ## Fail if the public API is incompatible with that of API_BASELINE.
-	.ci/check_api.py $(API_BASELINE)
+	.ci/check_api.py $(API_BASELINE) $(filter --all-traits-only,$(ARGS))
 
 .PHONY: release
 release: ## Set VERSION=x.y.z in the sources and the changelog, commit and tag. Pushes nothing.
@@ -281,7 +281,13 @@ upgrade-test: tools build built-examples ## Upgrade servers and actor nodes of e
 # schedules differ after almost any change, and then the longest.
 NIGHTLY := simulate-all simulate-steady simulate-nodes long-tests upgrade-test dependent allocations bugs redis-tests \
   simulate-transactions tables import-sizes differential fuzz fuzz-commands histories growth actors chart engines \
-  crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench
+  crash-states fencing sizes simulate-scale redis-py-tests applications test-tooling test-bench operating jobs \
+  sharding rdb-files macros test-runner interfaces
+
+# One step, because both compile into .build/api.
+.PHONY: interfaces
+interfaces: api-check docs
+nightly/interfaces: export DEPENDENCY_MODULES := .build/tests/debug/Modules
 
 # Smaller sizes, for a run of about two hours on two cores. The command line overrides them.
 nightly: export FUZZ_SECONDS := 20
@@ -296,11 +302,12 @@ nightly: export JOBS := 1
 .PHONY: nightly
 nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own tests, fuzzers and sanitizers.
 	@# Now, because two steps cannot run apt at once.
-	@.ci/setup tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" chart "$(TOOLS)/engines"
-	@# The builds of CI, whose tests include the examples.
+	@.ci/setup tcl postgresql installer packager valkey "$(TOOLS)/valkey" engines "$(TOOLS)/engines" \
+	  chart "$(TOOLS)/engines" operating "$(TOOLS)/operating"
+	@# The builds of CI, whose tests include the examples, and the macro.
 	CYCLADES_EXAMPLES=1 $(MAKE) -j 2 build built-tests BUILD_FLAGS="-debug-info-format none" \
 	  MORE_TRAITS=,ServiceLifecycle,Metrics,Tracing,Macros
-	$(MAKE) parquet
+	$(MAKE) -o build parquet package
 	@# The sanitizers run alone: each of their many processes needs a second of CPU time just to start.
 	@status=0; $(MAKE) -j 2 --keep-going --no-print-directory $(NIGHTLY:%=nightly/%) || status=1; \
 	  $(MAKE) --no-print-directory nightly/sanitize && exit $$status
@@ -308,7 +315,8 @@ nightly: tools ## Run long tests, simulators, the upgrade test, Redis's own test
 
 nightly/%:
 	@mkdir -p .build/nightly
-	@$(MAKE) -j 1 -o build -o parquet -o built-tests -o built-examples EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
+	@$(MAKE) -j 1 -o build -o parquet -o package -o built-tests -o built-examples \
+	  EXAMPLES=.build/tests/debug $* >.build/$@.log 2>&1 \
 	  || { tail -n 30 .build/$@.log; echo "==> FAILED after $$SECONDS s: $*; see .build/$@.log"; exit 1; }; \
 	  echo "==> passed in $$SECONDS s: $*"
 
@@ -396,6 +404,11 @@ packaging: build ## Start a node as the systemd unit does, and nodes that know e
 	Tests/Packaging/names.sh .build/release/cyclades
 
 OPERATING := CYCLADES=.build/release/cyclades PYTHONPATH=Tests/Jobs:Tests/Operating
+
+.PHONY: installation
+installation: tools package ## Test the package and the HTTP port: the quick part of `operating`.
+	@.ci/setup manual
+	$(OPERATING) "$(CYCLADES_PYTHON)" -m unittest test_package test_http
 
 .PHONY: operating
 operating: package ## Test the package, the HTTP port, the page in Chromium, and the alerts in Prometheus.

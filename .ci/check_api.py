@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""check_api.py REVISION: fails if the working tree breaks the public API that the libraries had at REVISION.
+"""check_api.py REVISION [--all-traits-only]: fails if the working tree breaks the public API of REVISION.
 
 It compares twice: with all traits, to cover the declarations that traits add, and with none, to catch a
 declaration that has moved behind a trait. `package` declarations are not public API.
@@ -149,11 +149,12 @@ def breaks(old: Node, new: Node | None) -> list[str]:
     return found + [f"{name} is no longer re-exported" for name in sorted(reexports(old) - reexports(new))]
 
 
-def main(revision: str) -> None:
+def main(revision: str, is_all_traits_only: bool) -> None:
     old, new = Manifest(checkout(revision)), Manifest(ROOT)
     dependencies = dependency_modules(old, new)
     errors = [f"error: the trait {trait} has been removed" for trait in old.traits if trait not in new.traits]
-    for label, old_traits, new_traits in [("all-traits", old.traits, new.traits), ("no-traits", [], [])]:
+    comparisons = [("all-traits", old.traits, new.traits), ("no-traits", [], [])]
+    for label, old_traits, new_traits in comparisons[:1] if is_all_traits_only else comparisons:
         before = public_api(Modules(old, old_traits, old.folder / label, dependencies))
         after = public_api(Modules(new, new_traits, BUILD / label, dependencies))
         for name, api in before.items():
@@ -165,6 +166,6 @@ def main(revision: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["--all-traits-only"]):
         sys.exit(__doc__)
-    main(sys.argv[1])
+    main(sys.argv[1], is_all_traits_only=len(sys.argv) == 3)
