@@ -1,5 +1,6 @@
 // The distributed methods that are linked into this program.
 #pragma once
+#include <malloc.h>
 #include <stddef.h>
 
 size_t cyc_method_count(void);
@@ -9,3 +10,6 @@ const char *cyc_method_symbol(size_t index);
 
 /// The demangled name, which the caller frees; NULL if there is none.
 char *cyc_method_signature(size_t index);
+
+/// The usable size of an object that Swift has allocated. Its Glibc module lacks malloc.h.
+static inline size_t cyc_object_size(void *object) { return malloc_usable_size(object); }

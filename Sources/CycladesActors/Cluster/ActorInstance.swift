@@ -10,111 +10,151 @@ final class ActorInstance<Actor: DurableActor>: @unchecked Sendable {
     let codec = Actor.stateCodec
     /// The encoded initial value, or `.some(nil)` if it differs between instances.
     fileprivate let initial = Mutex<SmallBytes??>(nil)
+    /// `.some(nil)` if the state is a computed property.
+    fileprivate let memory = Mutex<StateMemory??>(nil)
   }
 
-  /// Where the next activation would get this state from.
-  private enum Origin {
-    case stored
-    /// An initial value or a migration, which the app's next release may change.
-    case code
-    /// The same, but different each time, as with `UUID()`.
-    case chance
-  }
-
-  let actor: Actor
+  /// `rollBack` replaces it.
+  private(set) var actor: Actor
   private let shared: Shared
-  /// As of the last commit.
-  private var state = SmallBytes.empty
-  private var origin = Origin.stored
-  private let wasStored: Bool
+  private var tracker = StateTracker()
+  private let memory: StateMemory?
+  /// Whether `saved` reaches no object; `nil` until a read or a throw needs to know.
+  private var isIndependent: Bool?
+  /// The state as of the last commit, and the bits that it had in the actor.
+  private var bits = SmallBytes.empty
+  private var saved: Actor.State?
 
   /// Enough to notice an initial `Bool.random()`.
   private static var initialSamples: Int { 20 }
 
   init(_ stored: StoredState?, _ shared: Shared, in cluster: ActorCluster) async throws {
     self.shared = shared
+    memory = await Self.memory(shared, in: cluster)
     actor = Actor(actorSystem: cluster)
-    wasStored = stored != nil
-    state = try await load(stored, into: actor)
-    if let stored {
-      if state.elementsEqual(stored) { return }
-      let earlier = exchange(&state, with: try await load(stored, into: actor))
-      origin = earlier.elementsEqual(state) ? .code : .chance
-    } else {
-      origin =
-        try await constantInitial(in: cluster)?.elementsEqual(state) == true ? .code : .chance
-    }
+    let constant = stored == nil ? try await constantInitial(in: cluster) : nil
+    try await actor.whenLocal { actor in try self.load(stored, constant, into: actor) }
   }
 
-  /// Returns the state as this release encodes it.
-  private func load(_ stored: SmallBytes?, into actor: Actor) async throws -> SmallBytes {
-    try await actor.whenLocal { [shared] actor in
-      if let stored { actor.state = try stored.withBytes { try shared.codec.decode($0) } }
-      return try shared.codec.bytes(of: actor.state)
-    }!
+  private func load(_ stored: StoredState?, _ constant: SmallBytes?, into actor: isolated Actor)
+    throws
+  {
+    if let stored {
+      tracker = try StateTracker(stored, shared.codec) {
+        actor.state = $0
+        return actor.state
+      }
+    } else {
+      let bytes = try shared.codec.bytes(of: actor.state)
+      tracker = StateTracker(initial: bytes, isConstant: constant?.elementsEqual(bytes) == true)
+    }
+    save(actor.state, of: actor)
+  }
+
+  /// Asks a spare instance, because the access runs the property's observers.
+  private static func memory(_ shared: Shared, in cluster: ActorCluster) async -> StateMemory? {
+    if let known = shared.memory.withLock({ $0 }) { return known }
+    let memory = await Actor(actorSystem: cluster).whenLocal { StateMemory(of: &$0.state, in: $0) }!
+    shared.memory.withLock { $0 = .some(memory) }
+    return memory
   }
 
   private func constantInitial(in cluster: ActorCluster) async throws -> SmallBytes? {
     if let known = shared.initial.withLock({ $0 }) { return known }
-    var constant = Optional(state)
-    for _ in 0..<Self.initialSamples where constant != nil {
-      let sample = try await load(nil, into: Actor(actorSystem: cluster))
-      if !sample.elementsEqual(state) { constant = nil }
+    func sample() async throws -> SmallBytes {
+      try await Actor(actorSystem: cluster).whenLocal { [shared] in
+        try shared.codec.bytes(of: $0.state)
+      }!
+    }
+    var constant = Optional(try await sample())
+    for _ in 1..<Self.initialSamples where constant != nil {
+      if try await !sample().elementsEqual(constant!) { constant = nil }
     }
     shared.initial.withLock { $0 = .some(constant) }
     return constant
   }
 
-  /// The state that the commit of a method must store, if any.
-  ///
-  /// An assignment of the same value cannot be told from none. So a state that is not stored yet is
-  /// stored even if it is unchanged, unless the method is known to only read it.
+  // MARK: The saved copy
+
+  private func save(_ state: Actor.State, of actor: isolated Actor) {
+    saved = .some(state)
+    isIndependent = shared.codec.isLossless ? true : nil
+    withBits(of: state, in: actor) { bits.assign($0) }
+  }
+
+  @inline(__always) private func withBits<Result>(
+    of state: Actor.State, in actor: isolated Actor, _ body: (RawSpan) -> Result
+  ) -> Result {
+    guard let memory else { return StateMemory.withBits(of: state, body) }
+    return memory.withBits(in: actor, body)
+  }
+
+  /// Whether a method cannot have changed the saved copy.
+  private func savedIsIntact() -> Bool {
+    if let isIndependent { return isIndependent }
+    let committed = tracker.committed
+    let holds =
+      !committed.hasVolatileEntries
+      && ValueSemantics.hold(for: saved!, outside: committed.collections)
+    isIndependent = holds
+    return holds
+  }
+
+  // MARK: After a method
+
+  /// What the commit of a method must store of the state, if anything.
   func change(_ request: ChangeRequest, in cluster: ActorCluster) async throws(ActorError)
     -> StateChange?
   {
-    func refusal(_ code: ActorError.Code, _ reason: String) -> ActorError {
-      ActorError(code, actor.id, .notDone, reason)
-    }
-    let current: SmallBytes?
+    let limits = StateTracker.Limits(
+      stateBytesMax: cluster.options.stateBytesMax,
+      collectionBytesMax: cluster.options.collectionBytesMax)
     do {
-      current = try await actor.whenLocal { [shared] actor -> SmallBytes? in
-        if let deleted = request.deletedState, try actor.comparableState().elementsEqual(deleted) {
-          return nil
-        }
-        return try shared.codec.bytes(of: actor.state)
-      }!
+      return try await actor.whenLocal { try self.change(of: $0, request, limits) }!
+    } catch StateTracker.Refusal.tooLarge(let reason) {
+      throw ActorError(.tooLarge, actor.id, .notDone, reason)
+    } catch StateTracker.Refusal.unreadable(let cause) {
+      throw ActorError(.coding, actor.id, .notDone, "its state could not be read back: \(cause)")
     } catch {
-      throw refusal(.coding, "its state cannot be encoded: \(error)")
+      throw ActorError(.coding, actor.id, .notDone, "its state cannot be encoded: \(error)")
     }
-    guard let current else { return nil }
-    let hasChanged = request.deletes || !current.elementsEqual(state)
-    if !hasChanged,
-      origin == .stored || origin == .code && request.isReadOnly && !request.hasEffects
-    {
-      return nil
-    }
-    // A state above a lowered limit may still shrink.
-    if current.count > max(cluster.options.stateBytesMax, state.count) {
-      throw refusal(.tooLarge, "its state would have \(current.count) bytes, above `stateBytesMax`")
-    }
-    do { try current.withBytes { try shared.codec.checkReadable($0) } } catch {
-      // What release 0.3.0 stored unchecked can still be read.
-      if wasStored, !hasChanged { return nil }
-      throw refusal(.coding, "its state could not be read back: \(error)")
-    }
-    state = current
-    origin = .stored
-    return StateChange(bytes: current)
+  }
+
+  private func change(
+    of actor: isolated Actor, _ request: ChangeRequest, _ limits: StateTracker.Limits
+  ) throws -> StateChange? {
+    let state = actor.state
+    if try request.deletedState?.equals(state, shared.codec) == true { return nil }
+    let isUntouched =
+      withBits(of: state, in: actor) { now in bits.withBytes { $0.hasSameBytes(as: now) } }
+      && savedIsIntact()
+    if isUntouched, !tracker.storesUnchangedState(request) { return nil }
+    let change = try tracker.advance(
+      to: state, shared.codec, isUntouched: isUntouched, request, limits)
+    let reachedObject = isIndependent == false
+    save(state, of: actor)
+    // Spares each read of such a state the search for its object.
+    if reachedObject, change == nil { isIndependent = false }
+    return change
   }
 
   /// Returns to the state after the last `change` that did not throw, with the actor's other
   /// properties reset. False if the instance must be discarded instead.
-  func rollBack(in cluster: ActorCluster) async -> Bool { false }
+  func rollBack(in cluster: ActorCluster) async -> Bool {
+    guard savedIsIntact() else { return false }
+    if cluster.options.plantedBug == .throwKeepsEntries, !tracker.committed.collections.isEmpty {
+      return true
+    }
+    actor = Actor(actorSystem: cluster)
+    await actor.whenLocal { actor in
+      actor.state = self.saved!
+      self.save(actor.state, of: actor)
+    }
+    isIndependent = true
+    return true
+  }
 }
 
 extension DurableActor {
-  /// Equal bytes for equal states, which an app's own codec may not give.
-  func comparableState() throws -> DeletedState {
-    try (try? SmallBytes(encoding: state)) ?? Self.stateCodec.bytes(of: state)
-  }
+  func comparableState() throws -> DeletedState { try DeletedState(state, Self.stateCodec) }
 }

@@ -14,8 +14,10 @@ public struct ActorOptions: Sendable {
   public var idleTimeout = Duration.seconds(120)
   /// About how many idle actors a node keeps active. Beyond that they are evicted earlier.
   public var activationsMax = 100_000
-  /// The largest encoded state of an actor, in bytes.
+  /// The largest encoded state of an actor, in bytes, without the entries of durable collections.
   public var stateBytesMax = 4 << 20
+  /// The most bytes in the encoded entries of all durable collections of an actor.
+  public var collectionBytesMax = 1 << 30
   /// The most bytes in the arguments of a call or message, and in a result.
   public var messageBytesMax = 1 << 20
   /// The most calls that wait for one actor.
@@ -41,6 +43,7 @@ public struct ActorOptions: Sendable {
       "callTimeout": callTimeout > .zero && callTimeout <= CallKeys.timeoutMax,
       "methodTimeout": methodTimeout > .zero, "idleTimeout": idleTimeout > .zero,
       "activationsMax": activationsMax > 0, "stateBytesMax": stateBytesMax > 0,
+      "collectionBytesMax": collectionBytesMax > 0,
       "messageBytesMax": messageBytesMax > 0, "queuedCallsMax": queuedCallsMax > 0,
       "mailboxMax": mailboxMax > 0, "messageAttemptsMax": messageAttemptsMax.map { $0 > 0 } ?? true,
     ]

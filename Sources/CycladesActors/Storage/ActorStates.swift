@@ -1,5 +1,4 @@
 import CycladesState
-import HashTreeCollections
 
 /// What a commit stores of an actor's state.
 struct StateChange: Sendable {
@@ -8,48 +7,73 @@ struct StateChange: Sendable {
   var isDelta = false
 }
 
-/// An actor's state as its replicas hold it. A copy is cheap, and any thread may read it.
-typealias StoredState = SmallBytes
-
 /// The states of a shard's actors. A `name` is an encoded `ActorAddress`.
 struct ActorStates: Sendable {
-  /// By type and key.
-  private var states: [String: TreeDictionary<ExactString, SmallBytes>] = [:]
+  /// A type stays when its last actor is removed, because digests include it.
+  private var types: [(name: SmallBytes, table: StateTable)] = []
 
-  var count: Int { states.values.reduce(0) { $0 + $1.count } }
+  var count: Int { types.reduce(0) { $0 + $1.table.count } }
 
   func state(of name: RawSpan) -> StoredState? {
     let (type, key) = Self.split(name)
-    return states[type]?[key]
+    return index(of: name.extracting(type)).flatMap {
+      types[$0].table.state(of: name.extracting(key))
+    }
   }
 
   /// Stores the bytes of a `StateChange`.
   mutating func apply(_ bytes: RawSpan, isDelta: Bool, to name: RawSpan) {
     let (type, key) = Self.split(name)
-    states[type, default: [:]][key] = SmallBytes(copying: bytes)
+    let index = index(of: name.extracting(type)) ?? types.count
+    if index == types.count {
+      types.append((SmallBytes(copying: name.extracting(type)), StateTable()))
+    }
+    types[index].table.update(name.extracting(key)) { page, row in
+      guard isDelta else { return page.setState(at: row, to: bytes) }
+      page.updateState(at: row) { state in
+        // A delta that does not fit must neither stop the shard nor pass for applied. Without its
+        // bytes, the actor fails to activate.
+        do { try Delta.apply(bytes, to: &state) } catch { state.bytes = .empty }
+      }
+    }
   }
 
   mutating func remove(_ name: RawSpan) {
     let (type, key) = Self.split(name)
-    states[type]?[key] = nil
+    if let index = index(of: name.extracting(type)) {
+      types[index].table.remove(name.extracting(key))
+    }
   }
 
-  private static func split(_ name: RawSpan) -> (type: String, key: ExactString) {
+  private func index(of type: RawSpan) -> Int? {
+    types.indices.first { types[$0].name.withBytes { $0.hasSameBytes(as: type) } }
+  }
+
+  /// Each part follows its 32-bit size.
+  private static func split(_ name: RawSpan) -> (type: Range<Int>, key: Range<Int>) {
     var input = ByteReader(name)
-    return try! (input.text(), ExactString(input.text()))
+    let end = 4 + Int(input.read(UInt32.self)!)
+    return (4..<end, end + 4..<name.byteCount)
   }
 }
 
 extension ActorStates: FastCodable {
-  init(from decoder: any Decoder) throws {
-    states = try decoder.singleValueContainer().decode(type(of: states))
+  init(from decoder: any Decoder) throws { self = try .fastDecoded(from: decoder) }
+  func encode(to encoder: any Encoder) throws { try encodeFast(to: encoder) }
+
+  init(fastDecoding decoder: inout FastDecoder) throws {
+    for _ in 0..<(try decoder.beginRecord()) {
+      let name = try decoder.read(byteCount: decoder.readCount()) { SmallBytes(copying: $0) }
+      types.append((name, try StateTable(from: &decoder)))
+    }
+    try decoder.end()
   }
 
-  func encode(to encoder: any Encoder) throws {
-    var container = encoder.singleValueContainer()
-    try container.encode(states)
+  func fastEncode(to encoder: inout FastEncoder) throws {
+    try encoder.encodeSorted(types, as: .record, itemCount: types.count) { type, _, encoder in
+      type.name.withBytes { encoder.append($0) }
+    } value: { type, _, encoder in
+      try type.table.write(to: &encoder)
+    }
   }
-
-  init(fastDecoding decoder: inout FastDecoder) throws { throw FastDecoder.mismatch }
-  func fastEncode(to encoder: inout FastEncoder) throws { try encoder.encode(states) }
 }

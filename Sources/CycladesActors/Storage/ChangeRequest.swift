@@ -1,8 +1,3 @@
-import CycladesState
-
-/// The state that `delete()` has removed, to tell whether the method then sets another.
-typealias DeletedState = SmallBytes
-
 /// What decides how the state is committed after a method has returned.
 struct ChangeRequest: Sendable {
   var isReadOnly = false

@@ -60,7 +60,8 @@ extension TreeSet: CodedList {
 }
 
 /// A dictionary: a record if its keys are names, and otherwise a list of keys and values in turn.
-@usableFromInline protocol CodedDictionary: Collection where Element == (key: Key, value: Value) {
+@usableFromInline package protocol CodedDictionary: Collection
+where Element == (key: Key, value: Value) {
   associatedtype Key: Hashable
   associatedtype Value
 
@@ -69,18 +70,18 @@ extension TreeSet: CodedList {
 }
 
 extension CodedDictionary {
-  @inlinable static var hasNamedKeys: Bool {
+  @inlinable package static var hasNamedKeys: Bool {
     Key.self == String.self || Key.self == Int.self || Key.self is any CodingKeyRepresentable.Type
   }
 
-  @inlinable static func name(of key: Key) -> String {
+  @inlinable package static func name(of key: Key) -> String {
     if Key.self == String.self { return identityCast(key) }
     if Key.self == ExactString.self { return identityCast(key, to: ExactString.self).text }
     if Key.self == Int.self { return String(identityCast(key, to: Int.self)) }
     return (key as! any CodingKeyRepresentable).codingKey.stringValue
   }
 
-  @inlinable static func key(named name: String) throws -> Key {
+  @inlinable package static func key(named name: String) throws -> Key {
     if Key.self == String.self { return identityCast(name) }
     if Key.self == ExactString.self { return identityCast(ExactString(name)) }
     if Key.self == Int.self, let number = Int(name) { return identityCast(number) }
@@ -111,9 +112,9 @@ extension CodedDictionary {
 }
 
 extension Dictionary: CodedDictionary {
-  @inlinable static func empty(capacity: Int) -> Self { Self(minimumCapacity: capacity) }
+  @inlinable package static func empty(capacity: Int) -> Self { Self(minimumCapacity: capacity) }
 }
 
 extension TreeDictionary: CodedDictionary {
-  @inlinable static func empty(capacity: Int) -> Self { [:] }
+  @inlinable package static func empty(capacity: Int) -> Self { [:] }
 }

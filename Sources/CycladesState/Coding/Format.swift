@@ -1,7 +1,7 @@
 /// The binary format of `Codable` values: a tag, then a payload. docs/replicated-state.md has the
 /// table. Logs and snapshots store it, so it never changes.
-@usableFromInline enum Format {
-  @usableFromInline enum Tag: UInt8, BitwiseCopyable, Sendable {
+@usableFromInline package enum Format {
+  @usableFromInline package enum Tag: UInt8, BitwiseCopyable, Sendable {
     case null, `false`, `true`
     /// A varint.
     case unsigned

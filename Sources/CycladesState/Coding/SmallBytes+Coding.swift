@@ -16,9 +16,7 @@ extension SmallBytes: FastCodable {
   }
 
   @usableFromInline package func fastEncode(to encoder: inout FastEncoder) throws {
-    encoder.append(count == 0 ? .list : .bytes)
-    encoder.append(varint: UInt64(count))
-    withBytes { encoder.append($0) }
+    withBytes { encoder.encode(bytes: $0) }
   }
 }
 
@@ -28,32 +26,59 @@ extension StateCodec {
   }
 }
 
-// For a type that is known only at the call. Making its codec takes longer than coding a small value.
+extension SmallBytes {
+  /// Replaces the bytes, in the same allocation if it fits them and is not shared.
+  package mutating func assign(_ bytes: RawSpan) {
+    guard case .shared(var array, _) = exchange(&self, with: .empty),
+      bytes.byteCount >= array.capacity / 2
+    else { return self = SmallBytes(copying: bytes) }
+    if bytes.byteCount > array.capacity {
+      array = []
+      array.reserveCapacity(bytes.byteCount + bytes.byteCount / 8)
+    }
+    array.removeAll(keepingCapacity: true)
+    array.append(copying: bytes)
+    self = .shared(array, array.indices)
+  }
+}
+
+// For a type that is known only at the call. The commonest skip even the lookup of their codec.
 extension SmallBytes {
   package init<Value: Codable & SendableMetatype>(encoding value: Value) throws {
-    func fast<Fast: FastCodable>(_: Fast.Type) -> SmallBytes? {
-      try? FastEncoder.lend { encoder in
-        try identityCast(value, to: Fast.self).fastEncode(to: &encoder)
-        return encoder.withBytes { SmallBytes(copying: $0) }
-      }
-    }
-    if let type = Value.self as? any FastCodable.Type, let bytes = fast(type) {
-      self = bytes
+    if Value.self == Int.self {
+      try self.init(scalar: identityCast(value, to: Int.self))
+    } else if Value.self == String.self {
+      try self.init(scalar: identityCast(value, to: String.self))
     } else {
-      self = try StateCodec<Value>.codable().bytes(of: value)
+      self = try DefaultCodec<Value>.shared.codec.bytes(of: value)
+    }
+  }
+
+  private init(scalar: some FastCodable) throws {
+    self = try FastEncoder.lend { encoder in
+      try scalar.fastEncode(to: &encoder)
+      return encoder.withBytes { SmallBytes(copying: $0) }
     }
   }
 
   package func decoded<Value: Codable & SendableMetatype>(droppingUnknownFields: Bool = false)
     throws -> Value
   {
-    func fast<Fast: FastCodable>(_: Fast.Type) -> Value? {
-      withBytes { FastDecoder.decode($0) as Fast? }.map { identityCast($0, to: Value.self) }
+    if Value.self == Int.self, let number: Int = withBytes({ FastDecoder.decode($0) }) {
+      return identityCast(number)
     }
-    if let type = Value.self as? any FastCodable.Type, let value = fast(type) { return value }
-    let codec = StateCodec<Value>.codable()
-    return try withBytes {
-      try droppingUnknownFields ? codec.decodeKnownFields($0) : codec.decode($0)
+    if Value.self == String.self, let string: String = withBytes({ FastDecoder.decode($0) }) {
+      return identityCast(string)
+    }
+    return try decoded(by: .shared, droppingUnknownFields: droppingUnknownFields)
+  }
+
+  @inline(never)
+  private func decoded<Value>(by shared: DefaultCodec<Value>, droppingUnknownFields: Bool) throws
+    -> Value
+  {
+    try withBytes {
+      try droppingUnknownFields ? shared.codec.decodeKnownFields($0) : shared.codec.decode($0)
     }
   }
 }

@@ -36,7 +36,7 @@ extension StateCodec {
 }
 
 /// A type whose every encoding decodes to the same value.
-protocol LosslessCodable {}
+package protocol LosslessCodable {}
 
 extension Bool: LosslessCodable {}
 extension String: LosslessCodable {}

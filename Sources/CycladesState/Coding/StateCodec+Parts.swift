@@ -4,7 +4,7 @@ import CycladesStateMachine
 
 extension StateCodec {
   /// Lends the bytes of a value, or returns `nil` soon after they exceed `limit`.
-  func withBytes<Result>(of value: Value, atMost limit: Int, _ body: (RawSpan) -> Result)
+  package func withBytes<Result>(of value: Value, atMost limit: Int, _ body: (RawSpan) -> Result)
     throws(StateCodingError) -> Result?
   {
     do {

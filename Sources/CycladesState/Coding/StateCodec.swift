@@ -16,11 +16,11 @@ public struct StateCodec<Value>: Sendable {
   /// Set for a `FastCodable` type. It returns `nil` for bytes that only `read` understands.
   @usableFromInline var fastRead: (@Sendable (RawSpan) -> Value?)?
   let read: @Sendable (RawSpan, TreeDecoder.Options?) throws -> Value
-  private(set) var dropped: Set<String>?
+  package var dropped: Set<String>?
   /// Whether every value is known to survive encoding and decoding.
-  private(set) var isLossless = false
+  package private(set) var isLossless = false
   /// False for an app's codec, which gives all its bytes at once.
-  private(set) var isIncremental = true
+  package private(set) var isIncremental = true
 
   /// The bytes of a value.
   public func encode(_ value: Value) throws(StateCodingError) -> [UInt8] {
@@ -119,13 +119,18 @@ extension StateCodec where Value: Codable & SendableMetatype {
   ///
   /// - Parameter fields: The names of removed fields, which are discarded at any depth.
   public static func codable(dropping fields: Set<String> = []) -> StateCodec {
+    var codec = DefaultCodec<Value>.shared.codec
+    codec.dropped = fields.isEmpty ? nil : fields
+    return codec
+  }
+
+  static func makeDefault() -> StateCodec {
     func fast<Fast: FastCodable>(_: Fast.Type) -> StateCodec { identityCast(Fast.fastCodec) }
     var codec = StateCodec(write: { try $1.encode($0) }, fastRead: nil)
     if let type = Value.self as? any FastCodable.Type {
-      codec = fast(type)
+      codec = specializedCodec(for: Value.self) as? StateCodec ?? fast(type)
       codec.isLossless = Value.self is any LosslessCodable.Type
     }
-    codec.dropped = fields.isEmpty ? nil : fields
     return codec
   }
 

@@ -8,14 +8,14 @@ public struct StateCodingError: Error, CustomStringConvertible {
   /// The bytes do not follow the format, so no release of the app can decode them.
   let isMalformed: Bool
 
-  init(field: String = "", _ reason: String, isMalformed: Bool = false) {
+  package init(field: String = "", _ reason: String, isMalformed: Bool = false) {
     self.field = field
     self.reason = reason
     self.isMalformed = isMalformed
   }
 
   /// Wraps the error of a user's codec.
-  @usableFromInline init(_ error: any Error) { self = error as? Self ?? Self("\(error)") }
+  @usableFromInline package init(_ error: any Error) { self = error as? Self ?? Self("\(error)") }
 
   /// The field and the reason.
   public var description: String { field.isEmpty ? reason : "field \"\(field)\": \(reason)" }

@@ -37,14 +37,14 @@ package enum NormalForm {
     offset += 1
     switch tag {
     case .null, .false, .true: break
-    case .unsigned, .negative: _ = varint(bytes, &offset)
-    case .wideUnsigned, .wideNegative: for _ in 0..<2 { _ = varint(bytes, &offset) }
+    case .unsigned, .negative: _ = bytes.varint(at: &offset)
+    case .wideUnsigned, .wideNegative: for _ in 0..<2 { _ = bytes.varint(at: &offset) }
     case .double:
       offset += 8
       return !has(negativeZero, at: start, of: bytes)
     case .string, .bytes: return isNormalText(bytes, &offset) || tag == .bytes
     case .list, .record:
-      let count = varint(bytes, &offset)
+      let count = bytes.varint(at: &offset)
       if count == 5, has(decimalPrefix, at: start, of: bytes) { return false }
       for _ in 0..<count {
         guard tag == .list || isNormalText(bytes, &offset), isNormal(bytes, &offset) else {
@@ -57,20 +57,9 @@ package enum NormalForm {
 
   @inline(__always) private static func isNormalText(_ bytes: RawSpan, _ offset: inout Int) -> Bool
   {
-    let count = varint(bytes, &offset)
+    let count = bytes.varint(at: &offset)
     offset += count
     return isNormal(text: bytes.extracting(offset - count..<offset))
-  }
-
-  @inline(__always) private static func varint(_ bytes: RawSpan, _ offset: inout Int) -> Int {
-    var (value, shift) = (0, 0)
-    while let byte = bytes.byte(at: offset) {
-      value |= Int(byte & 0x7F) &<< shift
-      shift += 7
-      offset += 1
-      if byte < 0x80 { break }
-    }
-    return value
   }
 
   private static func has(_ part: [UInt8], at start: Int, of bytes: RawSpan) -> Bool {

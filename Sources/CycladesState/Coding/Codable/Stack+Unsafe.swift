@@ -142,6 +142,12 @@ extension Stack<UInt8> {
     unsafe SmallString(buffer(range).baseAddress.unsafelyUnwrapped, count: range.count)
   }
 
+  /// `body` must not change this stack.
+  func withBytes<Value>(_ body: (RawSpan) throws -> Value) rethrows -> Value {
+    let all = unsafe UnsafeBufferPointer(buffer(0..<count))
+    return try body(unsafe RawSpan(_unsafeElements: all))
+  }
+
   func array(_ range: Range<Int>) -> [UInt8] { unsafe Array(buffer(range)) }
 
   @inline(__always) func write(_ range: Range<Int>, to output: inout FastEncoder) {

@@ -35,6 +35,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     var isFresh = false
     /// Whether the value is only compared, so that it accounts for nothing.
     var isTrial = false
+    var resolver: (any ReferenceResolver)?
   }
 
   init(_ reference: Immortal<TreeDecoder>) { self.reference = reference }
@@ -121,6 +122,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     if type == [UInt8].self, tree.nodes[node].tag == .bytes {
       return identityCast(tree.input.array(tree.nodes[node].contents))
     }
+    if tree.nodes[node].tag == .wideNegative, let value = try resolve(type, at: node) {
+      return value
+    }
     if conversions.value == .on {
       conversions.value = .off
       defer { conversions.value = .on }
@@ -147,7 +151,8 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     {
       try unread.account(for: value, at: node) {
         // Ignores unread fields, which would decode each nested value twice again.
-        let own = exchange(&options.value, with: Options(dropped: nil, isTrial: true))
+        let own = options.value
+        options.value = Options(dropped: nil, isTrial: true, resolver: own?.resolver)
         defer { options.value = own }
         return try? Value(from: decoder) as? any Encodable
       }
@@ -157,7 +162,9 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   private var unread: UnreadFields {
     let options = options.value ?? Options(dropped: [])
-    return UnreadFields(tree: tree, dropped: options.dropped, isFresh: options.isFresh)
+    return UnreadFields(
+      tree: tree, dropped: options.dropped, isFresh: options.isFresh,
+      referenceScope: options.resolver?.scope ?? .none)
   }
 
   /// Whether to convert what does not decode as it is. If not, a second attempt may.
@@ -220,6 +227,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     switch stored.tag {
     case .unsigned, .negative: break
     case .wideUnsigned, .wideNegative:
+      guard collectionReference(at: node) == nil else { throw mismatch(type, node) }
       var offset = Int(stored.value)
       magnitude = UInt128(try tree.varint(&offset, of: node))
       magnitude |= UInt128(try tree.varint(&offset, of: node)) << 64
@@ -269,11 +277,34 @@ struct TreeDecoder: PooledCoder, ~Copyable {
     return true
   }
 
+  // MARK: References
+
+  private func collectionReference(at node: Int) -> CollectionReference? {
+    guard tree.nodes[node].tag == .wideNegative, options.value?.resolver != nil else { return nil }
+    return tree.input.withBytes { CollectionReference(in: $0, at: tree.nodes[node].start) }
+  }
+
+  /// The collection that a node refers to, if it is a reference and has this type.
+  @inline(never) func resolve<Value>(_ type: Value.Type, at node: Int) throws -> Value? {
+    guard let found = collectionReference(at: node), let resolver = options.value?.resolver else {
+      return nil
+    }
+    tree.nodes[node].isRead = true
+    return try resolver.resolve(found, as: type)
+  }
+
+  @inline(never) private func noContainer(_ expected: String, _ node: Int) -> DecodingError {
+    if let found = collectionReference(at: node) {
+      options.value?.resolver?.needsElements(of: found)
+    }
+    return mismatch(expected, node)
+  }
+
   // MARK: Containers
 
   @inline(__always)
   func record<Key: CodingKey>(_ key: Key.Type, at node: Int) throws -> KeyedDecodingContainer<Key> {
-    guard tree.nodes[node].tag == .record else { throw mismatch("a record", node) }
+    guard tree.nodes[node].tag == .record else { throw noContainer("a record", node) }
     tree.nodes[node].isRead = true
     if tree.nodes[node].isCollapsed { try tree.expand(node) }
     return containers.container(key, at: node) { makeRecord(key, at: node) }
@@ -290,7 +321,7 @@ struct TreeDecoder: PooledCoder, ~Copyable {
 
   func list(at node: Int) throws -> ListDecoder {
     let tag = tree.nodes[node].tag
-    guard tag == .list || tag == .bytes else { throw mismatch("a list", node) }
+    guard tag == .list || tag == .bytes else { throw noContainer("a list", node) }
     tree.nodes[node].isRead = true
     if tree.nodes[node].isCollapsed { try tree.expand(node) }
     return ListDecoder(coder: reference, node: node)

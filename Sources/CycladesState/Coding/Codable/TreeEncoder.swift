@@ -54,6 +54,8 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   private let collectionTypes = ConformanceCache<any EncodableCollection.Type>()
   private let containers = ContainerCache()
   private let reference: Immortal<TreeEncoder>
+  private let referenceScope = Immortal<ReferenceScope> { _ in .none }
+  private let losslessTypes = ConformanceCache<any (LosslessCodable & FastCodable).Type>()
   /// For codecs that users write.
   let reply = Immortal<Reply> { _ in Reply() }
 
@@ -61,6 +63,7 @@ struct TreeEncoder: PooledCoder, ~Copyable {
 
   @inline(__always) func encode(_ value: some Encodable, to output: inout FastEncoder) throws {
     defer { reset() }
+    referenceScope.value = output.referenceScope
     try write(value, in: -1, position: nil, to: &output)
   }
 
@@ -185,11 +188,13 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     guard max(scratch.count, nodes.count) <= Format.byteCountMax else {
       throw error(at: node, Format.tooLarge)
     }
-    if let type = collectionTypes[Value.self], nodes[node].kind == .empty,
-      let collection = type.deferring(value)
-    {
-      (nodes[node].kind, nodes[node].first) = (.collection, Int32(collections.value.count))
-      return collections.value.append(collection)
+    if let type = collectionTypes[Value.self], nodes[node].kind == .empty {
+      if referenceScope.value == .large, let large = value as? any SeparableCollection,
+        large.isSeparable
+      {
+        return set(node, to: DeferredReference(collection: large))
+      }
+      if let collection = type.deferring(value) { return set(node, to: collection) }
     }
     calls.append(node)
     defer { calls.truncate(to: calls.count - 1) }
@@ -200,6 +205,27 @@ struct TreeEncoder: PooledCoder, ~Copyable {
     } catch let other where !(other is StateCodingError) {
       throw error(at: node, "\(other)")
     }
+  }
+
+  private func set(_ node: Int, to collection: any EncodableCollection) {
+    nodes[node].kind = .collection
+    nodes[node].first = Int32(collections.value.count)
+    collections.value.append(collection)
+  }
+
+  func encode(referable collection: some ReferableCollection, at node: Int) throws {
+    guard nodes[node].kind == .empty else {
+      return try collection.plain.encode(to: NodeEncoder(coder: reference, node: node))
+    }
+    guard referenceScope.value != .none, collection.identity != nil else {
+      return try encode(collection.plain, at: node)
+    }
+    set(node, to: DeferredReference(collection: collection))
+  }
+
+  func set(_ node: Int, toEncoded bytes: RawSpan) throws {
+    scratch.append(bytes)
+    try set(node, .scalar, from: scratch.count - bytes.byteCount)
   }
 
   /// Moves a collection into the tree, because `encode(to:)` adds to it, as when a type flattens a
@@ -338,7 +364,14 @@ struct TreeEncoder: PooledCoder, ~Copyable {
   @inline(never) private func writeCollection(_ node: Int, to output: inout FastEncoder) throws {
     // A copy, because its elements may add further collections.
     let collection = collections.value[Int(nodes[node].first)]
+    func writeDirectly<Lossless: FastCodable>(_ value: some Any, as _: Lossless.Type) throws {
+      try DefaultCodec<Lossless>.shared.codec.write(identityCast(value), &output)
+    }
     do {
+      // Near the limit of depth, the elements take the path that can name a field in an error.
+      if output.depth < Format.depthMax / 2, let type = losslessTypes[type(of: collection)] {
+        return try writeDirectly(collection, as: type)
+      }
       try collection.write(at: node, of: reference, to: &output)
     } catch let unnamed as StateCodingError where unnamed.field.isEmpty {
       throw error(at: node, unnamed.reason)

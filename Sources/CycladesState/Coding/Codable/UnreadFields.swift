@@ -8,6 +8,7 @@ struct UnreadFields {
   let dropped: Set<String>?
   /// Whether this program has just encoded the bytes, so that no field may change.
   let isFresh: Bool
+  let referenceScope: ReferenceScope
 
   /// Whether anything below a node that was read is still unaccounted for.
   func exist(below node: Int) throws(StateCodingError) -> Bool {
@@ -31,10 +32,10 @@ struct UnreadFields {
   func account(for value: any Encodable, at node: Int, decodeAgain: () -> (any Encodable)?)
     throws(StateCodingError)
   {
-    guard let bytes = Self.encode(value) else { return }
+    guard let bytes = encode(value) else { return }
     if tree.input.has(bytes, at: tree.nodes[node].start) { return accept(node) }
     // What differs between these two is random, or comes from a clock.
-    let second = (isFresh ? value : decodeAgain()).flatMap(Self.encode)
+    let second = (isFresh ? value : decodeAgain()).flatMap(encode)
     try compare(
       node, CodedValue(bytes[...]), second.map { CodedValue($0[...]) },
       properties: Self.storedProperties(of: value))
@@ -74,8 +75,9 @@ struct UnreadFields {
     for child in node.contents { accept(child) }
   }
 
-  private static func encode(_ value: any Encodable) -> [UInt8]? {
+  private func encode(_ value: any Encodable) -> [UInt8]? {
     try? FastEncoder.lend { encoder in
+      encoder.referenceScope = referenceScope
       try encoder.encode(value)
       return encoder.withBytes { [UInt8](copying: $0) }
     }

@@ -32,7 +32,26 @@
     }
   }
 
+  package static func reading<Value>(_ bytes: RawSpan, _ body: (inout FastDecoder) throws -> Value)
+    throws -> Value
+  {
+    try unsafe bytes.withUnsafeBytes { bytes in
+      guard let start = bytes.baseAddress else { throw mismatch }
+      var decoder = unsafe FastDecoder(start, byteCount: bytes.count)
+      return try body(&decoder)
+    }
+  }
+
   // MARK: Bytes
+
+  @inlinable package mutating func read<Value>(byteCount: Int, _ body: (RawSpan) -> Value) throws
+    -> Value
+  {
+    guard byteCount >= 0, byteCount <= remaining else { throw Self.mismatch }
+    let start = unsafe next
+    unsafe next += byteCount
+    return body(unsafe RawSpan(_unsafeStart: start, byteCount: byteCount))
+  }
 
   @inlinable @inline(__always) var remaining: Int { unsafe limit - next }
 
@@ -44,7 +63,7 @@
   }
 
   /// Skips a tag, if it comes next.
-  @inlinable @inline(__always) mutating func skip(_ tag: Format.Tag) -> Bool {
+  @inlinable @inline(__always) package mutating func skip(_ tag: Format.Tag) -> Bool {
     guard remaining > 0, unsafe next.load(as: UInt8.self) == tag.byte else { return false }
     unsafe next += 1
     return true
@@ -54,7 +73,7 @@
     guard skip(tag) else { throw Self.mismatch }
   }
 
-  @inlinable @inline(__always) mutating func readVarint() throws -> UInt64 {
+  @inlinable @inline(__always) package mutating func readVarint() throws -> UInt64 {
     let first = try read(bitsOf: UInt8.self)
     return first < 0x80 ? UInt64(first) : try readVarint(after: first)
   }
@@ -71,7 +90,7 @@
   }
 
   /// A number of things that each take at least one of the remaining bytes.
-  @inlinable @inline(__always) mutating func readCount() throws -> Int {
+  @inlinable @inline(__always) package mutating func readCount() throws -> Int {
     let count = try readVarint()
     guard count <= UInt64(truncatingIfNeeded: remaining) else { throw Self.mismatch }
     return Int(truncatingIfNeeded: count)
@@ -109,7 +128,7 @@
 
   // MARK: Values
 
-  @inlinable @inline(__always) mutating func begin(_ tag: Format.Tag) throws -> Int {
+  @inlinable @inline(__always) package mutating func begin(_ tag: Format.Tag) throws -> Int {
     guard skip(tag), depth < Format.depthMax else { throw Self.mismatch }
     depth &+= 1
     return try readCount()

@@ -9,7 +9,7 @@ extension FastEncoder {
   /// - Parameters:
   ///   - key: Writes the bare name of a record's field, or the first item of a list's element.
   ///   - value: Writes the rest of an element. Both get its position, and may be called again.
-  @inlinable mutating func encodeSorted<Elements: Collection>(
+  @inlinable package mutating func encodeSorted<Elements: Collection>(
     _ elements: Elements, as tag: Format.Tag, itemCount: Int,
     key: (Elements.Element, Int, inout FastEncoder) throws -> Void,
     value: (Elements.Element, Int, inout FastEncoder) throws -> Void
@@ -18,7 +18,7 @@ extension FastEncoder {
     defer { end() }
     if itemCount == 0 { return }
     // Each item has at least one byte.
-    if sink == nil, itemCount > threshold { try drain() }
+    try expect(byteCountMin: itemCount)
     if isMeasuring {
       var position = 0
       for element in elements {
@@ -45,22 +45,24 @@ extension FastEncoder {
     key: (Item, Int, inout FastEncoder) throws -> Void,
     value: (Item, Int, inout FastEncoder) throws -> Void
   ) throws {
-    let items = UnsafeMutablePointer<Item?>.allocate(capacity: count)
-    var (iterator, copied) = (source.makeIterator(), 0)
-    defer { unsafe items.deinitialize(count: copied).deallocate() }
-    // An item is copied at its first use, and freed at its last, while what it refers to is cached.
-    try appendSorted(
-      unsafe SortedItems(start: items, stride: MemoryLayout<Item?>.stride, count: count),
-      isRecord: tag == .record, keepsValues: tag == .list && sink == nil
-    ) { position, encoder in
-      if position == copied {
-        unsafe (items + position).initialize(to: iterator.next())
-        copied += 1
+    try unsafe withUnsafeTemporaryAllocation(of: Item?.self, capacity: count) { buffer in
+      let items = buffer.baseAddress!
+      var (iterator, copied) = (source.makeIterator(), 0)
+      defer { unsafe items.deinitialize(count: copied) }
+      // An item is copied at its first use, and freed at its last, while what it refers to is cached.
+      try appendSorted(
+        unsafe SortedItems(start: items, stride: MemoryLayout<Item?>.stride, count: count),
+        isRecord: tag == .record, keepsValues: tag == .list && sink == nil
+      ) { position, encoder in
+        if position == copied {
+          unsafe (items + position).initialize(to: iterator.next())
+          copied += 1
+        }
+        try key(unsafe items[position]!, position, &encoder)
+      } value: { position, encoder in
+        try value(
+          unsafe tag == .record ? items[position].take()! : items[position]!, position, &encoder)
       }
-      try key(unsafe items[position]!, position, &encoder)
-    } value: { position, encoder in
-      try value(
-        unsafe tag == .record ? items[position].take()! : items[position]!, position, &encoder)
     }
   }
 
@@ -69,9 +71,10 @@ extension FastEncoder {
     _ items: SortedItems, isRecord: Bool, keepsValues: Bool,
     key: (Int, inout FastEncoder) throws -> Void, value: (Int, inout FastEncoder) throws -> Void
   ) throws {
-    try FastEncoder.lend { keys in
+    try KeyOrder.lend(count: items.count) { order, keys in
       (keys.depth, keys.threshold) = (depth, sink == nil ? threshold : .max)
-      var order = KeyOrder(capacity: items.count)
+      keys.referenceScope = referenceScope
+      keys.references = references
       for position in 0..<items.count {
         let start = keys.count
         try key(position, &keys)
@@ -85,15 +88,17 @@ extension FastEncoder {
         order.add(length: length, end: keys.count)
         try keys.endElement()
       }
+      references = keys.references
       let bytes = unsafe UnsafeRawBufferPointer(start: keys.start, count: keys.count)
       if unsafe !order.sort(bytes), !keepsValues {
         if isRecord { throw StateCodingError("two keys of a dictionary have the same name") }
         return try appendSorted(
           items, isRecord: false, keepsValues: true, key: key, value: value)
       }
-      for (rank, item) in order.items.enumerated() {
+      for rank in 0..<items.count {
+        let item = order[rank]
         if rank + 6 < items.count {
-          let (near, far) = (order.items[rank + 3], order.items[rank + 6])
+          let (near, far) = (order[rank + 3], order[rank + 6])
           items.prefetch(Int(far.position))
           order.prefetchRange(of: far)
           items.prefetchReferences(of: Int(near.position))
@@ -135,7 +140,7 @@ extension FastEncoder {
 }
 
 /// Sorts consecutive keys by a length, and then by their bytes.
-private struct KeyOrder {
+@safe private struct KeyOrder {
   struct Item {
     /// The first bytes after those that all keys share, which spares most comparisons a cache miss.
     var prefix: UInt64 = 0
@@ -143,45 +148,54 @@ private struct KeyOrder {
     let position: UInt32
   }
 
-  private(set) var items: [Item] = []
-  private var ends: [Int] = []
+  private let items: UnsafeMutablePointer<Item>
+  private let ends: UnsafeMutablePointer<Int>
+  private var count = 0
 
-  init(capacity: Int) {
-    items.reserveCapacity(capacity)
-    ends.reserveCapacity(capacity)
-  }
-
-  mutating func add(length: UInt32, end: Int) {
-    items.append(Item(length: length, position: UInt32(items.count)))
-    ends.append(end)
-  }
-
-  func range(of item: Item) -> Range<Int> {
-    (item.position == 0 ? 0 : ends[Int(item.position) - 1])..<ends[Int(item.position)]
-  }
-
-  func prefetchRange(of item: Item) {
-    unsafe ends.withUnsafeBufferPointer {
-      unsafe cyc_wire_prefetch(UInt(bitPattern: $0.baseAddress! + Int(item.position)))
+  /// Lends room for `count` keys and an encoder for their bytes. A few need no allocation.
+  @inline(__always)
+  static func lend(count: Int, _ body: (inout KeyOrder, inout FastEncoder) throws -> Void) throws {
+    try unsafe withUnsafeTemporaryAllocation(of: Item.self, capacity: count) { items in
+      try unsafe withUnsafeTemporaryAllocation(of: Int.self, capacity: count) { ends in
+        var order = unsafe KeyOrder(items: items.baseAddress!, ends: ends.baseAddress!)
+        try FastEncoder.lend { try body(&order, &$0) }
+      }
     }
   }
 
+  subscript(rank: Int) -> Item { unsafe items[rank] }
+
+  mutating func add(length: UInt32, end: Int) {
+    unsafe (items + count).initialize(to: Item(length: length, position: UInt32(count)))
+    unsafe (ends + count).initialize(to: end)
+    count += 1
+  }
+
+  func range(of item: Item) -> Range<Int> {
+    unsafe (item.position == 0 ? 0 : ends[Int(item.position) - 1])..<ends[Int(item.position)]
+  }
+
+  func prefetchRange(of item: Item) {
+    unsafe cyc_wire_prefetch(UInt(bitPattern: ends + Int(item.position)))
+  }
+
   /// Returns false if two keys are equal.
-  mutating func sort(_ bytes: UnsafeRawBufferPointer) -> Bool {
-    var (sorted, shared) = (exchange(&items, with: []), ends[0])
-    for item in sorted {
-      let key = range(of: item)
+  func sort(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    var shared = unsafe ends[0]
+    for index in 0..<count {
+      let key = range(of: self[index])
       shared =
         (0..<shared).first { unsafe $0 == key.count || bytes[key.lowerBound + $0] != bytes[$0] }
         ?? shared
     }
-    for index in sorted.indices {
-      for (place, offset) in range(of: sorted[index]).dropFirst(shared).prefix(8).enumerated() {
-        sorted[index].prefix |= unsafe UInt64(bytes[offset]) &<< (56 - 8 * place)
+    for index in 0..<count {
+      for (place, offset) in range(of: self[index]).dropFirst(shared).prefix(8).enumerated() {
+        unsafe items[index].prefix |= UInt64(bytes[offset]) &<< (56 - 8 * place)
       }
     }
     var isDistinct = true
-    sorted.sort { [self] a, b in
+    var sorted = unsafe UnsafeMutableBufferPointer(start: items, count: count)
+    unsafe sorted.sort { [self] a, b in
       if a.length != b.length { return a.length < b.length }
       if a.prefix != b.prefix { return a.prefix < b.prefix }
       for (x, y) in zip(range(of: a).dropFirst(shared), range(of: b).dropFirst(shared))
@@ -192,7 +206,6 @@ private struct KeyOrder {
       isDistinct = false
       return false
     }
-    items = sorted
     return isDistinct
   }
 }

@@ -14,6 +14,10 @@
   @usableFromInline var sink: ((RawSpan) throws -> Void)?
   /// Whether only the size matters, so that nothing is sorted.
   @usableFromInline var isMeasuring = false
+  /// The collections that are written as references.
+  @usableFromInline var referenceScope = ReferenceScope.none
+  /// Made for the first reference.
+  @usableFromInline var references: ReferenceTable?
 
   @inlinable @inline(__always) init(_ buffer: UnsafeMutableRawBufferPointer) {
     unsafe start = buffer.baseAddress.unsafelyUnwrapped
@@ -22,7 +26,7 @@
 
   /// Lends an empty encoder, which allocates only for a large value.
   @inlinable @inline(__always)
-  static func lend<Value>(_ body: (inout FastEncoder) throws -> Value) rethrows -> Value {
+  package static func lend<Value>(_ body: (inout FastEncoder) throws -> Value) rethrows -> Value {
     try unsafe withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { buffer in
       var encoder = unsafe FastEncoder(buffer)
       defer { if encoder.ownsBuffer { unsafe encoder.start.deallocate() } }
@@ -31,11 +35,13 @@
   }
 
   @inlinable @inline(__always)
-  func withBytes<Value>(_ body: (RawSpan) throws -> Value) rethrows -> Value {
+  package func withBytes<Value>(_ body: (RawSpan) throws -> Value) rethrows -> Value {
     try body(unsafe RawSpan(_unsafeStart: start, byteCount: count))
   }
 
   // MARK: Bytes
+
+  package var byteCount: Int { count }
 
   @inlinable @inline(__always) mutating func reserve(_ byteCount: Int) {
     if byteCount > capacity &- count { grow(by: byteCount) }
@@ -62,11 +68,11 @@
     count = end &+ bytes.count
   }
 
-  @inlinable mutating func append(_ bytes: RawSpan) {
+  @inlinable package mutating func append(_ bytes: RawSpan) {
     unsafe bytes.withUnsafeBytes { unsafe append($0) }
   }
 
-  @inlinable @inline(__always) mutating func append(varint: UInt64) {
+  @inlinable @inline(__always) package mutating func append(varint: UInt64) {
     reserve(10)
     let start = unsafe start
     var (rest, end) = (varint, count)
@@ -78,7 +84,9 @@
     count = end &+ 1
   }
 
-  @inlinable @inline(__always) mutating func append(_ tag: Format.Tag) { append(bitsOf: tag.byte) }
+  @inlinable @inline(__always) package mutating func append(_ tag: Format.Tag) {
+    append(bitsOf: tag.byte)
+  }
 
   /// Appends a string's UTF-8, after its length if `isCounted`.
   @inlinable @inline(__always) mutating func append(_ string: String, isCounted: Bool) {
@@ -99,8 +107,26 @@
   }
 
   /// Marks a place between two elements, where the bytes so far are final.
-  @inlinable @inline(__always) mutating func endElement() throws {
+  @inlinable @inline(__always) package mutating func endElement() throws {
     if count > threshold { try drain() }
+  }
+
+  /// Gives up early if this many bytes would pass the threshold of an encoder without a sink.
+  @inlinable package mutating func expect(byteCountMin: Int) throws {
+    if sink == nil, byteCountMin > threshold { try drain() }
+  }
+
+  /// Takes back the last bytes of an encoder without a sink.
+  package mutating func truncate(to byteCount: Int) {
+    precondition((0...count).contains(byteCount))
+    count = byteCount
+  }
+
+  /// Writes bytes as `[UInt8]` does.
+  package mutating func encode(bytes: RawSpan) {
+    append(bytes.isEmpty ? .list : .bytes)
+    append(varint: UInt64(bytes.byteCount))
+    append(bytes)
   }
 
   @usableFromInline mutating func drain() throws {
@@ -111,7 +137,7 @@
 
   // MARK: Values
 
-  @inlinable @inline(__always) mutating func begin(_ tag: Format.Tag, count: Int) throws {
+  @inlinable @inline(__always) package mutating func begin(_ tag: Format.Tag, count: Int) throws {
     guard depth < Format.depthMax else { throw Self.tooDeep }
     depth &+= 1
     append(tag)

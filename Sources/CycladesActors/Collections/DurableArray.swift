@@ -1,0 +1,140 @@
+package import CycladesState
+
+/// An array of which an actor's commit stores only the changed elements.
+///
+/// ```swift
+/// var lines = DurableArray<String>()
+/// lines.append("hello")
+/// if lines.count > 1000 { lines.removeFirst() }
+/// ```
+///
+/// It is a value, and its copies share their storage. Reading or setting an element, and adding or
+/// removing one at either end, take O(log *n*). A change in between moves the elements on its
+/// shorter side. Outside an actor's state it is coded as an `Array`.
+public struct DurableArray<Element: Codable & Sendable>: Sendable {
+  private(set) var entries = Entries()
+  /// The slot of the first element. The others follow without gaps.
+  private var head = 0
+
+  /// Makes an empty array.
+  public init() {}
+
+  private func slot(_ index: Int) -> Int {
+    precondition(indices.contains(index), "Index out of range")
+    return head + index
+  }
+}
+
+extension DurableArray: RandomAccessCollection, MutableCollection, RangeReplaceableCollection {
+  /// Always 0.
+  public var startIndex: Int { 0 }
+  /// The number of elements.
+  public var endIndex: Int { entries.tree.count }
+
+  /// The element at a position.
+  public subscript(index: Int) -> Element {
+    get { entries.tree[slot(index)]!.value(as: Element.self) }
+    _modify {
+      let box = entries.tree.uniqueBox(at: slot(index), of: Element.self)
+      yield &box.value
+    }
+  }
+
+  /// Adds an element at the end.
+  public mutating func append(_ element: Element) { entries.set(element, at: head + endIndex) }
+
+  /// Replaces a range of elements, and moves those before or after it, whichever are fewer.
+  public mutating func replaceSubrange(_ range: Range<Int>, with elements: some Collection<Element>)
+  {
+    precondition(range.lowerBound >= 0 && range.upperBound <= count, "Range out of bounds")
+    let growth = elements.count - range.count
+    let (before, after) = (0..<range.lowerBound, range.upperBound..<count)
+    for index in range { entries.tree[head + index] = nil }
+    if before.count < after.count {
+      move(before, by: -growth)
+      head -= growth
+    } else {
+      move(after, by: growth)
+    }
+    for (index, element) in zip(range.lowerBound..., elements) {
+      entries.set(element, at: head + index)
+    }
+  }
+
+  private mutating func move(_ range: Range<Int>, by distance: Int) {
+    guard distance != 0 else { return }
+    for step in 0..<range.count {
+      let slot = head + (distance < 0 ? range.lowerBound + step : range.upperBound - 1 - step)
+      entries.tree[slot + distance] = entries.tree[slot]
+      entries.tree[slot] = nil
+    }
+  }
+
+  /// Removes the elements that satisfy a predicate. The longest run of the others is not moved.
+  public mutating func removeAll(where isRemoved: (Element) throws -> Bool) rethrows {
+    let removes = try map(isRemoved)
+    let longest = removes.split(separator: true).max { $0.count < $1.count }?.indices ?? 0..<0
+    for side in [longest.upperBound..<count, 0..<longest.lowerBound] {
+      replaceSubrange(side, with: side.filter { !removes[$0] }.map { self[$0] })
+    }
+  }
+
+  /// The elements that satisfy a predicate, in an array that shares storage with this one.
+  public func filter(_ isIncluded: (Element) throws -> Bool) rethrows -> Self {
+    var result = self
+    try result.removeAll { try !isIncluded($0) }
+    return result
+  }
+}
+
+extension DurableArray: ExpressibleByArrayLiteral, CustomStringConvertible, CustomReflectable {
+  /// Makes an array from a literal.
+  public init(arrayLiteral elements: Element...) { self.init(elements) }
+  /// As that of an `Array`.
+  public var description: String { plain.description }
+  /// Shows the elements.
+  public var customMirror: Mirror {
+    Mirror(self, unlabeledChildren: self, displayStyle: .collection)
+  }
+}
+
+extension DurableArray: Equatable where Element: Equatable {
+  /// Whether both have equal elements in the same order.
+  public static func == (a: Self, b: Self) -> Bool {
+    a.identity == b.identity || a.count == b.count && a.elementsEqual(b)
+  }
+}
+
+extension DurableArray: Hashable where Element: Hashable {
+  /// Hashes the elements.
+  public func hash(into hasher: inout Hasher) {
+    hasher.combine(count)
+    for element in self { hasher.combine(element) }
+  }
+}
+
+extension DurableArray: Codable {
+  /// Decodes what an `Array` or a `DurableArray` has encoded.
+  public init(from decoder: any Decoder) throws {
+    self = try .decodeReferable(from: decoder) { Self($0) }
+  }
+  /// Encodes as an `Array` does, except in the commit of an actor.
+  public func encode(to encoder: any Encoder) throws { try encodeReferable(to: encoder) }
+}
+
+extension DurableArray: DurableCollection, ValueContainer {
+  package static var shape: CollectionReference.Shape { .list }
+  package var identity: UInt? { entries.tree.identity }
+  package var plain: [Element] { Array(self) }
+  static var partTypes: [Any.Type] { [Element.self] }
+
+  init(restoring entries: Entries) throws {
+    self.entries = entries
+    head = entries.tree.firstSlot() ?? 0
+    guard entries.tree.firstSlot(from: head + count) == nil else {
+      throw StateCodingError("elements are missing")
+    }
+  }
+
+  static func checkKey(of entry: Element) {}
+}

@@ -1,0 +1,35 @@
+import CycladesState
+import Synchronization
+
+/// A collection whose entries are stored one by one.
+///
+/// Replicas know an entry by its slot and never compare keys, so it does not matter how a key's
+/// equality relates to its encoding.
+protocol DurableCollection: ReferableCollection {
+  associatedtype Entry: Codable & Sendable
+
+  var entries: Entries { get }
+  /// Opens stored entries.
+  init(restoring entries: Entries) throws
+  /// Throws if the entry could not be found once it is decoded.
+  static func checkKey(of entry: Entry) throws
+}
+
+/// The storage of a durable collection.
+struct Entries: Sendable {
+  var tree = SlotTree()
+  /// `nil` until the first entry is added.
+  var lineage: Lineage?
+
+  mutating func set(_ entry: some Any, at slot: Int) {
+    if tree.isEmpty { lineage = Lineage() }
+    tree[slot] = SlotTree.Box(entry)
+  }
+}
+
+/// Shared by all versions and copies of a collection. It only helps to find a stored version with
+/// few differences; a delta against any other would be as correct.
+final class Lineage: Sendable {
+  /// Where a version was last stored: ordinals and slots in turn, from the root of a state.
+  let path = Mutex<[Int]>([])
+}

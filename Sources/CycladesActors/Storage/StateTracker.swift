@@ -1,0 +1,138 @@
+import CycladesState
+
+/// Knows what the replicas hold of one actor's state, and works out what a commit must store.
+struct StateTracker {
+  /// Where the next activation would get the state from.
+  enum Origin {
+    case stored
+    /// An initial value or a migration, which the app's next release may change.
+    case code
+    /// The same, but different each time, as with `UUID()`.
+    case chance
+  }
+
+  struct Limits {
+    let stateBytesMax: Int
+    let collectionBytesMax: Int
+  }
+
+  enum Refusal: Error {
+    case tooLarge(String)
+    case unreadable(any Error)
+  }
+
+  private(set) var committed = CommittedValue()
+  private var origin = Origin.stored
+  private var wasStored = false
+
+  init() {}
+
+  init(initial bytes: SmallBytes, isConstant: Bool) {
+    committed = CommittedValue(bytes: bytes, isStale: true)
+    origin = isConstant ? .code : .chance
+  }
+
+  init<State>(_ stored: StoredState, _ codec: StateCodec<State>, install: (State) -> State) throws {
+    let loader = StateLoader(stored, dropping: codec.dropped)
+    committed = try loader.load(codec, install: install).1
+    wasStored = true
+    if committed.isStale || committed.hasStaleEntries {
+      origin = loader.dependsOnChance ? .chance : .code
+    }
+  }
+
+  /// Whether the state is stored even if the method has left it as it was.
+  ///
+  /// An assignment of the same value cannot be told from none. So a state that is not stored yet is
+  /// stored, unless the method is known to only read it.
+  func storesUnchangedState(_ request: ChangeRequest) -> Bool {
+    request.deletes || origin == .chance
+      || origin == .code && (!request.isReadOnly || request.hasEffects)
+  }
+
+  /// Returns the change to `state`, and counts it as committed. A throw leaves everything as it was.
+  ///
+  /// - Parameter isUntouched: Whether the method is known to have left the state as it was.
+  mutating func advance<State: Codable>(
+    to state: State, _ codec: StateCodec<State>, isUntouched: Bool, _ request: ChangeRequest,
+    _ limits: Limits
+  ) throws -> StateChange? {
+    try codec.withBytes(of: state, referring: request.allowsDeltas ? .durable : .none) {
+      bytes, collections in
+      let isSame =
+        isUntouched
+        || collections.isEmpty && committed.bytes.withBytes { $0.hasSameBytes(as: bytes) }
+      if isSame, !storesUnchangedState(request) { return nil }
+      // A state above a lowered limit may still shrink.
+      if bytes.byteCount > limits.stateBytesMax, bytes.byteCount > committed.bytes.count {
+        throw Refusal.tooLarge(
+          "its state would have \(bytes.byteCount) bytes, above `stateBytesMax`")
+      }
+      do {
+        if !codec.isLossless { try check(state, codec, bytes, collections) }
+        if collections.isEmpty { return try replace(with: bytes, request) }
+        // A migration of other entries must not be the reason for a refusal.
+        if committed.hasStaleEntries, storesUnchangedState(request),
+          let change = try? advance(
+            to: bytes, collections, codec.dropped, request, limits, migrates: true)
+        {
+          return change
+        }
+        return try advance(to: bytes, collections, codec.dropped, request, limits, migrates: false)
+      } catch  where wasStored && isSame && !request.deletes {
+        // What an earlier release has stored, unchecked or under other limits, can still be read.
+        return nil
+      } catch is DeltaWriter.TooLarge {
+        throw Refusal.tooLarge(
+          "the changes to its state exceed the \(request.changeBytesMax) bytes that `commandBytesMax` "
+            + "leaves for them; spread them over several calls")
+      }
+    }
+  }
+
+  private func check<State: Codable>(
+    _ state: State, _ codec: StateCodec<State>, _ bytes: RawSpan,
+    _ collections: [any ReferableCollection]
+  ) throws {
+    do {
+      try (committed.isStale ? .empty : committed.bytes).withBytes {
+        try codec.checkReadable(state, encoded: bytes, referringTo: collections, previous: $0)
+      }
+    } catch {
+      throw Refusal.unreadable(error)
+    }
+  }
+
+  private mutating func replace(with bytes: RawSpan, _ request: ChangeRequest) throws -> StateChange
+  {
+    guard bytes.byteCount <= request.changeBytesMax else { throw DeltaWriter.TooLarge() }
+    commit(bytes, [])
+    return StateChange(bytes: committed.bytes)
+  }
+
+  private mutating func advance(
+    to bytes: RawSpan, _ collections: [any ReferableCollection], _ dropped: Set<String>?,
+    _ request: ChangeRequest, _ limits: Limits, migrates: Bool
+  ) throws -> StateChange? {
+    var writer = DeltaWriter(
+      from: request.deletes ? CommittedValue() : committed, dropping: dropped,
+      byteCountMax: request.changeBytesMax, migrates: migrates)
+    let delta = try writer.delta(to: bytes, collections)
+    let total = delta.collections.reduce(0) { $0 + $1.byteCount }
+    if total > limits.collectionBytesMax, total > committed.collectionByteCount {
+      throw Refusal.tooLarge(
+        "its durable collections would have \(total) bytes, above `collectionBytesMax`")
+    }
+    writer.notePaths()
+    _ = consume writer
+    commit(bytes, delta.collections)
+    return delta.bytes.map { StateChange(bytes: $0, isDelta: true) }
+  }
+
+  private mutating func commit(_ bytes: RawSpan, _ collections: [CommittedCollection]) {
+    committed.bytes.assign(bytes)
+    committed.collections = collections
+    committed.isStale = false
+    if !committed.hasStaleEntries { origin = .stored }
+  }
+}

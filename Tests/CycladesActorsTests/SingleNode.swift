@@ -1,0 +1,30 @@
+import CycladesActors
+import Foundation
+import Logging
+
+/// A data folder on which releases of an app run one after the other. Each leaves a snapshot.
+final class SingleNode {
+  var options = ActorOptions()
+  var commandBytesMax = 16 << 20
+  private let folder = NSTemporaryDirectory() + "cyclades-state-\(UUID())"
+
+  init() { options.shards = 1 }
+  deinit { try? FileManager.default.removeItem(atPath: folder) }
+
+  func run<Actor: DurableActor>(_ type: Actor.Type, _ body: (Actor) async throws -> Void)
+    async throws
+  {
+    var configuration = ReplicatedConfiguration(
+      cluster: "state", node: 1, peers: [1: "127.0.0.1:0"], directory: folder)
+    configuration.logger.logLevel = .critical
+    configuration.commandBytesMax = commandBytesMax
+    let cluster = try await ActorCluster.start(configuration, actors: [type], options: options)
+    do { try await body(cluster.actor(type, "a")) } catch {
+      await cluster.stop()
+      throw error
+    }
+    await cluster.stop()
+  }
+}
+
+struct Abandoned: Error, Codable {}

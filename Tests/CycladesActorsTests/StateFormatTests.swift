@@ -1,0 +1,85 @@
+import Testing
+
+@testable import CycladesActors
+
+/// Pins the bytes that logs and snapshots hold.
+@Suite struct StateFormatTests {
+  private var states = ActorStates()
+  private var tracker = StateTracker()
+
+  private func name(_ type: String = "T", _ key: String = "k") -> [UInt8] {
+    [type, key].flatMap { [UInt8($0.utf8.count), 0, 0, 0] + $0.utf8 }
+  }
+
+  private var snapshot: [UInt8] { get throws { try StateCodec.codable().encode(states) } }
+
+  private mutating func commit<State: Codable & Sendable>(
+    _ state: State, _ request: ChangeRequest = .init(allowsDeltas: true)
+  ) throws -> [UInt8]? {
+    let limits = StateTracker.Limits(stateBytesMax: .max, collectionBytesMax: .max)
+    guard
+      let change = try tracker.advance(to: state, .codable(), isUntouched: false, request, limits)
+    else { return nil }
+    let (bytes, name) = (change.bytes.withBytes { [UInt8](copying: $0) }, name())
+    states.apply(bytes.rawSpan, isDelta: change.isDelta, to: name.rawSpan)
+    return bytes
+  }
+
+  @Test mutating func format1HasOnlyPlainCollections() throws {
+    let bytes = try StateCodec.codable().encode(["a": [1]])
+    let written = try commit(["a": [1]] as DurableDictionary<String, DurableArray<Int>>, .init())
+    #expect(written == bytes)
+    var model = ["T": ["k": bytes]]
+    var earlier = (states, model)
+    for step in 0..<2000 {
+      let (type, key) = (step == 3 ? "Emptied" : "Cart", "\(step * 7 % 611)")
+      let (name, state) = (
+        name(type, key), [UInt8](repeating: UInt8(step % 256), count: step % 400)
+      )
+      states.apply(state.rawSpan, isDelta: false, to: name.rawSpan)
+      if step % 3 == 0 { states.remove(name.rawSpan) }
+      model[type, default: [:]][key] = step % 3 == 0 ? nil : state
+      if step == 500 { earlier = (states, model) }
+    }
+    let codec = StateCodec<ActorStates>.codable()
+    for (states, model) in [earlier, (states, model)] {
+      let expected = try StateCodec.codable().encode(model)
+      let isSame = try [states, codec.decode(expected)].allSatisfy {
+        try codec.encode($0) == expected
+      }
+      #expect(isSame)
+    }
+  }
+
+  @Test mutating func format2() throws {
+    var items: DurableDictionary = ["a": 1]
+    let first = try commit(items)
+    #expect(first == [14, 6, 1, 0, 2, 0, 2, 28, 10, 2, 8, 1, 97, 3, 1, 0, 0])
+    items["b"] = 2
+    items["a"] = nil
+    let second = try commit(items)
+    #expect(second == [1, 2, 2, 4, 2, 10, 28, 10, 2, 8, 1, 98, 3, 2, 0, 0])
+    let stored: [UInt8] = [10, 2, 9, 3, 6, 1, 0, 10, 2, 3, 1, 9, 7, 10, 2, 8, 1, 98, 3, 2]
+    #expect(try snapshot == [11, 1, 1, 84, 11, 1, 1, 107] + stored)
+  }
+
+  @Test mutating func aMigrationIsSpreadOverCommits() throws {
+    _ = try commit(DurableArray(repeating: FirstCatalog.Key(number: 1), count: 100))
+    var keys = DurableArray<CatalogState.Key>()
+    let name = name()
+    tracker = try StateTracker(states.state(of: name.rawSpan)!, .codable()) {
+      (loaded: DurableArray<CatalogState.Key>) in
+      keys = loaded
+      return loaded
+    }
+    var sizes: [Int] = []
+    while let bytes = try commit(keys, .init(allowsDeltas: true, changeBytesMax: 1000)) {
+      sizes.append(bytes.count)
+    }
+    #expect(sizes.count == 5 && sizes.allSatisfy { $0 < 600 })
+    let migrated = try snapshot
+    self = Self()
+    _ = try commit(keys)
+    #expect(try snapshot == migrated)
+  }
+}
