@@ -99,6 +99,7 @@ class CheckTests(ScratchRepository):
             "Top (all-traits): Base is no longer re-exported",
         ]:
             self.assertIn(expected, output)
+        self.assertIn("Thing.open()", self.output(".ci/check_api.py", "HEAD", "--all-traits-only", succeeds=False))
 
     def test_docs_report_warnings_examples_and_missing_pages(self):
         self.output(".ci/build_docs.py", "Base", succeeds=True)
