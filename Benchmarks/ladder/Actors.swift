@@ -18,12 +18,10 @@ distributed actor SerialCounter: DurableActor {
   distributed func value() -> Int { state }
 }
 
-typealias CartItems = [String: Int]
-
 distributed actor Cart: DurableActor {
   typealias ActorSystem = ActorCluster
   static let pipelinesCalls = true
-  var state = CartItems()
+  var state = DurableDictionary<String, Int>()
 
   distributed func insert(_ items: [String]) { for item in items { state[item] = 1 } }
   distributed func add(_ item: String) -> Int { state[item, default: 0].increase(by: 1) }
