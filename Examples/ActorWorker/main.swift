@@ -13,10 +13,11 @@ distributed actor Account: DurableActor {
   struct State: Codable {
     var balance = 100
     var version = 0
-    var sent: [String] = []
-    var received: [String] = []
+    var sent = DurableArray<String>()
+    var received = DurableArray<String>()
     var fired: [String] = []
   }
+  static let pipelinesCalls = true
   var state = State()
 
   distributed func read() -> State { state }

@@ -2,6 +2,7 @@ import CycladesActors
 
 distributed actor Cart: DurableActor {
   typealias ActorSystem = ActorCluster
+  static let pipelinesCalls = true  // the calls of a busy cart share commits
   var state: [String: Int] = [:]
 
   distributed func add(_ item: String) -> Int {

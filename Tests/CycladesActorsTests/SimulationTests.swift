@@ -9,7 +9,10 @@ distributed actor Ledger: DurableActor {
   typealias ActorSystem = ActorCluster
   struct State: Codable {
     var balance = 20, version = 0
-    var sent: [Int] = [], received: [Int] = [], confirmed: [Int] = [], fired: [Int] = []
+    var sent = DurableArray<Int>(), received = DurableArray<Int>(), fired: [Int] = []
+    var confirmations = DurableDictionary<Int, Int>()
+
+    var confirmed: [Int] { confirmations.flatMap { repeatElement($0.key, count: $0.value) } }
   }
   struct Overdrawn: Error, Codable { var version: Int }
   @TaskLocal static var pipelinesCalls = false
@@ -41,7 +44,7 @@ distributed actor Ledger: DurableActor {
   }
 
   distributed func confirm(_ id: Int) {
-    state.confirmed.append(id)
+    state.confirmations[id, default: 0] += 1
     state.version += 1
   }
 

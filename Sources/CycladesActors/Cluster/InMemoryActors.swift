@@ -57,6 +57,11 @@ public final class InMemoryActors: Sendable {
 
   /// Evicts all actors, as a failover does, so that only their `state` remains.
   public func evictAll() async { await withShard { $0.term += 1 } }
+
+  /// Delays all commits until it is called with false. Returns the number of commands so far.
+  @discardableResult package func holdCommits(_ holds: Bool) async -> Int {
+    await withShard { $0.hold(holds) } ?? 0
+  }
 }
 
 /// One shard that always leads, and applies each command in the next iteration.
@@ -67,6 +72,7 @@ private final class MemoryShard: ShardAccess {
   var term: UInt64 = 1
   private(set) var time: UInt64 = 0
   private var slot: UInt64 = 0
+  private var held: [([UInt8], Completion)]?
   private let machine = TypedMachine(ActorShard())
 
   init(_ reactor: Reactor) {
@@ -82,6 +88,13 @@ private final class MemoryShard: ShardAccess {
     return next <= end
   }
 
+  func hold(_ holds: Bool) -> Int {
+    for (command, completion) in exchange(&held, with: holds ? [] : nil) ?? [] {
+      write(command, to: 0, completion)
+    }
+    return Int(slot)
+  }
+
   var reachableNodes: [NodeID] { [node] }
   func leader(of shard: UInt32) -> NodeID? { node }
   func knownLeader(of shard: UInt32) -> NodeID? { node }
@@ -94,6 +107,7 @@ private final class MemoryShard: ShardAccess {
   func send(_ message: [UInt8], to node: NodeID) {}
 
   func write(_ command: [UInt8], to shard: UInt32, _ completion: @escaping Completion) {
+    guard held == nil else { return held!.append((command, completion)) }
     reactor.schedule(after: .zero) { [self] in
       var reply = Reply()
       slot += 1

@@ -15,7 +15,10 @@ struct ActorCounts: Sendable {
 ///
 /// It is confined to its reactor, and takes time and randomness only from it, so simulations run it
 /// unchanged. Only methods run elsewhere.
-final class ActorRuntime: ShardObserver {
+///
+/// Its parts refer to it strongly until `abandon`, because one weak reference would slow down every
+/// retain and release of it.
+final class ActorRuntime {
   let access: any ShardAccess<ActorShard>
   let reactor: Reactor
   let node: NodeID
@@ -29,41 +32,33 @@ final class ActorRuntime: ShardObserver {
   private(set) var kinds: [String: ActorKind] = [:]
   /// Read once for each batch of calls.
   private(set) var wallClockMilliseconds: UInt64 = 0
-  private(set) lazy var calls = OutgoingCalls(self)
-  private(set) lazy var backpressure = Backpressure(self)
+  private(set) var calls: OutgoingCalls!
+  private(set) var backpressure: Backpressure!
+  private(set) var router: RecordRouter!
   /// `nil` in a simulation, and after the end.
   private var crashes: CrashResponder?
   /// `nil` before the start and after the end.
   private(set) var workers: MethodWorkers?
-  private var siblings: [RuntimeHandle] = []
-  private var index = 0
+  private(set) var siblings: [RuntimeHandle] = []
+  private(set) var index = 0
   /// By shard; `nil` where this node does not lead.
   private var terms: [ShardTerm?]
 
   // What the next flush does. The host's callbacks only add to these.
   private var deferred = Deque<() -> Void>()
-  /// A 32-bit node and a field, for each frame that has arrived.
-  private var arrived = Reply()
   private var woken = Deque<UInt32>()
   private var isWoken: [Bool]
   private var jobs: [Activation] = []
-  private lazy var frames = Frames { [unowned self] bytes, target in
-    if target == node {
-      received(bytes.rawSpan, from: node)
-    } else {
-      access.send(bytes, to: target)
-    }
-  }
+  private var frames = Frames { _, _ in }
   private var isFlushScheduled = false
   private var isWatchScheduled = false
 
   // Empty, and kept for their capacity.
   private var spareInbox = RuntimeHandle.Inbox()
   private var spareOutcomes = MethodWorkers.Outcomes()
-  private var spareFrames = Reply()
   // Made once, because a closure is an allocation.
-  private lazy var onFlush: () -> Void = { [weak self] in self?.flush() }
-  private lazy var onWatch: () -> Void = { [weak self] in self?.watch() }
+  private var onFlush = {}
+  private var onWatch = {}
 
   static let coder = CommandCoder<ActorShard>()
   /// How long a method that blocks or computes may hold up the rest of its batch.
@@ -96,7 +91,19 @@ final class ActorRuntime: ShardObserver {
     workers = MethodWorkers(
       on: executor, node: node, perform: perform, notify: siblings[index].notifyOfOutcomes)
     if !reactor.isSimulated { crashes = CrashResponder(self) }
-    access.observer = self
+    calls = OutgoingCalls(self)
+    backpressure = Backpressure(self)
+    router = RecordRouter(self)
+    frames = Frames { [self] bytes, target in
+      if target == node {
+        router.received(bytes.rawSpan, from: node)
+      } else {
+        access.send(bytes, to: target)
+      }
+    }
+    onFlush = flush
+    onWatch = watch
+    access.observer = router
     tick()
   }
 
@@ -105,11 +112,15 @@ final class ActorRuntime: ShardObserver {
     isFlushScheduled = true
     frames = Frames { _, _ in }
     for term in terms { term?.end() }
-    calls.abandon()
+    calls.take()?.abandon()
     workers.take()?.stop()
     siblings = []
     deferred = []
     crashes = nil
+    backpressure = nil
+    router = nil
+    onFlush = {}
+    onWatch = {}
     terms = Array(repeating: nil, count: options.shards)
   }
 
@@ -128,7 +139,7 @@ final class ActorRuntime: ShardObserver {
       DeadlockProbe(path: [method.activation.actor], run: method.number).forward(from: method, self)
     }
     if !isWatchScheduled { watch() }
-    reactor.schedule(after: Self.tickInterval) { [weak self] in self?.tick() }
+    reactor.schedule(after: Self.tickInterval, tick)
   }
 
   func shard(of actor: ActorAddress) -> UInt32 { UInt32(actor.key.shard(among: options.shards)) }
@@ -143,7 +154,7 @@ final class ActorRuntime: ShardObserver {
   }
 
   /// Its term may have ended, which its next step notices.
-  private func leader(of shard: UInt32) -> ShardLeader? {
+  func leader(of shard: UInt32) -> ShardLeader? {
     guard let leader = terms[Int(shard)]?.leader, !leader.hasResigned else { return nil }
     return leader
   }
@@ -250,7 +261,9 @@ final class ActorRuntime: ShardObserver {
     _ command: [UInt8], to shard: UInt32,
     _ completion: @escaping (Result<[UInt8], ReplicationError>) -> Void
   ) {
-    access.write(command, to: shard) { [weak self] reply in self?.later { completion(reply) } }
+    access.write(command, to: shard) { [weak router] reply in
+      router?.runtime.later { completion(reply) }
+    }
   }
 
   /// Like `write`, with the command's output; `nil` if it has failed or its outcome is unknown.
@@ -265,14 +278,13 @@ final class ActorRuntime: ShardObserver {
 
   /// Passes this node's replica, as `later` would, if it may be read linearizably.
   func confirmRead(of shard: UInt32, _ completion: @escaping (TypedMachine<ActorShard>?) -> Void) {
-    access.confirmRead(of: shard) { [weak self] confirmation in
-      guard let self else { return }
-      guard case .success = confirmation else { return later { completion(nil) } }
-      later { [access] in completion(access.machine(of: shard)) }
+    access.confirmRead(of: shard) { [weak router] confirmation in
+      guard let runtime = router?.runtime else { return }
+      runtime.later {
+        completion((try? confirmation.get()) == nil ? nil : runtime.access.machine(of: shard))
+      }
     }
   }
-
-  func eventsChanged(in shard: UInt32) { leader(of: shard)?.eventsChanged() }
 
   // MARK: Flushes
 
@@ -290,7 +302,7 @@ final class ActorRuntime: ShardObserver {
     scheduleFlush()
   }
 
-  private func scheduleFlush() {
+  func scheduleFlush() {
     if exchange(&isFlushScheduled, with: true) { return }
     reactor.schedule(after: .zero, onFlush)
   }
@@ -298,9 +310,9 @@ final class ActorRuntime: ShardObserver {
   private func flush() {
     wallClockMilliseconds = reactor.wallClockMilliseconds
     frames.flush(to: node)
-    while !deferred.isEmpty || arrived.byteCount > 0 || !woken.isEmpty {
+    while !deferred.isEmpty || router.hasFrames || !woken.isEmpty {
       while let body = deferred.popFirst() { body() }
-      if arrived.byteCount > 0 { receiveFrames() }
+      if router.hasFrames { router.receiveFrames() }
       while let shard = woken.popFirst() {
         isWoken[Int(shard)] = false
         term(of: shard)?.leader?.step()
@@ -327,82 +339,5 @@ final class ActorRuntime: ShardObserver {
   func send(_ message: NodeMessage, about shard: UInt32, to target: NodeID) {
     send(about: shard, to: target, message.append)
     if message.endsFrame { frames.flush(to: target) }
-  }
-
-  func received(_ frame: RawSpan, from node: NodeID) {
-    arrived.append(littleEndian: node.rawValue)
-    arrived.append(sized: frame)
-    scheduleFlush()
-  }
-
-  private func receiveFrames() {
-    swap(&arrived, &spareFrames)
-    do {
-      let bytes = spareFrames.bytes
-      var input = ByteReader(bytes.rawSpan)
-      while let sender = input.read(UInt32.self) {
-        receive(try! input.fieldSpan(), from: NodeID(sender))
-      }
-    }
-    spareFrames.removeAll()
-  }
-
-  /// Handles a frame up to its first unknown record. Other reactors get their shares as frames.
-  func receive(_ frame: RawSpan, from sender: NodeID) {
-    guard workers != nil else { return }
-    var input = ByteReader(frame)
-    var shares: [Int: [UInt8]] = [:]
-    while case let start = input.offset, let shard = input.read(UInt32.self),
-      shard < options.shards, let kind = input.read(UInt8.self)
-    {
-      let owner = Int(shard) % siblings.count
-      if kind == CallRecord.kind {
-        guard let call = try? CallRecord(from: &input) else { break }
-        if owner == index {
-          receive(call, frame.extracting(start..<input.offset), about: shard, from: sender)
-        }
-      } else {
-        guard let message = try? NodeMessage(kind: kind, from: &input) else { break }
-        if owner == index { receive(message, about: shard, from: sender) }
-      }
-      if owner != index {
-        shares[owner, default: []].append(copying: frame.extracting(start..<input.offset))
-      }
-    }
-    for (owner, share) in shares {
-      siblings[owner].post { $0.received(share.rawSpan, from: sender) }
-    }
-  }
-
-  private func receive(
-    _ call: borrowing CallRecord, _ bytes: RawSpan, about shard: UInt32, from sender: NodeID
-  ) {
-    if let leader = leader(of: shard) { return leader.accept(call, from: sender) }
-    if let term = term(of: shard) { return term.postpone(bytes, call.id, from: sender) }
-    send(
-      .redirect(call.id, leader: access.knownLeader(of: shard), isVoid: true), about: shard,
-      to: sender)
-  }
-
-  private func receive(_ message: NodeMessage, about shard: UInt32, from sender: NodeID) {
-    switch message {
-    case .answer(let id, let result, let isFinal):
-      calls.answered(id, in: shard, result, isFinal: isFinal)
-    case .redirect(let id, let leader, let isVoid):
-      calls.redirected(id, in: shard, by: sender, to: leader, isVoid: isVoid)
-    case .probe(let path, let turn):
-      if let leader = leader(of: shard) {
-        return DeadlockProbe(path: path, run: turn).arrive(at: leader, self)
-      }
-      if sender == node, let target = calls.route(to: shard), target != node {
-        send(message, about: shard, to: target)
-      }
-    case .feeds(let actor, let bottleneck):
-      for sibling in siblings {
-        sibling.post { $0.backpressure.noteThat(actor, feeds: bottleneck) }
-      }
-    case .callFed(let actor, let bottleneck):
-      leader(of: shard)?.scheduler.runningMethod(of: actor)?.work.bottleneck = bottleneck
-    }
   }
 }

@@ -20,7 +20,7 @@ final class Backpressure {
     var replies: [(deadline: Instant, send: () -> Void)] = []
   }
 
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private var full: [ActorAddress: FullMailbox] = [:]
   /// By actor, the full mailbox that it feeds.
   private var upstream: [ActorAddress: ActorAddress] = [:]

@@ -5,7 +5,7 @@ import Logging
 
 /// Keeps what has crashed this process from running on another node; see `ProcessCrash`.
 final class CrashResponder {
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private var noticedAt: Instant?
   /// The numbers of the runs that were blamed.
   private var blamed = Set<UInt64>()

@@ -18,7 +18,7 @@ final class MessageRelay {
 
   private let shard: UInt32
   private let gate: OutputGate
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   /// By recipient's shard.
   private var routes: [Int: Route] = [:]
   /// The shards for which there may be something to send.

@@ -10,14 +10,21 @@ final class OutgoingCalls {
     case slow(SlowCall)
     /// The runtime itself, which gets `nil` for a failure.
     case closure((SmallBytes?) -> Void)
+
+    fileprivate func complete(_ result: SmallBytes) {
+      switch self {
+      case .task(let caller): caller.resume(.reply(result))
+      case .slow(let slow): slow.complete(.success(result))
+      case .closure(let done): done(result)
+      }
+    }
   }
 
-  /// A slot, which serves one call after another.
-  private final class Call {
-    let shard: UInt32
-    let slot: UInt32
+  private struct Call {
+    var shard: UInt32 = 0
+    var slot: UInt32 = 0
+    /// 0 while it is free.
     var sequence: UInt64 = 0
-    /// `nil` while it is free.
     var waiter: Waiter?
     /// From `Request.append`.
     var request = Reply()
@@ -27,25 +34,34 @@ final class OutgoingCalls {
     var attempts = 0
     var redirects = 0
     var sent: (to: NodeID, at: Instant)?
-    /// Its position in `open`.
-    var openIndex = 0
+  }
 
-    init(shard: UInt32, slot: Int) {
-      self.shard = shard
-      self.slot = UInt32(slot)
+  /// A shard's view of the calls; see `CallID.slot`.
+  private struct Slots {
+    var calls: [Int32] = []
+    var free: [UInt32] = []
+
+    mutating func take(for call: Int) -> UInt32 {
+      let slot = free.popLast() ?? UInt32(calls.count)
+      if slot == calls.count { calls.append(0) }
+      calls[Int(slot)] = Int32(call)
+      return slot
     }
   }
 
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private let session: UInt64
   private var sequence: UInt64 = 0
+  private let calls = Guarded([Call]())
+  private var free: [Int] = []
   /// By shard.
-  private var slots: [[Call]]
-  private var free: [[Call]]
-  private var open: [Call] = []
+  private var slots: [Slots]
   /// For shards without a replica on this node: where the leader was last said to be.
   private var hints: [UInt32: NodeID] = [:]
 
+  private static let slowAfter = Duration.milliseconds(50)
+  /// What is kept of the table after a burst.
+  private static let keptMax = 4096
   /// After this long a call or its answer may be lost.
   private static let resendInterval = Duration.seconds(1)
   /// For the runtime's own calls, which must succeed however short `callTimeout` is.
@@ -54,37 +70,42 @@ final class OutgoingCalls {
   init(_ runtime: ActorRuntime) {
     self.runtime = runtime
     session = runtime.reactor.random()
-    slots = Array(repeating: [], count: runtime.options.shards)
-    free = slots
+    slots = Array(repeating: Slots(), count: runtime.options.shards)
   }
 
-  var isEmpty: Bool { open.isEmpty }
+  var isEmpty: Bool { free.count == calls.value.count }
 
   static let stopped = CallResult.failure(.interrupted, "the node has stopped")
 
   /// Gives `waiter` an encoded `CallResult`.
   func submit(_ request: RawSpan, to shard: UInt32, _ waiter: Waiter) {
-    let call = free[Int(shard)].popLast() ?? Call(shard: shard, slot: slots[Int(shard)].count)
-    if call.sequence == 0 { slots[Int(shard)].append(call) }
+    let index = free.popLast() ?? calls.value.count
+    if index == calls.value.count { calls.value.append(Call()) }
     sequence += 1
-    call.sequence = sequence
-    call.waiter = waiter
-    call.request.append(request)
-    call.startedAt = runtime.reactor.now
-    call.madeAt = runtime.wallClockMilliseconds
-    call.attempts = 0
-    call.redirects = 0
-    call.sent = nil
-    call.openIndex = open.count
-    open.append(call)
-    send(call)
+    with(index) { call in
+      call.shard = shard
+      call.slot = slots[Int(shard)].take(for: index)
+      call.sequence = sequence
+      call.waiter = waiter
+      call.request.append(request)
+      call.startedAt = runtime.reactor.now
+      call.madeAt = runtime.wallClockMilliseconds
+      call.attempts = 0
+      call.redirects = 0
+      call.sent = nil
+      send(&call)
+    }
+  }
+
+  @inline(__always) private func with<Value>(_ index: Int, _ body: (inout Call) -> Value) -> Value {
+    body(&calls.value[index])
   }
 
   func route(to shard: UInt32) -> NodeID? {
     runtime.access.knownLeader(of: shard) ?? hints[shard] ?? runtime.access.leader(of: shard)
   }
 
-  private func send(_ call: Call, to chosen: NodeID? = nil) {
+  private func send(_ call: inout Call, to chosen: NodeID? = nil) {
     guard let target = chosen ?? route(to: call.shard) else { return }
     let isRetry = call.attempts > 0
     if isRetry { runtime.counts.retries += 1 }
@@ -97,34 +118,37 @@ final class OutgoingCalls {
     }
   }
 
-  private func call(_ id: CallID, _ shard: UInt32) -> Call? {
-    guard id.session == session, id.slot < slots[Int(shard)].count else { return nil }
-    let call = slots[Int(shard)][Int(id.slot)]
-    return call.sequence == id.sequence && call.waiter != nil ? call : nil
+  private func index(of id: CallID, in shard: UInt32) -> Int? {
+    guard id.session == session, id.slot < slots[Int(shard)].calls.count else { return nil }
+    let index = Int(slots[Int(shard)].calls[Int(id.slot)])
+    return index < calls.value.count && calls.value[index].sequence == id.sequence ? index : nil
   }
 
   func answered(_ id: CallID, in shard: UInt32, _ result: SmallBytes, isFinal: Bool) {
-    guard let call = call(id, shard) else { return }
+    guard let index = index(of: id, in: shard) else { return }
     // A caller that heard of this process's crash might exit before the backtrace is printed.
     if ProcessCrash.hasTrapped, CallResult(decoding: result).blame != nil { return }
-    if isFinal || call.attempts == 1 { return complete(call, result) }
+    if isFinal || calls.value[index].attempts == 1 { return release(index).complete(result) }
     // Another attempt may still take effect. It commits its result, unless it is refused too.
     if case .failure(.overloaded, _, let message) = CallResult(decoding: result) {
-      fail(call, .overloaded, message)
+      fail(index, .overloaded, message)
     } else {
-      call.sent = nil
+      calls.value[index].sent = nil
     }
   }
 
   func redirected(_ id: CallID, in shard: UInt32, by node: NodeID, to leader: NodeID?, isVoid: Bool)
   {
-    guard let call = call(id, shard) else { return }
-    if isVoid { call.attempts -= 1 }
-    guard call.sent?.to == node else { return }
-    (call.sent, call.redirects) = (nil, call.redirects + 1)
-    hints[call.shard] = leader ?? self.node(after: node)
-    // Two nodes may name each other for a while.
-    if let leader, call.redirects <= 3 { send(call, to: leader) }
+    guard let index = index(of: id, in: shard) else { return }
+    with(index) { call in
+      if isVoid { call.attempts -= 1 }
+      guard call.sent?.to == node else { return }
+      call.sent = nil
+      call.redirects += 1
+      hints[shard] = leader ?? self.node(after: node)
+      // Two nodes may name each other for a while.
+      if let leader, call.redirects <= 3 { send(&call, to: leader) }
+    }
   }
 
   private func node(after other: NodeID) -> NodeID {
@@ -132,58 +156,75 @@ final class OutgoingCalls {
     return nodes.first { $0 > other } ?? nodes[0]
   }
 
+  /// The indices of some open calls, oldest first.
+  private func open(where isIncluded: (inout Call) -> Bool) -> [Int] {
+    calls.value.indices.filter { with($0) { $0.sequence != 0 && isIncluded(&$0) } }
+      .sorted { calls.value[$0].sequence < calls.value[$1].sequence }
+  }
+
   func tick() {
+    if calls.value.count > Self.keptMax { shrink() }
+    if isEmpty { return }
     let now = runtime.reactor.now
-    let waiting = open.filter { $0.sent == nil || now - $0.startedAt >= .milliseconds(50) }
-    for call in waiting.sorted(by: { $0.sequence < $1.sequence }) {
-      let timeout =
-        if case .closure = call.waiter { Self.ownTimeout } else { runtime.options.callTimeout }
-      if now - call.startedAt >= timeout {
-        fail(call, .timeout, "no reply within `callTimeout`: the actor is busy, or has no leader")
-        continue
-      }
+    let due = open { call in
+      guard call.sent == nil || now - call.startedAt >= Self.slowAfter else { return false }
       if case .task(let caller) = call.waiter {
         let slow = SlowCall(isWrite: true)
         call.waiter = .slow(slow)
         caller.resume(.slow(slow))
       }
-      guard let (target, sentAt) = call.sent else {
-        send(call)
+      return hasTimedOut(call, at: now) || needsResending(call, at: now)
+    }
+    for index in due {
+      if hasTimedOut(calls.value[index], at: now) {
+        fail(index, .timeout, "no reply within `callTimeout`: the actor is busy, or has no leader")
         continue
       }
-      if target == runtime.node { continue }
-      let (known, age) = (runtime.access.knownLeader(of: call.shard), now - sentAt)
-      if age >= Self.resendInterval {
+      with(index) { call in
         // The node may be dead, and any other names the leader.
-        hints[call.shard] = node(after: target)
-        send(call)
-      } else if let known, known != target, age >= .milliseconds(100) {
-        send(call)
+        if let target = call.sent?.to { hints[call.shard] = node(after: target) }
+        send(&call)
       }
     }
+  }
+
+  private func hasTimedOut(_ call: Call, at now: Instant) -> Bool {
+    if case .closure = call.waiter { return now - call.startedAt >= Self.ownTimeout }
+    return now - call.startedAt >= runtime.options.callTimeout
+  }
+
+  private func needsResending(_ call: Call, at now: Instant) -> Bool {
+    guard let (target, sentAt) = call.sent else { return true }
+    guard target != runtime.node, now - sentAt >= .milliseconds(100) else { return false }
+    return now - sentAt >= Self.resendInterval
+      || runtime.access.knownLeader(of: call.shard) ?? target != target
+  }
+
+  /// Drops the free end of a table that is mostly unused, and has new calls take its start.
+  private func shrink() {
+    guard free.count > calls.value.count / 4 * 3 else { return }
+    calls.value = Array(calls.value[..<((calls.value.lastIndex { $0.sequence != 0 } ?? 0) + 1)])
+    free = calls.value.indices.reversed().filter { calls.value[$0].sequence == 0 }
   }
 
   func abandon() {
-    for call in open.sorted(by: { $0.sequence < $1.sequence }) {
-      fail(call, .interrupted, "the node has stopped")
-    }
+    for index in open(where: { _ in true }) { fail(index, .interrupted, "the node has stopped") }
   }
 
-  private func fail(_ call: Call, _ code: ActorError.Code, _ message: String) {
-    if case .closure(let done) = call.waiter { call.waiter = .closure { _ in done(nil) } }
-    complete(
-      call, CallResult.failure(code, call.attempts > 0 ? .unknown : .notDone, message).encoded)
+  private func fail(_ index: Int, _ code: ActorError.Code, _ message: String) {
+    let outcome: ActorError.Outcome = calls.value[index].attempts > 0 ? .unknown : .notDone
+    let waiter = release(index)
+    if case .closure(let done) = waiter { return done(nil) }
+    waiter.complete(CallResult.failure(code, outcome, message).encoded)
   }
 
-  private func complete(_ call: Call, _ result: SmallBytes) {
-    open.swapAt(call.openIndex, open.count - 1)
-    open[call.openIndex].openIndex = call.openIndex
-    free[Int(call.shard)].append(open.removeLast())
-    call.request.clear(keptBytesMax: 1024)
-    switch call.waiter.take()! {
-    case .task(let caller): caller.resume(.reply(result))
-    case .slow(let slow): slow.complete(.success(result))
-    case .closure(let done): done(result)
+  private func release(_ index: Int) -> Waiter {
+    free.append(index)
+    return with(index) { call in
+      slots[Int(call.shard)].free.append(call.slot)
+      call.sequence = 0
+      call.request.clear(keptBytesMax: 1024)
+      return call.waiter.take()!
     }
   }
 }

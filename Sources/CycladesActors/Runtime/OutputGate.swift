@@ -21,7 +21,7 @@ final class OutputGate {
 
   private enum Flight { case none, waiting, confirmed, committed, failed }
 
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private let shard: UInt32
   private let epoch: UInt64
   private let header: [UInt8]

@@ -4,7 +4,7 @@ import CycladesTransport
 
 /// Decides what each actor of a shard runs next, and makes a job of it.
 final class Scheduler {
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private let shard: UInt32
   private let epoch: UInt64
   private var activations: Activations

@@ -23,7 +23,7 @@ enum SetAsideRequest: Codable {
     guard let request: Self = try? encoded.decoded() else {
       return answer(CallResult.failure(.unknownMethod, "upgrade node \(runtime.node)").encoded)
     }
-    runtime.confirmRead(of: shard) { [weak runtime] machine in
+    runtime.confirmRead(of: shard) { machine in
       guard let machine else { return answer(nil) }
       switch request {
       case .list(let after, let countMax):
@@ -37,7 +37,7 @@ enum SetAsideRequest: Codable {
         answer(try? SmallBytes(encoding: Array(page)))
       case .resolve(let number, let retries):
         guard machine.state.isUpgraded else { return answer(try? SmallBytes(encoding: false)) }
-        runtime?.propose(
+        runtime.propose(
           .resolve(number, retries: retries), key: id.idempotencyKey, to: shard, answer)
       }
     }

@@ -15,7 +15,7 @@ final class ShardLeader {
   let gate: OutputGate
   let scheduler: Scheduler
   private(set) var hasResigned = false
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   private let relay: MessageRelay
   private var calls = IncomingCalls()
   private var hasNewEvents = false

@@ -7,7 +7,7 @@ final class ShardTerm {
   let number: UInt64
   private(set) var leader: ShardLeader?
   private let shard: UInt32
-  private unowned let runtime: ActorRuntime
+  private let runtime: ActorRuntime
   /// The calls that wait for the epoch.
   private var early: [(id: CallID, origin: NodeID, record: [UInt8])] = []
   private var isClaiming = false, isUpgrading = false, isOver = false
@@ -81,7 +81,7 @@ final class ShardTerm {
       else { return end() }
       leader = ShardLeader(shard, machine, runtime)
       for call in exchange(&early, with: []) {
-        runtime.receive(call.record.rawSpan, from: call.origin)
+        runtime.router.receive(call.record.rawSpan, from: call.origin)
       }
     }
   }
